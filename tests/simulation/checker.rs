@@ -1,9 +1,11 @@
-//! The checks after every step, by an observer who sees everything: what left a node, what its disk holds, what is
-//! committed.
+//! The safety checks that run during a simulation, with access to every message, disk and committed entry.
 //!
-//! The judge knows no algorithm. It checks that a node's messages follow from what is safe on its disk, and that each
-//! committed entry is on a true majority of disks. [`Audit`] checks the five properties, and all else that lines can
-//! show, from the nodes' events alone.
+//! The checker is independent of the Raft implementation. It checks that a node's messages agree with its durable
+//! state, and that each committed entry is on a majority of the trusted disks. [`Audit`] uses only the nodes' log
+//! output, and checks Raft's five safety properties, among others.
+//!
+//! An *identity* is a cluster id with the disk that is registered for each node. The file `committed` saves a node's
+//! last committed entry.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -25,7 +27,7 @@ use super::io::Operation;
 use super::profile::Profile;
 use super::reads::{ReadResult, Versions};
 
-/// Which check failed, and how.
+/// The name of a failed check, and a description of the violation.
 #[derive(Clone, Debug)]
 pub struct Failure {
     pub check: String,
@@ -38,32 +40,32 @@ pub fn fail<T>(check: &str, details: String) -> Result<T, Failure> {
     Err(Failure { check: check.to_owned(), details })
 }
 
-/// The observer.
 #[derive(Default)]
 pub struct Checker {
-    /// Off: it judges only events and clients' answers, as a user could.
+    /// If false, only log output and replies to clients are checked, as a user could do.
     pub white_box: bool,
     size: u64,
     audit: Audit,
-    /// The highest index that a node acknowledged in a term.
+    /// The highest index that each node has acknowledged in each term.
     acknowledged: BTreeMap<(NodeId, Term), Index>,
     /// The sender of AppendEntries in each term, and its disk.
     pub leaders: BTreeMap<Term, (NodeId, DiskId)>,
-    /// The committed entries, and the result of each one.
+    /// The committed entries. `results` has the result of applying each of them to `store`.
     pub committed: Vec<Entry>,
     results: Vec<Applied>,
     store: Store,
-    /// Every applied string, and its place.
+    /// Every applied string, and the entry that wrote it.
     strings: HashMap<Arc<str>, EntryId>,
     versions: Versions,
     pub disk_tracker: DiskTracker,
+    /// The injected disk corruption, which excuses certain errors and violations.
     pub damages: Vec<Damage>,
     snapshots: SnapshotChecker,
-    /// Cluster and disks, after each entry that names some.
+    /// The identity after each entry that registers disks.
     identities: BTreeMap<Index, Identity>,
 }
 
-/// The strings of a change; all changes bring different strings.
+/// Returns the strings that a command writes. Simulated clients never use a string in two different writes.
 fn strings_of(command: &Command) -> &[Arc<str>] {
     match command {
         Command::Append { text, .. } => std::slice::from_ref(text),
@@ -72,7 +74,6 @@ fn strings_of(command: &Command) -> &[Arc<str>] {
     }
 }
 
-/// The same change, as if it had no session.
 fn without_session(command: &Command) -> Command {
     match command {
         Command::Append { text, .. } => Command::Append { session: None, text: text.clone() },
@@ -90,40 +91,40 @@ impl Checker {
         self.size as usize / 2 + 1
     }
 
-    /// A node has applied everything through `applied`: it knows exactly the disks that the committed log names there.
-    /// As long as that names no cluster, a node may remember the disks that it has met.
+    /// Checks that a node's identity includes everything registered up to `applied`, and nothing that is uncommitted.
+    /// An identity without a cluster id is not checked, because it may contain disks learnt from handshakes.
     pub fn check_identity(&self, node: NodeId, applied: Index, identity: &Identity) -> CheckResult {
         let lower =
             self.identities.range(..=applied).next_back().map(|(_, identity)| identity.clone()).unwrap_or_default();
         let upper = self.store.identity();
         let is_checkable = self.white_box && identity.cluster.is_some();
         if is_checkable && (identity.merged(&lower) != *identity || upper.merged(identity) != *upper) {
-            let details = format!("{node} has applied {applied} and knows {identity:?}, not {lower:?} to {upper:?}");
+            let details = format!("{node} has applied {applied} and has {identity:?}, expected {lower:?} to {upper:?}");
             return fail("identity follows the log", details);
         }
         Ok(())
     }
 
-    /// A node has a snapshot with this text.
+    /// Checks a node's snapshot against the committed log.
     pub fn check_snapshot(&mut self, node: NodeId, meta: SnapshotMeta) -> CheckResult {
         if self.white_box { self.snapshots.check(node, meta, &self.committed) } else { Ok(()) }
     }
 
-    /// A node has everything: its state must be right, too.
+    /// Checks the state machine of a node that has applied all committed entries.
     pub fn check_store(&self, node: NodeId, store: &Store) -> CheckResult {
         match self.white_box && *store != self.store {
-            true => fail("state machines equal", format!("{node} has {store:?}, not {:?}", self.store)),
+            true => fail("state machines equal", format!("{node} has {store:?}, expected {:?}", self.store)),
             false => Ok(()),
         }
     }
 
-    /// A line of a node's log.
+    /// Checks a line of a node's log output.
     pub fn check_event(&mut self, event: &Event) -> CheckResult {
         if let Fact::Replicated { last, on, .. } = &event.fact
             && self.white_box
             && self.acknowledged.get(&(*on, event.term)).is_none_or(|index| *index < last.index)
         {
-            return fail("acks truthful", format!("{} counts {last} on {on}, which never said so", event.node));
+            return fail("acks truthful", format!("{} counts {last} on {on}, which never acknowledged it", event.node));
         }
         if let Fact::Error { text } = &event.fact
             && self.is_false_alarm(text)
@@ -135,14 +136,14 @@ impl Checker {
         self.check_violations(violations)
     }
 
-    /// Simulated nodes are honest, and simulated disks lose nothing that was synced. So an ERROR line must name a disk
-    /// that was exchanged, or a snapshot that the simulation has broken.
+    /// Simulated nodes are correct, and simulated disks keep all synced data. So an ERROR line is a false alarm unless
+    /// it names a swapped disk or reports an error that the simulation has injected.
     fn is_false_alarm(&self, text: &str) -> bool {
         let is_swapped_disk = |word| hex(word, 16).is_some_and(|id| self.disk_tracker.was_swapped(DiskId(id)));
         !text.contains(": simulated;") && !text.split([' ', ',', ':', ';']).any(is_swapped_disk)
     }
 
-    /// All lines are there.
+    /// Runs the checks that need the complete log output.
     pub fn finish(&mut self) -> CheckResult {
         let violations = self.audit.finish();
         self.check_violations(violations)
@@ -158,7 +159,7 @@ impl Checker {
         fail(&violation.property.to_string(), details)
     }
 
-    /// The output of an iteration is limited by its input.
+    /// Checks that an iteration of the raft loop sends a bounded number of messages for its number of `inputs`.
     pub fn check_iteration(&self, node: NodeId, inputs: usize, operations: &VecDeque<Operation>) -> CheckResult {
         if !self.white_box {
             return Ok(());
@@ -178,27 +179,28 @@ impl Checker {
             }
         }
         if messages > inputs + 3 * self.size as usize {
-            return fail("bounded queues", format!("{node} answers {inputs} inputs with {messages} messages"));
+            return fail("bounded queues", format!("{node} sends {messages} messages for {inputs} inputs"));
         }
         Ok(())
     }
 
-    /// The commit index was `before`. It never goes back within a life, and a leader moves it only to an entry of its
-    /// own term (§5.4.2).
+    /// Checks that the commit index has not fallen below `before`, and that a leader has advanced it only to an entry
+    /// of its own term (§5.4.2).
     pub fn check_commit_index(&self, node: NodeId, before: Index, raft: &Raft) -> CheckResult {
         let (after, term) = (raft.commit_index(), raft.current_term());
         if self.white_box && after < before {
             return fail("commit index grows", format!("the commit index of {node} falls from {before} to {after}"));
         }
         match raft.log().id(after) {
-            Some(id) if self.white_box && after > before && raft.role() == Role::Leader && id.term != term => {
-                fail("commit rule 5.4.2", format!("{node}, leader of t{term}, commits by counting {id}"))
-            }
+            Some(id) if self.white_box && after > before && raft.role() == Role::Leader && id.term != term => fail(
+                "commit rule 5.4.2",
+                format!("{node}, leader of t{term}, commits {id} from an earlier term directly"),
+            ),
             _ => Ok(()),
         }
     }
 
-    /// A message leaves `node`. Does its disk hold what the message says? (Design rule 3.)
+    /// Checks that the state which a message reports is durable on the sender's disk (design rule 3 in `src/lib.rs`).
     pub fn check_sent_message(
         &mut self,
         node: NodeId,
@@ -213,15 +215,15 @@ impl Checker {
         let disk = &disks[node.0 as usize - 1];
         let durable = &disk.durable;
         if message.term != durable.current_term {
-            let details = format!("{node} speaks of t{}, its disk of t{}", message.term, durable.current_term);
+            let details = format!("{node} sends t{}, but its disk has t{}", message.term, durable.current_term);
             return fail("message before its record", details);
         }
         match &message.body {
             Body::RequestVote { last, .. } => {
                 let last_durable = durable.last();
-                // A node that has heard of a leader in the same step may have another log now, and cannot win any more.
+                // A candidate that has accepted a leader in the same step may have another log by now, but cannot win.
                 if *last != last_durable && role == Role::Candidate {
-                    let details = format!("{node} asks for votes with {last}, its disk ends at {last_durable}");
+                    let details = format!("{node} requests votes with {last}, but its disk ends at {last_durable}");
                     return fail("message before its record", details);
                 }
                 self.check_vote(node, message.term, node, disk)
@@ -238,13 +240,13 @@ impl Checker {
     fn check_vote(&mut self, node: NodeId, term: Term, candidate: NodeId, disk: &SimDisk) -> CheckResult {
         if disk.durable.voted_for != Some(candidate) {
             let details =
-                format!("{node} votes for {candidate} in t{term}, its disk says {:?}", disk.durable.voted_for);
+                format!("{node} votes for {candidate} in t{term}, but its disk has {:?}", disk.durable.voted_for);
             return fail("message before its record", details);
         }
         self.disk_tracker.record_vote(node, disk.id, term, candidate)
     }
 
-    /// Only a node that a true majority elected sends AppendEntries, and only from its own log.
+    /// Checks that the sender of an AppendEntries was elected by a majority, and sends entries from its own log.
     fn check_append_entries(
         &mut self,
         node: NodeId,
@@ -257,7 +259,7 @@ impl Checker {
             let has_own_vote = disk.durable.voted_for == Some(node) && self.disk_tracker.vote_counts(disk.id, term);
             let votes = usize::from(has_own_vote) + self.disk_tracker.votes_for(node, term);
             if votes < self.majority() {
-                return fail("elected by a majority", format!("{node} leads t{term} with {votes} true votes"));
+                return fail("elected by a majority", format!("{node} leads t{term} with {votes} valid votes"));
             }
             self.leaders.insert(term, (node, disk.id));
         }
@@ -279,18 +281,18 @@ impl Checker {
             let new_entries: Option<Vec<Entry>> =
                 (known_commit + 1..=commit).map(|index| entry_at(index).cloned()).collect();
             let Some(new_entries) = new_entries else {
-                return fail("commit by majority", format!("{node} tells commit {commit}, behind its log"));
+                return fail("commit by majority", format!("{node} sends commit index {commit}, beyond its log"));
             };
             new_entries.iter().try_for_each(|entry| self.record_commit(node, entry, disks))?;
         }
         Ok(())
     }
 
-    /// An acknowledgement: the log on disk equals the leader's through `index`.
+    /// Checks that the follower's durable log matches the leader's log at the acknowledged `index`.
     fn check_ack(&mut self, node: NodeId, to: NodeId, term: Term, index: Index, disks: &[SimDisk]) -> CheckResult {
         let durable = &disks[node.0 as usize - 1].durable;
         if index > durable.last().index {
-            let details = format!("{node} acknowledges {index}, its disk ends at {}", durable.last());
+            let details = format!("{node} acknowledges {index}, but its disk ends at {}", durable.last());
             return fail("message before its record", details);
         }
         let highest = self.acknowledged.entry((node, term)).or_default();
@@ -298,28 +300,31 @@ impl Checker {
         let Some(follower_entry) = durable.entry(index) else { return Ok(()) };
         let leader = &disks[to.0 as usize - 1];
         if leader.durable.current_term == term && self.leaders.get(&term) == Some(&(to, leader.id)) {
-            // The leader may have lost unsynced entries in a crash. Then it leads no more in this term, and an entry of
-            // the next may be under way to the disk.
+            // The leader may have lost unsynced entries in a crash. It is then no longer the leader of this term, and
+            // may be writing an entry of a later term at this index.
             let leader_entry = leader.entry(index).filter(|leader_entry| leader_entry.id.term <= term);
             if leader_entry.is_some_and(|leader_entry| leader_entry != follower_entry) {
                 return fail(
                     "acks truthful",
-                    format!("{node} acknowledges {}, {to} has another entry there", follower_entry.id),
+                    format!("{node} acknowledges {}, but {to} has another entry there", follower_entry.id),
                 );
             }
         }
         Ok(())
     }
 
-    /// A node prints that entries are committed. They must be on its disk, and in its file `committed` unless
-    /// that write has failed.
+    /// Checks the entries of a COMMIT log line. They must be on the node's disk, and covered by its file `committed`
+    /// unless the write of that file has failed.
     pub fn check_logged_commit(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         let SimDisk { durable, committed, failed_commit, .. } = &disks[node.0 as usize - 1];
         for entry in raft.log().range(span.first.index.max(raft.log().base().index + 1), span.last.index) {
             self.record_commit(node, entry, disks)?;
             if self.white_box && durable.entry(entry.id.index) != Some(entry) {
-                return fail("message before its record", format!("{node} applies {}, not on its disk", entry.id));
+                return fail(
+                    "message before its record",
+                    format!("{node} applies {}, which is not on its disk", entry.id),
+                );
             }
         }
         if self.white_box && failed_commit.or(*committed).is_none_or(|saved| saved.last.index < span.last.index) {
@@ -328,19 +333,19 @@ impl Checker {
         Ok(())
     }
 
-    /// A node writes the file `committed`, which must never be ahead of the log on disk.
+    /// Checks a write of the file `committed`, which must never be ahead of the durable log.
     pub fn check_saved_commit(&mut self, raft: &Raft, last: EntryId, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         let mut new_entries = raft.log().range(self.committed.len() as Index + 1, last.index);
         new_entries.try_for_each(|entry| self.record_commit(node, entry, disks))?;
         if self.white_box && !disks[node.0 as usize - 1].durable.has(last) {
-            return fail("saved commit is durable", format!("{node} saves {last} as committed, not on its disk"));
+            return fail("saved commit is durable", format!("{node} saves {last} as committed, but it is not durable"));
         }
         Ok(())
     }
 
-    /// A node writes an identity, so the entries that name its disks must be committed. The node may crash before it
-    /// says so.
+    /// A node writes an identity only after the entries that register its disks are committed. Records these entries
+    /// now, because the node may crash before it logs their commit.
     pub fn on_identity_write(&mut self, raft: &Raft, identity: &Identity, disks: &[SimDisk]) -> CheckResult {
         for entry in raft.log().range(self.committed.len() as Index + 1, raft.commit_index()) {
             let known = self.store.identity();
@@ -351,7 +356,8 @@ impl Checker {
         Ok(())
     }
 
-    /// An entry is committed: the same for all, and new ones only on a true majority of disks.
+    /// Records a committed entry. Checks that all nodes commit the same entry at its index, and that a new entry is on
+    /// a majority of the trusted disks.
     fn record_commit(&mut self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> CheckResult {
         let position = entry.id.index as usize - 1;
         if let Some(known) = self.committed.get(position) {
@@ -387,21 +393,22 @@ impl Checker {
         Ok(())
     }
 
-    /// A client got "ok" for its change, by this entry.
+    /// Checks that the entry `id`, which a client received in an "ok" reply, is committed and has applied `command`.
     pub fn check_acknowledged(&self, id: EntryId, command: &Command) -> CheckResult {
         let position = id.index as usize - 1;
         let entry = self.committed.get(position).filter(|entry| entry.id == id);
         let is_same_command = entry.is_some_and(|entry| without_session(&entry.command) == without_session(command));
         match is_same_command && self.results[position] == Applied::Ok(id) {
             true => Ok(()),
-            false => {
-                fail("acknowledged", format!("{} is answered ok {id}, there is {entry:?}", command.display_text()))
-            }
+            false => fail(
+                "acknowledged",
+                format!("{} is acknowledged as {id}, but that entry is {entry:?}", command.display_text()),
+            ),
         }
     }
 
-    /// The answer to a read that must see everything through `prefix`. Was that the state there? Returns the prefix of
-    /// the answer.
+    /// Checks that a read has returned the state after the log entries up to `prefix`, and returns `prefix`. `from` is
+    /// the first requested index, for a read of the log.
     pub fn check_read(&self, key: &str, from: Index, prefix: Index, result: &ReadResult) -> Result<Index, Failure> {
         let is_correct = match result {
             _ if !self.white_box => true,
@@ -414,7 +421,7 @@ impl Checker {
         };
         match is_correct {
             true => Ok(prefix),
-            false => fail("linearizable", format!("a read of {key:?} that knew {prefix} gives {result:?}")),
+            false => fail("linearizable", format!("a read of {key:?} at index {prefix} returns {result:?}")),
         }
     }
 }

@@ -25,12 +25,12 @@ impl Clock {
         Duration::from_micros(ticks * self.scale)
     }
 
-    /// Returns what this clock shows at the simulated time `now`.
+    /// Returns this clock's reading at the simulated time `now`.
     pub fn read(&self, now: Micros) -> Duration {
         self.duration(self.offset + now * 1000 / self.period)
     }
 
-    /// Returns the first simulated time at which this clock shows at least `time`.
+    /// Returns the first simulated time at which this clock reads at least `time`.
     pub fn sim_time_at(&self, time: Duration) -> Micros {
         let ticks = (time.as_nanos() as u64).div_ceil(1000 * self.scale);
         (ticks.saturating_sub(self.offset) * self.period).div_ceil(1000)

@@ -1,4 +1,7 @@
-//! An honest run is never accused, however its log was saved; and where no line is lost it passes.
+//! Tests that `client verify`, the checker for log output, reports no violation for a correct run, however its output
+//! was saved. If no line is lost, every property must be verified.
+//!
+//! Each log line ends with a *mark*: its line number and a checksum.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +12,8 @@ use crate::event::mark::Mark;
 use crate::text::random::Random;
 use crate::verify::logs::{Hole, LogReader, Logs, Verdict, judge};
 
-/// Real runs: with the lab's timers, kills and pauses; with kills on loopback, of three nodes and of five; with
-/// snapshots; with a lost disk that was readmitted, and with one that was put back.
+/// The output of real runs, in this order: with the default timers, kills and pauses; three nodes on loopback with
+/// kills; the same with five nodes; with snapshots; with a replaced disk; with an old disk that was put back.
 const RUNS: [&str; 6] = [
     include_str!("../nodes/logs/lab.log"),
     include_str!("../nodes/logs/loopback.log"),
@@ -19,10 +22,10 @@ const RUNS: [&str; 6] = [
     include_str!("../nodes/logs/readmitted.log"),
     include_str!("../nodes/logs/old-disk-put-back.log"),
 ];
-/// Of commit cbf6e5b, which wrote no marks.
+/// The output of the release at commit cbf6e5b, which wrote no marks.
 const RELEASED: &str = include_str!("../nodes/logs/released.log");
 
-/// What people search a log for.
+/// Returns one of the words that users typically search a log for.
 fn random_keyword(rng: &mut Random) -> &'static str {
     let words = "START STATE TERM VOTE HEARTBEAT APPEND REPLICATED COMMIT PEER CLIENT LEADER node_2";
     words.split(' ').nth(rng.below(12) as usize).unwrap_or_default()
@@ -30,39 +33,39 @@ fn random_keyword(rng: &mut Random) -> &'static str {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
-    /// All lines are there.
+    /// No line is lost, so every property must be verified.
     Pass,
-    /// Some are missing, or not as they were.
+    /// Lines are missing or altered. Some properties may remain unverified, but none may be violated.
     NoFail,
 }
 use Expected::{NoFail, Pass};
 
-/// What is done to the lines of a run, and the files that come of it.
+/// Turns the lines of a run into the contents of one or more files, as a user's tools might.
 type Transformation = fn(&[&str], &mut Random) -> Vec<String>;
 
 const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
-    ("as it is", Pass, |lines, _| vec![joined(lines)]),
+    ("unchanged", Pass, |lines, _| vec![joined(lines)]),
     ("cat twice", Pass, |lines, _| vec![joined(&[lines, lines].concat())]),
     ("the same file twice", Pass, |lines, _| vec![joined(lines), joined(lines)]),
     ("tac", Pass, |lines, _| vec![joined(&lines.iter().rev().copied().collect::<Vec<_>>())]),
     ("sort", Pass, |lines, _| sort_lines(lines, 0)),
-    ("sort by the time", Pass, |lines, _| sort_lines(lines, 1)),
-    ("sort by the term", Pass, |lines, _| sort_lines(lines, 3)),
-    ("sort by the text", Pass, |lines, _| sort_lines(lines, 5)),
+    ("sort by time", Pass, |lines, _| sort_lines(lines, 1)),
+    ("sort by term", Pass, |lines, _| sort_lines(lines, 3)),
+    ("sort by text", Pass, |lines, _| sort_lines(lines, 5)),
     ("shuf", Pass, |lines, rng| vec![joined(&shuffled(lines.to_vec(), rng))]),
     ("a file for each node", Pass, |lines, rng| shuffled(group_into_files(lines, |_, line| node_name(line)), rng)),
     ("a file for each process", Pass, split_by_process),
-    ("a terminal's width", Pass, |lines, rng| vec![wrapped(lines, 60 + rng.below(110) as usize, false)]),
-    ("a terminal's width, and its blanks", Pass, |lines, rng| vec![wrapped(lines, 60 + rng.below(110) as usize, true)]),
-    ("blanks squeezed", Pass, |lines, _| {
+    ("wrapped", Pass, |lines, rng| vec![wrapped(lines, 60 + rng.below(110) as usize, false)]),
+    ("wrapped, with trailing spaces", Pass, |lines, rng| vec![wrapped(lines, 60 + rng.below(110) as usize, true)]),
+    ("spaces collapsed", Pass, |lines, _| {
         map_lines(lines, |line| line.split_whitespace().collect::<Vec<_>>().join(" "))
     }),
-    ("blanks that do not break", Pass, |lines, _| map_lines(lines, |line| line.replace(' ', "\u{a0}"))),
+    ("non-breaking spaces", Pass, |lines, _| map_lines(lines, |line| line.replace(' ', "\u{a0}"))),
     ("curly quotes", Pass, |lines, _| map_lines(lines, |line| line.replace(" \"", " “").replace('"', "”"))),
-    ("line ends made blanks", Pass, |lines, _| vec![lines.join(" ")]),
-    ("line ends deleted", Pass, |lines, _| vec![lines.concat()]),
-    ("a remark after each line", Pass, |lines, _| map_lines(lines, |line| format!("{line}  ◀ why \"now\"?"))),
-    ("a quoted mail", Pass, |lines, _| map_lines(lines, |line| format!("> {line}"))),
+    ("newlines to spaces", Pass, |lines, _| vec![lines.join(" ")]),
+    ("newlines deleted", Pass, |lines, _| vec![lines.concat()]),
+    ("a comment after each line", Pass, |lines, _| map_lines(lines, |line| format!("{line}  ◀ why \"now\"?"))),
+    ("email quoting", Pass, |lines, _| map_lines(lines, |line| format!("> {line}"))),
     ("a clock 2 h ahead after a start", Pass, |lines, rng| shift_clock_after_start(lines, 2, rng)),
     ("a clock 22 h ahead after a start", Pass, |lines, rng| shift_clock_after_start(lines, 22, rng)),
     ("a clock 1 h ahead for a while", Pass, |lines, rng| {
@@ -80,28 +83,28 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
         let text = shift_clock_after_start(lines, 1, rng).concat();
         sort_lines(&text.lines().collect::<Vec<_>>(), 1)
     }),
-    ("letters of a code page", NoFail, |lines, _| {
+    ("wrong code page", NoFail, |lines, _| {
         map_lines(lines, |line| line.bytes().map(|byte| if byte < 128 { char::from(byte) } else { '╨' }).collect())
     }),
     ("secrets masked", NoFail, |lines, _| map_lines(lines, |line| line.replace('5', "***"))),
-    ("cut at a width", NoFail, |lines, rng| {
+    ("long lines truncated", NoFail, |lines, rng| {
         let width = 60 + rng.below(110) as usize;
         vec![lines.iter().map(|line| line.chars().take(width).collect::<String>() + "\n").collect()]
     }),
     ("without marks", NoFail, |lines, _| map_lines(lines, |line| Mark::strip(line).to_owned())),
-    ("without lines in a row", NoFail, |lines, rng| {
+    ("consecutive lines lost", NoFail, |lines, rng| {
         let first = rng.below(lines.len() as u64) as usize;
         let end = (first + 1 + rng.below(10) as usize).min(lines.len());
         vec![joined(&[&lines[..first], &lines[end..]].concat())]
     }),
-    ("without lines of one node in a row", NoFail, |lines, rng| {
+    ("consecutive lines of one node lost", NoFail, |lines, rng| {
         drop_node_lines(lines, rng.below(lines.len() as u64) as usize, 1 + rng.below(20) as usize)
     }),
-    ("without the first lines of a process", NoFail, |lines, rng| {
+    ("first lines of a process lost", NoFail, |lines, rng| {
         let start = random_start_line(lines, rng);
         drop_node_lines(lines, start, 1 + rng.below(20) as usize)
     }),
-    ("without some lines", NoFail, |lines, rng| {
+    ("random lines lost", NoFail, |lines, rng| {
         let one_in = 2 + rng.below(100);
         filter_lines(lines, |_| rng.below(one_in) > 0)
     }),
@@ -119,7 +122,7 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
     ("all START lines lost, shuffled", NoFail, |lines, rng| {
         filter_lines(&shuffled(lines.to_vec(), rng), |line| !line.contains(" START "))
     }),
-    ("cut somewhere, and broken somewhere", NoFail, |lines, rng| {
+    ("random lines truncated or split", NoFail, |lines, rng| {
         let mut text = joined(lines);
         for _ in 0..10 {
             let mut offset = rng.below(text.len() as u64) as usize;
@@ -145,16 +148,17 @@ fn filter_lines(lines: &[&str], mut keep: impl FnMut(&str) -> bool) -> Vec<Strin
     vec![joined(&lines.iter().copied().filter(|line| keep(line)).collect::<Vec<_>>())]
 }
 
-/// The line as its node printed it.
+/// Removes the prefix that Docker Compose adds to a line.
 fn strip_prefix(line: &str) -> &str {
     line.split_once("| ").map_or(line, |(_, rest)| rest)
 }
 
+/// Returns the node's name, which follows the timestamp.
 fn node_name(line: &str) -> String {
     strip_prefix(line)[13..19].to_owned()
 }
 
-/// As `sort -k` does it, by a column of the node's own line; 0: by the whole line.
+/// Sorts like `sort -k COLUMN`, ignoring the Compose prefix. Column 0 sorts by the whole line, including the prefix.
 fn sort_lines(lines: &[&str], column: usize) -> Vec<String> {
     let mut lines = lines.to_vec();
     match column {
@@ -170,7 +174,7 @@ pub fn shuffled<T>(mut items: Vec<T>, rng: &mut Random) -> Vec<T> {
     items
 }
 
-/// The lines apart, in the order of `key`.
+/// Returns one file per distinct `key`, sorted by key.
 fn group_into_files(lines: &[&str], key: impl Fn(usize, &str) -> String) -> Vec<String> {
     let mut files: BTreeMap<String, String> = BTreeMap::new();
     for (number, line) in lines.iter().enumerate() {
@@ -179,7 +183,7 @@ fn group_into_files(lines: &[&str], key: impl Fn(usize, &str) -> String) -> Vec<
     files.into_values().collect()
 }
 
-/// Each process of each node as a file of its own, in any order.
+/// Returns one file per process, in random order.
 fn split_by_process(lines: &[&str], rng: &mut Random) -> Vec<String> {
     let start_count = |number: usize, line: &str| {
         lines[..=number].iter().filter(|start| start.contains(" START ") && node_name(start) == node_name(line)).count()
@@ -187,7 +191,7 @@ fn split_by_process(lines: &[&str], rng: &mut Random) -> Vec<String> {
     shuffled(group_into_files(lines, |number, line| format!("{} {}", node_name(line), start_count(number, line))), rng)
 }
 
-/// A copy from a terminal of that width, with the blanks at the end of a line or without them.
+/// Wraps the lines like a terminal of this width.
 fn wrapped(lines: &[&str], width: usize, keep_trailing_spaces: bool) -> String {
     let mut text = String::new();
     for line in lines {
@@ -205,7 +209,7 @@ fn random_start_line(lines: &[&str], rng: &mut Random) -> usize {
     starts[rng.below(starts.len() as u64) as usize]
 }
 
-/// Without some lines of one node in a row, as docker-compose 1.29 swallows them.
+/// Drops `count` consecutive lines of the node that printed the line `first`, as docker-compose 1.29 sometimes does.
 fn drop_node_lines(lines: &[&str], first: usize, mut count: usize) -> Vec<String> {
     let target_node = node_name(lines[first]);
     let mut number = 0;
@@ -217,13 +221,13 @@ fn drop_node_lines(lines: &[&str], first: usize, mut count: usize) -> Vec<String
     })
 }
 
-/// The clock of one node is ahead from one of its starts on.
+/// Sets one node's clock ahead, beginning at a random START line.
 fn shift_clock_after_start(lines: &[&str], hours: u64, rng: &mut Random) -> Vec<String> {
     let start = random_start_line(lines, rng);
     shift_clock(lines, hours, |number, line| number >= start && node_name(line) == node_name(lines[start]))
 }
 
-/// The clock is ahead at these lines. The node marks them with the time that it believes.
+/// Adds `hours` to the timestamps of the selected lines, and recomputes the marks.
 fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> bool) -> Vec<String> {
     let shift_line = |(number, line): (usize, &&str)| {
         let (hour, rest) = strip_prefix(line).split_once(':').unwrap();
@@ -233,7 +237,7 @@ fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> boo
     vec![marked(&lines.iter().enumerate().map(shift_line).collect::<String>())]
 }
 
-/// Judges the files as one call of `client verify` does, and gives the runs; or says what is wrong.
+/// Checks the files like one call of `client verify`. Returns the runs, or an error if the result is not `expected`.
 pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, String> {
     let mut reader = LogReader::new();
     for (number, file) in files.iter().enumerate() {
@@ -263,8 +267,8 @@ fn lines_of(run: &'static str) -> Vec<&'static str> {
     run.lines().filter(|line| line.contains(" node_")).collect()
 }
 
-/// Treats these runs, as one call of `client verify` gets them. They are told apart by their disks, whatever their
-/// times.
+/// Transforms these runs together, and verifies the result. The runs must be told apart by their disk ids, regardless
+/// of their timestamps.
 fn check_transformation(
     run_indexes: &[usize],
     (label, expected, transform): (&str, Expected, Transformation),
@@ -278,7 +282,7 @@ fn check_transformation(
     assert!(count == lines.len() || expected == NoFail, "{label}: {count} lines of {}", lines.len());
 }
 
-/// Each treatment, and each run.
+/// Applies each transformation to one run, and every fourth transformation also to a pair of runs.
 #[test]
 fn transformed_logs_show_no_violation() {
     let mut rng = Random::from_seed(1);
@@ -291,7 +295,7 @@ fn transformed_logs_show_no_violation() {
     }
 }
 
-/// Each treatment of each run, and of two runs at once. `CASES` multiplies the seeds.
+/// Applies each transformation to each run, and to a pair of runs. `CASES` multiplies the number of seeds.
 #[test]
 #[ignore = "long"]
 fn transformed_logs_show_no_violation_for_all_runs() {
@@ -305,7 +309,7 @@ fn transformed_logs_show_no_violation_for_all_runs() {
     }
 }
 
-/// What is missing is named by its number, and nothing else is.
+/// Removes each line in turn. Exactly that line must be reported, unless it was the last line of its process.
 #[test]
 fn missing_line_is_reported_by_number() {
     let lines = lines_of(RUNS[0]);
@@ -327,7 +331,7 @@ fn missing_line_is_reported_by_number() {
     }
 }
 
-/// The log of a released version is judged as it stands: a whole run holds, and no other one is accused.
+/// Complete output of the old release must pass, and transformed output must show no violation.
 #[test]
 fn logs_without_marks_show_no_violation() {
     let lines = lines_of(RELEASED);
@@ -337,7 +341,7 @@ fn logs_without_marks_show_no_violation() {
         let events = run.lines().filter_map(|line| Mark::strip(strip_prefix(line)).parse().ok());
         let text: String = events.map(|event| released(&event)).collect();
         assert_eq!(text.lines().count(), lines_of(run).len());
-        assert_verifies(&[text], Pass, "as the released version would have printed it");
+        assert_verifies(&[text], Pass, "converted to the old format");
     }
     let mut rng = Random::from_seed(3);
     for (label, _, transform) in TRANSFORMATIONS.iter().filter(|(label, ..)| !label.contains("clock")) {
@@ -361,8 +365,8 @@ fn reader_accepts_encodings_and_line_prefixes() {
     };
     let utf16_le: Vec<u8> = format!("\u{feff}{run}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let utf16_be: Vec<u8> = format!("\u{feff}{run}").encode_utf16().flat_map(u16::to_be_bytes).collect();
-    assert_reads_all_lines(&utf16_le, "UTF-16 little");
-    assert_reads_all_lines(&utf16_be, "UTF-16 big");
+    assert_reads_all_lines(&utf16_le, "UTF-16LE");
+    assert_reads_all_lines(&utf16_be, "UTF-16BE");
     assert_reads_all_lines(&utf16_le[2..], "UTF-16 without BOM");
     assert_reads_all_lines(format!("\u{feff}{}", run.replace('\n', "\r\n")).as_bytes(), "BOM and CRLF");
     for prefix in [

@@ -1,8 +1,9 @@
-//! Adds disk faults to all the others: damage to a stopped node's last batch or to its file `committed`, and transient
-//! errors. No committed entry may be lost, no node may report a false loss, and the cluster must make progress.
+//! Simulates disk corruption in addition to the other faults: a damaged last batch in a stopped node's log, a damaged
+//! file `committed` (which saves the last committed entry), and transient errors. No committed entry may be lost, no
+//! node may falsely report a loss, and the cluster must make progress.
 //!
-//! A batch is damaged only if the node can detect that and the cluster can repair it: `committed` names the last entry
-//! of the batch, the batch has no vote, and all other disks are intact.
+//! A batch is damaged only if the node can detect the damage and the cluster can repair it: `committed` names the last
+//! entry of the batch, the batch has no vote, and all other disks are intact.
 
 use std::ops::RangeInclusive;
 
@@ -19,26 +20,29 @@ use crate::text::random::Random;
 use crate::types::{DiskId, EntryId, Index, NodeId, Persistent, Term};
 use crate::verify::property::{Property, Violation};
 
-/// What one fault has removed from a disk. The judge excuses the lines that show this loss, and no others.
+/// The entries that one fault has removed from a disk. The checker excuses only the log lines that report this loss.
 pub struct Damage {
     node: NodeId,
     disk: DiskId,
-    /// The term of the node, the end of its log after the damage, and the last entry that it has lost.
+    /// The node's term at the time of the damage.
     term: Term,
+    /// The last entry that remains in the log.
     last_entry: EntryId,
+    /// The last entry that was lost. It is named in the file `committed`.
     committed: EntryId,
     lost: RangeInclusive<Index>,
 }
 
 impl Damage {
-    /// Is this ERROR line true: that of the node itself, or that of a leader which had its acknowledgement?
+    /// Returns true if the ERROR line reports this loss, either from the damaged node or from a leader that had
+    /// received its acknowledgement.
     pub fn excuses_error(&self, node: NodeId, text: &str) -> bool {
         let is_own = node == self.node && text.starts_with(&format!("committed entry {} is missing", self.committed));
         is_own || self.lost.clone().any(|index| text.starts_with(&format!("{} acknowledged {index}@", self.node)))
     }
 
-    /// `verify` rightly reports that the node starts with less than it had, and that a leader has counted a copy which
-    /// the node no longer has.
+    /// Returns true for the violations that this loss must cause: the node restarts with a shorter log than it had, or
+    /// a leader has counted a copy that the node no longer has.
     pub fn excuses(&self, Violation { property, event, .. }: &Violation) -> bool {
         let Event { node, term, fact, .. } = &**event;
         match (property, fact) {
@@ -70,7 +74,7 @@ impl SimDisk {
 
 impl World {
     /// Stops a node, and flips a bit in its file `committed` or truncates it. Skips a node that has lost an entry,
-    /// because the file is its only record of that.
+    /// because the file is its only record of the loss.
     pub fn damage_committed(&mut self) {
         let node_index = self.random_node();
         let Some(end) = self.disks[node_index].committed.filter(|_| self.disks[node_index].missing_entry().is_none())
@@ -87,8 +91,8 @@ impl World {
         self.disks[node_index].damaged_committed = Some(bytes);
     }
 
-    /// Damages the last batch of a node, if it can be repaired. Often all other nodes stop, too: then the next election
-    /// decides whether the entry stays.
+    /// Damages the last batch of a node, if it can be repaired. In half of the cases all other nodes crash too, so that
+    /// the entry must survive an election.
     pub fn damage_last_batch(&mut self) -> CheckResult {
         let all: Vec<usize> = (0..self.nodes.len()).collect();
         if all.len() == 1 || !self.is_safe_to_lose_disk(&all) {
@@ -104,9 +108,9 @@ impl World {
         let (term, last_entry) = (damaged.durable.current_term, damaged.durable.last());
         self.checker.damages.push(Damage { node, disk: disk.id, term, last_entry, committed, lost });
 
-        self.crash(node_index, &format!("its last batch is damaged, with {committed}"));
+        self.crash(node_index, &format!("its last batch is damaged, including {committed}"));
         self.disks[node_index] = damaged;
-        // As with TCP, the next process gets nothing that was sent to this one.
+        // As with TCP, the new process receives nothing that was sent to the old one.
         self.drop_messages_to(node_index);
         if self.rng.one_in(2) {
             all.into_iter().for_each(|other| self.crash_if_up(other));
@@ -114,7 +118,8 @@ impl World {
         Ok(())
     }
 
-    /// If one of these nodes waits for an entry, does another one have it? If not, they must not elect a leader.
+    /// Returns true if each committed entry that one of `members` has lost is on another of them. Otherwise they must
+    /// not elect a leader on their own.
     pub fn can_repair_each_other(&self, members: &[usize]) -> bool {
         let disks = || members.iter().map(|node_index| &self.disks[*node_index]);
         let has_entry = |id: EntryId, disk: &SimDisk| disk.durable.has(id) || disk.durable.base.index > id.index;
@@ -122,7 +127,7 @@ impl World {
     }
 }
 
-/// One run: the faults that the seed draws, and a damaged batch about as often as all of them together.
+/// Runs a seed with its usual faults, and damages a batch about as often as all those faults together occur.
 pub fn run(seed: u64, options: RunOptions) -> Outcome {
     let mut rng = Random::from_seed(seed);
     let mut profile = Profile::generate(&mut rng);

@@ -1,4 +1,8 @@
-//! Which disks are trusted, what they have voted, and what the lost ones held; and what a snapshot must be.
+//! Tracks which disks are trusted, their votes, and the contents of removed disks, so that the checker can count votes
+//! and copies. Also checks snapshots against the committed log.
+//!
+//! A node's first disk is trusted. A replacement is trusted once an entry that *readmits* the node with it is
+//! committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,21 +16,20 @@ use super::disk::SimDisk;
 
 #[derive(Default)]
 pub struct DiskTracker {
-    /// Every disk that was ever trusted, with the term of the entry that readmitted its node first: its votes count in
-    /// later terms.
+    /// Every disk that was ever trusted, with the term of its first readmission (0 for an initial disk). Its votes
+    /// count only in later terms.
     admitted_in_term: BTreeMap<DiskId, Term>,
-    /// The trusted disk of each node, by the committed log.
+    /// The trusted disk of each node, according to the committed log.
     trusted: BTreeMap<NodeId, DiskId>,
-    /// The content of disks that were taken out: others had counted these copies. They were real. As long as the node
-    /// is not readmitted, no node can win without the other copies. A readmission takes an entry on a majority without
-    /// it, and with that entry all before it.
+    /// The contents of removed disks. Their copies of entries still count, because a leader may have counted them
+    /// already. This is safe: until the node is readmitted, no candidate can win without a node that has another copy.
+    /// The readmission then puts all earlier entries on a majority that excludes this node.
     removed: BTreeMap<DiskId, Persistent>,
-    /// The votes that left a node, and its own vote for itself.
+    /// The candidate that each voter has voted for, by term, voter and disk. Includes a candidate's vote for itself.
     votes: BTreeMap<(Term, NodeId, DiskId), NodeId>,
 }
 
 impl DiskTracker {
-    /// The nodes' first disks.
     pub fn register_initial_disks(&mut self, disks: &[SimDisk]) {
         for (disk, node) in disks.iter().zip((1..).map(NodeId)) {
             self.admitted_in_term.insert(disk.id, 0);
@@ -38,24 +41,24 @@ impl DiskTracker {
         self.removed.insert(disk, content);
     }
 
-    /// The entry that readmits the node with this disk is committed.
+    /// Records that an entry of `term` which readmits `node` with `disk` is committed.
     pub fn record_readmission(&mut self, node: NodeId, disk: DiskId, term: Term) {
         self.admitted_in_term.entry(disk).or_insert(term);
         self.trusted.insert(node, disk);
     }
 
-    /// The nodes whose present disk is not the trusted one.
+    /// Returns the indexes of the nodes whose current disk is not trusted.
     pub fn untrusted_nodes(&self, disks: &[SimDisk]) -> Vec<usize> {
         let is_trusted = |n: &usize| self.trusted.get(&NodeId(*n as u64 + 1)) == Some(&disks[*n].id);
         (0..disks.len()).filter(|n| !is_trusted(n)).collect()
     }
 
-    /// Was the disk put in or taken out since the beginning?
+    /// Returns true if the disk was inserted or removed after the start of the run.
     pub fn was_swapped(&self, disk: DiskId) -> bool {
         self.admitted_in_term.get(&disk) != Some(&0) || self.removed.contains_key(&disk)
     }
 
-    /// Does a vote with this disk count in the term?
+    /// Returns true if a vote from this disk counts in `term`.
     pub fn vote_counts(&self, disk: DiskId, term: Term) -> bool {
         self.admitted_in_term.get(&disk).is_some_and(|since| *since < term)
     }
@@ -68,7 +71,7 @@ impl DiskTracker {
         Ok(())
     }
 
-    /// How many others have really voted for the candidate.
+    /// Returns the number of valid votes that the candidate has from other nodes.
     pub fn votes_for(&self, candidate: NodeId, term: Term) -> usize {
         let min_disk = DiskId(0);
         let term_votes = self.votes.range((term, NodeId(0), min_disk)..(term + 1, NodeId(0), min_disk));
@@ -78,7 +81,7 @@ impl DiskTracker {
         valid_votes.map(|((_, voter, _), _)| *voter).collect::<BTreeSet<_>>().len()
     }
 
-    /// How many of the trusted disks have the entry, or had it when the disk was taken out?
+    /// Returns the number of trusted disks that have the entry, or had it when they were removed.
     pub fn count_copies(&self, entry: &Entry, disks: &[SimDisk]) -> usize {
         let has_entry = |log: &Persistent| log.entry(entry.id.index) == Some(entry);
         let has_copy = |(disk, node): &(&SimDisk, NodeId)| {
@@ -90,11 +93,12 @@ impl DiskTracker {
     }
 }
 
-/// What snapshots must be: the state after a prefix of the committed log, the same on all nodes.
+/// Checks that each snapshot equals the state after a prefix of the committed log.
 #[derive(Default)]
 pub struct SnapshotChecker {
+    /// The correct snapshot for each last index that was checked so far.
     expected: BTreeMap<Index, SnapshotMeta>,
-    /// The state after one prefix, and the running checksum through it.
+    /// The state after the most recently computed prefix. `sum` is the log's checksum up to the same index.
     store: Store,
     sum: u32,
 }
@@ -103,7 +107,7 @@ impl SnapshotChecker {
     pub fn check(&mut self, node: NodeId, meta: SnapshotMeta, committed: &[Entry]) -> CheckResult {
         let index = meta.last.index;
         if committed.get(index as usize - 1).is_none_or(|entry| entry.id != meta.last) {
-            return fail("snapshots", format!("{node} has one through {}, which is not committed", meta.last));
+            return fail("snapshots", format!("{node} has a snapshot through {}, which is not committed", meta.last));
         }
         if !self.expected.contains_key(&index) {
             if self.store.last_applied() > index {
@@ -115,12 +119,12 @@ impl SnapshotChecker {
             }
             match snapshot::write(&self.store, meta.last, self.sum, &mut std::io::sink()) {
                 Ok(expected) => self.expected.insert(index, expected),
-                Err(error) => return fail("snapshots", format!("cannot be written: {error}")),
+                Err(error) => return fail("snapshots", format!("cannot encode the expected snapshot: {error}")),
             };
         }
         let expected = self.expected[&index];
         if expected != meta {
-            return fail("snapshots", format!("{node} has {meta:?}, the committed log gives {expected:?}"));
+            return fail("snapshots", format!("{node} has {meta:?}, but the committed log gives {expected:?}"));
         }
         Ok(())
     }

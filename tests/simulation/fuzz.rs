@@ -1,6 +1,7 @@
-//! The nodes of a story are honest. A message that can be read but that no node would send must do no harm, either.
-//! Both peers of node_1 send everything that the wire allows, at random, with disks that come and go, snapshots that
-//! are made and sent, and restarts. These tests call the algorithm directly, as a user of the library does.
+//! Fuzzes one node with messages that are well-formed, but that no correct peer would send.
+//!
+//! Both peers of node_1 send random messages with changing disk ids, while node_1 takes and receives snapshots and
+//! restarts. These tests call the algorithm directly, as a user of the library does.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -32,7 +33,7 @@ fn from_node_2(body: Body) -> Input {
     Input::Message { from: hello(NODE_2, DiskId(2)), message: Message { term: 1, body } }
 }
 
-/// A node, its disk as a start after a crash would read it, and the snapshot on it.
+/// A node, with the persistent state and the snapshot that it would recover after a crash.
 struct TestNode {
     raft: Raft,
     now: Duration,
@@ -41,7 +42,7 @@ struct TestNode {
     config: Config,
     /// The requests that have a result.
     result: BTreeSet<Token>,
-    /// If set, it collects the reports of finished syncs, which a caller with a disk thread would deliver later.
+    /// If set, sync completions are collected here and delivered later, as by a separate disk thread.
     delayed_syncs: Option<Vec<Input>>,
 }
 
@@ -84,13 +85,13 @@ impl TestNode {
         assert_eq!(self.raft.log().last(), self.disk.last());
     }
 
-    /// Carries out all that the step wants. Returns what became of the refused requests.
+    /// Feeds the inputs to the node, and performs all resulting effects. Returns the reasons for refused requests.
     fn step(&mut self, rng: &mut Random, mut inputs: Vec<Input>) -> Vec<Refusal> {
         let mut refusals = Vec::new();
         while !inputs.is_empty() {
             let (_, unsynced) = self.raft.step(self.now, std::mem::take(&mut inputs)).split_at_sync();
             for record in unsynced.batch().iter().flat_map(|batch| &batch.records) {
-                self.disk.apply(record.clone()).expect("what is written can be read");
+                self.disk.apply(record.clone()).expect("the node must write valid records");
             }
             let mut applied = None;
             for effect in unsynced.after_sync() {
@@ -109,7 +110,10 @@ impl TestNode {
                     }
                     Effect::Apply(committed) => {
                         let index = committed.entry.id.index;
-                        assert!(applied.replace(index).is_none_or(|before| before + 1 == index), "{index}");
+                        assert!(
+                            applied.replace(index).is_none_or(|before| before + 1 == index),
+                            "{index} is applied out of order"
+                        );
                     }
                     Effect::StoreChunk(chunk) => inputs.push(random_store_result(rng, &chunk)),
                     Effect::Refuse(_, refusal) => refusals.push(refusal),
@@ -129,7 +133,7 @@ impl TestNode {
         self.step(rng, inputs);
     }
 
-    /// Makes a snapshot of what is committed, if it has anything new.
+    /// Takes a snapshot at a random committed index, if any committed entry is not in a snapshot yet.
     fn compact(&mut self, rng: &mut Random) {
         self.finish_syncs(rng);
         let (base, commit) = (self.raft.log().base().index, self.raft.commit_index());
@@ -137,19 +141,19 @@ impl TestNode {
             return;
         }
         let index = base + 1 + rng.below(commit - base);
-        let last = self.raft.log().id(index).expect("it is committed");
+        let last = self.raft.log().id(index).expect("a committed entry must be in the log");
         let meta = SnapshotMeta { last, sum: self.raft.log().checksum(index), bytes: 10, crc: index as u32 };
         assert!(!self.raft.opening_records(index).is_empty());
         self.disk.compact(last, meta.sum);
         let older = self.snapshot.replace(meta);
         self.step(rng, vec![Input::SnapshotMade { meta }]);
-        // The report about an older one may come late.
+        // The notification for an older snapshot may arrive late.
         self.step(rng, older.map(|meta| Input::SnapshotMade { meta }).into_iter().collect());
         assert_eq!((self.raft.log().base(), self.raft.snapshot()), (last, Some(meta)));
     }
 }
 
-/// A piece of a snapshot is stored, or the snapshot is whole, or broken.
+/// Returns a random result of storing a snapshot chunk: an error, a stored chunk, or a complete snapshot.
 fn random_store_result(rng: &mut Random, chunk: &StoreChunk) -> Input {
     let (meta, through) = (chunk.meta, chunk.offset + chunk.data.len() as u64);
     let disk = Disk { id: DiskId(30 + rng.below(3)), since: id(1 + rng.below(9), 1) };
@@ -274,7 +278,7 @@ fn arbitrary_peer_messages_cause_no_panic() {
             snapshots_installed += u64::from(node.raft.log().base() > base);
         }
     }
-    // The runs have reached the important places.
+    // Make sure that the random inputs often reach leadership and both kinds of snapshot.
     let has_coverage = steps_as_leader > 2 * runs && snapshots_installed > runs && snapshots_taken > runs / 5;
     assert!(
         has_coverage,
@@ -282,7 +286,7 @@ fn arbitrary_peer_messages_cause_no_panic() {
     );
 }
 
-/// What waits for a majority is limited by its memory, not by its text: a thousand empty strings take 48 KiB.
+/// The limit applies to the memory of uncommitted entries, not to their text: a thousand empty strings take 48 KiB.
 #[test]
 fn leader_without_majority_limits_uncommitted_memory() {
     let mut rng = Random::from_seed(0);

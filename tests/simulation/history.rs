@@ -1,31 +1,31 @@
-//! Is there an order of the requests for one key that explains all answers to them?
+//! A linearizability checker (Herlihy & Wing 1990) for the history of one key, whose value is a list of strings.
 //!
-//! Linearizability (Herlihy & Wing 1990), decided as in Wing & Gong 1993 with the memory of Lowe 2017. This checker
-//! knows only calls and returns, requests and answers, and nothing of terms, indexes or logs. It tries the orders that
-//! respect real time, one operation after the other. It never tries the same set of operations with the same list
-//! twice. Short histories only.
+//! It uses the search of Wing & Gong 1993 with the memoisation of Lowe 2017. Its only input is the clients' requests
+//! and replies with their times; it uses no terms, indexes or logs. It builds the orders that respect real time one
+//! operation at a time, and never visits the same set of operations with the same value twice. It is suitable only for
+//! short histories.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Operations of one history at the most.
+/// The maximum length of a history. Sets of operations are stored as the bits of a `u64`.
 pub const MAX_OPERATIONS: usize = 64;
-/// Attempts before the result is "undecided".
+/// The search gives up with `Verdict::Undecided` after visiting this many states.
 const MAX_ATTEMPTS: usize = 200_000;
 
 pub type List = Vec<Arc<str>>;
 
-/// An operation's request, and a read's answer. (All answers to a write say the same.)
+/// The values of a write, or the result of a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Put(List),
     Append(List),
-    /// `None`: there is no such key.
+    /// The result is `None` if the key does not exist.
     Read(Option<List>),
 }
 
-/// One operation: the times of its call and its answer, on one clock. Without an answer it may take effect at any time
-/// after its call, or never.
+/// An operation with the times of its request and its reply, on a global clock. An operation without a reply may take
+/// effect at any time after its request, or never.
 #[derive(Clone, Debug)]
 pub struct Operation {
     pub invoked_at: u64,
@@ -37,11 +37,11 @@ pub struct Operation {
 pub enum Verdict {
     Linearizable,
     NotLinearizable,
-    /// Too many orders to try.
+    /// There are too many orders to try.
     Undecided,
 }
 
-/// Tries to explain the history of a key that was missing at first. All writes bring different strings.
+/// Checks the history of a key that does not exist initially. No string may be written twice.
 pub fn check(history: &[Operation]) -> Verdict {
     if history.len() > MAX_OPERATIONS {
         return Verdict::Undecided;
@@ -57,8 +57,9 @@ pub fn check(history: &[Operation]) -> Verdict {
     }
 }
 
-/// When the operation probably took effect: where a read shows it, or else before its answer. A good guess saves
-/// attempts; a wrong one only costs some.
+/// Estimates when an operation took effect, as a sort key. For a write, this is the reply time of the first read that
+/// returned its value, and the value's position in that list. Without such a read, it is the write's own reply time.
+/// The estimate affects only the speed of the search.
 fn estimate_position(history: &[Operation], operation: &Operation) -> (u64, usize) {
     let (Action::Put(values) | Action::Append(values)) = &operation.action else { return (operation.invoked_at, 0) };
     let observations = history.iter().filter_map(|other| match &other.action {
@@ -71,7 +72,7 @@ fn estimate_position(history: &[Operation], operation: &Operation) -> (u64, usiz
     observations.min().unwrap_or((operation.returned_at.unwrap_or(u64::MAX), 0))
 }
 
-/// The writes whose strings a read returned, as a set of bits.
+/// Returns the writes whose strings `read` returned, as a bit set.
 fn writers_of(history: &[Operation], read: &Operation) -> u64 {
     let Action::Read(Some(list)) = &read.action else { return 0 };
     let is_writer = |operation: &Operation| match &operation.action {
@@ -86,7 +87,8 @@ fn writers_of(history: &[Operation], read: &Operation) -> u64 {
 enum Value {
     Missing,
     List(List),
-    /// A list that no later read will see, nor any list that grows from it.
+    /// A list that no remaining read returns, even as a prefix. Treating all such lists as one value shrinks the
+    /// search.
     Unobserved,
 }
 
@@ -94,16 +96,16 @@ struct Search<'a> {
     history: &'a [Operation],
     /// The order in which the operations are tried.
     order: Vec<usize>,
-    /// For each read, [`writers_of`] it.
+    /// The result of [`writers_of`] for each operation.
     writers: Vec<u64>,
-    /// The set of operations that are done, as bits, and the value after them.
+    /// The visited states: a bit set of the placed operations, and the value after them.
     visited: HashSet<(u64, Value)>,
 }
 
 impl Search<'_> {
-    /// Is there an explanation for the rest, if the operations in `placed` have left `value`?
+    /// Returns true if the remaining operations can be ordered after those in `placed`, which have produced `value`.
     fn can_linearize(&mut self, mut placed: u64, value: Value) -> bool {
-        // A read that fits here can be placed here: it changes nothing, and makes room for others.
+        // Placing a matching read at once is always safe: it changes nothing, and may allow more candidates.
         while let Some(i) = self.candidates(placed).find(|i| self.is_matching_read(*i, &value)) {
             placed |= 1 << i;
         }
@@ -136,8 +138,9 @@ impl Search<'_> {
         }
     }
 
-    /// The value for the reads that still have to come: `None` if one of them can no longer fit. A read with a string
-    /// that is already there must have grown from this list, because no string is written twice.
+    /// Returns `None` if a remaining read can no longer match. Otherwise returns `value`, or `Unobserved` if no such
+    /// read depends on it. No string is written twice, so a read that contains a placed write must start with this
+    /// list.
     fn prune(&self, placed: u64, value: Value) -> Option<Value> {
         let mut is_observed = false;
         for (i, operation) in self.history.iter().enumerate().filter(|(i, _)| placed & (1 << i) == 0) {
@@ -152,7 +155,7 @@ impl Search<'_> {
         Some(if is_observed || value == Value::Missing { value } else { Value::Unobserved })
     }
 
-    /// The operations that may come next: those that were called before any waiting one was answered.
+    /// Returns the operations that may be placed next: those invoked before any unplaced operation returned.
     fn candidates(&self, placed: u64) -> impl Iterator<Item = usize> {
         let is_unplaced = move |i: &usize| placed & (1 << i) == 0;
         let all = self.order.iter().copied();
@@ -169,7 +172,8 @@ mod tests {
         words.split_whitespace().map(Arc::from).collect()
     }
 
-    /// One operation in a line: `put`, `append` or `read` with its strings, from its call to its return.
+    /// Checks a history of `(invoked_at, returned_at, operation)`. A return time of 0 means no reply. The operation is
+    /// `put`, `append` or `read` followed by its strings, or `missing` for a read that finds no key.
     fn check_lines(lines: &[(u64, u64, &str)]) -> Verdict {
         let operation = |(invoked_at, returned_at, text): &(u64, u64, &str)| {
             let (kind, words) = text.split_once(' ').unwrap_or((text, ""));
@@ -190,15 +194,15 @@ mod tests {
             &[],
             &[(1, 2, "missing"), (3, 4, "put a"), (5, 6, "read a")],
             &[(1, 2, "append a"), (3, 4, "append b"), (5, 6, "read a b")],
-            // Concurrent writes in either order; a read shows which.
+            // Concurrent writes may take effect in either order.
             &[(1, 9, "append a"), (2, 8, "append b"), (10, 11, "read b a")],
             &[(1, 9, "append a"), (2, 8, "put b"), (10, 11, "read b")],
             // A read during a write may see it or not.
             &[(1, 9, "put a"), (2, 3, "missing"), (4, 5, "read a"), (6, 7, "read a")],
-            // Without an answer: done late, or never.
+            // A write without a reply may take effect late, or never.
             &[(1, 0, "put a"), (2, 3, "missing"), (4, 5, "put b"), (6, 7, "read a")],
             &[(1, 0, "put a"), (2, 3, "put b"), (4, 5, "read b")],
-            // An empty list is a list.
+            // A key can hold an empty list.
             &[(1, 2, "put a"), (3, 4, "put"), (5, 6, "read"), (7, 8, "append b"), (9, 10, "read b")],
         ];
         for lines in histories {
@@ -209,23 +213,23 @@ mod tests {
     #[test]
     fn rejects_non_linearizable_histories() {
         let histories: &[&[(u64, u64, &str)]] = &[
-            // Stale: a read misses an acknowledged write.
+            // A stale read misses an acknowledged write.
             &[(1, 2, "put a"), (3, 4, "missing")],
             &[(1, 2, "put a"), (3, 4, "put b"), (5, 6, "read a")],
-            // Back in time: the later read sees less.
+            // A later read returns an older value than an earlier read.
             &[(1, 9, "put a"), (2, 3, "read a"), (4, 5, "missing")],
             &[(1, 0, "append a"), (2, 3, "read a"), (4, 5, "missing")],
-            // From the future: the write was called after the read had returned.
+            // A read returns a write that was invoked after the read had returned.
             &[(1, 2, "read a"), (3, 4, "put a")],
-            // Out of thin air.
+            // A read returns a value that was never written.
             &[(1, 2, "put a"), (3, 4, "read z")],
-            // Lost, doubled, turned round.
+            // An append is lost, duplicated or reordered.
             &[(1, 2, "append a"), (3, 4, "append b"), (5, 6, "read b")],
             &[(1, 2, "append a"), (3, 4, "read a a")],
             &[(1, 2, "append a"), (3, 4, "append b"), (5, 6, "read b a")],
-            // Two readers that saw two orders.
+            // Two reads imply different orders of the same writes.
             &[(1, 9, "put a"), (1, 9, "put b"), (10, 11, "read a"), (12, 13, "read b")],
-            // An empty list is not a missing one.
+            // A key with an empty list is reported as missing.
             &[(1, 2, "put"), (3, 4, "missing")],
         ];
         for lines in histories {

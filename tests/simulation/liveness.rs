@@ -1,31 +1,37 @@
-//! The end of a run: the faults stop, and now the cluster must make progress.
-//! First only a majority comes back, then all nodes. Each time the cluster must elect a leader, answer all waiting
-//! clients, bring one more append to every node, and serve one more read, all within a limited time. At last, with
-//! pre-vote and check-quorum, some links are cut for good. If one node still has a majority around it that could vote
-//! for it, the cluster must go on (Cloudflare's outage of 2020 was a cluster that did not).
+//! The liveness check at the end of a simulation run: the faults stop, and the cluster must make progress.
+//!
+//! First only a majority runs, and then all nodes. Each time, the cluster must elect a leader, reply to all waiting
+//! clients, replicate one more append to every running node, and serve one more read, all within a timeout.
+//!
+//! Finally, if pre-vote and check-quorum are enabled, some links are cut permanently. If any node can still reach a
+//! majority that could vote for it, the cluster must remain available (unlike in Cloudflare's outage of 2020).
+//!
+//! A node that has lost its disk is untrusted until it is *readmitted*. A *foreign* disk belongs to another cluster.
 
 use super::checker::{CheckResult, fail};
 use super::disk::SimDisk;
 use super::profile::{ELECTION_TIMEOUT, Fault, Micros, pick};
 use super::world::{NodeTask, SimEvent, World};
 
-/// How long a healthy cluster may take: many elections, because votes may split.
+/// The time that a healthy cluster has to make progress. It allows for many elections, because votes may split.
 pub const PROGRESS_TIMEOUT: Micros = 60 * ELECTION_TIMEOUT.1;
 
 impl World {
+    /// Stops the faults, checks liveness, and runs the final safety checks.
     pub fn finish(&mut self) -> CheckResult {
         self.profile.heal();
         self.workload.stopped = true;
         while self.remove_one_foreign_disk() {}
         let trusted = self.trusted_nodes();
-        // Any majority, in any order.
+        // Choose a random majority by shuffling.
         let mut majority = trusted.clone();
         for i in (1..majority.len()).rev() {
             majority.swap(i, self.rng.below(i as u64 + 1) as usize);
         }
         majority.truncate(self.checker.majority());
-        self.note(format!("the faults stop; up are {:?}", majority.iter().map(|n| n + 1).collect::<Vec<_>>()));
-        // A majority can go on alone if its members trust each other, and have all that one of them is missing.
+        self.note(format!("the faults stop; running nodes: {:?}", majority.iter().map(|n| n + 1).collect::<Vec<_>>()));
+        // A majority can make progress alone if its members trust each other, and can restore each other's lost
+        // entries.
         if self.trust_each_other(&majority) && self.can_repair_each_other(&majority) {
             self.check_progress(&majority)?;
         }
@@ -42,21 +48,20 @@ impl World {
         self.checker.finish()
     }
 
-    /// No disk is lost, and each of these nodes would trust all nodes with their present disks.
+    /// Returns true if no disk is lost, and each of `members` trusts the current disks of all nodes.
     fn trust_each_other(&self, members: &[usize]) -> bool {
         let disks = || members.iter().map(|n| &self.disks[*n]);
         let none_lost = self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty();
         none_lost && disks().any(SimDisk::has_cluster_id) && disks().all(|disk| disk.trusts_disk_ids(&self.disks))
     }
 
-    /// The nodes whose disks are trusted.
     fn trusted_nodes(&self) -> Vec<usize> {
         let untrusted = self.checker.disk_tracker.untrusted_nodes(&self.disks);
         (0..self.nodes.len()).filter(|n| !untrusted.contains(n)).collect()
     }
 
-    /// Starts these nodes and keeps the others down. If these are all nodes, a node with a lost disk must be
-    /// readmitted, and get everything that the others have.
+    /// Runs only `members`, and waits until they have converged. If they are the whole cluster, any node with a lost
+    /// disk must also be readmitted and catch up.
     fn check_progress(&mut self, members: &[usize]) -> CheckResult {
         let is_whole_cluster = members.len() == self.nodes.len();
         for n in 0..self.nodes.len() {
@@ -81,7 +86,7 @@ impl World {
         let deadline = self.now + PROGRESS_TIMEOUT;
         while !self.has_converged(members) {
             if self.now > deadline {
-                // A Readmit that was under way has come since: only all nodes together can resolve it.
+                // A delayed readmission request has arrived in the meantime. Only the whole cluster can resolve it.
                 if !is_whole_cluster && !self.trust_each_other(members) {
                     return Ok(());
                 }
@@ -97,8 +102,8 @@ impl World {
         Ok(())
     }
 
-    /// All nodes are equal. Now some links are cut for good, and perhaps one node starts with a disk of another
-    /// cluster; does the rest go on?
+    /// Cuts some links of a converged cluster permanently, and sometimes gives one node a foreign disk. Checks that the
+    /// clients still get replies if progress is possible.
     fn check_progress_with_cut_links(&mut self) -> CheckResult {
         if pick(&mut self.rng, &[true, false, false]) {
             self.toggle_foreign_disk();
@@ -111,7 +116,7 @@ impl World {
             let fault = pick(&mut self.rng, &faults);
             self.cut_links(fault);
         }
-        self.note(format!("these links are cut for good: {}", self.network.describe_cuts()));
+        self.note(format!("these links are cut permanently: {}", self.network.describe_cuts()));
         self.refresh_connections();
         self.workload.queue_final_requests(&mut self.rng);
         let deadline = self.now + PROGRESS_TIMEOUT;
@@ -131,9 +136,10 @@ impl World {
         Ok(())
     }
 
-    /// Can a node exchange messages with a majority that could vote for it? The only node with a majority around it may
-    /// lack an entry that one of them has. Then Raft stops (Omni-Paxos calls this the quorum-loss scenario), and a
-    /// recent leader may have left such an entry.
+    /// Returns true if some node can exchange messages with a majority that could vote for it.
+    ///
+    /// Connectivity alone is not enough. The only node that reaches a majority may lack an entry that a recent leader
+    /// left on one of the voters. Raft then makes no progress (Omni-Paxos calls this the quorum-loss scenario).
     fn is_progress_possible(&self, trusted: &[usize]) -> bool {
         let last = |n: usize| self.nodes[n].raft().map(|raft| raft.log().last());
         let could_vote_for = |voter: usize, n: usize| {
@@ -144,7 +150,7 @@ impl World {
         trusted.iter().any(|n| votes(n) >= self.checker.majority())
     }
 
-    /// Does every node have everything, and know it?
+    /// Returns true if there is a leader, no client is waiting, and all `members` have applied all committed entries.
     fn has_converged(&self, members: &[usize]) -> bool {
         let committed = self.checker.committed.len() as u64;
         let is_caught_up = |n: &usize| {
@@ -157,7 +163,7 @@ impl World {
     }
 
     fn describe_nodes(&self, members: &[usize]) -> String {
-        let mut parts = vec![format!("{} are committed", self.checker.committed.len())];
+        let mut parts = vec![format!("{} entries are committed", self.checker.committed.len())];
         parts.extend(members.iter().map(|n| match self.nodes[*n].raft() {
             Some(raft) => {
                 let (id, role, term, last) = (self.nodes[*n].id, raft.role(), raft.current_term(), raft.log().last());
@@ -166,7 +172,7 @@ impl World {
             None => format!("{} is down", self.nodes[*n].id),
         }));
         if !self.workload.all_answered() {
-            parts.push("a client waits".to_owned());
+            parts.push("a client is waiting".to_owned());
         }
         parts.join("; ")
     }

@@ -1,5 +1,5 @@
-//! The bugs marked "loop" in `bugs.rs`. They change the recorded operations of an iteration before these are replayed,
-//! so the raft loop needs no code for them.
+//! The deliberate bugs that are tagged "Loop" in `bugs.rs`. They change the recorded I/O operations of an iteration
+//! before the simulation performs them, so the raft loop needs no code for these bugs.
 
 use super::bugs::Mutant;
 use super::io::{Operation, SimIo};
@@ -30,7 +30,7 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
             (Mutant::AckOwnLastIndex, Operation::Send(_, Message { body: Body::Matched { index, .. }, .. }, _)) => {
                 *index = raft.log().last().index;
             }
-            // The skipped sync completes before the next write.
+            // A new sync is about to start, so the sync that was skipped earlier completes now.
             (Mutant::UnsyncedSelfAck, operation @ Operation::SyncStatus(Some(_))) => *operation = Operation::Sync,
             (Mutant::RotationDropsEntries, Operation::Rotate(opening)) => {
                 opening.retain(|record| !matches!(record, Record::Entry(_)));

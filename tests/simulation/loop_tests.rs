@@ -11,7 +11,7 @@ use crate::node::limits::{GROUP_COMMIT_DELAY, GROUP_COMMIT_THRESHOLD};
 use crate::session::change::Change;
 use crate::text::random::Random;
 
-/// 3.1 to 3.5 s with the lab's timers, so that two syncs take longer than the minimum election timeout.
+/// Equivalent to 3.1 to 3.5 s with the default timers, so two syncs take longer than the minimum election timeout.
 const SLOW_SYNC: (Micros, Micros) = (31 * MS, 35 * MS);
 
 /// Returns an idle cluster of three nodes, and its leader.
@@ -31,13 +31,13 @@ fn idle_cluster(seed: u64) -> (World, usize) {
     world.workload.stopped = true;
     world.add_real_client();
     run_for(&mut world, 5 * ELECTION_TIMEOUT.1);
-    let leader = world.leader().expect("a leader is elected");
+    let leader = world.leader().expect("no leader was elected");
     (world, leader)
 }
 
 fn run_for(world: &mut World, duration: Micros) {
     let end = world.now + duration;
-    // An event at the end keeps the time from jumping past it.
+    // Schedule an event at `end`, so that the simulated time does not jump past it.
     world.schedule_client_wakeup(0, duration);
     while world.now < end {
         world.step().unwrap();
@@ -110,7 +110,10 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
     (0..100).for_each(|_| append(&mut world, leader, 10 * MS));
 
     let lines: Vec<_> = world.trace.events().filter(|event| event.node == world.nodes[follower].id).collect();
-    let redirect = lines.iter().position(|event| event.to_string().contains("redirected")).expect("a redirect");
+    let redirect = lines
+        .iter()
+        .position(|event| event.to_string().contains("redirected"))
+        .expect("the follower logged no redirect");
     let appends = lines[..redirect].iter().filter(|event| matches!(event.fact, Fact::Append { .. }));
     // The lines of one step, and so of one sync, have the same time.
     assert_eq!(appends.map(|event| event.at).collect::<BTreeSet<_>>().len(), 2);
@@ -123,15 +126,15 @@ fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
     (world.profile.snapshot_time, world.profile.eager_snapshots) = ((0, 0), true);
     append(&mut world, leader, 50 * MS);
     world.profile.eager_snapshots = false;
-    let (number, meta) = snapshot(&world).expect("a snapshot");
+    let (number, meta) = snapshot(&world).expect("the leader took no snapshot");
 
-    // Each verification fails, and no snapshot fits. The log does not grow.
+    // Every verification of a snapshot now fails, and the disk has no room for a new one. No entries are appended.
     world.profile.snapshot_failure_rate = 1000;
     world.nodes[leader].queue(Incoming::SnapshotUnreadable(meta));
     run_for(&mut world, 1000 * MS);
     assert!(
         world.disks[leader].last_file_number() <= number + 4,
-        "each attempt adds a log file, so they must back off"
+        "each attempt adds a log file, so retries must back off"
     );
     assert_eq!(snapshot(&world), Some((number, meta)));
     world.profile.snapshot_failure_rate = 0;

@@ -1,4 +1,4 @@
-//! The links between the nodes: which are cut, and when a message arrives, if it does.
+//! The simulated network between the nodes: cut links, and the loss, duplication and delay of messages.
 
 use std::ops::Range;
 
@@ -7,20 +7,20 @@ use crate::types::NodeId;
 
 use super::profile::{Micros, Profile, between, chance, pick};
 
-/// The most messages under way from one node to another; a sender's queue drops the rest.
+/// The maximum number of messages in flight on one link. Further messages are dropped, as by a full send queue.
 const MAX_IN_FLIGHT: usize = 128;
 
-/// The links, each direction separately.
+/// The state of all links. A link is one direction between two nodes, and the vectors are indexed by [`Network::link`].
 #[derive(Debug)]
 pub struct Network {
     size: usize,
     cut: Vec<bool>,
     pub in_flight: Vec<usize>,
-    /// When the last message of each link arrives.
+    /// The arrival time of the latest message on each link.
     last_arrival: Vec<Micros>,
-    /// Until when most messages are lost.
+    /// Until this time, three in four messages are lost.
     pub heavy_loss_until: Micros,
-    /// For each link: the time in which messages take longer, and by how much.
+    /// For each link, a period and the extra delay of the messages that are sent during it.
     extra_delays: Vec<(Range<Micros>, Micros)>,
 }
 
@@ -50,12 +50,12 @@ impl Network {
         self.cut[link] = true;
     }
 
-    /// Messages from one node to another take longer in this time.
+    /// Adds `extra_delay` to the messages that are sent on this link during `period`.
     pub fn add_delay(&mut self, from: usize, to: usize, period: Range<Micros>, extra_delay: Micros) {
         self.extra_delays[from * self.size + to] = (period, extra_delay);
     }
 
-    /// Cuts both directions between any two nodes that may not hear each other.
+    /// Cuts both directions between two nodes unless `is_connected` holds for them, in either order.
     pub fn keep_links(&mut self, is_connected: impl Fn(usize, usize) -> bool) {
         for a in 0..self.size {
             for b in 0..self.size {
@@ -66,7 +66,7 @@ impl Network {
         }
     }
 
-    /// The cut links, in words.
+    /// Lists the cut links, for example `1>2 2>1`.
     pub fn describe_cuts(&self) -> String {
         let all = (0..self.size).flat_map(|a| (0..self.size).map(move |b| (a, b)));
         let cut = all.filter(|(a, b)| self.cut[a * self.size + b]);
@@ -80,7 +80,7 @@ impl Network {
         self.extra_delays.fill((0..0, 0));
     }
 
-    /// The delay of each copy of a message: no copy, one or two.
+    /// Returns the delay of each delivered copy of a message: none if it is lost, and two if it is duplicated.
     pub fn delivery_delays(
         &mut self,
         (from, to): (NodeId, NodeId),
@@ -105,7 +105,7 @@ impl Network {
     }
 }
 
-/// How long one message takes.
+/// Returns a random delay for one message.
 pub fn delay(profile: &Profile, rng: &mut Random) -> Micros {
     match chance(rng, profile.straggler_rate) {
         true => between(rng, (profile.delay.0, profile.max_straggler_delay.max(profile.delay.1))),
@@ -113,14 +113,14 @@ pub fn delay(profile: &Profile, rng: &mut Random) -> Micros {
     }
 }
 
-/// Two groups at random, neither empty: for each node, whether it is in the first group.
+/// Splits the nodes into two non-empty groups. Returns, for each node, whether it is in the first group.
 pub fn random_partition(size: usize, rng: &mut Random) -> Vec<bool> {
     let mut in_first_group: Vec<bool> = (0..size).map(|_| rng.below(2) == 0).collect();
     let chosen = rng.below(size as u64) as usize;
     if in_first_group.iter().all(|flag| *flag == in_first_group[0]) {
         in_first_group[chosen] = !in_first_group[chosen];
     }
-    // Now and then the classic: the smallest minority with the leader in it.
+    // In a third of the cases, the first group is small: one node of three, or two nodes of a larger cluster.
     if size >= 3 && pick(rng, &[false, false, true]) {
         in_first_group = (0..size).map(|node| node == chosen || node == (chosen + 1) % size && size > 3).collect();
     }

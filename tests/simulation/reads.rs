@@ -1,25 +1,28 @@
-//! What clients read, and whether it is linearizable (Herlihy & Wing 1990).
+//! Checks that the reads of simulated clients are linearizable (Herlihy & Wing 1990).
 //!
-//! All changes go through one log, and each answer names an entry. That makes it cheap to judge a whole run, all keys
-//! together. A read returns the state after some prefix of the committed log. Its answer narrows the prefix to an
-//! interval: from the entry that last changed the list to the entry before its next change. A run is linearizable if
-//! and only if each read can get a prefix in its interval so that in real time
+//! Each key holds a list of strings. The *log key* (`LOG_KEY`) is append-only, and has its own read request.
 //!
-//! 1. a read's prefix holds each write that was answered before the read was called;
-//! 2. and is not shorter than that of a read that was answered before it was called;
-//! 3. a write comes after the prefix of each read that was answered before it was called,
-//! 4. and after each write that was answered before it was called.
+//! All writes go through one replicated log, and each reply names an entry, so a whole run can be checked cheaply for
+//! all keys together. A read returns the state after some prefix of the committed log. Its reply narrows that prefix to
+//! an interval: from the entry that last changed the list to the entry before its next change. Say that operation A
+//! *precedes* B if A returned before B was invoked. A run is linearizable if and only if each read can be assigned a
+//! prefix in its interval such that:
 //!
-//! *If:* order the operations by prefix; at equal prefixes first the write that ends it, then the reads in the order of
-//! their calls. Then each read sees exactly the writes before it, and 1 to 4 say that no operation comes before one
-//! that was answered before it was called. *Only if:* an order that explains the run gives each read the writes before
-//! it as its prefix, and 1 to 4 are real time.
+//! 1. A read's prefix contains every write that precedes the read.
+//! 2. A read's prefix is at least as long as that of every read that precedes it.
+//! 3. A write's entry comes after the prefix of every read that precedes the write.
+//! 4. A write's entry comes after that of every write that precedes it.
 //!
-//! All limits on a prefix, except the end of its interval, are lower limits, or concern later writes. So give each read
-//! the shortest prefix that its call allows. That is one number, [`Reads::min_index`]: the highest entry that any client
-//! had heard of by then. If that fails any other choice fails too.
+//! *If:* sort the operations by prefix. For equal prefixes, put the write that ends the prefix first, and then the
+//! reads in order of invocation. Each read then sees exactly the writes before it, and by 1 to 4 the order respects
+//! real time. *Only if:* given a linearization, assign each read the writes before it as its prefix. Conditions 1 to 4
+//! then follow from the real-time order.
 //!
-//! `history` judges each key once more, alone, and knows nothing of all this.
+//! Apart from the end of its interval, a read's prefix has only lower bounds, and a shorter prefix only weakens the
+//! conditions on later operations. So the check assigns each read the shortest possible prefix: if that fails, every
+//! choice fails. The lower bound is one number, [`Reads::min_index`], at the time the read is invoked.
+//!
+//! `history.rs` checks each key again with an independent algorithm.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -31,27 +34,26 @@ use crate::wire::client::{Answer, Request};
 use super::checker::{CheckResult, Checker, Failure, fail};
 use super::history::{self, Action, List, Operation, Verdict};
 
-/// Keys that are in use at the same time.
+/// The number of keys in use at the same time.
 const KEYS: u64 = 3;
-/// The most operations on a key before another one replaces it: histories must stay short.
+/// A key is replaced by a new one after this many operations, to keep its history short.
 const OPERATIONS_PER_KEY: u64 = 16;
 
-/// A read that was sent.
+/// A read that has no reply yet.
 #[derive(Clone, Debug)]
 pub struct PendingRead {
     pub key: Arc<str>,
-    /// For the lab's log: read from this index on.
+    /// The first requested index, for a read of the log key.
     pub from: Index,
     min_index: Index,
     invoked_at: u64,
 }
 
-/// The content of a node's store.
 #[derive(Clone, Debug)]
 pub enum ReadResult {
-    /// The list, and the entry that last changed it; `None` if there is no such key.
+    /// The entry that last changed the list, and the list. `None` if the key does not exist.
     List(Option<(EntryId, List)>),
-    /// The lab's log from [`PendingRead::from`] on.
+    /// The strings of the log key, starting at [`PendingRead::from`].
     Log(Vec<(EntryId, Arc<str>)>),
 }
 
@@ -65,7 +67,7 @@ impl PendingRead {
 }
 
 impl ReadResult {
-    /// Reads the lines of a page. Simulated lists are short, so one page has all.
+    /// Parses the lines of a reply. Simulated lists are short, so they always fit on one page of results.
     pub fn parse(lines: &[Answer]) -> Result<ReadResult, Failure> {
         let (mut entries, mut values) = (Vec::new(), List::new());
         for line in lines {
@@ -80,22 +82,22 @@ impl ReadResult {
                 _ => break,
             }
         }
-        fail("one answer", format!("a read is answered {lines:?}"))
+        fail("one answer", format!("unexpected reply to a read: {lines:?}"))
     }
 }
 
 #[derive(Default)]
 pub struct Reads {
-    /// The highest entry that any client has heard of, or that a read must have seen.
+    /// The highest index of any acknowledged write, or of the prefix of any completed read.
     pub min_index: Index,
-    /// The highest entry of the lab's log that any client has heard of.
+    /// The highest index of a string of the log key that any client has seen.
     min_log_index: Index,
-    /// Counts calls and returns.
+    /// A logical clock that ticks at each invocation and reply.
     clock: u64,
     histories: BTreeMap<Arc<str>, Vec<Operation>>,
-    /// Every change, with its place in a history; `None` if it belongs to the lab's log.
+    /// For each write number, its key and its position in that key's history. `None` for a write to the log key.
     writes: HashMap<u64, Option<(Arc<str>, usize)>>,
-    /// How many operations each key, and the earlier keys in its place, have had.
+    /// The number of operations in each key slot. It determines the slot's current key.
     operation_counts: [u64; KEYS as usize],
 }
 
@@ -105,7 +107,7 @@ impl Reads {
         self.clock
     }
 
-    /// The key of the next operation.
+    /// Returns a random key for the next operation.
     pub fn next_key(&mut self, rng: &mut Random) -> Arc<str> {
         let slot = rng.below(KEYS);
         let count = &mut self.operation_counts[slot as usize];
@@ -113,7 +115,7 @@ impl Reads {
         format!("key {}", *count / OPERATIONS_PER_KEY * KEYS + slot).into()
     }
 
-    /// A change is called.
+    /// Records the invocation of the write with this number.
     pub fn begin_write(&mut self, number: u64, command: &Command) {
         let invoked_at = self.tick();
         let Some(write) = as_key_write(command) else {
@@ -129,7 +131,7 @@ impl Reads {
         history.push(Operation { invoked_at, returned_at: None, action });
     }
 
-    /// A change is answered with "ok".
+    /// Records that the write with this number was acknowledged as entry `id`.
     pub fn complete_write(&mut self, number: u64, id: EntryId) {
         let now = self.tick();
         self.min_index = self.min_index.max(id.index);
@@ -142,19 +144,19 @@ impl Reads {
         }
     }
 
-    /// A read is called.
+    /// Chooses a key to read, and records the invocation.
     pub fn begin_read(&mut self, rng: &mut Random) -> PendingRead {
         let key = if rng.below(3) == 0 { LOG_KEY.into() } else { self.next_key(rng) };
         PendingRead { key, from: self.min_log_index, min_index: self.min_index, invoked_at: self.tick() }
     }
 
-    /// A read is answered.
+    /// Records and checks the result of a read.
     pub fn complete_read(&mut self, read: PendingRead, result: ReadResult, checker: &Checker) -> CheckResult {
         let returned_at = self.tick();
         let last_change = match &result {
             ReadResult::Log(strings) => {
                 if read.from > 0 && strings.first().is_none_or(|(id, _)| id.index != read.from) {
-                    let details = format!("a read of the log from {} on gives {strings:?}", read.from);
+                    let details = format!("a read of the log from index {} returns {strings:?}", read.from);
                     return fail("linearizable", details);
                 }
                 let last = strings.last().map_or(0, |(id, _)| id.index);
@@ -173,7 +175,7 @@ impl Reads {
         Ok(())
     }
 
-    /// Judges each key's history once more, with a checker that knows only what clients know.
+    /// Checks each key's history with the independent checker in `history.rs`.
     pub fn check_histories(&self) -> CheckResult {
         for (key, history) in &self.histories {
             match history::check(history) {
@@ -181,7 +183,7 @@ impl Reads {
                 Verdict::NotLinearizable => {
                     return fail(
                         "linearizable history",
-                        format!("nothing explains what clients saw of {key:?}: {history:?}"),
+                        format!("the history of {key:?} is not linearizable: {history:?}"),
                     );
                 }
                 Verdict::Undecided => {
@@ -193,7 +195,7 @@ impl Reads {
     }
 }
 
-/// A change of a key other than the lab's log.
+/// Returns the command's write, unless it goes to the log key.
 fn as_key_write(command: &Command) -> Option<&KeyWrite> {
     match command {
         Command::Write { write, .. } if &*write.key != LOG_KEY => Some(write),
@@ -201,14 +203,14 @@ fn as_key_write(command: &Command) -> Option<&KeyWrite> {
     }
 }
 
-/// Every state that each key ever had, by the committed log.
+/// Every value that each key has had according to the committed log, with the index of the write.
 #[derive(Default)]
 pub struct Versions {
     keys: HashMap<Arc<str>, Vec<(Index, List)>>,
 }
 
 impl Versions {
-    /// A committed write took effect.
+    /// Records a committed write that took effect.
     pub fn record_write(&mut self, entry: &Entry) {
         let Some(write) = as_key_write(&entry.command) else { return };
         let versions = self.keys.entry(write.key.clone()).or_default();
@@ -220,7 +222,7 @@ impl Versions {
         versions.push((entry.id.index, list));
     }
 
-    /// Is that the state of the key after the prefix `through`?
+    /// Returns true if `list` is the key's value after the entries up to the index `through`.
     pub fn has_value_at(&self, key: &str, through: Index, list: Option<&(EntryId, List)>) -> bool {
         let versions = self.keys.get(key).map_or(&[][..], Vec::as_slice);
         let position = versions.partition_point(|(index, _)| *index <= through);

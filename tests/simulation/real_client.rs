@@ -1,5 +1,8 @@
-//! The client that ships. `session` decides whom it asks, how long it waits and what it sends again; only its
-//! connections and its clock are virtual. `slow` and `long_lived` have its clusters and the checks.
+//! Runs the production client logic against a simulated cluster.
+//!
+//! The `session` module chooses the node, the timeouts and the retries; only its connections and its clock are
+//! simulated. It finds the leader with *probes*, which are status requests on new connections, and uses *lab time*,
+//! which is 100 times the simulated time. The tests and their checks are in `slow.rs` and `long_lived.rs`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -28,34 +31,34 @@ use super::world::{ReplyTo, SimEvent, World};
 
 /// The default of `client --timeout`.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
-/// With [`Mutant::ResendsAfterSilence`] the client leaves a node that is silent for this long.
+/// With [`Mutant::ResendsAfterSilence`], the client disconnects if it receives no reply for this long.
 const MUTANT_RESEND_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Both ends of a connection.
+/// Identifies a connection by its two ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Socket {
     id: u64,
     client: usize,
     pub node: usize,
-    /// The process at the node's end.
+    /// The node's process that accepted the connection.
     pub incarnation: u64,
-    /// How long each line takes. It is constant, so lines keep their order.
+    /// The one-way delay. It is constant, so messages stay in order.
     delay: Micros,
 }
 
-/// The client's end. The node's answers have the numbers of their requests, and are read in that order.
+/// The client's end of a connection. Replies are numbered like their requests, and are read in that order.
 pub struct Connection {
     pub socket: Socket,
     sent_count: u64,
     read_count: u64,
     unread: BTreeMap<u64, Vec<Answer>>,
-    /// The network drops all its lines, and tells nobody.
+    /// If true, the network silently drops all traffic on this connection.
     pub is_broken: bool,
 }
 
-/// What happens to a caller, or on its connections.
+/// A scheduled event for a real client or one of its connections.
 pub enum ClientEvent {
-    /// A wait is over, unless a later one has replaced it.
+    /// Wakes the client, unless a later wake-up has replaced this one.
     Wake {
         client: usize,
         wakeup_id: u64,
@@ -77,27 +80,27 @@ pub enum ClientEvent {
     },
 }
 
-/// One `client` program after another: each writes and reads for a while.
+/// A user who runs one `client` command after another. Each command sends a few reads and writes.
 pub struct RealClient {
     pub route: Route<Connection>,
-    /// Whether its `--cluster` names all nodes.
+    /// True if the client's `--cluster` option lists all nodes.
     pub has_all_addresses: bool,
-    /// It replaces the short commands, whose state the next three fields hold.
+    /// A long-running command (`long_lived.rs`). If it is set, `changes`, `ops` and `read` are unused.
     pub program: Option<Program>,
     changes: Changes,
-    /// The unanswered changes, as the judge knows them.
+    /// The writes in `changes` that have no reply yet, in the form that the checker needs.
     ops: VecDeque<Op>,
     read: Option<(Question, PendingRead)>,
-    /// The probes under way, by their connection, each with the status that has arrived.
+    /// The probes in progress by socket id, each with the status that it has received so far.
     probes: BTreeMap<u64, (Probe, Option<NodeStatus>)>,
     wakeup_id: u64,
     pub suspended_until: Micros,
     last_reply_at: Micros,
-    /// The connection and the term in which a leader has got the unanswered changes.
+    /// The connection and the term in which the unacknowledged writes were sent to a leader.
     pub writes_sent_to: Option<(Socket, Term)>,
-    /// When it last had a connection to the current leader, or began its request.
+    /// When the client was last connected to the current leader, or began its request.
     pub last_at_leader: Micros,
-    /// A connection has broken during the present request.
+    /// True if a connection has broken during the current request.
     pub was_broken: bool,
 }
 
@@ -117,10 +120,10 @@ impl RealClient {
     }
 }
 
-/// What a step of [`Route`] leaves for the world to do.
+/// The action that the simulation must perform for one step of [`Route`].
 enum Action {
     Probe(Probe),
-    /// Send these numbered requests, and wait.
+    /// Sends the requests, and waits for at most this long.
     Wait(Vec<ClientEvent>, Duration),
     GiveUp,
 }
@@ -148,7 +151,7 @@ impl World {
         self.real_clients.push(client);
     }
 
-    /// Its list has the nodes in any order, and sometimes not all of them.
+    /// Creates a client whose address list starts at a random node, and is sometimes incomplete.
     fn new_real_client(&mut self) -> RealClient {
         let mut addresses: Vec<String> =
             self.profile.cluster().members().map(|(_, address)| address.to_string()).collect();
@@ -175,13 +178,13 @@ impl World {
         }
     }
 
-    /// The program ends, and the user will start another one.
+    /// Replaces the client with a new one, as when a command exits and the user starts another.
     pub fn replace_real_client(&mut self, client_index: usize) {
         self.real_clients[client_index] =
             RealClient { wakeup_id: self.real_clients[client_index].wakeup_id, ..self.new_real_client() };
     }
 
-    /// Another client sends a request, and does not read the answer.
+    /// Sends a request from an unrelated client, which ignores the reply.
     pub fn inject_request(&mut self, node: usize, request: Request) {
         let socket = Socket { id: 0, client: 0, node, incarnation: self.nodes[node].incarnation, delay: 0 };
         self.schedule(0, SimEvent::RealClient(ClientEvent::Request { socket, number: 0, request }));
@@ -227,7 +230,7 @@ impl World {
         }
     }
 
-    /// A read, one change, or many as with `append -`.
+    /// Starts a read, a single write, or a batch of writes as with `client append -`.
     fn start_client_request(&mut self, client_index: usize) {
         if self.real_clients[client_index].program.is_some() {
             return self.start_program_request(client_index);
@@ -247,7 +250,7 @@ impl World {
             client.changes.push(match op.command.clone() {
                 Command::Write { write, .. } => Change::Write(write),
                 Command::Append { text, .. } => Change::Append(text),
-                other => unreachable!("no client asks for {other:?}"),
+                other => unreachable!("unexpected client command {other:?}"),
             });
             client.ops.push_back(op);
         }
@@ -264,7 +267,7 @@ impl World {
         );
     }
 
-    /// The caller does what its route says, until it must wait.
+    /// Performs the actions of the client's [`Route`] until the client has to wait.
     fn advance_client(&mut self, client_index: usize) -> CheckResult {
         while self.real_clients[client_index].is_waiting() {
             if self.real_clients[client_index].program.is_none() {
@@ -292,7 +295,7 @@ impl World {
                 }
                 Action::GiveUp if client.program.is_some() => self.on_program_timeout(client_index)?,
                 Action::GiveUp => {
-                    self.note(format!("caller {client_index} gives up"));
+                    self.note(format!("real client {client_index} gives up"));
                     self.replace_real_client(client_index);
                     self.schedule_client_wakeup(client_index, MS);
                 }
@@ -305,7 +308,7 @@ impl World {
         for event in requests {
             let ClientEvent::Request { socket, request, .. } = &event else { continue };
             if self.trace.verbose {
-                self.note(format!("caller {client_index} asks node_{}: {request:?}", socket.node + 1));
+                self.note(format!("real client {client_index} sends to node_{}: {request:?}", socket.node + 1));
             }
             if request.is_change() && self.real_clients[client_index].program.is_none() {
                 self.check_sent_once(client_index, *socket)?;
@@ -317,7 +320,8 @@ impl World {
 
     fn send_probe(&mut self, client_index: usize, probe: Probe) {
         let cluster = self.profile.cluster();
-        let node = cluster.members().position(|(_, address)| address == probe.address).expect("a member's address");
+        let node =
+            cluster.members().position(|(_, address)| address == probe.address).expect("a probe must go to a member");
         let delay = between(&mut self.rng, self.profile.real_client_delay);
         self.socket_count += 1;
         let socket = Socket {
@@ -351,7 +355,8 @@ impl World {
         self.advance_client(socket.client)
     }
 
-    /// A request arrives, and the node's connection thread reads it.
+    /// Handles a request as the node's connection thread does: passes it to the raft loop, or replies directly to a
+    /// status request while the loop is busy.
     fn on_real_client_request(&mut self, socket: Socket, number: u64, request: Request) -> CheckResult {
         let (node, now) = (&mut self.nodes[socket.node], to_lab_time(self.now));
         if !node.is_up() || node.incarnation != socket.incarnation {
@@ -365,7 +370,7 @@ impl World {
             _ => true,
         };
         if is_for_loop {
-            // TCP loses nothing.
+            // Bypasses the inbox limit, because TCP does not drop requests.
             node.queue(Incoming::Request { request, reply: to });
             return self.poll_node(socket.node);
         }
@@ -385,7 +390,7 @@ impl World {
         Ok(())
     }
 
-    /// An answer leaves a node, in the text of the protocol.
+    /// Sends a reply, after encoding and decoding it with the real codec.
     pub fn reply_to_real_client(&mut self, socket: Socket, number: u64, lines: Vec<Answer>) {
         let round_trip =
             |line: &Answer| Answer::decode(&line.to_string()).unwrap_or_else(|error| panic!("{line}: {error}"));
@@ -395,7 +400,7 @@ impl World {
         );
     }
 
-    /// A process has ended, and its connections with it.
+    /// Closes the real clients' connections to a node whose process has ended.
     pub fn close_client_connections(&mut self, node: usize) {
         let sockets: Vec<Socket> = self.real_clients.iter_mut().filter_map(RealClient::socket).collect();
         for socket in sockets.into_iter().filter(|socket| socket.node == node) {
@@ -419,7 +424,7 @@ impl World {
                 (Some(Answer::Disk { syncing }), Some(status)) => {
                     self.finish_probe(socket, Ok((status, Some(syncing))))
                 }
-                (other, _) => fail("one answer", format!("a probe is answered {other:?}")),
+                (other, _) => fail("one answer", format!("unexpected reply to a probe: {other:?}")),
             };
         }
         let is_open = |connection: &&mut Connection| connection.socket == socket && !connection.is_broken;
@@ -438,16 +443,16 @@ impl World {
 
     fn on_reply_line(&mut self, client_index: usize, line: Answer) -> CheckResult {
         if self.trace.verbose {
-            self.note(format!("caller {client_index} hears {line}"));
+            self.note(format!("real client {client_index} receives {line}"));
         }
         if self.real_clients[client_index].program.is_some() {
             return self.on_program_reply(client_index, line);
         }
         let (client, now) = (&mut self.real_clients[client_index], to_lab_time(self.now));
-        // After an answer the client knows what has become of its changes.
+        // After a refusal or the last acknowledgement, no write is outstanding at that leader any more.
         client.writes_sent_to.take_if(|_| !matches!(line, Answer::Appended(_)) || client.ops.len() == 1);
         client.last_reply_at = self.now;
-        let fail_refused = |error| fail("session answers", format!("caller {client_index} is refused: {error}"));
+        let fail_refused = |error| fail("session answers", format!("client {client_index} is refused: {error}"));
         if let Some((query, read)) = &mut client.read {
             let Some(page) = client.route.received(now, line, query).or_else(fail_refused)? else { return Ok(()) };
             let result = ReadResult::parse(&[page.items, vec![page.end]].concat())?;
@@ -456,12 +461,17 @@ impl World {
         } else {
             let outcome = client.route.received(now, line, &mut client.changes);
             match outcome
-                .or_else(|error| fail("session answers", format!("caller {client_index} is refused: {error}")))?
+                .or_else(|error| fail("session answers", format!("client {client_index} is refused: {error}")))?
             {
                 None | Some(Outcome::SessionOpened(_)) => return Ok(()),
                 Some(Outcome::Committed(committed)) => match (committed.id, client.ops.pop_front()) {
                     (Some(id), Some(op)) => self.workload.complete_write(op, id, &self.checker)?,
-                    _ => return fail("session answers", format!("the entry of {:?} is forgotten", committed.change)),
+                    _ => {
+                        return fail(
+                            "session answers",
+                            format!("no entry id or pending write for {:?}", committed.change),
+                        );
+                    }
                 },
                 Some(Outcome::Full(_, error) | Outcome::SessionExpired(_, error)) => {
                     return fail("session answers", error);

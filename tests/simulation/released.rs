@@ -1,8 +1,8 @@
-//! Lines as the nodes of commit cbf6e5b printed them.
+//! Formats log lines as the release at commit cbf6e5b printed them.
 
 use raft_lab::event::{Event, Fact};
 
-/// Without a mark, and without the names of disks.
+/// Formats the event without disk ids, and without the line number and checksum that later versions append.
 pub fn released(event: &Event) -> String {
     let mut event = event.clone();
     if let Fact::Start { disk, .. } | Fact::Peer { disk, .. } = &mut event.fact {

@@ -1,4 +1,7 @@
-//! Performs the operations that `io.rs` has recorded, in simulated time, and checks each against the node's disk.
+//! Performs the raft loop's I/O operations, which `io.rs` has recorded, in simulated time, and checks each of them.
+//!
+//! The checker tracks the history of one cluster. It skips *foreign* disks, which belong to another cluster, and
+//! *copies*, which were restored from a backup.
 
 use super::checker::{CheckResult, fail};
 use super::io::Operation;
@@ -33,7 +36,7 @@ impl World {
         let (node, disk) = (&mut self.nodes[node_index], &mut self.disks[node_index]);
         match operation {
             Operation::Send(to, message, target_disk) => self.send_message(node_index, to, &message, target_disk)?,
-            // The judge knows only one cluster, so the clients must not get results from another.
+            // The checker tracks only one cluster, so the clients must not get results from another.
             Operation::Reply(_, lines) if disk.is_foreign && !lines.iter().all(is_refusal) => {}
             Operation::Reply(to, lines) => self.send_reply(to, lines),
             Operation::Print(_) if disk.is_foreign => {}
@@ -86,7 +89,7 @@ impl World {
     fn print(&mut self, node_index: usize, event: Event) -> CheckResult {
         let (node, is_copy, mut result) = (&mut self.nodes[node_index], self.disks[node_index].is_copy, Ok(()));
         match (&event.fact, node.replica()) {
-            // A node prints an entry's COMMIT line before it applies the entry and answers its client.
+            // A node prints an entry's COMMIT line before it applies the entry and replies to the client.
             (Fact::Commit { span }, Some(Replica { raft, store, .. })) => {
                 if !is_copy {
                     result = self.checker.check_logged_commit(raft, span, &self.disks);
@@ -105,7 +108,7 @@ impl World {
         result
     }
 
-    /// Checks the node's memory after an iteration, when it is no longer ahead of the simulated time.
+    /// Checks the node's in-memory state after a replay, when that state is no longer ahead of the simulated time.
     fn check_memory(&mut self, node_index: usize) -> CheckResult {
         let (node, disk) = (&mut self.nodes[node_index], &self.disks[node_index]);
         let Some(Replica { raft, store, io, .. }) = node.process.as_ref().map(|process| &process.replica) else {

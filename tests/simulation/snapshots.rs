@@ -11,12 +11,12 @@ use crate::store::snapshot;
 use crate::types::SnapshotMeta;
 use crate::types::message::{Body, Message, SendChunk, StoreChunk};
 
-/// The state of those threads; a crash loses it.
+/// The state of a node's snapshot threads. It is lost in a crash.
 #[derive(Default)]
 pub struct SnapshotThreads {
-    /// The stored pieces of a leader's snapshot.
+    /// The snapshot that is being received from the leader, and its chunks so far.
     receiving: Option<(SnapshotMeta, String)>,
-    /// When the storing thread has finished its present work.
+    /// When the thread that stores chunks will have finished its queued work.
     thread_free_at: Micros,
 }
 
@@ -30,7 +30,7 @@ impl World {
         Ok(())
     }
 
-    /// The thread has written the snapshot, or the disk had no room for it.
+    /// Reports to the raft loop that the snapshot is written, or that the disk was full.
     pub fn finish_snapshot(&mut self, node_index: usize, snapshot: Snapshot) -> CheckResult {
         let is_full = chance(&mut self.rng, self.profile.snapshot_failure_rate);
         let result = if is_full { Err(disk_error("snapshot", true)) } else { Ok(snapshot) };
@@ -44,7 +44,7 @@ impl World {
             .queue(SnapshotResult::Verified(if is_corrupt { Err("simulated".into()) } else { Ok(()) }).into());
     }
 
-    /// Queues a piece for the sender's thread. Some are lost: there is no connection, or its queue is full.
+    /// Queues a chunk for the sender thread. Some chunks are dropped, as with a lost connection or a full queue.
     pub fn schedule_send_chunk(&mut self, node_index: usize, chunk: SendChunk) {
         if !chance(&mut self.rng, self.profile.chunk_loss_rate) {
             let after = between(&mut self.rng, (0, self.profile.chunk_delay));
@@ -52,7 +52,7 @@ impl World {
         }
     }
 
-    /// Queues a piece for the storing thread, which stores one after the other.
+    /// Queues a received chunk for the thread that stores chunks in order.
     pub fn schedule_store_chunk(&mut self, node_index: usize, chunk: StoreChunk) {
         let duration = between(&mut self.rng, (0, self.profile.chunk_delay));
         let snapshot_threads = &mut self.nodes[node_index].snapshot_threads;
@@ -61,7 +61,7 @@ impl World {
         self.schedule_task(after, node_index, NodeTask::StoreChunk(chunk));
     }
 
-    /// A sender's thread reads a piece from the file, if it is still there, and sends it.
+    /// Reads a chunk from the snapshot file and sends it, unless the snapshot has been replaced.
     pub fn send_chunk(&mut self, node_index: usize, chunk: SendChunk) -> CheckResult {
         let SendChunk { to, term, meta, offset, bytes } = chunk;
         let file = self.disks[node_index].snapshot().filter(|snapshot| snapshot.meta == meta);
@@ -79,7 +79,7 @@ impl World {
         self.transmit(node_index, to, &Message { term, body: Body::InstallSnapshot { meta, offset, data } }, None)
     }
 
-    /// The thread stores a piece, and after the last one verifies the whole.
+    /// Stores a received chunk. After the last chunk, verifies the whole snapshot.
     pub fn store_chunk(&mut self, node_index: usize, chunk: StoreChunk) -> CheckResult {
         let StoreChunk { meta, offset, data } = chunk;
         let node = &mut self.nodes[node_index];
@@ -104,7 +104,9 @@ impl World {
                         Ok((read_meta, store)) if read_meta == meta => {
                             SnapshotResult::Received(meta, Ok(ReceivedSnapshot { meta, text, store })).into()
                         }
-                        other => return fail("chunks", format!("{} has put together {other:?}", node.id)),
+                        other => {
+                            return fail("chunks", format!("{} has assembled an invalid snapshot: {other:?}", node.id));
+                        }
                     }
                 }
             }
@@ -115,5 +117,5 @@ impl World {
     }
 }
 
-/// The shortest and the longest time to make a snapshot.
+/// The ranges from which a profile picks the time to write a snapshot.
 pub const SNAPSHOT_TIMES: [(Micros, Micros); 3] = [(0, 0), (MS, 5 * MS), (20 * MS, 300 * MS)];

@@ -1,4 +1,4 @@
-//! The story of a run: the lines of all nodes, and the scheduler's actions.
+//! The trace of a simulation run: the log lines of all nodes, and notes on the simulator's actions.
 
 use std::collections::VecDeque;
 use std::fmt::Write;
@@ -7,7 +7,7 @@ use crate::event::Event;
 
 use super::profile::Micros;
 
-/// How many lines the report of a failure shows.
+/// The number of lines in a failure report.
 const DEFAULT_CAPACITY: usize = 60;
 
 enum Line {
@@ -15,9 +15,9 @@ enum Line {
     Note(Micros, String),
 }
 
-/// The last lines; if `verbose`, all of them go to standard output.
+/// A ring buffer of the most recent lines.
 pub struct Trace {
-    /// A person reads along. Then the story also has what clients say.
+    /// If true, every line is also printed to standard output, and the trace includes client requests and replies.
     pub verbose: bool,
     capacity: usize,
     lines: VecDeque<Line>,
@@ -28,12 +28,12 @@ impl Trace {
         Trace { verbose, capacity: DEFAULT_CAPACITY, lines: VecDeque::with_capacity(DEFAULT_CAPACITY + 1) }
     }
 
-    /// Keeps all lines.
+    /// Creates a trace that keeps all lines.
     pub fn unbounded() -> Trace {
         Trace { capacity: usize::MAX, ..Trace::new(false) }
     }
 
-    /// The nodes' kept events.
+    /// Returns the nodes' events that are still in the buffer.
     pub fn events(&self) -> impl Iterator<Item = &Event> {
         self.lines.iter().filter_map(|line| match line {
             Line::Event(event) => Some(event),
@@ -53,7 +53,7 @@ impl Trace {
         if self.verbose {
             println!("{}", line.text());
         }
-        // Formatting costs more than the run itself, so it waits until a reader wants it.
+        // Lines are stored unformatted, because formatting them all would take longer than the run itself.
         if self.lines.len() == self.capacity {
             self.lines.pop_front();
         }

@@ -1,9 +1,9 @@
-//! Clients that do all that the protocol allows: sessions that pipeline and retry at any time, and requests without a
-//! session; appends to the lab's log, lists of other keys, and reads. They stand for other people's programs, and
-//! `real_clients` is the client that ships.
+//! Synthetic clients that use everything the protocol allows: sessions with pipelining and arbitrary retries, requests
+//! without a session, appends to the log, writes to other keys, and reads.
 //!
-//! Every string is unique. Each client keeps what a user would know: its requests, their answers, and the times. It
-//! checks that the answers fit; `reads` says how.
+//! They model third-party programs; `real_client.rs` runs the production client. Every written string is unique. The
+//! clients record only what a user could observe: requests, replies and their times. `reads.rs` explains how these are
+//! checked.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::network::delay;
 use super::profile::{Micros, Profile, chance, pick};
 use super::reads::{PendingRead, ReadResult, Reads};
 
-/// A request on its way to a node.
+/// A request that arrives at `node` after the delay `after`.
 pub struct OutgoingRequest {
     pub after: Micros,
     pub node: usize,
@@ -26,14 +26,14 @@ pub struct OutgoingRequest {
     pub request: Request,
 }
 
-/// A change without an answer yet.
+/// A write that has no reply yet.
 pub struct Op {
     number: u64,
     pub command: Command,
-    /// The highest index that any client knew when this was first asked: each change answered before it comes before it
-    /// in the log (linearizability).
+    /// The highest index that any client had observed when this write was invoked. For linearizability, the write must
+    /// get a higher index.
     min_index: Index,
-    /// It must be sent, again or for the first time.
+    /// True if the write must be sent or resent.
     needs_sending: bool,
 }
 
@@ -48,20 +48,20 @@ impl Op {
 
 #[derive(Default)]
 struct Client {
-    /// Sends one request at a time, without a session, and does not retry.
+    /// If true, the client sends one write at a time, without a session, and does not retry after a timeout.
     is_sessionless: bool,
     session: Option<ClientId>,
     next_seq: u64,
     target: usize,
     ops: VecDeque<Op>,
-    /// When it sent its oldest unanswered request.
+    /// The start of the timeout for the oldest outstanding write.
     waiting_since: Micros,
-    /// Requests of a client arrive in the order of sending, as on one connection.
+    /// The arrival time of the latest write. A client's writes arrive in order, as on one connection.
     last_arrival_at: Micros,
 }
 
 enum RequestKind {
-    /// The change with this number.
+    /// The write with this number.
     Op(u64),
     Read(PendingRead),
     Readmit,
@@ -72,16 +72,18 @@ pub struct Workload {
     clients: Vec<Client>,
     node_count: usize,
     pipeline_depth: usize,
-    /// The clients ask nothing new.
+    /// If true, the clients start no new operations.
     pub stopped: bool,
-    /// The send time of a read that must be answered before the run may end; 0 if it was refused.
+    /// When the final read was sent, which must succeed before the run ends. `Some(0)` if it must be sent or resent.
     final_read_sent_at: Option<Micros>,
+    /// The client and the kind of each outstanding request.
     tokens: BTreeMap<Token, (usize, RequestKind)>,
     next_token: Token,
     op_count: u64,
-    /// The changes that were answered with "ok".
+    /// The entry of each acknowledged write, by write number.
     acknowledged: BTreeMap<u64, EntryId>,
-    /// After a restore from copies: the same changes with their entries, because the judge does not know that history.
+    /// After a restore from backups, the acknowledged writes are collected here, because the checker lacks that
+    /// history.
     pub acked_after_restore: Option<Vec<(EntryId, Command)>>,
     pub reads: Reads,
     now: Micros,
@@ -100,8 +102,8 @@ impl Workload {
         }
     }
 
-    /// The clients of a cluster that was restored from copies. Their strings are new. None has a session: a node's copy
-    /// may not know when it began.
+    /// Returns the workload for a cluster that was restored from backups. Its strings differ from all earlier ones. It
+    /// uses no sessions, because a session id refers to a log index that a backup may not contain.
     pub fn after_restore(&self, profile: &Profile) -> Workload {
         let (op_count, next_token) = (self.op_count, self.next_token);
         let mut clients =
@@ -114,12 +116,12 @@ impl Workload {
         self.clients.len()
     }
 
-    /// Does no client wait for an answer?
+    /// Returns true if no write and no final read is outstanding.
     pub fn all_answered(&self) -> bool {
         self.final_read_sent_at.is_none() && self.clients.iter().all(|client| client.ops.is_empty())
     }
 
-    /// One more append and one more read by the first client, although they have stopped.
+    /// Makes the first client send one more write and one more read, even if the workload has stopped.
     pub fn queue_final_requests(&mut self, rng: &mut Random) {
         let session = self.clients[0].session.get_or_insert(ClientId { born: 0, nonce: 0 });
         let session = Session { client: *session, seq: self.clients[0].next_seq };
@@ -136,7 +138,7 @@ impl Workload {
         self.clients[client].ops.push_back(op);
     }
 
-    /// The client with this name asks for a new change.
+    /// Creates a random write, and records its invocation. `name` is the prefix of its strings.
     pub fn new_op(&mut self, name: &str, session: Option<Session>, rng: &mut Random) -> Op {
         self.op_count += 1;
         let number = self.op_count;
@@ -145,7 +147,7 @@ impl Workload {
         Op { number, command, min_index: self.reads.min_index, needs_sending: true }
     }
 
-    /// A change with this string; no other change has it.
+    /// Returns a random write command that uses the unique string `text`.
     fn random_command(&mut self, text: String, session: Option<Session>, rng: &mut Random) -> Command {
         let second_text: Arc<str> = format!("{text} too").into();
         let text: Arc<str> = text.into();
@@ -160,8 +162,8 @@ impl Workload {
         Command::Write { session, write: Arc::new(KeyWrite { kind, key, values, plain: false }) }
     }
 
-    /// A client's turn: it gives up waiting, asks something new, and sends what is due. `applied` is the birth that a
-    /// node would give a new session.
+    /// Wakes a client: it handles its timeout, starts new operations, and returns the requests to send. `applied` is a
+    /// node's last applied index, which becomes part of the id of a new session.
     pub fn wake(
         &mut self,
         client_index: usize,
@@ -173,7 +175,7 @@ impl Workload {
         self.now = now;
         let node_count = self.node_count as u64;
         let client = &mut self.clients[client_index];
-        // A refused request is sent again anyway, and the refusal may have named the leader.
+        // A refused write does not time out: it is resent anyway, and the refusal may have named the leader.
         let is_waiting = client.ops.front().is_some_and(|op| !op.needs_sending);
         if is_waiting && now > client.waiting_since + profile.client_timeout {
             client.waiting_since = now;
@@ -212,7 +214,7 @@ impl Workload {
         }
         for _ in 0..=rng.below(self.pipeline_depth as u64) {
             let client = &mut self.clients[client_index];
-            // The store keeps only a session's last answers, so the client must not run far ahead.
+            // The store keeps only a session's most recent results, so the client must not run far ahead.
             let oldest = client.ops.front().and_then(Op::seq).unwrap_or(client.next_seq);
             if let Some(id) = client.session
                 && client.next_seq < oldest + self.pipeline_depth as u64
@@ -252,8 +254,8 @@ impl Workload {
         requests
     }
 
-    /// A read: if it is lost or refused the client does not retry it. Now and then it goes to a node other than the
-    /// known leader; that node may have led once.
+    /// Starts a read, and returns its request unless the network loses it. Reads are not retried. Half of them go to a
+    /// random node, which may be a deposed leader.
     fn start_read(&mut self, client_index: usize, profile: &Profile, rng: &mut Random) -> Option<OutgoingRequest> {
         let read = self.reads.begin_read(rng);
         let request = read.request();
@@ -266,7 +268,7 @@ impl Workload {
         (!chance(rng, profile.loss_rate)).then_some(sent)
     }
 
-    /// An operator's request; the operator sends it.
+    /// Returns a token for an operator's request to readmit a node that has lost its disk.
     pub fn new_readmit_token(&mut self) -> Token {
         let token = self.next_token;
         self.next_token += 1;
@@ -274,10 +276,9 @@ impl Workload {
         token
     }
 
-    /// The lines of an answer arrive.
     pub fn on_reply(&mut self, token: Token, lines: Vec<Answer>, checker: &Checker) -> CheckResult {
         let Some((client_index, kind)) = self.tokens.remove(&token) else {
-            return fail("one answer", format!("request {token} is answered twice: {lines:?}"));
+            return fail("one answer", format!("second reply to request {token}: {lines:?}"));
         };
         match (kind, &lines[..]) {
             (RequestKind::Op(number), [refusal]) if is_refusal(refusal) => {
@@ -289,7 +290,7 @@ impl Workload {
                 let client = &mut self.clients[client_index];
                 self.final_read_sent_at = self.final_read_sent_at.map(|_| 0);
                 match refusal {
-                    // The unanswered changes decide where the next requests go.
+                    // While writes are outstanding, only their replies change the target.
                     _ if !client.ops.is_empty() => {}
                     Answer::Redirect { leader, .. } => client.target = leader.0 as usize - 1,
                     _ => client.target = (client.target + 1) % self.node_count,
@@ -302,10 +303,11 @@ impl Workload {
                 self.reads.complete_read(read, ReadResult::parse(&lines)?, checker)
             }
             (RequestKind::Readmit, [answer]) if is_refusal(answer) || matches!(answer, Answer::Appended(_)) => Ok(()),
-            _ => fail("one answer", format!("request {token} is answered {lines:?}")),
+            _ => fail("one answer", format!("unexpected reply to request {token}: {lines:?}")),
         }
     }
 
+    /// Handles the store's result for a write.
     fn on_result(&mut self, client_index: usize, number: u64, answer: &Answer, checker: &Checker) -> CheckResult {
         match answer {
             Answer::Appended(id) => self.acknowledge(client_index, number, *id, checker),
@@ -313,11 +315,11 @@ impl Workload {
                 self.retry(client_index, None);
                 Ok(())
             }
-            // A copy of a request that was answered long ago.
+            // The reply to a duplicate of a request that was acknowledged long ago.
             Answer::Error { code: ErrorCode::SessionForgotten, .. } if self.acknowledged.contains_key(&number) => {
                 Ok(())
             }
-            other => fail("session answers", format!("change {number} is answered {other}")),
+            other => fail("session answers", format!("unexpected reply to write {number}: {other}")),
         }
     }
 
@@ -327,13 +329,13 @@ impl Workload {
         if client.is_sessionless
             && matches!(refusal, Answer::Unknown { .. } | Answer::Error { code: ErrorCode::Unconfirmed, .. })
         {
-            // It may still be committed, so the client must not ask it again.
+            // The write may still be committed, so without a session the client must not resend it.
             client.ops.retain(|op| op.number != number);
             return;
         }
         let target = match refusal {
             Answer::Redirect { leader, .. } => leader.0 as usize - 1,
-            // Once for all that were refused together.
+            // Move to the next node only once for all writes that were refused together.
             _ if client.ops.front().is_some_and(|op| op.number == number) => (client.target + 1) % node_count,
             _ => client.target,
         };
@@ -342,8 +344,8 @@ impl Workload {
         }
     }
 
-    /// Sends all unanswered changes again, in order: the store takes each number once. A plain client has one request
-    /// at a time, and this is its refusal.
+    /// Marks all outstanding writes for resending. This is safe, because the store applies each sequence number only
+    /// once. A client without a session has only one write, which has just been refused.
     fn retry(&mut self, client_index: usize, target: Option<usize>) {
         let client = &mut self.clients[client_index];
         client.target = target.unwrap_or(client.target);
@@ -353,11 +355,11 @@ impl Workload {
     fn acknowledge(&mut self, client_index: usize, number: u64, id: EntryId, checker: &Checker) -> CheckResult {
         let first = *self.acknowledged.entry(number).or_insert(id);
         if first != id {
-            return fail("acknowledged", format!("change {number} is answered ok {first}, and then {id}"));
+            return fail("acknowledged", format!("write {number} is acknowledged as {first}, and then as {id}"));
         }
         self.reads.complete_write(number, id);
         let client = &mut self.clients[client_index];
-        // If it is not there, it was given up, or this is a copy of an answer.
+        // The write is not in the queue if the client has abandoned it, or if this reply is a duplicate.
         let Some(position) = client.ops.iter().position(|op| op.number == number) else { return Ok(()) };
         let Some(op) = client.ops.remove(position) else { return Ok(()) };
         if position == 0 {
@@ -366,7 +368,7 @@ impl Workload {
         self.complete_write(op, id, checker)
     }
 
-    /// The client has heard that this entry made the change.
+    /// Records and checks that the write was acknowledged as entry `id`.
     pub fn complete_write(&mut self, op: Op, id: EntryId, checker: &Checker) -> CheckResult {
         self.reads.complete_write(op.number, id);
         if let Some(acked) = &mut self.acked_after_restore {
@@ -375,15 +377,18 @@ impl Workload {
         }
         checker.check_acknowledged(id, &op.command)?;
         if id.index <= op.min_index {
-            let details =
-                format!("{} was asked after {} was known, and stands at {id}", op.command.display_text(), op.min_index);
+            let details = format!(
+                "{} was invoked after index {} was observed, but is entry {id}",
+                op.command.display_text(),
+                op.min_index
+            );
             return fail("linearizable", details);
         }
         Ok(())
     }
 }
 
-/// Does the answer come from the algorithm, not from the store?
+/// Returns true if the reply is a refusal or an unknown outcome from Raft, rather than a result from the store.
 pub fn is_refusal(answer: &Answer) -> bool {
     use ErrorCode::{Busy, CannotReadmit, NoLeader, NotRefused, Unconfirmed};
     match answer {
