@@ -273,7 +273,7 @@ impl Checker {
             return fail("bounded queues", format!("{node} sends {} entries at once", entries.len()));
         }
         let entry_at = |index: Index| disk.entry(index);
-        if !disk.has(prev) || !entries.iter().all(|entry| entry_at(entry.id.index) == Some(entry)) {
+        if !disk.is_valid_prev(prev) || !entries.iter().all(|entry| entry_at(entry.id.index) == Some(entry)) {
             return fail("sends its own log", format!("{node} sends entries after {prev} that it does not have"));
         }
         let known_commit = self.committed.len() as Index;

@@ -44,19 +44,19 @@ use Expected::{NoFail, Pass};
 type Transformation = fn(&[&str], &mut Random) -> Vec<String>;
 
 const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
-    ("unchanged", Pass, |lines, _| vec![joined(lines)]),
-    ("cat twice", Pass, |lines, _| vec![joined(&[lines, lines].concat())]),
-    ("the same file twice", Pass, |lines, _| vec![joined(lines), joined(lines)]),
-    ("tac", Pass, |lines, _| vec![joined(&lines.iter().rev().copied().collect::<Vec<_>>())]),
+    ("unchanged", Pass, |lines, _| vec![join_lines(lines)]),
+    ("cat twice", Pass, |lines, _| vec![join_lines(&[lines, lines].concat())]),
+    ("the same file twice", Pass, |lines, _| vec![join_lines(lines), join_lines(lines)]),
+    ("tac", Pass, |lines, _| vec![join_lines(&lines.iter().rev().copied().collect::<Vec<_>>())]),
     ("sort", Pass, |lines, _| sort_lines(lines, 0)),
     ("sort by time", Pass, |lines, _| sort_lines(lines, 1)),
     ("sort by term", Pass, |lines, _| sort_lines(lines, 3)),
     ("sort by text", Pass, |lines, _| sort_lines(lines, 5)),
-    ("shuf", Pass, |lines, rng| vec![joined(&shuffled(lines.to_vec(), rng))]),
+    ("shuf", Pass, |lines, rng| vec![join_lines(&shuffled(lines.to_vec(), rng))]),
     ("a file for each node", Pass, |lines, rng| shuffled(group_into_files(lines, |_, line| node_name(line)), rng)),
     ("a file for each process", Pass, split_by_process),
-    ("wrapped", Pass, |lines, rng| vec![wrapped(lines, 60 + rng.below(110) as usize, false)]),
-    ("wrapped, with trailing spaces", Pass, |lines, rng| vec![wrapped(lines, 60 + rng.below(110) as usize, true)]),
+    ("wrapped", Pass, |lines, rng| vec![wrap_lines(lines, 60 + rng.below(110) as usize, false)]),
+    ("wrapped, with trailing spaces", Pass, |lines, rng| vec![wrap_lines(lines, 60 + rng.below(110) as usize, true)]),
     ("spaces collapsed", Pass, |lines, _| {
         map_lines(lines, |line| line.split_whitespace().collect::<Vec<_>>().join(" "))
     }),
@@ -95,7 +95,7 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
     ("consecutive lines lost", NoFail, |lines, rng| {
         let first = rng.below(lines.len() as u64) as usize;
         let end = (first + 1 + rng.below(10) as usize).min(lines.len());
-        vec![joined(&[&lines[..first], &lines[end..]].concat())]
+        vec![join_lines(&[&lines[..first], &lines[end..]].concat())]
     }),
     ("consecutive lines of one node lost", NoFail, |lines, rng| {
         drop_node_lines(lines, rng.below(lines.len() as u64) as usize, 1 + rng.below(20) as usize)
@@ -109,8 +109,8 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
         filter_lines(lines, |_| rng.below(one_in) > 0)
     }),
     ("a file for each process but one", NoFail, |lines, rng| split_by_process(lines, rng).split_off(1)),
-    ("head", NoFail, |lines, rng| vec![joined(&lines[..rng.below(lines.len() as u64) as usize])]),
-    ("tail", NoFail, |lines, rng| vec![joined(&lines[rng.below(lines.len() as u64) as usize..])]),
+    ("head", NoFail, |lines, rng| vec![join_lines(&lines[..rng.below(lines.len() as u64) as usize])]),
+    ("tail", NoFail, |lines, rng| vec![join_lines(&lines[rng.below(lines.len() as u64) as usize..])]),
     ("grep", NoFail, |lines, rng| {
         let word = random_keyword(rng);
         filter_lines(lines, |line| line.contains(word))
@@ -123,7 +123,7 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
         filter_lines(&shuffled(lines.to_vec(), rng), |line| !line.contains(" START "))
     }),
     ("random lines truncated or split", NoFail, |lines, rng| {
-        let mut text = joined(lines);
+        let mut text = join_lines(lines);
         for _ in 0..10 {
             let mut offset = rng.below(text.len() as u64) as usize;
             while !text.is_char_boundary(offset) {
@@ -136,7 +136,7 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
     }),
 ];
 
-fn joined(lines: &[&str]) -> String {
+fn join_lines(lines: &[&str]) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
@@ -145,17 +145,17 @@ fn map_lines(lines: &[&str], change: impl Fn(&str) -> String) -> Vec<String> {
 }
 
 fn filter_lines(lines: &[&str], mut keep: impl FnMut(&str) -> bool) -> Vec<String> {
-    vec![joined(&lines.iter().copied().filter(|line| keep(line)).collect::<Vec<_>>())]
+    vec![join_lines(&lines.iter().copied().filter(|line| keep(line)).collect::<Vec<_>>())]
 }
 
 /// Removes the prefix that Docker Compose adds to a line.
-fn strip_prefix(line: &str) -> &str {
+fn strip_compose_prefix(line: &str) -> &str {
     line.split_once("| ").map_or(line, |(_, rest)| rest)
 }
 
 /// Returns the node's name, which follows the timestamp.
 fn node_name(line: &str) -> String {
-    strip_prefix(line)[13..19].to_owned()
+    strip_compose_prefix(line)[13..19].to_owned()
 }
 
 /// Sorts like `sort -k COLUMN`, ignoring the Compose prefix. Column 0 sorts by the whole line, including the prefix.
@@ -163,10 +163,11 @@ fn sort_lines(lines: &[&str], column: usize) -> Vec<String> {
     let mut lines = lines.to_vec();
     match column {
         0 => lines.sort(),
-        _ => lines
-            .sort_by_key(|line| strip_prefix(line).split_whitespace().skip(column - 1).collect::<Vec<_>>().join(" ")),
+        _ => lines.sort_by_key(|line| {
+            strip_compose_prefix(line).split_whitespace().skip(column - 1).collect::<Vec<_>>().join(" ")
+        }),
     }
-    vec![joined(&lines)]
+    vec![join_lines(&lines)]
 }
 
 pub fn shuffled<T>(mut items: Vec<T>, rng: &mut Random) -> Vec<T> {
@@ -192,7 +193,7 @@ fn split_by_process(lines: &[&str], rng: &mut Random) -> Vec<String> {
 }
 
 /// Wraps the lines like a terminal of this width.
-fn wrapped(lines: &[&str], width: usize, keep_trailing_spaces: bool) -> String {
+fn wrap_lines(lines: &[&str], width: usize, keep_trailing_spaces: bool) -> String {
     let mut text = String::new();
     for line in lines {
         for piece in line.chars().collect::<Vec<_>>().chunks(width) {
@@ -230,7 +231,7 @@ fn shift_clock_after_start(lines: &[&str], hours: u64, rng: &mut Random) -> Vec<
 /// Adds `hours` to the timestamps of the selected lines, and recomputes the marks.
 fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> bool) -> Vec<String> {
     let shift_line = |(number, line): (usize, &&str)| {
-        let (hour, rest) = strip_prefix(line).split_once(':').unwrap();
+        let (hour, rest) = strip_compose_prefix(line).split_once(':').unwrap();
         let hour = (hour.parse::<u64>().unwrap() + if is_ahead(number, line) { hours } else { 0 }) % 24;
         format!("{hour:02}:{rest}\n")
     };
@@ -263,7 +264,7 @@ fn assert_verifies(files: &[String], expected: Expected, label: &str) -> Vec<Log
     verify_files(files, expected).unwrap_or_else(|error| panic!("{label}: {error}"))
 }
 
-fn lines_of(run: &'static str) -> Vec<&'static str> {
+fn node_lines(run: &'static str) -> Vec<&'static str> {
     run.lines().filter(|line| line.contains(" node_")).collect()
 }
 
@@ -274,7 +275,7 @@ fn check_transformation(
     (label, expected, transform): (&str, Expected, Transformation),
     rng: &mut Random,
 ) {
-    let lines = run_indexes.iter().flat_map(|number| lines_of(RUNS[*number])).collect::<Vec<_>>();
+    let lines = run_indexes.iter().flat_map(|number| node_lines(RUNS[*number])).collect::<Vec<_>>();
     let label = format!("runs {run_indexes:?}, {label}");
     let runs = assert_verifies(&transform(&lines, rng), expected, &label);
     assert!(runs.len() == run_indexes.len() || expected == NoFail, "{label}: {} runs", runs.len());
@@ -312,12 +313,12 @@ fn transformed_logs_show_no_violation_for_all_runs() {
 /// Removes each line in turn. Exactly that line must be reported, unless it was the last line of its process.
 #[test]
 fn missing_line_is_reported_by_number() {
-    let lines = lines_of(RUNS[0]);
+    let lines = node_lines(RUNS[0]);
     for (number, line) in lines.iter().enumerate() {
         let (_, mark) = Mark::split(line).unwrap();
         let next = lines[number + 1..].iter().find(|next| node_name(next) == node_name(line));
         let has_later_line = next.is_some_and(|next| !next.contains(" START "));
-        let text = joined(&[&lines[..number], &lines[number + 1..]].concat());
+        let text = join_lines(&[&lines[..number], &lines[number + 1..]].concat());
         let runs = assert_verifies(&[text], NoFail, line);
         let holes: Vec<(u64, u64)> = runs[0]
             .holes
@@ -334,13 +335,13 @@ fn missing_line_is_reported_by_number() {
 /// Complete output of the old release must pass, and transformed output must show no violation.
 #[test]
 fn logs_without_marks_show_no_violation() {
-    let lines = lines_of(RELEASED);
+    let lines = node_lines(RELEASED);
     let runs = assert_verifies(&[RELEASED.to_owned()], Pass, "released");
     assert_eq!((runs.len(), runs[0].lines.len()), (1, lines.len()));
     for run in RUNS {
-        let events = run.lines().filter_map(|line| Mark::strip(strip_prefix(line)).parse().ok());
+        let events = run.lines().filter_map(|line| Mark::strip(strip_compose_prefix(line)).parse().ok());
         let text: String = events.map(|event| released(&event)).collect();
-        assert_eq!(text.lines().count(), lines_of(run).len());
+        assert_eq!(text.lines().count(), node_lines(run).len());
         assert_verifies(&[text], Pass, "converted to the old format");
     }
     let mut rng = Random::from_seed(3);
@@ -352,7 +353,7 @@ fn logs_without_marks_show_no_violation() {
 #[test]
 fn reader_accepts_encodings_and_line_prefixes() {
     let run = RUNS[0];
-    let line_count = lines_of(run).len();
+    let line_count = node_lines(run).len();
     let assert_reads_all_lines = |text: &[u8], label: &str| {
         let mut reader = LogReader::new();
         reader.read("run.log", text).unwrap();
@@ -384,7 +385,7 @@ fn reader_accepts_encodings_and_line_prefixes() {
         "\x1b[36mnode_1  |\x1b[0m \x1b[2m",
     ] {
         for end in ["\n", "\x1b[0m\n"] {
-            let text: String = run.lines().map(|line| format!("{prefix}{}{end}", strip_prefix(line))).collect();
+            let text: String = run.lines().map(|line| format!("{prefix}{}{end}", strip_compose_prefix(line))).collect();
             assert_reads_all_lines(text.as_bytes(), prefix);
         }
     }
@@ -392,7 +393,7 @@ fn reader_accepts_encodings_and_line_prefixes() {
         format!("{{\"log\":\"{}\\n\",\"stream\":\"stdout\"}}\n", line.replace('\\', "\\\\").replace('"', "\\\""))
     };
     assert_reads_all_lines(
-        run.lines().map(|line| json(strip_prefix(line))).collect::<String>().as_bytes(),
+        run.lines().map(|line| json(strip_compose_prefix(line))).collect::<String>().as_bytes(),
         "json-file",
     );
 }

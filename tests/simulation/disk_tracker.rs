@@ -49,8 +49,8 @@ impl DiskTracker {
 
     /// Returns the indexes of the nodes whose current disk is not trusted.
     pub fn untrusted_nodes(&self, disks: &[SimDisk]) -> Vec<usize> {
-        let is_trusted = |n: &usize| self.trusted.get(&NodeId(*n as u64 + 1)) == Some(&disks[*n].id);
-        (0..disks.len()).filter(|n| !is_trusted(n)).collect()
+        let is_trusted = |i: &usize| self.trusted.get(&NodeId(*i as u64 + 1)) == Some(&disks[*i].id);
+        (0..disks.len()).filter(|i| !is_trusted(i)).collect()
     }
 
     /// Returns true if the disk was inserted or removed after the start of the run.

@@ -41,7 +41,7 @@ struct TestNode {
     snapshot: Option<SnapshotMeta>,
     config: Config,
     /// The requests that have a result.
-    result: BTreeSet<Token>,
+    completed_requests: BTreeSet<Token>,
     /// If set, sync completions are collected here and delivered later, as by a separate disk thread.
     delayed_syncs: Option<Vec<Input>>,
 }
@@ -66,7 +66,7 @@ impl TestNode {
             disk: Persistent::default(),
             snapshot: None,
             config,
-            result: BTreeSet::new(),
+            completed_requests: BTreeSet::new(),
             delayed_syncs: None,
         }
     }
@@ -99,7 +99,7 @@ impl TestNode {
                 | Effect::Serve(token)
                 | Effect::Apply(Committed { token: Some(token), .. }) = effect
                 {
-                    assert!(self.result.insert(token), "request {token} has a second result");
+                    assert!(self.completed_requests.insert(token), "request {token} has a second result");
                 }
                 match effect {
                     Effect::Install(meta) => {

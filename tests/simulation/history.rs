@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// The maximum length of a history. Sets of operations are stored as the bits of a `u64`.
 pub const MAX_OPERATIONS: usize = 64;
 /// The search gives up with `Verdict::Undecided` after visiting this many states.
-const MAX_ATTEMPTS: usize = 200_000;
+const MAX_VISITED_STATES: usize = 200_000;
 
 pub type List = Vec<Arc<str>>;
 
@@ -52,7 +52,7 @@ pub fn check(history: &[Operation]) -> Verdict {
     let mut search = Search { history, order, writers, visited: HashSet::new() };
     match search.can_linearize(0, Value::Missing) {
         true => Verdict::Linearizable,
-        false if search.visited.len() > MAX_ATTEMPTS => Verdict::Undecided,
+        false if search.visited.len() > MAX_VISITED_STATES => Verdict::Undecided,
         false => Verdict::NotLinearizable,
     }
 }
@@ -115,7 +115,7 @@ impl Search<'_> {
         if !self.history.iter().enumerate().any(must_be_placed) {
             return true;
         }
-        if self.visited.len() > MAX_ATTEMPTS || !self.visited.insert((placed, value.clone())) {
+        if self.visited.len() > MAX_VISITED_STATES || !self.visited.insert((placed, value.clone())) {
             return false;
         }
         let candidates: Vec<usize> = self.candidates(placed).collect();

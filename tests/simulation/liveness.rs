@@ -29,7 +29,7 @@ impl World {
             majority.swap(i, self.rng.below(i as u64 + 1) as usize);
         }
         majority.truncate(self.checker.majority());
-        self.note(format!("the faults stop; running nodes: {:?}", majority.iter().map(|n| n + 1).collect::<Vec<_>>()));
+        self.note(format!("the faults stop; running nodes: {:?}", majority.iter().map(|i| i + 1).collect::<Vec<_>>()));
         // A majority can make progress alone if its members trust each other, and can restore each other's lost
         // entries.
         if self.trust_each_other(&majority) && self.can_repair_each_other(&majority) {
@@ -50,34 +50,34 @@ impl World {
 
     /// Returns true if no disk is lost, and each of `members` trusts the current disks of all nodes.
     fn trust_each_other(&self, members: &[usize]) -> bool {
-        let disks = || members.iter().map(|n| &self.disks[*n]);
+        let disks = || members.iter().map(|i| &self.disks[*i]);
         let none_lost = self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty();
         none_lost && disks().any(SimDisk::has_cluster_id) && disks().all(|disk| disk.trusts_disk_ids(&self.disks))
     }
 
     fn trusted_nodes(&self) -> Vec<usize> {
         let untrusted = self.checker.disk_tracker.untrusted_nodes(&self.disks);
-        (0..self.nodes.len()).filter(|n| !untrusted.contains(n)).collect()
+        (0..self.nodes.len()).filter(|i| !untrusted.contains(i)).collect()
     }
 
     /// Runs only `members`, and waits until they have converged. If they are the whole cluster, any node with a lost
     /// disk must also be readmitted and catch up.
     fn check_progress(&mut self, members: &[usize]) -> CheckResult {
         let is_whole_cluster = members.len() == self.nodes.len();
-        for n in 0..self.nodes.len() {
-            let node = &mut self.nodes[n];
-            node.is_held_down = !is_whole_cluster && !members.contains(&n);
+        for i in 0..self.nodes.len() {
+            let node = &mut self.nodes[i];
+            node.is_held_down = !is_whole_cluster && !members.contains(&i);
             node.paused_until = 0;
             node.slow_disk_until = 0;
             if let Some(replica) = node.replica_mut() {
                 replica.raft.set_window(self.profile.window);
             }
             if node.is_held_down && node.is_up() {
-                self.crash(n, "kept down");
+                self.crash(i, "kept down");
             } else if node.is_up() {
-                self.schedule_task(0, n, NodeTask::Wake);
+                self.schedule_task(0, i, NodeTask::Wake);
             } else {
-                self.schedule(0, SimEvent::StartNode { node: n });
+                self.schedule(0, SimEvent::StartNode { node: i });
             }
         }
         self.network.heal();
@@ -108,7 +108,7 @@ impl World {
         if pick(&mut self.rng, &[true, false, false]) {
             self.toggle_foreign_disk();
         }
-        let trusted: Vec<usize> = (0..self.nodes.len()).filter(|n| !self.disks[*n].is_foreign).collect();
+        let trusted: Vec<usize> = (0..self.nodes.len()).filter(|i| !self.disks[*i].is_foreign).collect();
         let trusted = &trusted[..];
         let faults =
             [Fault::CutOneWay, Fault::CutTwoWay, Fault::Ring, Fault::Bridge, Fault::IsolateLeader, Fault::Partition];
@@ -141,20 +141,20 @@ impl World {
     /// Connectivity alone is not enough. The only node that reaches a majority may lack an entry that a recent leader
     /// left on one of the voters. Raft then makes no progress (Omni-Paxos calls this the quorum-loss scenario).
     fn is_progress_possible(&self, trusted: &[usize]) -> bool {
-        let last = |n: usize| self.nodes[n].raft().map(|raft| raft.log().last());
-        let could_vote_for = |voter: usize, n: usize| {
-            let (a, b) = (self.nodes[voter].id, self.nodes[n].id);
-            !self.network.is_cut(a, b) && !self.network.is_cut(b, a) && last(voter) <= last(n)
+        let last_entry = |i: usize| self.nodes[i].raft().map(|raft| raft.log().last());
+        let could_vote_for = |voter: usize, candidate: usize| {
+            let (a, b) = (self.nodes[voter].id, self.nodes[candidate].id);
+            !self.network.is_cut(a, b) && !self.network.is_cut(b, a) && last_entry(voter) <= last_entry(candidate)
         };
-        let votes = |n: &usize| trusted.iter().filter(|voter| could_vote_for(**voter, *n)).count();
-        trusted.iter().any(|n| votes(n) >= self.checker.majority())
+        let votes = |i: &usize| trusted.iter().filter(|voter| could_vote_for(**voter, *i)).count();
+        trusted.iter().any(|i| votes(i) >= self.checker.majority())
     }
 
     /// Returns true if there is a leader, no client is waiting, and all `members` have applied all committed entries.
     fn has_converged(&self, members: &[usize]) -> bool {
         let committed = self.checker.committed.len() as u64;
-        let is_caught_up = |n: &usize| {
-            let node = &self.nodes[*n];
+        let is_caught_up = |i: &usize| {
+            let node = &self.nodes[*i];
             node.is_up() && node.applied == committed && node.store().last_applied() == committed
         };
         let is_trust_restored =
@@ -164,12 +164,12 @@ impl World {
 
     fn describe_nodes(&self, members: &[usize]) -> String {
         let mut parts = vec![format!("{} entries are committed", self.checker.committed.len())];
-        parts.extend(members.iter().map(|n| match self.nodes[*n].raft() {
+        parts.extend(members.iter().map(|i| match self.nodes[*i].raft() {
             Some(raft) => {
-                let (id, role, term, last) = (self.nodes[*n].id, raft.role(), raft.current_term(), raft.log().last());
+                let (id, role, term, last) = (self.nodes[*i].id, raft.role(), raft.current_term(), raft.log().last());
                 format!("{id} t{term} {role}, log through {last}, committed through {}", raft.commit_index())
             }
-            None => format!("{} is down", self.nodes[*n].id),
+            None => format!("{} is down", self.nodes[*i].id),
         }));
         if !self.workload.all_answered() {
             parts.push("a client is waiting".to_owned());

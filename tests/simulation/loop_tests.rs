@@ -84,7 +84,7 @@ fn appends_that_arrive_during_a_group_commit_share_one_step() {
         let (mut world, leader) = idle_cluster(0);
         world.nodes[leader].replica_mut().unwrap().io.extra_clients = extra_clients;
         append(&mut world, leader, 10 * delay);
-        world.network.keep_links(|_, _| false);
+        world.network.cut_links_except(|_, _| false);
         world.trace = Trace::unbounded();
         (0..7).for_each(|_| append(&mut world, leader, delay * 3 / 10));
         run_for(&mut world, delay);

@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::text::random::Random;
 use crate::types::NodeId;
 
-use super::profile::{Micros, Profile, between, chance, pick};
+use super::profile::{Micros, Profile, between, chance_per_mille, pick};
 
 /// The maximum number of messages in flight on one link. Further messages are dropped, as by a full send queue.
 const MAX_IN_FLIGHT: usize = 128;
@@ -56,7 +56,7 @@ impl Network {
     }
 
     /// Cuts both directions between two nodes unless `is_connected` holds for them, in either order.
-    pub fn keep_links(&mut self, is_connected: impl Fn(usize, usize) -> bool) {
+    pub fn cut_links_except(&mut self, is_connected: impl Fn(usize, usize) -> bool) {
         for a in 0..self.size {
             for b in 0..self.size {
                 if a != b && !is_connected(a, b) && !is_connected(b, a) {
@@ -90,10 +90,14 @@ impl Network {
     ) -> [Option<Micros>; 2] {
         let link = self.link(from, to);
         let is_dropped = now < self.heavy_loss_until && rng.below(4) > 0;
-        if self.cut[link] || is_dropped || chance(rng, profile.loss_rate) || self.in_flight[link] >= MAX_IN_FLIGHT {
+        if self.cut[link]
+            || is_dropped
+            || chance_per_mille(rng, profile.loss_rate)
+            || self.in_flight[link] >= MAX_IN_FLIGHT
+        {
             return [None; 2];
         }
-        let copies = if chance(rng, profile.duplicate_rate) { 2 } else { 1 };
+        let copies = if chance_per_mille(rng, profile.duplicate_rate) { 2 } else { 1 };
         self.in_flight[link] += copies;
         let (period, extra_delay) = &self.extra_delays[link];
         let mut first = delay(profile, rng) + if period.contains(&now) { *extra_delay } else { 0 };
@@ -107,7 +111,7 @@ impl Network {
 
 /// Returns a random delay for one message.
 pub fn delay(profile: &Profile, rng: &mut Random) -> Micros {
-    match chance(rng, profile.straggler_rate) {
+    match chance_per_mille(rng, profile.straggler_rate) {
         true => between(rng, (profile.delay.0, profile.max_straggler_delay.max(profile.delay.1))),
         false => between(rng, profile.delay),
     }

@@ -24,7 +24,7 @@ use crate::wire::client::{Answer, NodeStatus, Request};
 use super::bugs::Mutant;
 use super::checker::{CheckResult, fail};
 use super::long_lived::Program;
-use super::profile::{MS, Micros, between, chance, from_lab_time, to_lab_time};
+use super::profile::{MS, Micros, between, chance_per_mille, from_lab_time, to_lab_time};
 use super::reads::{PendingRead, ReadResult};
 use super::workload::Op;
 use super::world::{ReplyTo, SimEvent, World};
@@ -157,7 +157,7 @@ impl World {
             self.profile.cluster().members().map(|(_, address)| address.to_string()).collect();
         let size = addresses.len() as u64;
         addresses.rotate_left(self.rng.below(size) as usize);
-        if chance(&mut self.rng, 200) {
+        if chance_per_mille(&mut self.rng, 200) {
             addresses.truncate(1 + self.rng.below(size) as usize);
         }
         let cluster = Cluster::parse(&addresses.join(",")).unwrap_or_else(|error| panic!("{error}"));
@@ -220,8 +220,9 @@ impl World {
                 if client.probes.contains_key(&socket.id) {
                     return self.finish_probe(socket, Err(kind.into()));
                 }
-                let is_closed = |connection: &mut Connection| connection.socket == socket && !connection.is_broken;
-                if kind != Why::Closed || !client.route.connection().is_some_and(is_closed) {
+                let is_current_connection =
+                    |connection: &mut Connection| connection.socket == socket && !connection.is_broken;
+                if kind != Why::Closed || !client.route.connection().is_some_and(is_current_connection) {
                     return Ok(());
                 }
                 client.route.disconnect(to_lab_time(self.now), kind.into());
@@ -235,17 +236,17 @@ impl World {
         if self.real_clients[client_index].program.is_some() {
             return self.start_program_request(client_index);
         }
-        if chance(&mut self.rng, 300) {
+        if chance_per_mille(&mut self.rng, 300) {
             self.replace_real_client(client_index);
         }
         let client = &mut self.real_clients[client_index];
         client.begin_request(self.now);
-        if chance(&mut self.rng, 300) {
+        if chance_per_mille(&mut self.rng, 300) {
             let read = self.workload.reads.begin_read(&mut self.rng);
             client.read = Some((Question::page(read.request()), read));
             return;
         }
-        for _ in 0..if chance(&mut self.rng, 300) { 8 } else { 1 } {
+        for _ in 0..if chance_per_mille(&mut self.rng, 300) { 8 } else { 1 } {
             let op = self.workload.new_op(&format!("caller {client_index}"), None, &mut self.rng);
             client.changes.push(match op.command.clone() {
                 Command::Write { write, .. } => Change::Write(write),
@@ -364,12 +365,12 @@ impl World {
             return Ok(());
         }
         let to = ReplyTo::RealClient(socket, number);
-        let is_for_loop = match request {
+        let needs_raft_loop = match request {
             Request::Disk => false,
             Request::Status | Request::Session => node.paused_until <= self.now && node.is_idle(self.now),
             _ => true,
         };
-        if is_for_loop {
+        if needs_raft_loop {
             // Bypasses the inbox limit, because TCP does not drop requests.
             node.queue(Incoming::Request { request, reply: to });
             return self.poll_node(socket.node);

@@ -5,7 +5,7 @@
 
 use super::checker::{CheckResult, fail};
 use super::io::Operation;
-use super::profile::{chance, to_lab_time};
+use super::profile::{chance_per_mille, to_lab_time};
 use super::workload::is_refusal;
 use super::world::{NodeTask, World};
 use crate::disk::LogEnd;
@@ -20,7 +20,7 @@ impl World {
             self.nodes[node_index].replica_mut().and_then(|replica| replica.io.operations.pop_front())
         {
             let has_effect = !matches!(operation, Operation::EndOfStep | Operation::SyncStatus(_));
-            if has_effect && chance(&mut self.rng, self.profile.mid_iteration_crash_rate) {
+            if has_effect && chance_per_mille(&mut self.rng, self.profile.mid_iteration_crash_rate) {
                 self.crash(node_index, "killed between two operations");
                 return Ok(());
             }

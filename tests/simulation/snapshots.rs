@@ -3,7 +3,7 @@
 use super::checker::{CheckResult, fail};
 use super::disk::Snapshot;
 use super::io::{ReceivedSnapshot, disk_error};
-use super::profile::{MS, Micros, between, chance};
+use super::profile::{MS, Micros, between, chance_per_mille};
 use super::world::{NodeTask, World};
 use crate::node::inbox::{Incoming, SnapshotResult};
 use crate::raft::ready::Input;
@@ -32,21 +32,21 @@ impl World {
 
     /// Reports to the raft loop that the snapshot is written, or that the disk was full.
     pub fn finish_snapshot(&mut self, node_index: usize, snapshot: Snapshot) -> CheckResult {
-        let is_full = chance(&mut self.rng, self.profile.snapshot_failure_rate);
+        let is_full = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
         let result = if is_full { Err(disk_error("snapshot", true)) } else { Ok(snapshot) };
         self.nodes[node_index].queue(SnapshotResult::Written(result).into());
         self.poll_node(node_index)
     }
 
     pub fn verify_snapshot(&mut self, node_index: usize) {
-        let is_corrupt = chance(&mut self.rng, self.profile.snapshot_failure_rate);
+        let is_corrupt = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
         self.nodes[node_index]
             .queue(SnapshotResult::Verified(if is_corrupt { Err("simulated".into()) } else { Ok(()) }).into());
     }
 
     /// Queues a chunk for the sender thread. Some chunks are dropped, as with a lost connection or a full queue.
     pub fn schedule_send_chunk(&mut self, node_index: usize, chunk: SendChunk) {
-        if !chance(&mut self.rng, self.profile.chunk_loss_rate) {
+        if !chance_per_mille(&mut self.rng, self.profile.chunk_loss_rate) {
             let after = between(&mut self.rng, (0, self.profile.chunk_delay));
             self.schedule_task(after, node_index, NodeTask::SendChunk(chunk));
         }
@@ -94,7 +94,7 @@ impl World {
                 if stored_bytes < meta.bytes {
                     node.snapshot_threads.receiving = Some((meta, text));
                     Incoming::Input(Input::ChunkStored { meta, through: stored_bytes })
-                } else if chance(&mut self.rng, self.profile.snapshot_failure_rate) {
+                } else if chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate) {
                     broken_input("simulated")
                 } else {
                     if self.disks[node_index].is_checked() {

@@ -15,7 +15,7 @@ use crate::wire::client::{Answer, ErrorCode, Request};
 use super::checker::{CheckResult, Checker, fail};
 use super::history::List;
 use super::network::delay;
-use super::profile::{Micros, Profile, chance, pick};
+use super::profile::{Micros, Profile, chance_per_mille, pick};
 use super::reads::{PendingRead, ReadResult, Reads};
 
 /// A request that arrives at `node` after the delay `after`.
@@ -106,13 +106,13 @@ impl Workload {
     /// uses no sessions, because a session id refers to a log index that a backup may not contain.
     pub fn after_restore(&self, profile: &Profile) -> Workload {
         let (op_count, next_token) = (self.op_count, self.next_token);
-        let mut clients =
+        let mut workload =
             Workload { op_count, next_token, acked_after_restore: Some(Vec::new()), ..Workload::new(profile) };
-        clients.clients.iter_mut().for_each(|client| client.is_sessionless = true);
-        clients
+        workload.clients.iter_mut().for_each(|client| client.is_sessionless = true);
+        workload
     }
 
-    pub fn count(&self) -> usize {
+    pub fn client_count(&self) -> usize {
         self.clients.len()
     }
 
@@ -190,11 +190,11 @@ impl Workload {
         }
         let mut requests = self.send_pending_ops(client_index, now, profile, rng);
         let is_final_read_due =
-            client_index == 0 && self.final_read_sent_at.is_some_and(|sent| now > sent + profile.client_timeout);
+            client_index == 0 && self.final_read_sent_at.is_some_and(|sent_at| now > sent_at + profile.client_timeout);
         if is_final_read_due && self.final_read_sent_at.replace(now) > Some(0) {
             self.clients[client_index].target = rng.below(node_count) as usize;
         }
-        if is_final_read_due || (!self.stopped && chance(rng, profile.read_rate)) {
+        if is_final_read_due || (!self.stopped && chance_per_mille(rng, profile.read_rate)) {
             requests.extend(self.start_read(client_index, profile, rng));
         }
         requests
@@ -208,7 +208,7 @@ impl Workload {
             }
             return;
         }
-        if client.session.is_none() || (client.ops.is_empty() && chance(rng, 20)) {
+        if client.session.is_none() || (client.ops.is_empty() && chance_per_mille(rng, 20)) {
             client.session = Some(ClientId { born: applied, nonce: rng.next_u64() });
             client.next_seq = 1;
         }
@@ -241,7 +241,7 @@ impl Workload {
             self.next_token += 1;
             self.tokens.insert(token, (client_index, RequestKind::Op(op.number)));
             client.last_arrival_at = client.last_arrival_at.max(now + delay(profile, rng));
-            if !chance(rng, profile.loss_rate) {
+            if !chance_per_mille(rng, profile.loss_rate) {
                 let (after, node) = (client.last_arrival_at - now, client.target);
                 requests.extend(Request::for_command(op.command.clone()).map(|request| OutgoingRequest {
                     after,
@@ -264,8 +264,8 @@ impl Workload {
         self.tokens.insert(token, (client_index, RequestKind::Read(read)));
         let any_node = rng.below(self.node_count as u64) as usize;
         let node = pick(rng, &[self.clients[client_index].target, any_node]);
-        let sent = OutgoingRequest { after: delay(profile, rng), node, token, request };
-        (!chance(rng, profile.loss_rate)).then_some(sent)
+        let outgoing = OutgoingRequest { after: delay(profile, rng), node, token, request };
+        (!chance_per_mille(rng, profile.loss_rate)).then_some(outgoing)
     }
 
     /// Returns a token for an operator's request to readmit a node that has lost its disk.
