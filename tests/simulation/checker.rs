@@ -36,6 +36,7 @@ pub struct Failure {
 
 pub type CheckResult = Result<(), Failure>;
 
+/// Returns a failure of the named check. `mutants.txt` refers to the checks by these names.
 pub fn fail<T>(check: &str, details: String) -> Result<T, Failure> {
     Err(Failure { check: check.to_owned(), details })
 }
@@ -178,6 +179,7 @@ impl Checker {
                 _ => {}
             }
         }
+        // Allow one reply per input, plus three messages per node.
         if messages > inputs + 3 * self.size as usize {
             return fail("bounded queues", format!("{node} sends {messages} messages for {inputs} inputs"));
         }

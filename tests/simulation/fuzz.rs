@@ -25,6 +25,7 @@ fn id(index: u64, term: Term) -> EntryId {
     EntryId::new(index, term)
 }
 
+/// Returns the handshake of a peer with this disk.
 fn hello(node: NodeId, disk: DiskId) -> Hello {
     Hello { node, size: 3, cluster: Some(ClusterId(1)), disk: Disk { id: disk, since: EntryId::ZERO } }
 }
@@ -40,7 +41,6 @@ struct TestNode {
     disk: Persistent,
     snapshot: Option<SnapshotMeta>,
     config: Config,
-    /// The requests that have a result.
     completed_requests: BTreeSet<Token>,
     /// If set, sync completions are collected here and delivered later, as by a separate disk thread.
     delayed_syncs: Option<Vec<Input>>,
@@ -278,11 +278,12 @@ fn arbitrary_peer_messages_cause_no_panic() {
             snapshots_installed += u64::from(node.raft.log().base() > base);
         }
     }
-    // Make sure that the random inputs often reach leadership and both kinds of snapshot.
+    // Check that the node has often been the leader, installed a snapshot, and taken one.
     let has_coverage = steps_as_leader > 2 * runs && snapshots_installed > runs && snapshots_taken > runs / 5;
     assert!(
         has_coverage,
-        "{runs} lives: led {steps_as_leader}, installed {snapshots_installed}, made {snapshots_taken}"
+        "too little coverage in {runs} runs: {steps_as_leader} steps as leader, \
+         {snapshots_installed} snapshots installed, {snapshots_taken} snapshots taken"
     );
 }
 
@@ -295,7 +296,11 @@ fn leader_without_majority_limits_uncommitted_memory() {
     let command = Command::Write { session: None, write: write.into() };
     let puts = (1..=2_000).map(|token| Input::Propose { token, command: command.clone() }).collect();
     let refusals = node.step(&mut rng, puts);
-    assert!(refusals.len() > 600 && refusals.iter().all(|refusal| *refusal == Refusal::Busy), "{}", refusals.len());
+    assert!(
+        refusals.len() > 600 && refusals.iter().all(|refusal| *refusal == Refusal::Busy),
+        "{} refusals",
+        refusals.len()
+    );
 }
 
 /// The raft loop blocks during a sync, but a user of the library may sync in another thread (thesis §10.2.1).

@@ -30,8 +30,7 @@ impl World {
         }
         majority.truncate(self.checker.majority());
         self.note(format!("the faults stop; running nodes: {:?}", majority.iter().map(|i| i + 1).collect::<Vec<_>>()));
-        // A majority can make progress alone if its members trust each other, and can restore each other's lost
-        // entries.
+        // A majority can make progress alone if its members trust each other and can repair each other's logs.
         if self.trust_each_other(&majority) && self.can_repair_each_other(&majority) {
             self.check_progress(&majority)?;
         }

@@ -40,7 +40,7 @@ pub struct Socket {
     id: u64,
     client: usize,
     pub node: usize,
-    /// The node's process that accepted the connection.
+    /// The number of the node's process that accepted the connection. It changes with each crash.
     pub incarnation: u64,
     /// The one-way delay. It is constant, so messages stay in order.
     delay: Micros,
@@ -247,6 +247,7 @@ impl World {
             return;
         }
         for _ in 0..if chance_per_mille(&mut self.rng, 300) { 8 } else { 1 } {
+            // The prefix distinguishes these strings from those of the workload.
             let op = self.workload.new_op(&format!("caller {client_index}"), None, &mut self.rng);
             client.changes.push(match op.command.clone() {
                 Command::Write { write, .. } => Change::Write(write),

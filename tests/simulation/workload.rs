@@ -52,6 +52,7 @@ struct Client {
     is_sessionless: bool,
     session: Option<ClientId>,
     next_seq: u64,
+    /// The node that this client assumes to be the leader.
     target: usize,
     ops: VecDeque<Op>,
     /// The start of the timeout for the oldest outstanding write.
@@ -74,7 +75,7 @@ pub struct Workload {
     pipeline_depth: usize,
     /// If true, the clients start no new operations.
     pub stopped: bool,
-    /// When the final read was sent, which must succeed before the run ends. `Some(0)` if it must be sent or resent.
+    /// The send time of the final read, which must succeed before the run ends. `Some(0)` if it must be (re)sent.
     final_read_sent_at: Option<Micros>,
     /// The client and the kind of each outstanding request.
     tokens: BTreeMap<Token, (usize, RequestKind)>,
@@ -82,8 +83,7 @@ pub struct Workload {
     op_count: u64,
     /// The entry of each acknowledged write, by write number.
     acknowledged: BTreeMap<u64, EntryId>,
-    /// After a restore from backups, the acknowledged writes are collected here, because the checker lacks that
-    /// history.
+    /// The writes that were acknowledged since a restore from backups. The checker cannot check these itself.
     pub acked_after_restore: Option<Vec<(EntryId, Command)>>,
     pub reads: Reads,
     now: Micros,
@@ -254,8 +254,8 @@ impl Workload {
         requests
     }
 
-    /// Starts a read, and returns its request unless the network loses it. Reads are not retried. Half of them go to a
-    /// random node, which may be a deposed leader.
+    /// Starts a read, and returns its request unless the network loses it. Only the final read is retried. Half of the
+    /// reads go to a random node, which may be a deposed leader.
     fn start_read(&mut self, client_index: usize, profile: &Profile, rng: &mut Random) -> Option<OutgoingRequest> {
         let read = self.reads.begin_read(rng);
         let request = read.request();
