@@ -332,44 +332,56 @@ fn missing_line_is_reported_by_number() {
     }
 }
 
-/// Complete output of the old release must pass, and transformed output must show no violation.
 #[test]
-fn logs_without_marks_show_no_violation() {
+fn output_of_old_release_passes() {
     let lines = node_lines(RELEASED);
     let runs = assert_verifies(&[RELEASED.to_owned()], Pass, "released");
     assert_eq!((runs.len(), runs[0].lines.len()), (1, lines.len()));
+}
+
+#[test]
+fn output_converted_to_old_format_passes() {
     for run in RUNS {
         let events = run.lines().filter_map(|line| Mark::strip(strip_compose_prefix(line)).parse().ok());
         let text: String = events.map(|event| released(&event)).collect();
         assert_eq!(text.lines().count(), node_lines(run).len());
         assert_verifies(&[text], Pass, "converted to the old format");
     }
+}
+
+#[test]
+fn transformed_output_of_old_release_shows_no_violation() {
+    let lines = node_lines(RELEASED);
     let mut rng = Random::from_seed(3);
     for (label, _, transform) in TRANSFORMATIONS.iter().filter(|(label, ..)| !label.contains("clock")) {
         assert_verifies(&transform(&lines, &mut rng), NoFail, &format!("released, {label}"));
     }
 }
 
+/// Asserts that the reader finds every line of the first run in `text`.
+#[track_caller]
+fn assert_reads_all_lines(text: &[u8], label: &str) {
+    let line_count = node_lines(RUNS[0]).len();
+    let mut reader = LogReader::new();
+    reader.read("run.log", text).unwrap();
+    let logs = reader.finish();
+    assert!(logs.lines.len() == line_count && logs.holes.is_empty(), "{label}: {} of {line_count}", logs.lines.len());
+}
+
 #[test]
-fn reader_accepts_encodings_and_line_prefixes() {
+fn reader_accepts_utf16_bom_and_crlf() {
     let run = RUNS[0];
-    let line_count = node_lines(run).len();
-    let assert_reads_all_lines = |text: &[u8], label: &str| {
-        let mut reader = LogReader::new();
-        reader.read("run.log", text).unwrap();
-        let logs = reader.finish();
-        assert!(
-            logs.lines.len() == line_count && logs.holes.is_empty(),
-            "{label}: {} of {line_count}",
-            logs.lines.len()
-        );
-    };
     let utf16_le: Vec<u8> = format!("\u{feff}{run}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let utf16_be: Vec<u8> = format!("\u{feff}{run}").encode_utf16().flat_map(u16::to_be_bytes).collect();
     assert_reads_all_lines(&utf16_le, "UTF-16LE");
     assert_reads_all_lines(&utf16_be, "UTF-16BE");
     assert_reads_all_lines(&utf16_le[2..], "UTF-16 without BOM");
     assert_reads_all_lines(format!("\u{feff}{}", run.replace('\n', "\r\n")).as_bytes(), "BOM and CRLF");
+}
+
+#[test]
+fn reader_skips_line_prefixes_and_colours() {
+    let run = RUNS[0];
     for prefix in [
         "    ",
         "12:",
@@ -389,6 +401,11 @@ fn reader_accepts_encodings_and_line_prefixes() {
             assert_reads_all_lines(text.as_bytes(), prefix);
         }
     }
+}
+
+#[test]
+fn reader_accepts_docker_json_log_format() {
+    let run = RUNS[0];
     let json = |line: &str| {
         format!("{{\"log\":\"{}\\n\",\"stream\":\"stdout\"}}\n", line.replace('\\', "\\\\").replace('"', "\\\""))
     };
