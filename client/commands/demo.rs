@@ -34,7 +34,7 @@ Options:
 ",
     flags: &[("--pause", Some("SECONDS")), ("--at-start", None)],
     // `docker compose run --rm client` also runs `demo --at-start`, but on a terminal.
-    run: Action::Dynamic(|arguments| match arguments.has("--at-start") && io::stdin().is_terminal() {
+    action: Action::Dynamic(|arguments| match arguments.has("--at-start") && io::stdin().is_terminal() {
         true => Action::Help,
         false => Action::WithStartingCluster(run),
     }),
@@ -43,7 +43,7 @@ Options:
 const SAMPLE_STRINGS: [&str; 5] = ["SET 5", "ADD 1", "MULTIPLY 7", "SUBTRACT 2", "SHOW"];
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    arguments.expect_no_words("demo")?;
+    arguments.expect_no_positional("demo")?;
     let at_start = arguments.has("--at-start");
     let pause = arguments.seconds("--pause", true)?.unwrap_or(Duration::from_secs(1));
     let addresses: Vec<_> = options.cluster.members().map(|(_, address)| address).collect();
@@ -98,5 +98,5 @@ fn print_next_steps(options: &Options) -> Result<(), Failure> {
         "To append a string, run `{}` in a second terminal.",
         runner.client_command("append hello")
     ))?;
-    print_line(format_args!("To see an election, {}.", runner.command("stop", &[leader])))
+    print_line(format_args!("To see an election, {}.", runner.action_hint("stop", &[leader])))
 }

@@ -7,7 +7,7 @@ use raft_lab::wire::fault::{Fault, Held};
 
 use crate::net::advice::describe_data_loss;
 use crate::net::faults::join_nodes;
-use crate::net::status::{NodeDetails, leader, untrusted_nodes};
+use crate::net::status::{NodeDetails, find_leader_status, untrusted_nodes};
 
 /// The state of the nodes for which the client has no status.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -41,7 +41,8 @@ pub fn find_commit_problem(
     let connected = nodes_with_majority(&|a, b| view.is_linked(a, b));
     let electable = nodes_with_majority(&|voter, candidate| view.would_vote(voter, candidate));
     let may_commit = !nodes_with_majority(&|follower, leader| view.would_follow(follower, leader)).is_empty();
-    let leader = leader(statuses.iter().copied()).filter(|leader| leader.term == term).map(|leader| leader.node);
+    let leader =
+        find_leader_status(statuses.iter().copied()).filter(|leader| leader.term == term).map(|leader| leader.node);
     let candidates = electable.iter().filter_map(|node| view.status(*node));
     let candidates = candidates.filter(|status| matches!(status.role, Role::Candidate | Role::PreCandidate));
     // A frozen node keeps its connections open for a while. If no node has a leader, open connections therefore do not
@@ -62,7 +63,7 @@ pub fn find_commit_problem(
             format!(
                 "Cannot commit: {} is the leader, but it is busy: {}.",
                 leader?,
-                view.details(leader?)?.busy.as_ref()?
+                view.details(leader?)?.busy_reason.as_ref()?
             )
         } else if is_blocked_by_data_loss {
             let problem = describe_data_loss(&statuses).unwrap_or("the nodes with the newest log are cut off".into());

@@ -45,5 +45,5 @@ test untrusted files in a container, as described in client/docs/exam.md.
         ("--jobs", Some("N")),
         ("--real-time", None),
     ],
-    run: Action::Standalone(|_, arguments| exam::grade(arguments)),
+    action: Action::Standalone(|_, arguments| exam::grade(arguments)),
 };

@@ -9,7 +9,7 @@ use raft_lab::wire::client::Answer;
 use crate::commands::log;
 use crate::net::pages::{Page, PageReader, UNLIMITED_BYTES, local_read_help};
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, report};
+use crate::terminal::output::{Failure, print_stderr};
 
 pub const COMMAND: Command = Command {
     usage: "get [OPTIONS] KEY",
@@ -24,12 +24,12 @@ Options:
         local_read_help!()
     ),
     flags: &[("--stale", None), ("--node", Some("N"))],
-    run: Action::WithCluster(run),
+    action: Action::WithCluster(run),
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    let [key] = &arguments.words[..] else {
-        let count = arguments.words.len();
+    let [key] = &arguments.positional[..] else {
+        let count = arguments.positional.len();
         return Err(Failure::Usage(format!("get expects one KEY, got {count} arguments")));
     };
     if key.is_empty() || key.len() > MAX_KEY_BYTES {
@@ -41,7 +41,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         return log::print_from(&mut pages, 1, Page::print_strings);
     }
     let key: Arc<str> = key.as_str().into();
-    let list = pages.list(&key, UNLIMITED_BYTES)?;
+    let list = pages.read_list(&key, UNLIMITED_BYTES)?;
     let key = quote(&key);
     let list = list.ok_or_else(|| Failure::Failed(format!("{key} changes faster than it can be read")))?;
     if let Answer::NoKey { .. } = list.end {
@@ -51,7 +51,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         )));
     }
     if list.items.is_empty() {
-        report(format_args!("-- {key} has an empty list\n"));
+        print_stderr(format_args!("-- {key} has an empty list\n"));
     }
     list.print_strings()
 }

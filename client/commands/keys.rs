@@ -2,7 +2,7 @@
 
 use crate::net::pages::{PageReader, UNLIMITED_BYTES, local_read_help};
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, report};
+use crate::terminal::output::{Failure, print_stderr};
 
 pub const COMMAND: Command = Command {
     usage: "keys [OPTIONS]",
@@ -20,14 +20,14 @@ Options:
         local_read_help!()
     ),
     flags: &[("--stale", None), ("--node", Some("N"))],
-    run: Action::WithCluster(run),
+    action: Action::WithCluster(run),
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    arguments.expect_no_words("keys")?;
-    let keys = PageReader::new(options, arguments)?.keys(UNLIMITED_BYTES)?;
+    arguments.expect_no_positional("keys")?;
+    let keys = PageReader::new(options, arguments)?.read_keys(UNLIMITED_BYTES)?;
     if keys.items.is_empty() {
-        report("-- there are no keys yet\n");
+        print_stderr("-- there are no keys yet\n");
     }
     keys.print()
 }

@@ -10,7 +10,7 @@ use raft_lab::wire::client::{Answer, Request};
 
 use crate::net::pages::{Page, PageReader, local_read_help};
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, report};
+use crate::terminal::output::{Failure, print_stderr};
 
 pub const COMMAND: Command = Command {
     usage: "log [OPTIONS]",
@@ -31,7 +31,7 @@ Options:
         local_read_help!()
     ),
     flags: &[("--from", Some("INDEX")), ("--node", Some("N")), ("--stale", None), ("--follow", None)],
-    run: Action::WithCluster(run),
+    action: Action::WithCluster(run),
 };
 
 /// How often `--follow` polls for new entries.
@@ -40,19 +40,19 @@ const FOLLOW_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const STALE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    arguments.expect_no_words("log")?;
+    arguments.expect_no_positional("log")?;
     let from = arguments.number("--from", 1, MAX_NUMBER)?.unwrap_or(1);
     let mut pages = PageReader::new(options, arguments)?;
     if !arguments.has("--follow") {
         return print_from(&mut pages, from, Page::print);
     }
-    pages.follow(!arguments.has("--timeout"));
+    pages.enable_following(!arguments.has("--timeout"));
     follow(&mut pages, from)
 }
 
 /// Reads the log starting at index `from`, and prints each page as it arrives.
 pub fn print_from(pages: &mut PageReader, from: Index, print: fn(&Page) -> Result<(), Failure>) -> Result<(), Failure> {
-    let mut reader = LogReader::new(from, pages.local);
+    let mut reader = LogReader::new(from, pages.is_local);
     // The commit index reported with the first page. Reading stops there, or it would never end on a busy cluster.
     let mut end_index = None;
     while let Ok(page) = next_page(pages, &mut reader)? {
@@ -74,11 +74,11 @@ pub fn print_from(pages: &mut PageReader, from: Index, print: fn(&Page) -> Resul
 
 /// Prints new strings until Ctrl-C. Warns if the local copy lags, or if its node has no contact with a majority.
 fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
-    let mut reader = LogReader::new(from, pages.local);
+    let mut reader = LogReader::new(from, pages.is_local);
     let (mut next_check, mut last_warning) = (Instant::now() + STALE_CHECK_INTERVAL, String::new());
     loop {
         let started_at = Instant::now();
-        let should_check = pages.local && started_at >= next_check;
+        let should_check = pages.is_local && started_at >= next_check;
         if should_check {
             pages.prefer_newest_copy();
         }
@@ -94,7 +94,7 @@ fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
             continue;
         }
         if should_check {
-            let warning = match (pages.leader_contact()?, page) {
+            let warning = match (pages.query_leader_contact()?, page) {
                 ((node, _), Err(id)) => format!(
                     "client: waiting: {node} does not have entry {id}, the last one printed; it lags, or the log was \
                      replaced\n"
@@ -105,7 +105,7 @@ fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
                 _ => String::new(),
             };
             if std::mem::replace(&mut last_warning, warning) != last_warning {
-                report(&last_warning);
+                print_stderr(&last_warning);
             }
         }
         thread::sleep(FOLLOW_POLL_INTERVAL);
@@ -126,7 +126,7 @@ fn next_page(pages: &mut PageReader, reader: &mut LogReader) -> Result<Result<Pa
 
 /// Returns the first entry with this string, formatted as in `client log`. Searches only the first page.
 pub fn find_entry(options: &Options, text: &str) -> Result<Option<String>, Failure> {
-    let page = PageReader::new(options, &Arguments::default())?.next_page(&Request::Log { from: 1, local: false })?;
+    let page = PageReader::new(options, &Arguments::default())?.read_page(&Request::Log { from: 1, local: false })?;
     Ok(page
         .items
         .iter()

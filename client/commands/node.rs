@@ -11,5 +11,5 @@ pub const COMMAND: Command = Command {
 `client node --help`.
 ",
     flags: &[],
-    run: Action::Standalone(|_, _| Err(Failure::Usage("node must be the first argument".to_string()))),
+    action: Action::Standalone(|_, _| Err(Failure::Usage("node must be the first argument".to_string()))),
 };

@@ -28,11 +28,11 @@ Limits: 256 bytes for KEY, 1024 values, and 65536 bytes in total. If KEY or a
 VALUE starts with --, put the argument -- before it.
 ",
     flags: &[("--node", Some("N"))],
-    run: Action::WithCluster(run),
+    action: Action::WithCluster(run),
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    let Some((key, values)) = arguments.words.split_first() else {
+    let Some((key, values)) = arguments.positional.split_first() else {
         return Err(Failure::Usage("put expects KEY VALUE…, or KEY alone for an empty list".to_string()));
     };
     let change = Change::write(WriteKind::Put, key, values.iter().map(String::as_str));

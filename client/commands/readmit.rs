@@ -12,7 +12,7 @@ use raft_lab::wire::client::{Answer, ErrorCode, Request};
 use crate::net::faults::parse_node;
 use crate::net::leader::ClusterConnection;
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, print_line, report};
+use crate::terminal::output::{Failure, print_line, print_stderr};
 
 pub const COMMAND: Command = Command {
     usage: "readmit N",
@@ -29,7 +29,7 @@ receives the whole log, and votes again from the next term. It is safe to repeat
 the command.
 ",
     flags: &[],
-    run: Action::WithCluster(run),
+    action: Action::WithCluster(run),
 };
 
 /// The delay after each request for the leader's status. A restarted node may already be connected shortly before the
@@ -37,8 +37,8 @@ the command.
 const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    let [argument] = &arguments.words[..] else {
-        let count = arguments.words.len();
+    let [argument] = &arguments.positional[..] else {
+        let count = arguments.positional.len();
         return Err(Failure::Usage(format!("readmit expects one node, like 3 or node_3, got {count} arguments")));
     };
     let node = parse_node(options, "readmit", argument)?;
@@ -106,7 +106,7 @@ impl ReadmitRequest {
             false => LeaderLink::NotConnectedTo(status.node),
         };
         if link != LeaderLink::Established && self.link != link {
-            report(format_args!("-- waiting for {node} to connect to the leader, {}\n", status.node));
+            print_stderr(format_args!("-- waiting for {node} to connect to the leader, {}\n", status.node));
         }
         self.link = link;
         thread::sleep(STATUS_POLL_INTERVAL);

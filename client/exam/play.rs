@@ -19,7 +19,7 @@ use crate::terminal::output::{Failure, print};
 /// `story` holds the arguments after the file name. With `-`, plays a story from standard input and prints the result.
 /// Otherwise, serves the web page.
 pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Failure> {
-    let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_error(&error)));
+    let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
     let path = path::absolute(file).and_then(|path| File::open(&path).map(|_| path)).map_err(usage_error)?;
     if arguments.has("--csv") || (arguments.has("--json") && story != ["-"]) {
         return Err(Failure::Usage(
@@ -30,7 +30,7 @@ pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Fai
     let new_player = || StudentPlayer::new(&python, path);
     let fragment = match story {
         ["-"] => {
-            let (story, mut player) = (stories::read(io::stdin().lock(), "standard input")?, new_player()?);
+            let (story, mut player) = (stories::load_story(io::stdin().lock(), "standard input")?, new_player()?);
             return if arguments.has("--json") {
                 print(&player.play(&story).to_string())
             } else {
@@ -64,19 +64,19 @@ fn story_fragment(story: &str) -> Result<String, Failure> {
         .is_some_and(|encoded| encoded.contains("..") || encoded.starts_with("lab"));
     let is_link = (is_encoded || story.contains('#')) && !Path::new(story).is_file();
     if is_link || STUDENT_STORIES.iter().any(|(name, _)| *name == story) {
-        return match link::resolve(fragment, &[STUDENT_STORIES]) {
+        return match link::decode_fragment(fragment, &[STUDENT_STORIES]) {
             Some(_) => Ok(fragment.to_string()),
             None => Err(Failure::Usage("this link is damaged. Copy the whole link again".to_string())),
         };
     }
     let file = File::open(story).map_err(|error| {
         let names = STUDENT_STORIES.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
-        let reason = container::explain_error(&error);
+        let reason = container::explain_file_error(&error);
         Failure::Usage(format!(
             "{story} is not a built-in story ({names}) or a link, and cannot be read as a file: {reason}"
         ))
     });
-    Ok(link::address(&stories::read(file?, story)?))
+    Ok(link::encode_fragment(&stories::load_story(file?, story)?))
 }
 
 fn print_run(mut player: StudentPlayer, story: &str) -> Result<(), Failure> {

@@ -31,7 +31,7 @@ impl Unreachable {
     /// Returns instructions for resuming the silent nodes, or `None` if there are none.
     pub fn unpause_hint(&self, runner: Runner) -> Option<String> {
         let action = match runner {
-            Runner::Compose => runner.command("unpause", &self.silent),
+            Runner::Compose => runner.action_hint("unpause", &self.silent),
             Runner::ClientCluster => "use `kill -CONT`".to_string(),
         };
         Some(format!("If {} paused, {action}, or wait until the `pause` fault ends", nodes_with_verb(&self.silent)?))

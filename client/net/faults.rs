@@ -8,7 +8,7 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::fault::{Fault, Way};
 
-use crate::net::status::{PolledNode, find};
+use crate::net::status::{PolledNode, find_node};
 use crate::net::thread::start_thread;
 use crate::terminal::options::{Options, parse_integer};
 use crate::terminal::output::Failure;
@@ -79,7 +79,7 @@ pub fn send_faults(options: &Options, faults: &[(NodeId, Vec<Fault>)]) -> FaultR
 
 /// Sends the faults one at a time, and waits for the node to confirm each.
 fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
-    let PolledNode { status, connection, .. } = find(options, node)?;
+    let PolledNode { status, connection, .. } = find_node(options, node)?;
     let mut connection = status.and(connection.ok_or(Why::Closed.into()))?;
     // Use the full timeout: the node applies a fault only after its current disk sync.
     faults.into_iter().try_for_each(|fault| match connection.request(&Request::Fault(fault), options.timeout)? {
@@ -90,7 +90,7 @@ fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(
 }
 
 /// Removes all link and timer faults from all nodes.
-pub fn heal(options: &Options) -> FaultResults {
+pub fn heal_all_nodes(options: &Options) -> FaultResults {
     let faults: Vec<_> = options.cluster.members().map(|(node, _)| (node, vec![Fault::Heal])).collect();
     send_faults(options, &faults)
 }

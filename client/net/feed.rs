@@ -23,7 +23,7 @@ use crate::terminal::options::DEFAULT_TIMEOUT;
 use crate::terminal::output::Failure;
 
 /// The delay before reconnecting to an unreachable node.
-pub const RETRY_DELAY: Duration = Duration::from_millis(100);
+pub const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 /// The client reconnects if a node sends nothing for this long, because a network failure does not close a connection.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A batch ends when no item arrives for this long. Related lines from different nodes arrive a few milliseconds apart,
@@ -51,7 +51,7 @@ pub enum FeedItem<L = WatchedLine> {
 /// Spawns one thread per node, which sends the node's log lines to `sender`, starting with the backlog if
 /// `send_backlog` is set. A thread exits when a send fails because the receiver was dropped. It sends nothing while its
 /// node is unreachable, so it keeps running in that case.
-pub fn watch<'a, L: From<String> + Send + 'static>(
+pub fn watch_nodes<'a, L: From<String> + Send + 'static>(
     nodes: impl Iterator<Item = (NodeId, &'a str)>,
     send_backlog: bool,
     sender: &SyncSender<FeedItem<L>>,
@@ -63,7 +63,7 @@ pub fn watch<'a, L: From<String> + Send + 'static>(
     Ok(())
 }
 
-/// Like [`watch`], but for one node and in the current thread.
+/// Like [`watch_nodes`], but for one node and in the current thread.
 pub fn watch_node(node: NodeId, address: &str, send_backlog: bool, sender: &SyncSender<FeedItem<impl From<String>>>) {
     Watcher::new(node, address, send_backlog, IDLE_TIMEOUT).watch(sender);
 }
@@ -126,7 +126,7 @@ impl Watcher {
                     {
                         return;
                     }
-                    thread::sleep(RETRY_DELAY);
+                    thread::sleep(RECONNECT_DELAY);
                 }
                 Err(StopReason::ReceiverDropped) => return,
             }
@@ -253,7 +253,7 @@ impl From<String> for WatchedLine {
 }
 
 /// Parses the lines of several nodes, and sorts them so that causes precede their effects.
-pub fn parse_sorted<'a>(lines: impl IntoIterator<Item = &'a str>) -> Vec<WatchedLine> {
+pub fn parse_and_sort_lines<'a>(lines: impl IntoIterator<Item = &'a str>) -> Vec<WatchedLine> {
     let mut lines = lines.into_iter().map(WatchedLine::parse).collect();
     order::sort(&mut lines, WatchedLine::event);
     lines

@@ -17,10 +17,10 @@ use raft_lab::wire::client::{Answer, NodeStatus, Request};
 
 use crate::net::connection::Connection;
 use crate::net::explain;
-use crate::net::status::connect;
+use crate::net::status::connect_with_status;
 use crate::net::thread::start_thread;
 use crate::terminal::options::{Audience, Options};
-use crate::terminal::output::{Failure, report};
+use crate::terminal::output::{Failure, print_stderr};
 
 /// After this delay, the client prints the reason for the wait. Otherwise the program would appear to hang.
 const REPORT_DELAY: Duration = Duration::from_secs(1);
@@ -198,10 +198,10 @@ impl ClusterConnection {
             false => format!(" (timeout {} s)", self.options.timeout.as_secs_f64()),
         });
         if self.printed_messages.insert(reason.clone()) {
-            report(format_args!("client: {reason}{}\n", timeout_note.unwrap_or_default()));
+            print_stderr(format_args!("client: {reason}{}\n", timeout_note.unwrap_or_default()));
         }
         if exchange.may_be_committed() && self.printed_messages.insert(MAY_COMMIT_WARNING.to_string()) {
-            report(format_args!("client: {MAY_COMMIT_WARNING}\n"));
+            print_stderr(format_args!("client: {MAY_COMMIT_WARNING}\n"));
         }
     }
 
@@ -217,7 +217,7 @@ impl ClusterConnection {
 
 fn run_probe(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
     let open = || {
-        connect(&probe.address, probe.timeout()).map(|(connection, status)| Probed {
+        connect_with_status(&probe.address, probe.timeout()).map(|(connection, status)| Probed {
             connection,
             status,
             syncing: None,

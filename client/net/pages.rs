@@ -17,9 +17,9 @@ use raft_lab::wire::client::{Answer, NodeStatus, Request, Seen};
 
 use crate::net::connection::Connection;
 use crate::net::leader::ClusterConnection;
-use crate::net::status::{DEFAULT_ELECTION_TIMEOUT, election_timeout};
+use crate::net::status::{DEFAULT_ELECTION_TIMEOUT, query_election_timeout};
 use crate::terminal::options::{Arguments, Audience, Options};
-use crate::terminal::output::{Failure, print, report};
+use crate::terminal::output::{Failure, print, print_stderr};
 
 /// The help text for `--stale` and `--node`. It is a macro because `concat!` does not accept constants.
 macro_rules! local_read_help {
@@ -35,7 +35,7 @@ pub(crate) use local_read_help;
 pub struct PageReader {
     source: ClusterConnection,
     /// If set, reads are served from a node's local copy instead of by the leader.
-    pub local: bool,
+    pub is_local: bool,
     /// The node that was last named on standard error as the source of the local reads.
     reported_node: Option<NodeId>,
     /// Set for `log --follow`, which reads until Ctrl-C and may switch between nodes.
@@ -47,16 +47,17 @@ pub struct Page {
     pub items: Vec<Answer>,
     pub end: Answer,
     /// The size of the items, plus a fixed overhead per item, because empty strings also use memory.
-    pub bytes: usize,
+    pub size_bytes: usize,
 }
 
-/// A `max_bytes` value for [`PageReader::list`] and [`PageReader::keys`] that exceeds the capacity of the store.
+/// A `max_bytes` value for [`PageReader::read_list`] and [`PageReader::read_keys`] that exceeds the capacity of the
+/// store.
 pub const UNLIMITED_BYTES: usize = 128 * 1024 * 1024;
 
 impl From<question::Page> for Page {
     fn from(question::Page { items, end }: question::Page) -> Page {
         let bytes = items.iter().filter_map(string).map(|text| text.len() + 16).sum();
-        Page { items, end, bytes }
+        Page { items, end, size_bytes: bytes }
     }
 }
 
@@ -99,14 +100,14 @@ impl Page {
     fn extend(&mut self, next: Page) {
         self.items.extend(next.items);
         self.end = next.end;
-        self.bytes += next.bytes;
+        self.size_bytes += next.size_bytes;
     }
 }
 
 impl PageReader {
     /// Creates a reader that reads from the leader, unless the arguments contain `--stale` or `--node`.
     pub fn new(options: &Options, arguments: &Arguments) -> Result<PageReader, Failure> {
-        let target = match options.node(arguments)? {
+        let target = match options.selected_node(arguments)? {
             Some(node) => Whom::One(node),
             None if arguments.has("--stale") => Whom::Anybody,
             None => Whom::Leader,
@@ -119,17 +120,17 @@ impl PageReader {
         let mut source = ClusterConnection::new(options, target);
         // Do not retry a local read over HTTP, so that the HTTP client gets the error immediately.
         source.route.retries = !(local && is_http);
-        PageReader { source, local, reported_node: None, is_following: false }
+        PageReader { source, is_local: local, reported_node: None, is_following: false }
     }
 
     /// Allows each further page to come from a different node. `retries_forever` disables the timeout.
-    pub fn follow(&mut self, retries_forever: bool) {
+    pub fn enable_following(&mut self, retries_forever: bool) {
         (self.is_following, self.source.retries_forever) = (true, retries_forever);
     }
 
     /// Switches to the node with the most recent local copy, unless the user has selected a node.
     pub fn prefer_newest_copy(&mut self) {
-        if self.whom() == Whom::Anybody {
+        if self.target() == Whom::Anybody {
             self.source.route.prefer_freshest();
         }
     }
@@ -144,15 +145,15 @@ impl PageReader {
 
     /// Returns the id of the connected node, and whether it has a leader. If the node is itself the leader, it must
     /// also have had contact with a majority within its election timeout.
-    pub fn leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
+    pub fn query_leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
         let status = self.request_status()?;
         let since_contact = status.heard.filter(|elapsed| status.leads() && *elapsed > DEFAULT_ELECTION_TIMEOUT);
-        let is_cut_off =
-            since_contact.is_some_and(|since_contact| since_contact > election_timeout(self.source.route.connection()));
+        let is_cut_off = since_contact
+            .is_some_and(|since_contact| since_contact > query_election_timeout(self.source.route.connection()));
         Ok((status.node, status.leader.is_some() && !is_cut_off))
     }
 
-    pub fn whom(&self) -> Whom {
+    pub fn target(&self) -> Whom {
         self.source.route.whom
     }
 
@@ -162,7 +163,7 @@ impl PageReader {
     }
 
     /// Reads one page, retrying until it succeeds or times out.
-    pub fn next_page(&mut self, request: &Request) -> Result<Page, Failure> {
+    pub fn read_page(&mut self, request: &Request) -> Result<Page, Failure> {
         let new_request = if self.source.route.retries { Question::page } else { Question::page_or_not_ready };
         let page = self.run(&mut new_request(request.clone()))?;
         Ok(self.report_source(page))
@@ -173,7 +174,7 @@ impl PageReader {
         let outcome = self.source.run(exchange).map_err(|failure| self.add_stale_hint(failure))?;
         self.source.restart_timeout();
         // All pages of a local read must come from the same node: another node's copy may be older.
-        if let (Whom::Anybody, Some(status), false) = (self.whom(), self.status(), self.is_following) {
+        if let (Whom::Anybody, Some(status), false) = (self.target(), self.status(), self.is_following) {
             self.source.route.whom = Whom::One(status.node);
         }
         Ok(outcome)
@@ -181,12 +182,12 @@ impl PageReader {
 
     /// Prints to standard error which node's local copy the page comes from, unless that was already printed.
     pub fn report_source(&mut self, page: question::Page) -> Page {
-        let should_report = self.local && self.source.options.audience == Audience::Terminal;
+        let should_report = self.is_local && self.source.options.audience == Audience::Terminal;
         if let Some(status) = self.source.route.status().filter(|_| should_report)
             && self.reported_node.is_none_or(|node| node != status.node && !page.items.is_empty())
         {
             let freshness = page_freshness(&page.end, status);
-            report(format_args!(
+            print_stderr(format_args!(
                 "-- {}\n{}",
                 describe_copy(status, freshness),
                 describe_lag(status, freshness.applied)
@@ -198,7 +199,7 @@ impl PageReader {
 
     /// Reads all pages of a key's list and joins them, stopping early once they exceed `max_bytes`. Starts over if the
     /// list changes between two pages. Returns `None` if it keeps changing until the timeout.
-    pub fn list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
+    pub fn read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
         let deadline = Instant::now() + self.source.options.timeout;
         loop {
             let list = self.try_read_list(key, max_bytes)?;
@@ -211,12 +212,12 @@ impl PageReader {
     /// Reads the list once. Returns `None` if it changes between two pages. The list under `LOG_KEY` is exempt because
     /// it is append-only: reading stops once it reaches the length that the first page reported.
     fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
-        let local = self.local;
+        let local = self.is_local;
         let request_from = |from| Request::Get { key: key.clone(), from, local };
-        let mut list = self.next_page(&request_from(1))?;
+        let mut list = self.read_page(&request_from(1))?;
         let Answer::EndOfValues { mut next, total, changed, .. } = list.end else { return Ok(Some(list)) };
-        while next <= total && list.bytes <= max_bytes {
-            let page = self.next_page(&request_from(next))?;
+        while next <= total && list.size_bytes <= max_bytes {
+            let page = self.read_page(&request_from(next))?;
             match page.end {
                 Answer::EndOfValues { next: new_next, total: new_total, changed: new_changed, .. }
                     if new_next > next && (new_changed == changed || (&**key == LOG_KEY && new_total >= total)) =>
@@ -232,14 +233,14 @@ impl PageReader {
 
     /// Reads all keys, stopping early once they exceed `max_bytes`. Keys may be added between two pages. They are never
     /// removed, so no key that existed at the start is skipped.
-    pub fn keys(&mut self, max_bytes: usize) -> Result<Page, Failure> {
-        let local = self.local;
-        let mut keys = self.next_page(&Request::Keys { from: None, local })?;
+    pub fn read_keys(&mut self, max_bytes: usize) -> Result<Page, Failure> {
+        let local = self.is_local;
+        let mut keys = self.read_page(&Request::Keys { from: None, local })?;
         while let Answer::EndOfKeys { next: Some(from), .. } = &keys.end
-            && keys.bytes <= max_bytes
+            && keys.size_bytes <= max_bytes
         {
             let from = from.clone();
-            let page = self.next_page(&Request::Keys { from: Some(from.clone()), local })?;
+            let page = self.read_page(&Request::Keys { from: Some(from.clone()), local })?;
             if matches!(&page.end, Answer::EndOfKeys { next: Some(next), .. } if *next <= from) {
                 return Err(Failure::Failed("the node repeats a page of keys".to_string()));
             }
@@ -250,7 +251,7 @@ impl PageReader {
 
     fn add_stale_hint(&self, failure: Failure) -> Failure {
         match failure {
-            Failure::Failed(message) if !self.local && self.source.options.audience == Audience::Terminal => {
+            Failure::Failed(message) if !self.is_local && self.source.options.audience == Audience::Terminal => {
                 Failure::Failed(format!("{message}. With --stale, one node that is ready is enough"))
             }
             other => other,

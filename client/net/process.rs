@@ -17,7 +17,7 @@ use crate::terminal::output::Failure;
 
 /// Returns the command-line arguments for `node`. The node stores its data in a subdirectory of `data_dir`, and exits
 /// when its parent process does.
-pub fn arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, settings: &[String]) -> Vec<String> {
+pub fn node_arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, settings: &[String]) -> Vec<String> {
     let base_arguments = [
         format!("--id={}", node.0),
         format!("--cluster-size={}", cluster.size()),
@@ -31,7 +31,7 @@ pub fn arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, settings: &[S
 }
 
 /// Parses `arguments` with the node's settings parser. `command` is the client's subcommand, for the error message.
-pub fn parse_settings(command: &str, arguments: &[String]) -> Result<Settings, Failure> {
+pub fn parse_node_settings(command: &str, arguments: &[String]) -> Result<Settings, Failure> {
     match settings::read(arguments, |_| None).map_err(Failure::Usage)? {
         Wanted::Run(settings) => Ok(*settings),
         Wanted::Print(_) => Err(Failure::Usage(format!("{command}: a setting of the nodes has no value"))),

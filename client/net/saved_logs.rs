@@ -12,7 +12,7 @@ use crate::terminal::container;
 use crate::terminal::output::Failure;
 
 /// Reads and parses the named files. The name `-` means standard input.
-pub fn read(names: &[String]) -> Result<Logs, Failure> {
+pub fn read_saved_logs(names: &[String]) -> Result<Logs, Failure> {
     let mut reader = LogReader::new();
     for (index, name) in names.iter().enumerate() {
         if names[..index].contains(name) {
@@ -22,7 +22,7 @@ pub fn read(names: &[String]) -> Result<Logs, Failure> {
             reader.read("(stdin)", io::stdin().lock())
         } else {
             let read_error =
-                |error| Failure::Usage(format!("cannot read {name}: {}", container::explain_error(&error)));
+                |error| Failure::Usage(format!("cannot read {name}: {}", container::explain_file_error(&error)));
             if Path::new(name).is_dir() {
                 return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
             }

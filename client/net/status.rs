@@ -20,10 +20,10 @@ use crate::net::connection::Connection;
 use crate::net::thread::start_thread;
 use crate::terminal::container;
 use crate::terminal::options::{Audience, Options};
-use crate::terminal::output::{Failure, report};
+use crate::terminal::output::{Failure, print_stderr};
 
 /// The default port of node 1 of `client cluster`.
-pub const LOCAL_PORT: u16 = 26001;
+pub const FIRST_LOCAL_PORT: u16 = 26001;
 /// The timeout for a reply from a guessed address during discovery.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The lower bound of a node's default election timeout.
@@ -46,27 +46,27 @@ pub struct PolledNode {
 pub struct NodeDetails {
     pub faults: Option<Vec<Fault>>,
     /// The duration of the current disk sync.
-    pub syncing: Option<Duration>,
+    pub sync_duration: Option<Duration>,
     /// The reason why the node rejects all reads and writes.
-    pub busy: Option<String>,
+    pub busy_reason: Option<String>,
     /// The committed entry that the node has lost.
     pub missing_entry: Option<EntryId>,
 }
 
 impl PolledNode {
-    pub fn details(&mut self) -> NodeDetails {
-        let faults = self.connection.as_mut().and_then(active_faults);
+    pub fn query_details(&mut self) -> NodeDetails {
+        let faults = self.connection.as_mut().and_then(query_active_faults);
         NodeDetails {
             faults,
-            syncing: self.syncing(),
-            busy: self.query_busy_reason(),
+            sync_duration: self.query_sync_duration(),
+            busy_reason: self.query_busy_reason(),
             missing_entry: self.query_missing_entry(),
         }
     }
 
     /// Returns how long the node's current disk sync has been running. Returns `None` if the node does not reply, or if
     /// its version does not support the request.
-    pub fn syncing(&mut self) -> Option<Duration> {
+    pub fn query_sync_duration(&mut self) -> Option<Duration> {
         if let Answer::Disk { syncing } = self.request(&Request::Disk)? { Some(syncing) } else { None }
     }
 
@@ -97,7 +97,7 @@ impl PolledNode {
 
 /// Returns the injected faults that are active on the node. Returns `None` if the node does not reply, or if its
 /// version does not support the request.
-pub fn active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
+pub fn query_active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
     connection.send([&Request::Faults]).ok()?;
     let mut faults = Vec::new();
     loop {
@@ -110,7 +110,7 @@ pub fn active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
 }
 
 /// Returns the lower bound of the node's election timeout, or the default if the node does not report it.
-pub fn election_timeout(connection: Option<&mut Connection>) -> Duration {
+pub fn query_election_timeout(connection: Option<&mut Connection>) -> Duration {
     let query = |connection: &mut Connection| {
         connection.send_lines(&format!("{}\n", timers::REQUEST)).ok()?;
         timers::election_timeout(connection.receive_line(connection.request_timeout).ok()??)
@@ -124,7 +124,7 @@ pub fn poll_all(options: &Options) -> Vec<PolledNode> {
 }
 
 /// Finds the node with the given id. Polls all addresses, because the user's list need not be ordered by node id.
-pub fn find(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer> {
+pub fn find_node(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer> {
     let polled = poll_with_retries(options, |_, status| status.node == node);
     polled.into_iter().find(|polled| polled.node == node).ok_or("not found at any address of the cluster".into())
 }
@@ -146,7 +146,7 @@ fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) 
         }
         if options.audience == Audience::Terminal {
             REPORTED.call_once(|| {
-                report(format_args!("client: no answer yet (waiting up to {} s)\n", max_wait.as_secs_f64()))
+                print_stderr(format_args!("client: no answer yet (waiting up to {} s)\n", max_wait.as_secs_f64()))
             });
         }
         attempt_timeout = next_attempt_timeout(attempt_timeout).min(max_wait - waited);
@@ -167,7 +167,7 @@ fn poll_until(
         let (sender, address) = (sender.clone(), address.to_string());
         let target = address.clone();
         // The thread is detached, so a late reply does not delay the caller.
-        let spawned = start_thread("status", move || _ = sender.send((node, connect(&target, timeout))));
+        let spawned = start_thread("status", move || _ = sender.send((node, connect_with_status(&target, timeout))));
         let error =
             spawned.map_or_else(|error| format!("not asked: {}", error.message()).into(), |_| Why::Silent.into());
         polled.push(PolledNode { node, address, status: Err(error), connection: None, finished_in_time: false });
@@ -211,7 +211,7 @@ fn assign_node_ids(polled: &mut [PolledNode]) {
 }
 
 /// Connects to a node and requests its status. The node does not log this request.
-pub fn connect(address: &str, timeout: Duration) -> Result<(Connection, NodeStatus), NoAnswer> {
+pub fn connect_with_status(address: &str, timeout: Duration) -> Result<(Connection, NodeStatus), NoAnswer> {
     let deadline = Instant::now() + timeout;
     let mut connection = Connection::open(address, timeout)?;
     match connection.request(&Request::Status, deadline.saturating_duration_since(Instant::now()))? {
@@ -221,7 +221,7 @@ pub fn connect(address: &str, timeout: Duration) -> Result<(Connection, NodeStat
 }
 
 /// Returns the id and error kind of each node that has not replied.
-pub fn failures(nodes: &[PolledNode]) -> impl Iterator<Item = (NodeId, Why)> {
+pub fn node_failures(nodes: &[PolledNode]) -> impl Iterator<Item = (NodeId, Why)> {
     nodes.iter().filter_map(|node| Some((node.node, node.status.as_ref().err()?.why)))
 }
 
@@ -231,22 +231,22 @@ pub fn statuses_of<'a>(polled: impl IntoIterator<Item = &'a PolledNode>) -> impl
 }
 
 /// Returns the status of the leader, if any. A deposed leader may still report that role, so the highest term wins.
-pub fn leader<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
+pub fn find_leader_status<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
     statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.term)
 }
 
 /// Returns the status with the most reliable list of untrusted nodes. This is the leader's, if there is a leader.
 /// Otherwise it is the status that reports the most replaced disks, because a node detects a peer's new disk only while
 /// connected to that peer. Ties go to the most recent log.
-pub fn trust_authority<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus> {
+pub fn authoritative_trust_status<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus> {
     let is_new_disk = |(_, reason): &&(NodeId, String)| reason == Distrust::OtherDisk.name();
     let rank = |status: &&NodeStatus| (status.untrusted.iter().flatten().filter(is_new_disk).count(), status.last);
-    leader(statuses.iter().copied()).or_else(|| statuses.iter().copied().max_by_key(rank))
+    find_leader_status(statuses.iter().copied()).or_else(|| statuses.iter().copied().max_by_key(rank))
 }
 
 /// Returns the nodes whose votes and acknowledgements do not count, because they have lost their disks.
 pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
-    let Some(authority) = trust_authority(statuses) else { return Vec::new() };
+    let Some(authority) = authoritative_trust_status(statuses) else { return Vec::new() };
     // A readmitted node counts once its readmission entry is committed, even if it has not received that commit yet.
     let has_uncommitted = authority.commit < authority.last.index;
     let is_ignored = |reason: &str| {
@@ -279,7 +279,7 @@ pub fn discover_cluster(
         let polled = poll_until(&guessed_cluster, DISCOVERY_TIMEOUT, |_, _| true);
         let is_unresolved = |entry: &PolledNode| matches!(&entry.status, Err(error) if error.why == Why::NoSuchName);
         if !is_container && polled.iter().all(is_unresolved) {
-            return discover_local(LOCAL_PORT, DISCOVERY_TIMEOUT.max(timeout / 10));
+            return discover_local(FIRST_LOCAL_PORT, DISCOVERY_TIMEOUT.max(timeout / 10));
         }
         let size = statuses_of(&polled).next().map(|status| status.size);
         if size.is_some() || !wait_for_startup || Instant::now() >= deadline {
@@ -299,7 +299,7 @@ pub fn loopback_cluster(first_port: u16, size: u64) -> Result<Cluster, Failure> 
 /// Returns true if a client on this machine can discover this local cluster without `--cluster`.
 pub fn is_discoverable(cluster: &Cluster) -> bool {
     !container::in_container()
-        && loopback_cluster(LOCAL_PORT, cluster.size()).is_ok_and(|addresses| addresses == *cluster)
+        && loopback_cluster(FIRST_LOCAL_PORT, cluster.size()).is_ok_and(|addresses| addresses == *cluster)
 }
 
 /// Discovers a local `client cluster` whose node 1 listens on `first_port`. The following ports may belong to another

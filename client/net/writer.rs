@@ -24,7 +24,7 @@ use crate::terminal::shell::quote_word;
 const PREVIEW_CHARS: usize = 60;
 
 /// Formats one line per change, such as `ok 2@1 "SET 5"`, where `2@1` is the entry's index and term.
-pub fn summary(committed: &[CommittedChange]) -> String {
+pub fn format_committed(committed: &[CommittedChange]) -> String {
     let mut lines = String::new();
     for CommittedChange { id, change } in committed {
         let id = id.map(|id| format!("{id} ")).unwrap_or_default();
@@ -38,15 +38,15 @@ pub fn summary(committed: &[CommittedChange]) -> String {
 /// The value of `--resume`: the session id of an interrupted command, such as `17-9f3a01c2d4e5f607`. A suffix such as
 /// `+912` means that 912 changes were committed in earlier sessions.
 #[derive(Clone, Copy)]
-pub struct Resume {
+pub struct ResumeToken {
     session: ClientId,
     earlier_changes: u64,
 }
 
-impl Resume {
-    pub fn parse(text: &str) -> Option<Resume> {
+impl ResumeToken {
+    pub fn parse(text: &str) -> Option<ResumeToken> {
         let (session, earlier_changes) = text.split_once('+').unwrap_or((text, "0"));
-        Some(Resume { session: client_id(session)?, earlier_changes: number(earlier_changes)? })
+        Some(ResumeToken { session: client_id(session)?, earlier_changes: number(earlier_changes)? })
     }
 
     /// Returns a lower bound on the log index of the first change.
@@ -55,7 +55,7 @@ impl Resume {
     }
 }
 
-impl fmt::Display for Resume {
+impl fmt::Display for ResumeToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.session)?;
         if self.earlier_changes > 0 { write!(f, "+{}", self.earlier_changes) } else { Ok(()) }
@@ -70,7 +70,7 @@ pub struct Writer {
     committed_count: u64,
     /// Called with the value for `--resume` whenever a session is opened. Useful for callers that can reread their
     /// input from the start.
-    pub on_session: Option<fn(Resume)>,
+    pub on_session_opened: Option<fn(ResumeToken)>,
 }
 
 impl Writer {
@@ -79,12 +79,12 @@ impl Writer {
             leader: ClusterConnection::new(options, target),
             changes: Changes::default(),
             committed_count: 0,
-            on_session: None,
+            on_session_opened: None,
         }
     }
 
     /// Creates a writer for changes that do not depend on each other, so that losing one does not block the others.
-    pub fn independent(options: &Options, target: Whom) -> Writer {
+    pub fn for_independent_changes(options: &Options, target: Whom) -> Writer {
         Writer { changes: Changes::independent(), ..Writer::new(options, target) }
     }
 
@@ -96,7 +96,7 @@ impl Writer {
     /// Resumes the session of an interrupted command, and returns `(skipped, committed)`. That command has committed
     /// the first `committed` changes of its input. The caller must skip the first `skipped` of them, and push the rest
     /// again to get their replies.
-    pub fn resume(&mut self, token: Resume) -> Result<(u64, u64), Failure> {
+    pub fn resume(&mut self, token: ResumeToken) -> Result<(u64, u64), Failure> {
         // Send a sequence number that is far too high. The store rejects it, and its reply contains the expected one.
         let session = Some(Session { client: token.session, seq: MAX_NUMBER });
         let mut request = Question::new(Change::Append("".into()).request(session), |answer| {
@@ -122,11 +122,11 @@ impl Writer {
 
     /// Creates a writer that sends to the leader, or only to node N if the arguments contain `--node N`.
     pub fn from_arguments(options: &Options, arguments: &Arguments) -> Result<Writer, Failure> {
-        Ok(Writer::new(options, options.node(arguments)?.map_or(Whom::Leader, Whom::OneAsLeader)))
+        Ok(Writer::new(options, options.selected_node(arguments)?.map_or(Whom::Leader, Whom::OneAsLeader)))
     }
 
     /// Returns true if this writer has the given target and the timeout in `options`.
-    pub fn is_for(&self, options: &Options, target: Whom) -> bool {
+    pub fn is_configured_for(&self, options: &Options, target: Whom) -> bool {
         self.leader.route.whom == target && self.leader.options.timeout == options.timeout
     }
 
@@ -135,7 +135,7 @@ impl Writer {
     pub fn write(&mut self, change: Change) -> Result<Option<EntryId>, Failure> {
         self.push(change);
         let mut committed = Vec::new();
-        self.advance(&mut committed)?;
+        self.wait_for_commits(&mut committed)?;
         Ok(committed.pop().and_then(|committed| committed.id))
     }
 
@@ -145,13 +145,13 @@ impl Writer {
     }
 
     /// Returns the number of changes that are not confirmed as committed yet.
-    pub fn pending(&self) -> usize {
+    pub fn pending_count(&self) -> usize {
         self.changes.waiting()
     }
 
     /// Queues a change. The caller must keep at most `changes::WINDOW` changes pending.
     pub fn push(&mut self, change: Change) {
-        if self.pending() == 0 {
+        if self.pending_count() == 0 {
             self.leader.begin_request();
         }
         self.changes.push(change);
@@ -159,7 +159,7 @@ impl Writer {
 
     /// Sends the queued changes, and waits until at least one is committed. Appends the committed changes to
     /// `committed`, even if an error follows.
-    pub fn advance(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
+    pub fn wait_for_commits(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
         // The time since the last call must not count towards the timeout: the caller may have been blocked on I/O.
         self.leader.restart_timeout();
         let mut outcome = self.leader.run(&mut self.changes).map(Some);
@@ -177,9 +177,9 @@ impl Writer {
     fn handle_outcome(&mut self, outcome: Outcome, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
         match outcome {
             Outcome::SessionOpened(session) => self
-                .on_session
+                .on_session_opened
                 .iter()
-                .for_each(|callback| callback(Resume { session, earlier_changes: self.committed_count })),
+                .for_each(|callback| callback(ResumeToken { session, earlier_changes: self.committed_count })),
             Outcome::Committed(change) => {
                 self.committed_count += 1;
                 committed.push(change);
@@ -213,12 +213,12 @@ impl Writer {
     /// `reason`.
     fn unconfirmed_error(&self, reason: &str) -> Failure {
         let Some(first) = self.changes.first() else { return Failure::Failed(reason.to_string()) };
-        let others = match self.pending() - 1 {
+        let others = match self.pending_count() - 1 {
             0 => String::new(),
             count => format!(" and {count} more"),
         };
         let accepted = if self.may_be_committed() { self.changes.possibly_appended() } else { 0 };
-        let status = match (accepted, self.pending()) {
+        let status = match (accepted, self.pending_count()) {
             (0, 1) => "no node accepted it, so it is not in the log".to_string(),
             (0, _) => "no node accepted them, so they are not in the log".to_string(),
             (1, 1) => "it may still be committed".to_string(),

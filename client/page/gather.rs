@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::note;
 use super::tape::Tape;
-use crate::net::feed::{FeedItem, receive_batch, watch};
+use crate::net::feed::{FeedItem, receive_batch, watch_nodes};
 use crate::net::thread::start_thread;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
@@ -21,7 +21,7 @@ const BACKLOG_TIMEOUT: Duration = Duration::from_secs(2);
 /// Starts the threads that watch the nodes and fill the tape. They run until the program exits.
 pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
     let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
-    watch(options.cluster.members(), true, &sender)?;
+    watch_nodes(options.cluster.members(), true, &sender)?;
     let (tape, node_count) = (tape.clone(), options.cluster.size() as usize);
     start_thread("gather", move || merge(&receiver, node_count, &tape)).map(drop)
 }
@@ -61,7 +61,8 @@ fn append_batch(batch: Vec<FeedItem<String>>, tape: &Tape) {
     tape.push_live(lines.iter().map(String::as_str).collect());
     for (node, disconnect_reason) in connection_changes {
         tape.push_note(|at| {
-            disconnect_reason.map_or_else(|| note::node_found(at, node), |reason| note::node_lost(at, node, &reason))
+            disconnect_reason
+                .map_or_else(|| note::node_connected(at, node), |reason| note::node_disconnected(at, node, &reason))
         });
     }
 }

@@ -79,7 +79,7 @@ fn built_in_stories_play_with_the_expected_verdict() {
         let run = play::story(text);
         assert_eq!(run.wrong, None, "{name}");
         assert!(
-            *name == "start" || text.starts_with("# ") && title(text).len() < 20,
+            *name == "start" || text.starts_with("# ") && story_title(text).len() < 20,
             "{name} must begin with a short title"
         );
         let expected = BUGGY_STORIES
@@ -151,7 +151,7 @@ fn logs_in_client_wrong_match_buggy_stories() {
         assert!(fs::read_to_string(&path).unwrap() == log, "{file} is out of date: regenerate it with UPDATE_WRONG=1");
 
         // Without marks (the line number and checksum at the end of each line), the violation is only inconclusive.
-        let unmarked: String = events.iter().map(released::released).collect();
+        let unmarked: String = events.iter().map(released::format_as_old_release).collect();
         let judgement = judge(&parse_logs(&unmarked));
         assert!(judgement.holds() && judgement.unjudged().count() > 0, "{file}, without marks: {judgement:?}");
     }

@@ -5,7 +5,7 @@
 use raft_lab::play::{Instruction, Line, Story};
 use raft_lab::text::shorten;
 
-use super::{NamedStory, title};
+use super::{NamedStory, story_title};
 
 macro_rules! level {
     ($name:literal) => {
@@ -36,13 +36,14 @@ pub fn lesson(name: &str) -> Option<&'static str> {
 
 /// Returns the name of the level that the story belongs to, and the level's minimum number of moves. The error explains
 /// why the story matches no level.
-pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
+pub fn find_level(text: &str) -> Result<(&'static str, Option<u64>), String> {
     let submitted = parse_commands(text);
     let first_line = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
     if count_goals(&submitted) == 0 {
-        let has_level_title =
-            LEVELS.iter().any(|(_, level)| first_line.starts_with('#') && title(level) == title(first_line));
-        return Err(match title(first_line) {
+        let has_level_title = LEVELS
+            .iter()
+            .any(|(_, level)| first_line.starts_with('#') && story_title(level) == story_title(first_line));
+        return Err(match story_title(first_line) {
             level if has_level_title => {
                 format!("the link is incomplete: the goal of the level {} is missing", shorten(level))
             }
@@ -50,7 +51,7 @@ pub fn find(text: &str) -> Result<(&'static str, Option<u64>), String> {
             _ => "not a level: the story has no goal".to_string(),
         });
     }
-    let levels = || LEVELS.iter().map(|(name, text)| (*name, title(text), parse_commands(text)));
+    let levels = || LEVELS.iter().map(|(name, text)| (*name, story_title(text), parse_commands(text)));
     let is_match = |level: &[Line]| {
         common_prefix_len(level, &submitted) == level.len() && count_goals(level) == count_goals(&submitted)
     };
@@ -108,11 +109,11 @@ mod tests {
         let links: Vec<&str> = include_str!("links.txt").lines().collect();
         assert_eq!(links.len(), LEVELS.len());
         for ((name, _), fragment) in LEVELS.iter().zip(links) {
-            let story = link::resolve(fragment, &[LEVELS]).unwrap();
-            assert_eq!(find(&story).map(|(level, _)| level), Ok(*name), "{fragment}");
+            let story = link::decode_fragment(fragment, &[LEVELS]).unwrap();
+            assert_eq!(find_level(&story).map(|(level, _)| level), Ok(*name), "{fragment}");
             let (first_line, rest) = story.split_once('\n').unwrap();
             let corrected = format!("{}\n{rest}", first_line.replace(": ", ": Once more. "));
-            assert_eq!(find(&corrected).map(|(level, _)| level), Ok(*name));
+            assert_eq!(find_level(&corrected).map(|(level, _)| level), Ok(*name));
         }
     }
 
@@ -131,7 +132,7 @@ mod tests {
             ),
             (format!("{twins}goal see LEADER"), "not the level twins: it has one more goal"),
         ] {
-            let error = find(&story).unwrap_err();
+            let error = find_level(&story).unwrap_err();
             assert!(error.contains(expected), "{story}: {error}");
         }
     }
@@ -140,7 +141,7 @@ mod tests {
     fn min_moves_come_from_level_not_from_story() {
         let twins = LEVELS.iter().find(|(name, _)| *name == "twins").expect("the level exists").1;
         assert_eq!(
-            find(&twins.replace("goal 6", "goal 60")),
+            find_level(&twins.replace("goal 6", "goal 60")),
             Ok(("twins", Some(6))),
             "the minimum number of moves must come from the level, not from the submitted story"
         );

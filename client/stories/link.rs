@@ -39,7 +39,7 @@ fn encode_line(line: &str) -> String {
 }
 
 /// Returns the URL fragment for a story, without the `#`. An empty story maps to the built-in story `start`.
-pub fn address(story: &str) -> String {
+pub fn encode_fragment(story: &str) -> String {
     match encode_lines(story) {
         lines if lines.is_empty() => "start".to_string(),
         lines => format!("{STORY_PREFIX}{}", lines.join("..")),
@@ -48,7 +48,7 @@ pub fn address(story: &str) -> String {
 
 /// Returns the story for a URL fragment, which is either an encoded story or the name of one of the `builtin` stories.
 /// Returns `None` if the fragment is corrupt.
-pub fn resolve(fragment: &str, builtin: &[&[NamedStory]]) -> Option<String> {
+pub fn decode_fragment(fragment: &str, builtin: &[&[NamedStory]]) -> Option<String> {
     // Some programs percent-encode links, and a pasted link may include punctuation from the surrounding sentence.
     let cleaned = decode_escapes(fragment.as_bytes(), b'%').unwrap_or_default().replace(INVISIBLE_CHARS, "");
     let cleaned = cleaned.trim_end_matches([' ', '.', ',', ';', ':', '!', '?', ')', ']', '}', '>', '-', '_']);
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     fn decode(fragment: &str) -> Option<String> {
-        resolve(fragment, &[])
+        decode_fragment(fragment, &[])
     }
 
     /// Terminals, mail clients, wikis and chats truncate or alter links at other characters.
@@ -106,8 +106,8 @@ mod tests {
             ("a-to-b->c -- a  b_ab _ü-", "a_2Dto-b-to-c._2D_2D.a_20.b_5Fab._5F_C3_BC_2D"),
             ("lab 3->", "lab.3_2D_3E"),
         ] {
-            assert_eq!(address(text), format!("story.{link}"), "{text}");
-            assert_eq!(decode(&address(text)).as_deref(), Some(text));
+            assert_eq!(encode_fragment(text), format!("story.{link}"), "{text}");
+            assert_eq!(decode(&encode_fragment(text)).as_deref(), Some(text));
         }
     }
 
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn encoding_drops_blank_lines_and_surrounding_spaces() {
-        assert_eq!(address("\r\n\n lab 3 \r\ntimer 1\n"), "story.lab.3..timer.1");
+        assert_eq!(encode_fragment("\r\n\n lab 3 \r\ntimer 1\n"), "story.lab.3..timer.1");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::NodeId;
 
-use super::shell::this_program;
+use super::shell::quoted_program_name;
 
 /// The default hint for mounting the user's files. Unlike `docker run`, `docker compose run` also joins the cluster's
 /// network, so the hint works for every command.
@@ -40,11 +40,11 @@ impl Runner {
 
     /// Returns an instruction to start these nodes, for use within a sentence.
     pub fn start_hint(self, nodes: &[NodeId]) -> String {
-        self.command("start", nodes)
+        self.action_hint("start", nodes)
     }
 
     /// Returns an instruction to apply a verb such as `start` or `stop` to these nodes, for use within a sentence.
-    pub fn command(self, verb: &str, nodes: &[NodeId]) -> String {
+    pub fn action_hint(self, verb: &str, nodes: &[NodeId]) -> String {
         match self {
             Runner::Compose => {
                 let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
@@ -61,18 +61,18 @@ impl Runner {
     pub fn client_command(self, command: &str) -> String {
         match self {
             Runner::Compose => format!("docker exec lab client {command}"),
-            Runner::ClientCluster => format!("{} {command}", this_program()),
+            Runner::ClientCluster => format!("{} {command}", quoted_program_name()),
         }
     }
 }
 
 /// Formats the error for a user-specified file or directory that cannot be opened. In a container, adds a hint.
-pub fn explain_error(error: &io::Error) -> String {
-    explain_error_with(error, MOUNT_HINT)
+pub fn explain_file_error(error: &io::Error) -> String {
+    explain_file_error_with_hint(error, MOUNT_HINT)
 }
 
-/// Like [`explain_error`], but with a custom hint for mounting the files.
-pub fn explain_error_with(error: &io::Error, mount_hint: &str) -> String {
+/// Like [`explain_file_error`], but with a custom hint for mounting the files.
+pub fn explain_file_error_with_hint(error: &io::Error, mount_hint: &str) -> String {
     match error.kind() {
         ErrorKind::NotFound if in_container() => {
             format!("{error}. This is a container, so it sees only mounted files. {mount_hint}")
@@ -97,7 +97,10 @@ mod tests {
         let (start, heal) = hints("127.0.0.1:26001,127.0.0.1:26002,127.0.0.1:26003");
         assert_eq!(
             [&*start, &heal],
-            ["type `start 1` and `start 3` in the terminal of `client cluster`", &format!("{} heal", this_program())]
+            [
+                "type `start 1` and `start 3` in the terminal of `client cluster`",
+                &format!("{} heal", quoted_program_name())
+            ]
         );
     }
 }

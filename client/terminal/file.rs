@@ -23,12 +23,12 @@ const HEAD_BYTES: u64 = 4096;
 const BOM: char = '\u{feff}';
 
 /// The kind of file that a flag writes.
-pub struct OutputKind {
+pub struct OutputFileKind {
     pub flag: &'static str,
     /// A description of the file for error messages, such as `a table of client exam`.
-    pub name: &'static str,
+    pub description: &'static str,
     /// Returns true if the text is the start of such a file, written by any version of this program.
-    pub matches: fn(&str) -> bool,
+    pub has_expected_format: fn(&str) -> bool,
 }
 
 /// An open output file.
@@ -64,7 +64,7 @@ impl Drop for NewFile {
     }
 }
 
-impl OutputKind {
+impl OutputFileKind {
     /// Opens the file, or standard output for `-`. Fails with a usage error if an existing file must not be
     /// overwritten, and with a runtime error if the file cannot be opened for writing.
     pub fn open(&self, path: &Path) -> Result<OutputWriter, Failure> {
@@ -78,7 +78,7 @@ impl OutputKind {
     }
 
     fn destination(&self, path: &Path, name: &str) -> Result<Destination, Failure> {
-        let OutputKind { flag, name: kind, matches: is_own_output } = self;
+        let OutputFileKind { flag, description: kind, has_expected_format: is_own_output } = self;
         let refusal_error = |reason: String| {
             Failure::Usage(format!("{flag}: {name} {reason}, so it was not overwritten; choose another name"))
         };
@@ -166,7 +166,7 @@ impl OutputWriter {
 fn write_failure(flag: &str, name: &str, error: &io::Error) -> Failure {
     match error.kind() {
         ErrorKind::BrokenPipe => Failure::OutputClosed,
-        _ => Failure::Failed(format!("{flag}: cannot write {name}: {}", container::explain_error(error))),
+        _ => Failure::Failed(format!("{flag}: cannot write {name}: {}", container::explain_file_error(error))),
     }
 }
 

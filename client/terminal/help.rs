@@ -32,7 +32,7 @@ Exit codes:
   2   Usage error
 ";
 
-pub fn text(page: &HelpPage, groups: &[Group]) -> String {
+pub fn format_page(page: &HelpPage, groups: &[Group]) -> String {
     match page {
         HelpPage::Version => format!("client (raft-lab) {}, data format {DATA_FORMAT}\n", env!("CARGO_PKG_VERSION")),
         HelpPage::Overview => overview(groups),

@@ -50,7 +50,7 @@ pub struct Command {
     pub help: &'static str,
     /// The command's flags, each with the name of its value if it takes one.
     pub flags: &'static [Flag],
-    pub run: Action,
+    pub action: Action,
 }
 
 impl Command {
@@ -81,7 +81,7 @@ type Handler = fn(&Options, &Arguments) -> Result<(), Failure>;
 /// The positional arguments and flags of a command.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Arguments {
-    pub words: Vec<String>,
+    pub positional: Vec<String>,
     /// The number of positional arguments before the separator `--`, if it was given.
     pub options_end: Option<usize>,
     flags: BTreeMap<&'static str, String>,
@@ -155,8 +155,8 @@ impl Arguments {
     }
 
     /// Returns a usage error if there are any positional arguments.
-    pub fn expect_no_words(&self, command: &str) -> Result<(), Failure> {
-        match self.words.first() {
+    pub fn expect_no_positional(&self, command: &str) -> Result<(), Failure> {
+        match self.positional.first() {
             None => Ok(()),
             Some(word) => Err(Failure::Usage(format!("unexpected argument {word:?}; {command} takes none"))),
         }
@@ -164,7 +164,7 @@ impl Arguments {
 }
 
 /// Returns true if the file name ends in `.py` or `.py.txt`. Some course management systems append `.txt` to uploads.
-pub fn is_python(file: &Path) -> bool {
+pub fn is_python_file(file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     name.ends_with(".py") || name.ends_with(".py.txt")
 }
@@ -181,7 +181,7 @@ impl Options {
     }
 
     /// Returns the node selected by `--node N`, if that flag is given.
-    pub fn node(&self, arguments: &Arguments) -> Result<Option<NodeId>, Failure> {
+    pub fn selected_node(&self, arguments: &Arguments) -> Result<Option<NodeId>, Failure> {
         Ok(arguments.number("--node", 1, self.cluster.size())?.map(NodeId))
     }
 }
@@ -199,7 +199,9 @@ pub fn parse_invocation<'a>(commands: &[&'a Command], discover: Discover) -> Res
     let mut line = CommandLine::default();
     let parsed = args.collect::<Result<_, _>>().and_then(|args| parse(&mut line, commands, args));
     let name = line.command.map(Command::name);
-    parsed.and_then(|()| interpret(line, |name| env::var(name), discover)).map_err(|failure| failure.with_hint(name))
+    parsed
+        .and_then(|()| interpret(line, |name| env::var(name), discover))
+        .map_err(|failure| failure.with_help_hint(name))
 }
 
 fn interpret(
@@ -219,7 +221,7 @@ fn interpret(
     if let Some(other) = arguments.flags.keys().find(|name| !flags(&[command]).any(|(flag, _)| flag == **name)) {
         return Err(Failure::Usage(unknown_flag_message(Some(command), other)));
     }
-    let action = if let Action::Dynamic(choose) = command.run { choose(&arguments) } else { command.run };
+    let action = if let Action::Dynamic(choose) = command.action { choose(&arguments) } else { command.action };
     let (Action::WithCluster(run) | Action::WithStartingCluster(run) | Action::Standalone(run)) = action else {
         return Ok(Invocation::Print(HelpPage::Overview));
     };
@@ -245,8 +247,8 @@ fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], args: Vec<Str
     let mut rest = args.into_iter();
     while let Some(argument) = rest.next() {
         if argument == "--" {
-            line.arguments.options_end = Some(line.arguments.words.len());
-            line.arguments.words.extend(rest.by_ref());
+            line.arguments.options_end = Some(line.arguments.positional.len());
+            line.arguments.positional.extend(rest.by_ref());
         } else if argument == "--help" || argument == "-h" {
             line.help = true;
         } else if line.command.is_none() && ["--version", "-V", "version"].contains(&&*argument) {
@@ -262,7 +264,7 @@ fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], args: Vec<Str
                 return Err(Failure::Usage(format!("{flag} is given twice")));
             }
         } else if line.command.is_some() {
-            line.arguments.words.push(argument);
+            line.arguments.positional.push(argument);
         } else if argument == "help" {
             line.help = true;
         } else if line.help && argument == "all" {
@@ -283,7 +285,7 @@ fn find_command<'a>(commands: &[&'a Command], word: &str, next: Option<&String>)
                 // If the user gave no node, the hint uses node 3 as an example.
                 let node = next.and_then(|next| next.trim_start_matches("node_").parse().ok()).unwrap_or(3);
                 let [docker, terminal] =
-                    [Runner::Compose, Runner::ClientCluster].map(|runner| runner.command(verb, &[NodeId(node)]));
+                    [Runner::Compose, Runner::ClientCluster].map(|runner| runner.action_hint(verb, &[NodeId(node)]));
                 Some(format!("; {docker}, or {terminal}"))
             }
             None => {
@@ -308,7 +310,7 @@ fn unknown_flag_message(command: Option<&Command>, flag: &str) -> String {
     let similar_flags: Vec<_> =
         known().filter(|(_, value)| *value == Some(&*value_name)).map(|(name, _)| name).collect();
     let hint = match similar_flags.is_empty() {
-        true => suggest(flag, known().map(|(name, _)| name), ""),
+        true => format_suggestion(flag, known().map(|(name, _)| name), ""),
         false => format!("did you mean {}?", similar_flags.join(" or ")),
     };
     let takes_text = command.is_some_and(|command| ["TEXT", "KEY"].iter().any(|word| command.usage.contains(word)));
@@ -332,7 +334,7 @@ fn cluster_from_env(
 
 /// Returns a suggestion such as `did you mean log?` if a known word is similar to `word`. Otherwise returns `expected
 /// `, followed by `prefix` and all known words.
-pub fn suggest<'a>(word: &str, known: impl Iterator<Item = &'a str>, prefix: &str) -> String {
+pub fn format_suggestion<'a>(word: &str, known: impl Iterator<Item = &'a str>, prefix: &str) -> String {
     let known: Vec<&str> = known.collect();
     match nearest(word, known.iter().copied()) {
         Some(name) => format!("did you mean {name}?"),
@@ -349,7 +351,7 @@ mod tests {
         summary: "says it",
         help: "Says it.\n",
         flags: &[("--from", Some("INDEX")), ("--json", None)],
-        run: Action::WithCluster(|_, _| Ok(())),
+        action: Action::WithCluster(|_, _| Ok(())),
     };
 
     /// Parses `args` with `CLUSTER_SIZE=5`. Returns `Err` with the message of a usage error, or with a text that
@@ -381,12 +383,12 @@ mod tests {
             parse_args(&["--timeout", "0.5", "say", "a b", "--from=7", "-5", "-", "--json", "--", "--x"]).unwrap();
         assert_eq!(options.timeout, Duration::from_millis(500));
         assert_eq!(options.cluster.size(), 5);
-        assert_eq!(arguments.words, ["a b", "-5", "-", "--x"]);
+        assert_eq!(arguments.positional, ["a b", "-5", "-", "--x"]);
         assert_eq!(arguments.number("--from", 1, 9).ok().flatten(), Some(7));
         assert!(arguments.has("--json"));
         assert_eq!(parse_args(&["say", "--cluster", "h:1,i:2"]).unwrap().0.cluster.size(), 2);
         let (_, arguments) = parse_args(&["--from", "7", "say", "x"]).unwrap();
-        assert_eq!((arguments.value("--from"), &arguments.words[..]), (Some("7"), &["x".to_string()][..]));
+        assert_eq!((arguments.value("--from"), &arguments.positional[..]), (Some("7"), &["x".to_string()][..]));
     }
 
     #[test]
@@ -467,6 +469,6 @@ mod tests {
         for argument in ["--version", "-V", "version"] {
             assert_eq!(parse_args(&[argument]).err().as_deref(), Some("version"));
         }
-        assert_eq!(parse_args(&["say", "version", "-V"]).unwrap().1.words, ["version", "-V"]);
+        assert_eq!(parse_args(&["say", "version", "-V"]).unwrap().1.positional, ["version", "-V"]);
     }
 }

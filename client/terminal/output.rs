@@ -17,7 +17,7 @@ pub enum Failure {
     /// The cluster has rejected the write, and will never apply it (exit code 1).
     Refused(String),
     /// The command has already printed its error. Contains the exit code.
-    Reported(u8),
+    AlreadyReported(u8),
     /// Standard output is a broken pipe, as in `client log | head -1`. This counts as success (exit code 0).
     OutputClosed,
 }
@@ -26,12 +26,12 @@ impl Failure {
     pub fn message(&self) -> &str {
         match self {
             Failure::Usage(message) | Failure::Failed(message) | Failure::Refused(message) => message,
-            Failure::OutputClosed | Failure::Reported(_) => "standard output is closed",
+            Failure::OutputClosed | Failure::AlreadyReported(_) => "standard output is closed",
         }
     }
 
     /// Appends a pointer to the help to a usage error: the help of `command`, or else the list of all commands.
-    pub fn with_hint(self, command: Option<&str>) -> Failure {
+    pub fn with_help_hint(self, command: Option<&str>) -> Failure {
         match (self, command) {
             (Failure::Usage(message), Some(name)) => Failure::Usage(format!("{message} (see client {name} --help)")),
             (Failure::Usage(message), None) => Failure::Usage(format!("{message} (see client help all)")),
@@ -45,7 +45,7 @@ impl Failure {
             Failure::Usage(message) | Failure::Failed(message) | Failure::Refused(message) => {
                 format!("client: {message}\n")
             }
-            Failure::OutputClosed | Failure::Reported(_) => String::new(),
+            Failure::OutputClosed | Failure::AlreadyReported(_) => String::new(),
         }
     }
 }
@@ -73,16 +73,16 @@ pub fn print_line(line: impl Display) -> Result<(), Failure> {
 
 /// Writes to standard output, or to standard error if `use_stderr` is set. Commands set it when standard output is
 /// taken by an output file, as with `--csv -`.
-pub fn print_or_report(use_stderr: bool, text: &str) -> Result<(), Failure> {
+pub fn print_stdout_or_stderr(use_stderr: bool, text: &str) -> Result<(), Failure> {
     if !use_stderr {
         return print(text);
     }
-    report(text);
+    print_stderr(text);
     Ok(())
 }
 
 /// Writes to standard error, ignoring write errors.
-pub fn report(text: impl Display) {
+pub fn print_stderr(text: impl Display) {
     let mut output = io::stderr().lock();
     let _ = write!(output, "{text}").and_then(|()| output.flush());
 }
@@ -100,7 +100,7 @@ impl ProgressLine {
 
     pub fn show(&self, text: impl Display) {
         if self.is_enabled {
-            report(format_args!("\r\x1b[K{text}"));
+            print_stderr(format_args!("\r\x1b[K{text}"));
         }
     }
 
@@ -116,20 +116,20 @@ impl ProgressLine {
 }
 
 /// Combines the exit codes of several checks. Code 1, a definite failure, takes precedence; otherwise the highest does.
-pub fn worst_exit_code(codes: &[u8]) -> Result<(), Failure> {
+pub fn combine_exit_codes(codes: &[u8]) -> Result<(), Failure> {
     match if codes.contains(&1) { 1 } else { codes.iter().copied().max().unwrap_or(0) } {
         0 => Ok(()),
-        code => Err(Failure::Reported(code)),
+        code => Err(Failure::AlreadyReported(code)),
     }
 }
 
 /// Prints the failure, if any, and returns the exit code of the program.
 pub fn exit_code(result: Result<(), Failure>) -> ExitCode {
     let Err(failure) = result else { return ExitCode::SUCCESS };
-    report(failure.error_line());
+    print_stderr(failure.error_line());
     match failure {
         Failure::OutputClosed => ExitCode::SUCCESS,
-        Failure::Reported(code) => ExitCode::from(code),
+        Failure::AlreadyReported(code) => ExitCode::from(code),
         Failure::Failed(_) | Failure::Refused(_) => ExitCode::from(1),
         Failure::Usage(_) => ExitCode::from(2),
     }

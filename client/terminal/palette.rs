@@ -28,7 +28,7 @@ fn env_var(name: &str) -> Option<String> {
 }
 
 /// Parses `--color`, which defaults to `auto`, and returns whether to use colours.
-pub fn from_arguments(arguments: &Arguments) -> Result<bool, Failure> {
+pub fn parse_color_flag(arguments: &Arguments) -> Result<bool, Failure> {
     let color = Color::read(arguments.value("--color").unwrap_or("auto"));
     Ok(match color.map_err(|error| Failure::Usage(format!("--color: {error}")))? {
         Color::Auto => use_colors(),

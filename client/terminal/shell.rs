@@ -3,7 +3,7 @@
 use std::env;
 
 /// Returns the name by which this program was invoked, quoted for the shell.
-pub fn this_program() -> String {
+pub fn quoted_program_name() -> String {
     env::args_os().next().map_or_else(|| "client".to_string(), |name| quote_program(&name.display().to_string()))
 }
 
@@ -16,7 +16,7 @@ pub fn quote_program(path: &str) -> String {
 
 /// Returns a shell expression for the files in `dir` that match `pattern`. PowerShell does not expand globs in the
 /// arguments of an external program, so it needs `Convert-Path`.
-pub fn glob(dir: &str, pattern: &str) -> String {
+pub fn format_glob(dir: &str, pattern: &str) -> String {
     match cfg!(windows) {
         true => format!("(Convert-Path {})", quote_word(&format!("{dir}\\{pattern}"))),
         false => format!("{}/{pattern}", quote_word(dir)),
@@ -39,7 +39,7 @@ mod tests {
     #[test]
     fn glob_quotes_its_directory() {
         let expected = if cfg!(windows) { r"(Convert-Path 'my logs\*.log')" } else { "'my logs'/*.log" };
-        assert_eq!(glob("my logs", "*.log"), expected);
+        assert_eq!(format_glob("my logs", "*.log"), expected);
     }
 
     #[test]

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 /// Returns the width in columns of the terminal on standard output. The first call may wait for the terminal's size to
 /// be set (see [`wait_for_size`]).
-pub fn columns() -> Option<u64> {
+pub fn terminal_width() -> Option<u64> {
     wait_for_size().filter(|columns| *columns > 0)
 }
 
-/// Like [`columns`], but never waits.
+/// Like [`terminal_width`], but never waits.
 pub fn terminal_width_now() -> Option<u64> {
     stty_columns().filter(|columns| *columns > 0)
 }
@@ -50,7 +50,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut rows = Vec::new();
     let (mut row, mut row_width) = (String::new(), 0);
     for word in text.split(' ') {
-        let word_width = columns_of(word);
+        let word_width = display_width(word);
         if row_width > 0 && row_width + 1 + word_width > width {
             rows.push(std::mem::take(&mut row));
             row_width = 0;
@@ -72,7 +72,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
     rows
 }
 
-pub fn columns_of(text: &str) -> usize {
+pub fn display_width(text: &str) -> usize {
     text.chars().map(char_display_width).sum()
 }
 
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(wrap("a  b", 10), ["a  b"]);
         assert_eq!(wrap("世界 🎉", 4), ["世界", "🎉"]);
         for row in wrap("one \"世界世界世界 and\" a-very-long-word-that-has-no-space e\u{301}e\u{301}", 7) {
-            assert!(columns_of(&row) <= 7, "{row:?}");
+            assert!(display_width(&row) <= 7, "{row:?}");
         }
     }
 }

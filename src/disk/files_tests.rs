@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use super::log_text::checksum_up_to;
 use super::tests::{TempDir, entry, read_trimmed, vote};
 use super::{DiskError, Opened, Published, Received, Receiver, Sealed, SnapshotFile, Stored, Wal};
-use crate::effort::{cpu_time, takes_linear_time};
+use crate::effort::{assert_linear_time, cpu_time};
 use crate::store::Store;
 use crate::store::snapshot;
 use crate::types::message::StoreChunk;
@@ -365,7 +365,7 @@ fn any_failure_closes_the_log_permanently() {
 #[test]
 fn a_long_history_of_many_files_is_opened_in_linear_time() {
     let text = "x".repeat(4 * 1024);
-    takes_linear_time(|size| {
+    assert_linear_time(|size| {
         let dir = TempDir::new();
         let (mut wal, mut history) = (dir.open().unwrap().wal, History::default());
         history.append(&mut wal, &[vote(1, 1)]);

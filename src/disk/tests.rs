@@ -14,7 +14,7 @@ use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_head
 use super::recover::{Recovered, Recovery};
 use super::wal::write_at;
 use super::{DiskError, Opened, Owner, open};
-use crate::effort::{cpu_time, takes_linear_time};
+use crate::effort::{assert_linear_time, cpu_time};
 use crate::types::{ClientId, Command, DiskId, Entry, EntryId, NodeId, Persistent, Record, Session, SnapshotMeta};
 
 pub(super) const NODE: NodeId = NodeId(1);
@@ -471,7 +471,7 @@ fn directory_of_another_node_is_rejected_unchanged() {
 
 #[test]
 fn a_long_log_loads_in_linear_time() {
-    takes_linear_time(|size| {
+    assert_linear_time(|size| {
         let entries = 2_000 * size;
         let records: Vec<Record> = (1..=entries).map(|i| entry(i as u64, 1, "a string of usual length")).collect();
         let batches: Vec<_> = iter::once(vec![vote(1, 1)]).chain(records.chunks(10).map(<[Record]>::to_vec)).collect();
@@ -485,7 +485,7 @@ fn a_long_log_loads_in_linear_time() {
 #[test]
 fn search_after_an_invalid_record_takes_linear_time() {
     for joined in [false, true] {
-        takes_linear_time(|size| {
+        assert_linear_time(|size| {
             // Fill every line of a batch with decoys that look like the start of a later record.
             let decoy = "00000000 9.1/1 entry 1@1 append \"".repeat(200);
             let records = (1..=2 * size).map(|index| entry(index as u64, 1, &decoy)).collect();

@@ -309,7 +309,7 @@ pub fn days_later(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::effort::{cpu_time, takes_linear_time};
+    use crate::effort::{assert_linear_time, cpu_time};
 
     fn parse(lines: &str) -> Vec<Event> {
         lines.lines().map(|line| line.trim_start().parse().unwrap_or_else(|error| panic!("{error}"))).collect()
@@ -417,7 +417,7 @@ mod tests {
     /// The running time must not depend on how large the entry indexes are.
     #[test]
     fn merge_takes_linear_time() {
-        takes_linear_time(|size| {
+        assert_linear_time(|size| {
             let count = 200 * size as u64;
             let line = |index: u64, prefix: &str, suffix: &str| {
                 let at = Duration::from_millis(index / 10);

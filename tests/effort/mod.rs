@@ -25,7 +25,7 @@ pub fn cpu_time() -> Duration {
 /// Asserts that eight times the input takes less than 32 times as long. Linear growth gives a factor of 8, and
 /// quadratic growth 64. `measure` returns the time for a given relative input size, and the best of three runs is used.
 #[track_caller]
-pub fn takes_linear_time(measure: impl Fn(usize) -> Duration) {
+pub fn assert_linear_time(measure: impl Fn(usize) -> Duration) {
     let best_time = |size| (0..3).map(|_| measure(size)).min().unwrap_or_default();
     let (short, long) = (best_time(1), best_time(8));
     println!("{short:?}, and {long:?} for eight times the input");

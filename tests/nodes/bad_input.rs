@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Read};
 use std::net::Shutdown;
 use std::time::Duration;
 
-use crate::common::{Connection, Lab, PATIENCE, while_trickling};
+use crate::common::{Connection, LabCluster, TEST_TIMEOUT, while_sending_slowly};
 
 /// The handshake with which the tests pose as node 3.
 const VALID_HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
@@ -53,17 +53,23 @@ fn expand_templates(templates: &[&str]) -> Vec<Vec<u8>> {
 }
 
 /// Opens a connection and completes the peer handshake.
-fn connect_as_peer(lab: &Lab, node: usize) -> Connection {
-    let mut connection = lab.open(node);
+fn connect_as_peer(lab: &LabCluster, node: usize) -> Connection {
+    let mut connection = lab.connect_or_fail(node);
     let sent = connection.send(VALID_HELLO);
-    let reply = connection.line().unwrap_or_default();
+    let reply = connection.read_line().unwrap_or_default();
     assert!(sent.is_ok() && reply.starts_with(&format!("hello node_{node} of 3 disk=")), "{reply:?}");
     connection
 }
 
 /// Sends `input`, and returns the reply lines once the node has closed the connection. Asserts that the node's state is
 /// unchanged. With `half_close`, shuts down the write half of the connection after sending.
-fn send_bad_input(lab: &Lab, node: usize, mut connection: Connection, input: &[u8], half_close: bool) -> Vec<String> {
+fn send_bad_input(
+    lab: &LabCluster,
+    node: usize,
+    mut connection: Connection,
+    input: &[u8],
+    half_close: bool,
+) -> Vec<String> {
     let state = || {
         lab.wait_until("the node reports its status", || {
             lab.status(node).map(|status| (status.term, status.last, status.commit))
@@ -83,7 +89,7 @@ fn send_bad_input(lab: &Lab, node: usize, mut connection: Connection, input: &[u
     {
         lab.fail(&format!("the node did not close the connection after {preview}"));
     }
-    assert_eq!(state(), before, "{preview}\n{}", lab.story());
+    assert_eq!(state(), before, "{preview}\n{}", lab.recent_output());
     let reply: Vec<String> = String::from_utf8_lossy(&bytes).lines().map(str::to_string).collect();
     let are_short_errors = reply.iter().all(|line| line.starts_with("error ") && line.len() < 400);
     assert!(reply.len() < 2 && are_short_errors, "unexpected reply to {preview}: {reply:?}");
@@ -92,13 +98,17 @@ fn send_bad_input(lab: &Lab, node: usize, mut connection: Connection, input: &[u
 
 #[test]
 fn leader_and_follower_reject_bad_lines() {
-    let lab = Lab::two_of_three();
+    let lab = LabCluster::start_two_of_three();
     for node in [1, 2] {
         let own_hello = format!("hello node_{node} of 3 disk=0000000000000003\n");
-        assert_eq!(send_bad_input(&lab, node, lab.open(node), own_hello.as_bytes(), false).len(), 1, "{own_hello}");
+        assert_eq!(
+            send_bad_input(&lab, node, lab.connect_or_fail(node), own_hello.as_bytes(), false).len(),
+            1,
+            "{own_hello}"
+        );
         for (templates, is_peer) in [(&BAD_CLIENT_LINES[..], false), (&BAD_PEER_LINES, true), (&BAD_HELLOS, false)] {
             for input in expand_templates(templates) {
-                let connection = if is_peer { connect_as_peer(&lab, node) } else { lab.open(node) };
+                let connection = if is_peer { connect_as_peer(&lab, node) } else { lab.connect_or_fail(node) };
                 let reply = send_bad_input(&lab, node, connection, &input, false);
                 // If the node rejects a line that is still arriving, a connection reset may discard the reply.
                 assert!(reply.len() == 1 || input.len() > 512 * 1024, "{}", String::from_utf8_lossy(&input));
@@ -109,12 +119,12 @@ fn leader_and_follower_reject_bad_lines() {
         {
             assert_eq!(send_bad_input(&lab, node, connect_as_peer(&lab, node), input.as_bytes(), true), [""; 0]);
         }
-        send_bad_input(&lab, node, lab.open(node), VALID_HELLO.as_bytes(), true);
+        send_bad_input(&lab, node, lab.connect_or_fail(node), VALID_HELLO.as_bytes(), true);
     }
-    assert_eq!(lab.leaders().len(), 1, "{}", lab.story());
+    assert_eq!(lab.leaders_by_term().len(), 1, "{}", lab.recent_output());
     lab.append("still here");
     assert_eq!(lab.wait_for_equal_logs().len(), 2);
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 /// The client keeps sending bytes slowly, but never sends a newline. The timeout for a peer's message is one minute,
@@ -122,15 +132,15 @@ fn leader_and_follower_reject_bad_lines() {
 #[test]
 #[ignore = "long"]
 fn node_closes_connection_if_line_never_ends() {
-    let lab = Lab::two_of_three();
+    let lab = LabCluster::start_two_of_three();
     std::thread::scope(|scope| {
         for prefix in ["append \"", "hello node_"] {
-            let mut connection = lab.open(1);
+            let mut connection = lab.connect_or_fail(1);
             scope.spawn(move || {
-                connection.stream.set_read_timeout(Some(2 * PATIENCE)).unwrap();
+                connection.stream.set_read_timeout(Some(2 * TEST_TIMEOUT)).unwrap();
                 connection.send_bytes(prefix.as_bytes()).unwrap();
                 let mut reply = Vec::new();
-                let result = while_trickling(&connection.stream, Duration::from_millis(200), || {
+                let result = while_sending_slowly(&connection.stream, Duration::from_millis(200), || {
                     connection.reader.read_to_end(&mut reply)
                 });
                 let is_open =
@@ -141,5 +151,5 @@ fn node_closes_connection_if_line_never_ends() {
         }
     });
     assert_eq!(lab.wait_for_equal_logs().len(), 1);
-    lab.judge();
+    lab.assert_no_violations();
 }

@@ -4,23 +4,24 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use crate::common::{CALM, Lab, TempDir, copy_folder};
-use crate::disk::ends_with_error;
+use crate::common::{LabCluster, SLOW_TIMERS, TempDir, copy_dir};
+use crate::disk::wait_for_error_exit;
 
 /// Asserts that the node exits with an error that reports this `change` to its files, and logs that error once.
 #[track_caller]
-fn assert_exits(lab: &mut Lab, node: usize, change: &str) {
-    let (error, expected) = (ends_with_error(lab, node), format!("the file was {change} while the node was running"));
+fn assert_exits(lab: &mut LabCluster, node: usize, change: &str) {
+    let (error, expected) =
+        (wait_for_error_exit(lab, node), format!("the file was {change} while the node was running"));
     assert!(error.contains(&expected), "{error}");
-    assert_eq!(lab.lines_with(node, &expected).len(), 1, "{}", lab.story());
+    assert_eq!(lab.log_lines_with(node, &expected).len(), 1, "{}", lab.recent_output());
 }
 
 #[test]
 fn idle_node_exits_if_its_directory_is_deleted() {
     // No peer, client or Raft timer wakes the node.
-    let mut lab = Lab::prepare(3, &[("ELECTION_TIMEOUT_MS", "500000-600000")]);
+    let mut lab = LabCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "500000-600000")]);
     lab.start_node(1);
-    lab.wait_for_lines(1, " offline", 2);
+    lab.wait_for_log_lines(1, " offline", 2);
     fs::remove_dir_all(lab.data_dir(1)).unwrap();
     assert_exits(&mut lab, 1, "deleted or moved");
     assert!(!lab.data_dir(1).exists());
@@ -28,7 +29,7 @@ fn idle_node_exits_if_its_directory_is_deleted() {
 
 #[test]
 fn node_recovers_after_its_directory_is_moved_back() {
-    let mut lab = Lab::start(1);
+    let mut lab = LabCluster::start(1);
     lab.append("kept");
     // There is no node 9, so its path is unused.
     let (log, moved) = (lab.wait_for_equal_logs(), lab.data_dir(9));
@@ -41,11 +42,11 @@ fn node_recovers_after_its_directory_is_moved_back() {
 
 #[test]
 fn node_exits_if_backup_overwrites_its_files() {
-    let (mut lab, backup) = (Lab::start(1), TempDir::new());
+    let (mut lab, backup) = (LabCluster::start(1), TempDir::new());
     lab.append("old");
-    copy_folder(&lab.data_dir(1), backup.path());
+    copy_dir(&lab.data_dir(1), backup.path());
     lab.append("new");
-    copy_folder(backup.path(), &lab.data_dir(1));
+    copy_dir(backup.path(), &lab.data_dir(1));
     assert_exits(&mut lab, 1, "overwritten");
 }
 
@@ -57,20 +58,20 @@ fn set_link(link: &Path, target: &Path) {
 
 #[test]
 fn inaccessible_directory_only_postpones_snapshots() {
-    let mut lab = Lab::prepare(3, &[CALM[0], CALM[1], ("SNAPSHOT_LOG_BYTES", "2000")]);
+    let mut lab = LabCluster::new_stopped(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("SNAPSHOT_LOG_BYTES", "2000")]);
     let (link, target) = (lab.data_dir(1), TempDir::new());
     set_link(&link, target.path());
     (1..=3).for_each(|node| lab.start_node(node));
-    lab.elect();
-    lab.wait_for_trust();
+    lab.start_first_election();
+    lab.wait_until_all_trusted();
 
     // A link to itself makes every access fail, even for root.
     set_link(&link, &link);
     lab.kill(2);
     (0..3).for_each(|_| _ = lab.append(&"x".repeat(2000)));
-    lab.wait_for_lines(1, "cannot check the file", 1);
-    assert!(lab.lines_with(1, " SNAPSHOT ").is_empty(), "{}", lab.story());
+    lab.wait_for_log_lines(1, "cannot check the file", 1);
+    assert!(lab.log_lines_with(1, " SNAPSHOT ").is_empty(), "{}", lab.recent_output());
     set_link(&link, target.path());
-    lab.wait_for_lines(1, "SNAPSHOT   made", 1);
-    assert_eq!(lab.lines_with(1, " ERROR ").len(), 1, "{}", lab.story());
+    lab.wait_for_log_lines(1, "SNAPSHOT   made", 1);
+    assert_eq!(lab.log_lines_with(1, " ERROR ").len(), 1, "{}", lab.recent_output());
 }

@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::appender::Appender;
-use crate::common::{Lab, copy_folder};
+use crate::common::appender::RetryingClient;
+use crate::common::{LabCluster, copy_dir};
 use raft_lab::text::random::Random;
 use raft_lab::types::EntryId;
 
@@ -30,7 +30,7 @@ fn env_number(variable: &str) -> Option<u64> {
 #[ignore = "long"]
 fn writes_survive_random_kills_exactly_once() {
     // The nodes take a snapshot after about ten entries.
-    let mut lab = Lab::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000")]);
+    let mut lab = LabCluster::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000")]);
     let log = run_chaos(&mut lab, 30, kill_and_restart_nodes);
     for node in 1..=3 {
         let status = lab.wait_until("the log is compacted", || {
@@ -42,17 +42,17 @@ fn writes_survive_random_kills_exactly_once() {
     // Restart all nodes, so that they must recover the log from disk.
     (1..=3).for_each(|node| lab.kill(node));
     (1..=3).for_each(|node| lab.start_node(node));
-    assert!(lab.wait_for_equal_logs() == log, "{}", lab.story());
-    lab.judge();
+    assert!(lab.wait_for_equal_logs() == log, "{}", lab.recent_output());
+    lab.assert_no_violations();
 }
 
 #[test]
 #[ignore = "long"]
 fn writes_survive_random_faults_exactly_once() {
-    let mut lab = Lab::start(3);
+    let mut lab = LabCluster::start(3);
     let mut injector = FaultInjector::new();
     run_chaos(&mut lab, 20, |lab, rng| injector.run_round(lab, rng));
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 /// Kills nodes, wipes their disks, and starts them on a data directory of another cluster. A wiped node rejoins the
@@ -62,16 +62,16 @@ fn writes_survive_random_faults_exactly_once() {
 #[test]
 #[ignore = "long"]
 fn writes_survive_disk_replacement_exactly_once() {
-    let mut other_cluster = Lab::start(3);
+    let mut other_cluster = LabCluster::start(3);
     (0..5).for_each(|number| _ = other_cluster.append(&format!("of the other cluster {number}")));
     other_cluster.wait_for_equal_logs();
     (1..=3).for_each(|node| other_cluster.kill(node));
-    run_chaos(&mut Lab::start(3), 15, |lab, rng| {
+    run_chaos(&mut LabCluster::start(3), 15, |lab, rng| {
         let node = 1 + rng.below(3) as usize;
         restart_dead_nodes(lab, |_| true);
         match rng.below(3) {
             0 => {
-                lab.wait_for_trust();
+                lab.wait_until_all_trusted();
                 lab.kill(node);
                 fs::remove_dir_all(lab.data_dir(node)).unwrap_or_else(|error| panic!("{error}"));
                 lab.start_node(node);
@@ -83,20 +83,20 @@ fn writes_survive_disk_replacement_exactly_once() {
     });
 }
 
-fn restart_dead_nodes(lab: &mut Lab, mut should_restart: impl FnMut(usize) -> bool) {
+fn restart_dead_nodes(lab: &mut LabCluster, mut should_restart: impl FnMut(usize) -> bool) {
     for node in 1..=lab.size() {
-        if !lab.runs(node) && should_restart(node) {
+        if !lab.is_running(node) && should_restart(node) {
             lab.start_node(node);
         }
     }
 }
 
 /// Runs the node on a copy of `foreign_dir` for a random time, and then restarts it on its own directory.
-fn start_on_foreign_disk(lab: &mut Lab, node: usize, foreign_dir: &Path, rng: &mut Random) {
+fn start_on_foreign_disk(lab: &mut LabCluster, node: usize, foreign_dir: &Path, rng: &mut Random) {
     lab.kill(node);
     let (data_dir, saved_dir) = (lab.data_dir(node), lab.data_dir(node).with_extension("kept"));
     fs::rename(&data_dir, &saved_dir).unwrap_or_else(|error| panic!("{error}"));
-    copy_folder(foreign_dir, &data_dir);
+    copy_dir(foreign_dir, &data_dir);
     lab.start_node(node);
     thread::sleep(rng.duration(Duration::from_millis(100), Duration::from_millis(1500)));
     lab.kill(node);
@@ -108,7 +108,11 @@ fn start_on_foreign_disk(lab: &mut Lab, node: usize, foreign_dir: &Path, rng: &m
 
 /// Calls `inject_faults` repeatedly while clients write. Then heals the cluster, checks that the log consists of
 /// exactly the acknowledged strings, and returns the log.
-fn run_chaos(lab: &mut Lab, default_seconds: u64, mut inject_faults: impl FnMut(&mut Lab, &mut Random)) -> Vec<String> {
+fn run_chaos(
+    lab: &mut LabCluster,
+    default_seconds: u64,
+    mut inject_faults: impl FnMut(&mut LabCluster, &mut Random),
+) -> Vec<String> {
     let seconds = env_number("CHAOS_SECONDS").unwrap_or(default_seconds);
     let seed = env_number("CHAOS_SEED").unwrap_or_else(|| Random::from_os().next_u64());
     println!("CHAOS_SEED={seed} CHAOS_SECONDS={seconds}");
@@ -153,7 +157,7 @@ fn write_until_stopped(
     nodes: Vec<SocketAddr>,
     client_index: usize,
 ) -> Result<Vec<(EntryId, String)>, String> {
-    let (mut client, mut written) = (Appender::new(nodes, client_index), Vec::new());
+    let (mut client, mut written) = (RetryingClient::new(nodes, client_index), Vec::new());
     let key_and_value = format!("\"a\" \"{}\"", "y".repeat(200));
     while !stop.load(Ordering::Relaxed) {
         let text = format!("client {client_index} string {}", written.len());
@@ -195,11 +199,11 @@ impl FaultInjector {
     }
 
     /// Injects up to three faults after a random delay. After another delay, restarts or heals some of the nodes.
-    fn run_round(&mut self, lab: &mut Lab, rng: &mut Random) {
+    fn run_round(&mut self, lab: &mut LabCluster, rng: &mut Random) {
         thread::sleep(rng.duration(Duration::from_millis(50), Duration::from_millis(1000)));
         for _ in 0..=rng.below(3) {
             let node = 1 + rng.below(3) as usize;
-            if lab.runs(node) && self.down_until[node - 1] < Instant::now() {
+            if lab.is_running(node) && self.down_until[node - 1] < Instant::now() {
                 let fault = self.next_fault(node, rng);
                 try_inject(lab, node, &fault);
             }
@@ -207,9 +211,9 @@ impl FaultInjector {
         thread::sleep(rng.duration(Duration::ZERO, Duration::from_millis(1000)));
         for node in 1..=3 {
             reap_if_exited(lab, node);
-            if !lab.runs(node) && rng.below(4) > 0 {
+            if !lab.is_running(node) && rng.below(4) > 0 {
                 lab.start_node(node);
-            } else if lab.runs(node) && rng.below(3) == 0 && self.down_until[node - 1] < Instant::now() {
+            } else if lab.is_running(node) && rng.below(3) == 0 && self.down_until[node - 1] < Instant::now() {
                 try_inject(lab, node, "heal");
             }
         }
@@ -241,26 +245,26 @@ impl FaultInjector {
 }
 
 /// Injects a fault. Returns false if the node is unreachable, because it has just crashed or is still restarting.
-fn try_inject(lab: &Lab, node: usize, fault: &str) -> bool {
-    let reply = lab.fault(node, fault).unwrap_or_default();
+fn try_inject(lab: &LabCluster, node: usize, fault: &str) -> bool {
+    let reply = lab.inject_fault(node, fault).unwrap_or_default();
     assert!(reply.is_empty() || reply == "ok fault", "node {node}: {fault}: {reply}");
     !reply.is_empty()
 }
 
 /// Reaps the node's process if it has exited. The only valid cause is the `crash` fault, whose exit code is 137.
-fn reap_if_exited(lab: &mut Lab, node: usize) {
-    if let Some(status) = lab.ended(node) {
-        assert_eq!(status.code(), Some(137), "node {node} exited unexpectedly: {:?}", lab.errors(node));
+fn reap_if_exited(lab: &mut LabCluster, node: usize) {
+    if let Some(status) = lab.exit_status(node) {
+        assert_eq!(status.code(), Some(137), "node {node} exited unexpectedly: {:?}", lab.stderr_lines(node));
     }
 }
 
 /// Restarts dead nodes, and clears the faults on all nodes.
-fn heal_all(lab: &mut Lab) {
+fn heal_all(lab: &mut LabCluster) {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
     for node in 1..=3 {
         while !try_inject(lab, node, "heal") {
             reap_if_exited(lab, node);
-            if !lab.runs(node) {
+            if !lab.is_running(node) {
                 lab.start_node(node);
             }
             assert!(Instant::now() < deadline, "node {node} did not recover");
@@ -270,12 +274,12 @@ fn heal_all(lab: &mut Lab) {
 }
 
 /// Kills one, two or all three nodes after a random delay, and then restarts some of the dead nodes.
-fn kill_and_restart_nodes(lab: &mut Lab, rng: &mut Random) {
+fn kill_and_restart_nodes(lab: &mut LabCluster, rng: &mut Random) {
     thread::sleep(rng.duration(Duration::from_millis(50), Duration::from_millis(1500)));
     (1..=3).for_each(|node| reap_if_exited(lab, node));
     // Kill one node with a probability of 70%, two with 20%, and all three with 10%.
     for _ in 0..[3, 2, 2, 1, 1, 1, 1, 1, 1, 1][rng.below(10) as usize] {
-        let running = lab.running();
+        let running = lab.running_nodes();
         if !running.is_empty() {
             lab.kill(running[rng.below(running.len() as u64) as usize]);
         }

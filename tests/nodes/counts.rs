@@ -7,20 +7,20 @@ use std::time::Duration;
 #[cfg(target_os = "linux")]
 use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt};
 
-use crate::common::Lab;
+use crate::common::LabCluster;
 #[cfg(target_os = "linux")]
-use crate::common::proc_figure;
+use crate::common::proc_status_value;
 use raft_lab::event::{Event, Fact};
 use raft_lab::wire::client::NodeStatus;
 
 /// The election timeout is long enough to avoid unplanned elections.
 const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "2000-4000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
-fn status(lab: &Lab, node: usize) -> NodeStatus {
+fn status(lab: &LabCluster, node: usize) -> NodeStatus {
     lab.status(node).unwrap_or_else(|| lab.fail(&format!("node {node} did not report its status")))
 }
 
-fn statuses(lab: &Lab) -> Vec<NodeStatus> {
+fn statuses(lab: &LabCluster) -> Vec<NodeStatus> {
     (1..=lab.size()).map(|node| status(lab, node)).collect()
 }
 
@@ -29,13 +29,13 @@ fn statuses(lab: &Lab) -> Vec<NodeStatus> {
 #[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 fn concurrent_appends_share_syncs_and_messages() {
-    use crate::common::{PATIENCE, appender::Appender};
+    use crate::common::{TEST_TIMEOUT, appender::RetryingClient};
     use std::time::Instant;
 
     const CLIENTS: usize = 64;
     const APPENDS: usize = 50;
-    let cluster = crate::slow_disk::SlowLab::start();
-    cluster.set_sync(20);
+    let cluster = crate::slow_disk::SlowDiskCluster::start();
+    cluster.set_sync_delay_ms(20);
     let (lab, leader) = (&cluster.lab, cluster.leader);
     let before = statuses(lab);
 
@@ -44,10 +44,10 @@ fn concurrent_appends_share_syncs_and_messages() {
         let spawn_client = |number: usize| {
             let nodes = nodes.clone();
             scope.spawn(move || {
-                let mut client = Appender::new(nodes, leader - 1);
+                let mut client = RetryingClient::new(nodes, leader - 1);
                 // Each client has one request in flight, so a batch can only combine requests of different clients.
                 (0..APPENDS).try_for_each(|sequence| {
-                    client.append(&format!("{number}:{sequence}"), Instant::now() + PATIENCE).map(drop)
+                    client.append(&format!("{number}:{sequence}"), Instant::now() + TEST_TIMEOUT).map(drop)
                 })
             })
         };
@@ -66,31 +66,31 @@ fn concurrent_appends_share_syncs_and_messages() {
         let (syncs, entries) = (after.syncs - before.syncs, after.commit - before.commit);
         let ratio = syncs as f64 / entries as f64;
         println!("{} {}: {syncs} syncs for {entries} committed entries: {ratio:.3} per entry", after.node, after.role);
-        assert!(syncs * 4 < entries, "{syncs} syncs for {entries} entries\n{}", lab.story());
+        assert!(syncs * 4 < entries, "{syncs} syncs for {entries} entries\n{}", lab.recent_output());
         let written = after.entries.zip(before.entries).map(|(after, before)| after - before);
-        assert_eq!(written, Some(entries), "each entry must be written once\n{}", lab.story());
+        assert_eq!(written, Some(entries), "each entry must be written once\n{}", lab.recent_output());
         let bytes = after.sent_bytes.unwrap() - before.sent_bytes.unwrap();
         let sent = after.sent - before.sent;
         println!("  {sent} messages, {bytes} bytes: {:.1} per entry", bytes as f64 / entries as f64);
-        assert!(sent < entries, "{sent} messages for {entries} entries\n{}", lab.story());
+        assert!(sent < entries, "{sent} messages for {entries} entries\n{}", lab.recent_output());
         // The leader sends each entry once to each of its two peers. An entry takes about 47 bytes, including its
         // session, id and command name. The limits are 64 bytes per entry and 160 bytes of overhead per message.
         let entry_bytes = if after.node.0 == leader as u64 { 2 * 64 * entries } else { 0 };
-        assert!(bytes <= entry_bytes + 160 * sent, "{bytes} bytes in {sent} messages\n{}", lab.story());
+        assert!(bytes <= entry_bytes + 160 * sent, "{bytes} bytes in {sent} messages\n{}", lab.recent_output());
     }
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 /// Each snapshot contains the whole state. The next one is due when the log is twice as large as the last snapshot, so
 /// all snapshots together are about 1.5 times as large as the last one. The test allows a factor of 12/7.
 #[test]
 fn snapshot_write_amplification_is_bounded() {
-    let lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "20000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let lab = LabCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "20000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     lab.wait_for_leader();
     for number in 0..300 {
         lab.append(&format!("{number} {}", "x".repeat(1000)));
     }
-    let snapshot_sizes = |lab: &Lab| -> Vec<u64> {
+    let snapshot_sizes = |lab: &LabCluster| -> Vec<u64> {
         let events = lab.events(1).into_iter();
         let bytes = events.map(|event| if let Fact::Compacted { bytes, .. } = event.fact { bytes } else { 0 });
         bytes.filter(|bytes| *bytes > 0).collect()
@@ -100,7 +100,7 @@ fn snapshot_write_amplification_is_bounded() {
     let (total, last) = (sizes.iter().sum::<u64>(), sizes[sizes.len() - 1]);
     println!("snapshots of {sizes:?} bytes: {:.2} times the last one", total as f64 / last as f64);
     assert!(total * 7 <= last * 12, "{sizes:?}");
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 /// In a cluster of five, each new log file starts with records for five disks. These alone exceed the minimum of
@@ -108,17 +108,17 @@ fn snapshot_write_amplification_is_bounded() {
 #[test]
 fn minimum_log_limit_does_not_snapshot_every_entry() {
     const STRINGS: usize = 24;
-    let lab = Lab::start_with(5, &[("SNAPSHOT_LOG_BYTES", "256"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let lab = LabCluster::start_with(5, &[("SNAPSHOT_LOG_BYTES", "256"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     let leader = lab.wait_for_leader();
     (0..STRINGS).for_each(|number| _ = lab.append(&number.to_string()));
     lab.wait_for_equal_logs();
-    let snapshots = lab.lines_with(leader, "SNAPSHOT   made through").len();
-    assert!(0 < snapshots && snapshots <= STRINGS / 3, "{snapshots} snapshots: {}", lab.story());
+    let snapshots = lab.log_lines_with(leader, "SNAPSHOT   made through").len();
+    assert!(0 < snapshots && snapshots <= STRINGS / 3, "{snapshots} snapshots: {}", lab.recent_output());
 }
 
 /// Returns the highest memory usage and the highest disk usage of any node, in KiB.
 #[cfg(target_os = "linux")]
-fn max_memory_and_disk(lab: &Lab) -> (u64, u64) {
+fn max_memory_and_disk(lab: &LabCluster) -> (u64, u64) {
     // Count blocks of 512 bytes, as `du` does, because the log file is extended beyond its content in advance. A file
     // may be deleted while the directory is being read.
     let disk = |node| {
@@ -126,7 +126,7 @@ fn max_memory_and_disk(lab: &Lab) -> (u64, u64) {
         files.filter_map(|file| Some(file.ok()?.metadata().ok()?.blocks() / 2)).sum()
     };
     let nodes = || 1..=lab.size();
-    (nodes().map(|node| proc_figure(lab, node, "VmRSS")).max().unwrap_or(0), nodes().map(disk).max().unwrap_or(0))
+    (nodes().map(|node| proc_status_value(lab, node, "VmRSS")).max().unwrap_or(0), nodes().map(disk).max().unwrap_or(0))
 }
 
 /// Sends 300,000 puts for 100 keys. The number of entries grows tenfold after the first sample, but memory and disk
@@ -136,18 +136,18 @@ fn max_memory_and_disk(lab: &Lab) -> (u64, u64) {
 #[cfg(target_os = "linux")] // memory use is read from /proc
 fn overwriting_keys_uses_bounded_memory_and_disk() {
     const BATCH: usize = 500;
-    let lab = Lab::start_with(3, &STABLE_TIMERS);
+    let lab = LabCluster::start_with(3, &STABLE_TIMERS);
     let mut connection = lab.connect(lab.wait_for_leader()).unwrap_or_else(|error| panic!("{error}"));
     let mut samples = Vec::new();
     for round in 1..=600 {
         let put = |number| format!("put \"key {}\" \"{number:0>100}\"\n", number % 100);
         let lines: String = (round * BATCH..(round + 1) * BATCH).map(put).collect();
         assert!(connection.send(&lines).is_ok());
-        (0..BATCH).for_each(|_| assert!(connection.line().is_ok_and(|line| line.starts_with("ok "))));
+        (0..BATCH).for_each(|_| assert!(connection.read_line().is_ok_and(|line| line.starts_with("ok "))));
         // Pending log output uses memory, so wait until the node is idle. Only then is its last line a heartbeat.
         for node in (1..=3).filter(|_| round % 20 == 0) {
             lab.wait_until("the node has printed all pending lines", || {
-                lab.last_line(node).contains(" HEARTBEAT ").then_some(())
+                lab.last_log_line(node).contains(" HEARTBEAT ").then_some(())
             });
         }
         samples.extend((round % 60 == 0).then(|| max_memory_and_disk(&lab)));
@@ -173,28 +173,32 @@ fn overwriting_keys_uses_bounded_memory_and_disk() {
 #[cfg(target_os = "linux")] // memory use is read from /proc
 fn long_strings_are_not_duplicated_in_memory() {
     const STRINGS: usize = 16_000;
-    let mut lab = Lab::start_with(1, &[("SNAPSHOT_LOG_BYTES", "30000000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
-    let mut connection = lab.open(lab.wait_for_leader());
+    let mut lab = LabCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "30000000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let mut connection = lab.connect_or_fail(lab.wait_for_leader());
     let text = "x".repeat(6_000);
     for _ in 0..STRINGS / 50 {
         assert!(connection.send(&format!("append \"{text}\"\n").repeat(50)).is_ok());
-        (0..50).for_each(|_| assert!(connection.line().is_ok_and(|line| line.starts_with("ok "))));
+        (0..50).for_each(|_| assert!(connection.read_line().is_ok_and(|line| line.starts_with("ok "))));
     }
     let bytes = (STRINGS * text.len()) as u64;
-    let assert_peak_memory = |lab: &Lab, extra_kib: u64| {
-        let peak = proc_figure(lab, 1, "VmHWM");
+    let assert_peak_memory = |lab: &LabCluster, extra_kib: u64| {
+        let peak = proc_status_value(lab, 1, "VmHWM");
         println!("{} KiB of strings, at most {peak} KiB resident", bytes / 1024);
         // The limit is 1.3 times the size of the strings, plus 8 MiB and `extra_kib`.
-        assert!(peak * 10 <= bytes / 1024 * 13 + 80 * 1024 + extra_kib * 10, "{}", lab.story());
+        assert!(peak * 10 <= bytes / 1024 * 13 + 80 * 1024 + extra_kib * 10, "{}", lab.recent_output());
     };
     assert_peak_memory(&lab, 0);
-    let files = |lab: &Lab| {
+    let files = |lab: &LabCluster| {
         let names = fs::read_dir(lab.data_dir(1)).unwrap_or_else(|error| panic!("{error}"));
         names.filter_map(|file| file.ok()?.file_name().into_string().ok()).collect::<BTreeSet<_>>()
     };
     let before = files(&lab);
     let snapshot_bytes = lab.status(1).map_or(0, |status| status.snapshot_bytes);
-    assert!((1..bytes / 2).contains(&snapshot_bytes) && before.contains("wal.3"), "{before:?}\n{}", lab.story());
+    assert!(
+        (1..bytes / 2).contains(&snapshot_bytes) && before.contains("wal.3"),
+        "{before:?}\n{}",
+        lab.recent_output()
+    );
     lab.kill(1);
     lab.start_node(1);
     lab.wait_for_leader();
@@ -202,23 +206,24 @@ fn long_strings_are_not_duplicated_in_memory() {
     // The node reads the larger of its two log files into memory. That file is twice as large as the snapshot.
     assert_peak_memory(&lab, 2 * snapshot_bytes / 1024);
     assert_eq!(files(&lab), before);
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 #[test]
 fn idle_cluster_sends_only_heartbeats_and_replies() {
     const HEARTBEATS: usize = 20;
-    let lab = Lab::start_with(3, &STABLE_TIMERS);
+    let lab = LabCluster::start_with(3, &STABLE_TIMERS);
     lab.append("only");
     // Repeat the measurement if an election interrupts it. This can happen if a busy machine stalls a process for
     // seconds.
     for _ in 0..5 {
         let leader = lab.wait_for_leader();
         lab.wait_for_equal_logs();
-        let elections = lab.leaders().len();
+        let elections = lab.leaders_by_term().len();
         let is_sent = |event: &Event| matches!(event.fact, Fact::HeartbeatSent { .. });
         let is_received = |event: &Event| matches!(event.fact, Fact::HeartbeatReceived { .. });
-        let logged_heartbeats = |lab: &Lab, node| lab.count(node, if node == leader { is_sent } else { is_received });
+        let logged_heartbeats =
+            |lab: &LabCluster, node| lab.count_events(node, if node == leader { is_sent } else { is_received });
 
         // A node counts a message before it logs it. The heartbeats logged between `before` and `after` therefore bound
         // the messages counted between the two statuses, except for one heartbeat that may be in progress.
@@ -230,7 +235,7 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
         let last = statuses(&lab);
         thread::sleep(Duration::from_millis(20));
         let after: Vec<usize> = (1..=3).map(|node| logged_heartbeats(&lab, node)).collect();
-        if lab.leaders().len() != elections {
+        if lab.leaders_by_term().len() != elections {
             continue;
         }
         for node in 1..=3 {
@@ -241,15 +246,15 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
             assert!(
                 messages <= peers * (heartbeats + 1),
                 "{messages} messages, {heartbeats} heartbeats\n{}",
-                lab.story()
+                lab.recent_output()
             );
             assert!(
                 messages + peers * 2 >= peers * heartbeats,
                 "{messages} messages, {heartbeats} heartbeats\n{}",
-                lab.story()
+                lab.recent_output()
             );
         }
-        return lab.judge();
+        return lab.assert_no_violations();
     }
     lab.fail("an election interrupted every attempt");
 }
@@ -257,14 +262,15 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
 #[test]
 fn follower_restarts_cost_leader_few_messages_and_no_syncs() {
     const ROUNDS: u64 = 8;
-    let mut lab = Lab::start_with(3, &STABLE_TIMERS);
+    let mut lab = LabCluster::start_with(3, &STABLE_TIMERS);
     let leader = lab.wait_for_leader();
     lab.append("only");
     lab.wait_for_equal_logs();
     let follower = leader % 3 + 1;
     let syncs = status(&lab, leader).syncs;
     for _ in 0..ROUNDS {
-        let heartbeats = |lab: &Lab| lab.count(follower, |event| matches!(event.fact, Fact::HeartbeatReceived { .. }));
+        let heartbeats =
+            |lab: &LabCluster| lab.count_events(follower, |event| matches!(event.fact, Fact::HeartbeatReceived { .. }));
         let before = heartbeats(&lab);
         lab.kill(follower);
         lab.start_node(follower);
@@ -273,20 +279,20 @@ fn follower_restarts_cost_leader_few_messages_and_no_syncs() {
     // Each restart costs at most one extra heartbeat, plus the messages that find the end of the follower's log. The
     // leader also sends its regular heartbeats to both peers.
     let after = status(&lab, leader);
-    let logged_heartbeats = lab.count(leader, |event| matches!(event.fact, Fact::HeartbeatSent { .. })) as u64;
+    let logged_heartbeats = lab.count_events(leader, |event| matches!(event.fact, Fact::HeartbeatSent { .. })) as u64;
     println!("{} messages, {logged_heartbeats} heartbeats, {ROUNDS} reconnects", after.sent);
     assert!(
         after.sent <= 2 * (logged_heartbeats + 1) + 6 * ROUNDS + 20,
         "{} messages, {logged_heartbeats} heartbeats\n{}",
         after.sent,
-        lab.story()
+        lab.recent_output()
     );
     assert_eq!(
         (after.syncs, after.term),
         (syncs, 1),
         "the leader synced its disk or changed its term\n{}",
-        lab.story()
+        lab.recent_output()
     );
     assert_eq!(lab.leader(), Some(leader));
-    lab.judge();
+    lab.assert_no_violations();
 }

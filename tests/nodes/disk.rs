@@ -9,9 +9,9 @@ use std::process::Stdio;
 #[cfg(target_os = "linux")]
 use std::{process::Command, time::Instant};
 
-use crate::common::{Lab, clean_command, free_port, program};
+use crate::common::{LabCluster, binary_path, clean_command, free_port};
 #[cfg(target_os = "linux")]
-use crate::common::{PATIENCE, appender::Appender, limited};
+use crate::common::{TEST_TIMEOUT, appender::RetryingClient, with_resource_limit};
 use raft_lab::event::Fact;
 
 /// The election timeout is long enough to avoid unplanned elections.
@@ -19,7 +19,7 @@ const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1500-2500"), 
 /// Makes a node take a snapshot after about ten entries.
 const SMALL_LOG: (&str, &str) = ("SNAPSHOT_LOG_BYTES", "1000");
 
-fn wal_path(lab: &Lab, node: usize) -> PathBuf {
+fn wal_path(lab: &LabCluster, node: usize) -> PathBuf {
     lab.data_dir(node).join("wal.1")
 }
 
@@ -44,9 +44,9 @@ fn find(bytes: &[u8], part: &str) -> usize {
 }
 
 /// Waits until the node exits, asserts exit code 1, and returns its last line on standard error.
-pub fn ends_with_error(lab: &mut Lab, node: usize) -> String {
-    let status = lab.wait_for_end(node);
-    let Some(line) = lab.errors(node).pop() else { lab.fail("the node exited without an error message") };
+pub fn wait_for_error_exit(lab: &mut LabCluster, node: usize) -> String {
+    let status = lab.wait_for_exit(node);
+    let Some(line) = lab.stderr_lines(node).pop() else { lab.fail("the node exited without an error message") };
     assert_eq!(status.code(), Some(1), "{line}");
     line
 }
@@ -59,8 +59,8 @@ fn assert_contains_all(line: &str, parts: &[&str]) {
 /// Returns the command for node 1 with a file size limit, in blocks of 512 bytes. The node ignores `SIGXFSZ`, so a
 /// write beyond the limit is partly done and then fails, as on a full disk.
 #[cfg(target_os = "linux")] // the macOS shell uses a larger block size
-fn node_with_file_size_limit(lab: &Lab, blocks: u32) -> Command {
-    limited(&lab.command(1), &format!("trap '' XFSZ; ulimit -f {blocks}"))
+fn node_with_file_size_limit(lab: &LabCluster, blocks: u32) -> Command {
+    with_resource_limit(&lab.node_command(1), &format!("trap '' XFSZ; ulimit -f {blocks}"))
 }
 
 /// Starts three nodes, and limits the files of node 1 to `blocks`. Appends strings of slightly more than `string_bytes`
@@ -71,19 +71,19 @@ fn append_until_errors(
     blocks: u32,
     string_bytes: usize,
     error_count: usize,
-) -> (Lab, usize) {
-    let mut lab = Lab::prepare(3, &[&STABLE_TIMERS, settings].concat());
+) -> (LabCluster, usize) {
+    let mut lab = LabCluster::new_stopped(3, &[&STABLE_TIMERS, settings].concat());
     let command = node_with_file_size_limit(&lab, blocks);
-    lab.start_as(1, command);
+    lab.start_node_with(1, command);
     [2, 3].into_iter().for_each(|node| lab.start_node(node));
     let leader = lab.wait_for_leader();
     let nodes: Vec<_> = (1..=3).map(|node| lab.address(node)).collect();
     let mut strings = 0;
-    while lab.lines_with(1, " ERROR ").len() < error_count {
+    while lab.log_lines_with(1, " ERROR ").len() < error_count {
         let text = format!("{strings} {}", "x".repeat(string_bytes));
         // Each append has its own deadline, because there are hundreds and a busy disk is slow. Each also opens a new
         // session, which makes the snapshots larger.
-        let appended = Appender::new(nodes.clone(), leader - 1).append(&text, Instant::now() + PATIENCE);
+        let appended = RetryingClient::new(nodes.clone(), leader - 1).append(&text, Instant::now() + TEST_TIMEOUT);
         appended.unwrap_or_else(|error| lab.fail(&error));
         strings += 1;
         assert!(strings < 1000, "the disk of node 1 never fills up");
@@ -95,20 +95,20 @@ fn append_until_errors(
 #[cfg(target_os = "linux")] // ulimit -f
 fn node_exits_on_full_disk_without_losing_data() {
     let (mut lab, strings) = append_until_errors(&[], 16, 700, 1);
-    let error = ends_with_error(&mut lab, 1);
+    let error = wait_for_error_exit(&mut lab, 1);
     assert_contains_all(&error, &["/wal.1: cannot write batch", "at byte", "free some disk space"]);
     assert!(lab.connect(1).is_err());
     lab.append("the others go on");
     // Without the limit, the node truncates the partial write and gets the missing entries from the leader.
     lab.start_node(1);
     assert_eq!(lab.wait_for_equal_logs().len(), strings + 1);
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 /// The test kills all nodes, because a running leader would still have the followers' earlier acknowledgements.
 #[test]
 fn torn_tail_is_truncated_but_corruption_prevents_start() {
-    let mut lab = Lab::start_with(3, &STABLE_TIMERS);
+    let mut lab = LabCluster::start_with(3, &STABLE_TIMERS);
     (1..=10).for_each(|number| _ = lab.append(&format!("SET {number}")));
     lab.wait_for_equal_logs();
     (1..=3).for_each(|node| lab.kill(node));
@@ -126,7 +126,7 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
     (1..=3).for_each(|node| lab.start_node(node));
     for _ in 0..2 {
         assert_contains_all(
-            &ends_with_error(&mut lab, 2),
+            &wait_for_error_exit(&mut lab, 2),
             &[
                 &format!("{MAIN_SEPARATOR}wal.1: "),
                 &format!("line {line}"),
@@ -137,18 +137,18 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
         assert!(read(&wal_path(&lab, 2)) == damaged);
         lab.start_node(2);
     }
-    ends_with_error(&mut lab, 2);
-    assert_eq!(lab.lines_with(2, " ERROR ").len(), 3, "{}", lab.story());
+    wait_for_error_exit(&mut lab, 2);
+    assert_eq!(lab.log_lines_with(2, " ERROR ").len(), 3, "{}", lab.recent_output());
     lab.append("without it");
     assert_eq!(lab.wait_for_equal_logs().len(), 11);
-    assert_eq!(lab.count(1, |event| matches!(event.fact, Fact::Disk { .. })), 1, "{}", lab.story());
-    lab.judge();
+    assert_eq!(lab.count_events(1, |event| matches!(event.fact, Fact::Disk { .. })), 1, "{}", lab.recent_output());
+    lab.assert_no_violations();
 }
 
 /// Covers mistakes in starting a node by hand. No failed start may change any data.
 #[test]
 fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
-    let mut lab = Lab::start_with(3, &STABLE_TIMERS);
+    let mut lab = LabCluster::start_with(3, &STABLE_TIMERS);
     lab.append("SET 5");
     let before = lab.wait_for_equal_logs();
     let (free_address, busy_address) = (format!("127.0.0.1:{}", free_port()), lab.address(2).to_string());
@@ -160,7 +160,7 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
         std::os::unix::fs::symlink("/dev/null", dir.join("wal.1")).unwrap();
         dir
     };
-    let (three_peers, five_peers) = (lab.peers(), format!("{},4=127.0.0.1:9,5=127.0.0.1:10", lab.peers()));
+    let (three_peers, five_peers) = (lab.peer_list(), format!("{},4=127.0.0.1:9,5=127.0.0.1:10", lab.peer_list()));
     let (node_1_dir, new_dir) = (lab.data_dir(1), lab.data_dir(9));
     for (id, peers, listen, dir, parts) in [
         ("1", &three_peers, &free_address, &node_1_dir, &["node_1: ", "in use by another node", "--data-dir"][..]),
@@ -182,7 +182,7 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
             &["/wal.1: cannot sync", "a regular file that supports fsync"],
         ),
     ] {
-        let mut command = clean_command(program("node"));
+        let mut command = clean_command(binary_path("node"));
         command.args([id, "--peers", peers, "--listen", listen, "--data-dir"]).arg(dir);
         let output = command.stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("{error}"));
         let error = String::from_utf8_lossy(&output.stderr);
@@ -194,13 +194,13 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
     assert!(!new_dir.exists(), "a node that failed to start has created its data directory");
     lab.start_node(1);
     assert_eq!(lab.wait_for_equal_logs(), before);
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 #[test]
 fn node_exits_if_stdout_is_closed() {
-    let lab = Lab::prepare(1, &[]);
-    let mut child = lab.command(1).spawn().unwrap_or_else(|error| panic!("cannot run the node: {error}"));
+    let lab = LabCluster::new_stopped(1, &[]);
+    let mut child = lab.node_command(1).spawn().unwrap_or_else(|error| panic!("cannot run the node: {error}"));
     let _stdin = child.stdin.take();
     drop(child.stdout.take());
     let output = child.wait_with_output().unwrap_or_else(|error| panic!("{error}"));
@@ -210,7 +210,7 @@ fn node_exits_if_stdout_is_closed() {
 }
 
 /// Finds the node's highest-numbered file whose name starts with `prefix`. Returns its number and path.
-fn newest_file(lab: &Lab, node: usize, prefix: &str) -> Option<(u64, PathBuf)> {
+fn newest_file(lab: &LabCluster, node: usize, prefix: &str) -> Option<(u64, PathBuf)> {
     let files = fs::read_dir(lab.data_dir(node)).ok()?;
     let numbered = files.filter_map(|file| {
         let path = file.ok()?.path();
@@ -234,9 +234,9 @@ fn leader_rewrites_corrupt_snapshot_of_several_chunks() {
 /// Corrupts the leader's log file, which is harmless because a snapshot replaces it. Then corrupts the snapshot that a
 /// lagging follower needs. The leader must rewrite it from memory, and log one ERROR line, not one per heartbeat.
 fn check_bit_rot_is_repaired(string_bytes: usize) {
-    let mut lab = Lab::start_with(3, &[SMALL_LOG, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let mut lab = LabCluster::start_with(3, &[SMALL_LOG, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     let leader = lab.wait_for_leader();
-    let [lagging, stopped] = lab.others(leader)[..] else { panic!() };
+    let [lagging, stopped] = lab.other_nodes(leader)[..] else { panic!() };
     lab.append("SET 0");
     lab.wait_for_equal_logs();
     lab.kill(lagging);
@@ -260,13 +260,13 @@ fn check_bit_rot_is_repaired(string_bytes: usize) {
     lab.start_node(lagging);
     // Only the leader and the lagging follower are running, so this commits only if the snapshot transfer succeeds.
     lab.append("committed by the leader and the one that was behind");
-    lab.wait_for_lines(leader, " ERROR ", 1);
-    let errors = lab.lines_with(leader, " ERROR ");
-    assert_eq!(errors.len(), 1, "{}", lab.story());
+    lab.wait_for_log_lines(leader, " ERROR ", 1);
+    let errors = lab.log_lines_with(leader, " ERROR ");
+    assert_eq!(errors.len(), 1, "{}", lab.recent_output());
     assert_contains_all(&errors[0], &["snapshot on this node's disk is damaged", "writing a new one from memory"]);
     assert_eq!(lab.wait_for_equal_logs().len(), strings + 1);
-    assert!(lab.lines_with(lagging, " ERROR ").len() <= 2, "{}", lab.story());
-    lab.judge();
+    assert!(lab.log_lines_with(lagging, " ERROR ").len() <= 2, "{}", lab.recent_output());
+    lab.assert_no_violations();
 }
 
 #[test]
@@ -277,11 +277,11 @@ fn failed_snapshot_is_retried_only_after_log_grows() {
     // large as the first, and does not fit.
     let (mut lab, strings) = append_until_errors(&[("SNAPSHOT_LOG_BYTES", "8000")], 40, 100, 2);
     let number = |prefix| newest_file(&lab, 1, prefix).map(|(number, _)| number);
-    assert_eq!(number("wal."), Some(4), "expected one good and two failed snapshots: {}", lab.story());
+    assert_eq!(number("wal."), Some(4), "expected one good and two failed snapshots: {}", lab.recent_output());
     assert_eq!(number("snapshot."), Some(2));
-    assert!(read(&lab.data_dir(1).join("wal.3")).len() > 16_000, "{}", lab.story());
+    assert!(read(&lab.data_dir(1).join("wal.3")).len() > 16_000, "{}", lab.recent_output());
     assert!(!lab.data_dir(1).join("snapshot.4.tmp").exists());
-    for error in lab.lines_with(1, " ERROR ") {
+    for error in lab.log_lines_with(1, " ERROR ") {
         assert_contains_all(
             &error,
             &["/snapshot.", ".tmp: cannot write the snapshot", "free some disk space", "The node keeps running"],
@@ -295,13 +295,13 @@ fn failed_snapshot_is_retried_only_after_log_grows() {
         lab.append(&"more".repeat(1000));
         newest_file(&lab, 1, "snapshot.").filter(|(_, path)| read(path).len() > 20 * 1024)
     });
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 #[test]
 #[cfg(target_os = "linux")] // ulimit -f
 fn follower_discards_received_snapshot_while_disk_is_full() {
-    let mut lab = Lab::start_with(3, &[SMALL_LOG, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let mut lab = LabCluster::start_with(3, &[SMALL_LOG, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     lab.append("before");
     lab.wait_for_equal_logs();
     lab.kill(1);
@@ -309,14 +309,14 @@ fn follower_discards_received_snapshot_while_disk_is_full() {
         lab.append(&format!("{number} {}", "x".repeat(200)));
     }
     let command = node_with_file_size_limit(&lab, 8);
-    lab.start_as(1, command);
+    lab.start_node_with(1, command);
     // The node keeps running, and logs one error for all three attempts.
-    lab.wait_for_lines(1, "SNAPSHOT   receiving", 3);
-    let errors = lab.lines_with(1, " ERROR ");
-    assert_eq!(errors.len(), 1, "{}", lab.story());
+    lab.wait_for_log_lines(1, "SNAPSHOT   receiving", 3);
+    let errors = lab.log_lines_with(1, " ERROR ");
+    assert_eq!(errors.len(), 1, "{}", lab.recent_output());
     assert_contains_all(&errors[0], &["/received.", ".tmp: cannot write the snapshot at byte", "free some disk space"]);
     lab.kill(1);
     lab.start_node(1);
     lab.wait_for_equal_logs();
-    lab.judge();
+    lab.assert_no_violations();
 }

@@ -13,22 +13,23 @@ use raft_lab::event::mark::Mark;
 use raft_lab::event::{EntryText, Event, Fact};
 use raft_lab::verify::logs::{LogReader, Verdict, judge};
 
-use crate::common::cable::Cable;
+use crate::common::cable::Proxy;
 #[cfg(unix)]
 use crate::common::terminal::Terminal;
-use crate::common::web::Web;
-use crate::common::{Connection, Lab, PATIENCE, PATIENT, played};
+use crate::common::web::WebServer;
+use crate::common::{Connection, LabCluster, TEST_TIMEOUT, VERY_SLOW_TIMERS, played};
 
-const NO_SNAPSHOTS: [(&str, &str); 3] = [("SNAPSHOT_LOG_BYTES", "1073741824"), PATIENT[0], PATIENT[1]];
+const NO_SNAPSHOTS: [(&str, &str); 3] =
+    [("SNAPSHOT_LOG_BYTES", "1073741824"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]];
 
 /// Appends the string `item<number>` for each number, as fast as the leader accepts them.
-pub fn flood(lab: &Lab, numbers: Range<usize>) {
-    let mut connection = lab.open(lab.wait_for_leader());
+pub fn append_items(lab: &LabCluster, numbers: Range<usize>) {
+    let mut connection = lab.connect_or_fail(lab.wait_for_leader());
     for batch in numbers.collect::<Vec<_>>().chunks(500) {
         let lines: Vec<_> = batch.iter().map(|number| format!("append \"item{number}\"")).collect();
         connection.send(&lines.join("\n")).unwrap();
         for _ in batch {
-            let reply = connection.line().unwrap();
+            let reply = connection.read_line().unwrap();
             assert!(reply.starts_with("ok "), "{reply}");
         }
     }
@@ -37,7 +38,7 @@ pub fn flood(lab: &Lab, numbers: Range<usize>) {
 /// Returns the lines of a pipe, which is read only as fast as the caller consumes them. The iterator ends after a
 /// timeout, so that a test cannot hang.
 fn lines_of(pipe: impl Read + Send + 'static) -> impl Iterator<Item = String> + Send {
-    let ((sender, lines), deadline) = (sync_channel(100), Instant::now() + 4 * PATIENCE);
+    let ((sender, lines), deadline) = (sync_channel(100), Instant::now() + 4 * TEST_TIMEOUT);
     thread::spawn(move || BufReader::new(pipe).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
     std::iter::from_fn(move || lines.recv_timeout(deadline.checked_duration_since(Instant::now())?).ok())
 }
@@ -46,9 +47,13 @@ fn lines_of(pipe: impl Read + Send + 'static) -> impl Iterator<Item = String> + 
 struct WatchProcess(Child);
 
 impl WatchProcess {
-    fn start(lab: &Lab, output: Stdio) -> WatchProcess {
+    fn start(lab: &LabCluster, output: Stdio) -> WatchProcess {
         WatchProcess(
-            played::command(&[&lab.peers()], &["watch"]).stdout(output).stderr(Stdio::piped()).spawn().unwrap(),
+            played::client_command(&[&lab.peer_list()], &["watch"])
+                .stdout(output)
+                .stderr(Stdio::piped())
+                .spawn()
+                .unwrap(),
         )
     }
 
@@ -84,17 +89,17 @@ fn items_with_own_line(events: &[Event]) -> [Vec<usize>; 2] {
 #[test]
 fn every_node_logs_append_and_commit_of_each_entry() {
     const STRINGS: usize = 2000;
-    let mut lab = Lab::start_with(3, &NO_SNAPSHOTS);
-    let lagging = lab.others(lab.wait_for_leader())[0];
+    let mut lab = LabCluster::start_with(3, &NO_SNAPSHOTS);
+    let lagging = lab.other_nodes(lab.wait_for_leader())[0];
     lab.kill(lagging);
-    flood(&lab, 0..STRINGS);
+    append_items(&lab, 0..STRINGS);
     lab.start_node(lagging);
     let expected: Vec<usize> = (0..STRINGS).collect();
     for node in 1..=3 {
-        lab.wait_for_lines(node, &format!("\"item{}\"", STRINGS - 1), 2);
+        lab.wait_for_log_lines(node, &format!("\"item{}\"", STRINGS - 1), 2);
         assert!(items_with_own_line(&lab.events(node)) == [expected.clone(), expected.clone()], "node_{node}");
     }
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 /// The restarted leader needs the lagging follower for a majority, so one message commits all entries on that follower.
@@ -102,24 +107,24 @@ fn every_node_logs_append_and_commit_of_each_entry() {
 #[ignore = "long"]
 fn follower_logs_each_entry_of_huge_commit() {
     const STRINGS: usize = 140_000;
-    let mut lab = Lab::prepare(3, &NO_SNAPSHOTS);
-    let start_without_output = |lab: &mut Lab, node| {
-        let mut command = lab.command(node);
+    let mut lab = LabCluster::new_stopped(3, &NO_SNAPSHOTS);
+    let start_without_output = |lab: &mut LabCluster, node| {
+        let mut command = lab.node_command(node);
         command.stdout(Stdio::null());
-        lab.start_as(node, command);
+        lab.start_node_with(node, command);
     };
     (1..=3).for_each(|node| start_without_output(&mut lab, node));
-    lab.elect();
-    lab.wait_for_trust();
+    lab.start_first_election();
+    lab.wait_until_all_trusted();
     let leader = lab.wait_for_leader();
-    let [lagging, other] = lab.others(leader)[..] else { panic!() };
+    let [lagging, other] = lab.other_nodes(leader)[..] else { panic!() };
     lab.kill(lagging);
-    flood(&lab, 0..STRINGS);
+    append_items(&lab, 0..STRINGS);
     [leader, other].into_iter().for_each(|node| lab.kill(node));
     start_without_output(&mut lab, leader);
-    let (mut command, file) = (lab.command(lagging), lab.data_dir(lagging).with_file_name("late.log"));
+    let (mut command, file) = (lab.node_command(lagging), lab.data_dir(lagging).with_file_name("late.log"));
     command.stdout(File::create(&file).unwrap());
-    lab.start_as(lagging, command);
+    lab.start_node_with(lagging, command);
     lab.wait_until("the follower has caught up", || {
         lab.status(lagging).filter(|status| status.applied > STRINGS as u64)
     });
@@ -134,22 +139,23 @@ fn follower_logs_each_entry_of_huge_commit() {
 /// each burst.
 #[test]
 fn followers_commit_last_entry_of_burst_without_heartbeat() {
-    let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "500000-600000"), ("HEARTBEAT_INTERVAL_MS", "200000")]);
+    let lab =
+        LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "500000-600000"), ("HEARTBEAT_INTERVAL_MS", "200000")]);
     let leader = lab.wait_for_leader();
-    let mut connection = lab.open(leader);
+    let mut connection = lab.connect_or_fail(leader);
     for burst in 0..10 {
         // Alternate between sending 40 strings one by one and sending them in one batch.
         let (rounds, batch_size) = if burst % 2 == 0 { (40, 1) } else { (1, 40) };
         let mut reply = String::new();
         for _ in 0..rounds {
             connection.send(&vec!["append \"x\""; batch_size].join("\n")).unwrap();
-            (0..batch_size).for_each(|_| reply = connection.line().unwrap());
+            (0..batch_size).for_each(|_| reply = connection.read_line().unwrap());
         }
         let last = reply.strip_prefix("ok ").expect(&reply);
-        for follower in lab.others(leader) {
+        for follower in lab.other_nodes(leader) {
             lab.wait_until("the follower has committed the last entry", || {
                 let saved = fs::read_to_string(lab.data_dir(follower).join("committed")).ok()?;
-                let logged = lab.log(follower)?.pop()?;
+                let logged = lab.committed_strings(follower)?.pop()?;
                 [saved, logged].iter().all(|text| text.starts_with(&format!("{last} "))).then_some(())
             });
         }
@@ -162,13 +168,13 @@ fn followers_commit_last_entry_of_burst_without_heartbeat() {
 #[ignore = "long"]
 fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
     const STRINGS: usize = 100_000;
-    let mut lab = Lab::prepare(1, &NO_SNAPSHOTS);
+    let mut lab = LabCluster::new_stopped(1, &NO_SNAPSHOTS);
     let (reader, writer) = io::pipe()?;
-    let mut command = lab.command(1);
+    let mut command = lab.node_command(1);
     command.stdout(writer);
-    lab.start_as(1, command);
-    lab.elect();
-    flood(&lab, 0..STRINGS);
+    lab.start_node_with(1, command);
+    lab.start_first_election();
+    append_items(&lab, 0..STRINGS);
 
     let (mut lines, mut text) = (lines_of(reader), String::new());
     let mut read_past = |part: &str| {
@@ -177,7 +183,7 @@ fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
     };
     read_past(&format!("\"item{}\"", STRINGS - 1));
     read_past("DISK       standard output has caught up");
-    flood(&lab, STRINGS..STRINGS + 500);
+    append_items(&lab, STRINGS..STRINGS + 500);
     let last = format!("\"item{}\"", STRINGS + 499);
     (0..2).for_each(|_| read_past(&last));
 
@@ -199,35 +205,39 @@ fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
 #[test]
 #[ignore = "long"]
 fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
-    let mut lab = Lab::prepare(3, &NO_SNAPSHOTS);
+    let mut lab = LabCluster::new_stopped(3, &NO_SNAPSHOTS);
     let (_unread, pipe) = io::pipe()?;
     for node in 1..=3 {
-        let mut command = lab.command(node);
+        let mut command = lab.node_command(node);
         command.stdout(if node == 1 { pipe.try_clone()?.into() } else { Stdio::null() });
-        lab.start_as(node, command);
+        lab.start_node_with(node, command);
     }
     lab.start_election(1);
     assert_eq!(lab.wait_for_leader(), 1);
-    flood(&lab, 0..65_000);
+    append_items(&lab, 0..65_000);
     // The node now merges the lines for entries, so fill its output queue with fault commands instead. Each logs one
     // line and needs no sync.
-    while !lab.ask(1, "session\n")?[0].starts_with("error busy ") {
-        assert_eq!(lab.ask(1, &"fault timer on\n".repeat(500))?, ["ok fault"; 500]);
+    while !lab.request(1, "session\n")?[0].starts_with("error busy ") {
+        assert_eq!(lab.request(1, &"fault timer on\n".repeat(500))?, ["ok fault"; 500]);
     }
 
-    let (peers, cause) = (lab.peers(), "standard output is read too slowly");
-    let run = |arguments: &[&str]| played::client(&[&peers], arguments);
+    let (peers, cause) = (lab.peer_list(), "standard output is read too slowly");
+    let run = |arguments: &[&str]| played::run_client(&[&peers], arguments);
     let status = run(&["status"]);
-    let last_line = played::text(&status.stdout).lines().last().unwrap();
+    let last_line = played::utf8(&status.stdout).lines().last().unwrap();
     assert!(last_line.starts_with("Cannot commit: node_1 ") && last_line.contains(cause), "{status:?}");
-    assert!(played::text(&run(&["status", "--json"]).stdout).contains(cause));
-    played::done(&run(&["--timeout=10", "keys", "--stale"]), "\"log\" values=65000\n");
-    played::gave_up(&run(&["--timeout=3", "append", "x"]), &["the leader is busy, and", cause, "client status"]);
+    assert!(played::utf8(&run(&["status", "--json"]).stdout).contains(cause));
+    played::assert_success(&run(&["--timeout=10", "keys", "--stale"]), "\"log\" values=65000\n");
+    played::assert_gave_up(&run(&["--timeout=3", "append", "x"]), &["the leader is busy, and", cause, "client status"]);
     assert!(run(&["heal"]).status.success());
 
     assert!(run(&["--timeout=90", "append", "x"]).status.success());
-    assert_eq!(lab.wait_for_end(1).code(), Some(1));
-    assert!(lab.errors(1).concat().contains("standard output has been blocked for 30 s"), "{:?}", lab.errors(1));
+    assert_eq!(lab.wait_for_exit(1).code(), Some(1));
+    assert!(
+        lab.stderr_lines(1).concat().contains("standard output has been blocked for 30 s"),
+        "{:?}",
+        lab.stderr_lines(1)
+    );
     Ok(())
 }
 
@@ -236,12 +246,12 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
 #[ignore = "long, needs python3"]
 fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
     const STRINGS: usize = 10_000;
-    let lab = Lab::start_with(3, &[("COLOR", "always"), PATIENT[0], PATIENT[1]]);
-    let web = Web::start(&lab, &[]);
+    let lab = LabCluster::start_with(3, &[("COLOR", "always"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]]);
+    let web = WebServer::start(&lab, &[]);
     let mut stream = Connection::open(web.address(1))?;
     stream.send_bytes(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
     #[cfg(unix)] // pseudo-terminals
-    let terminal = Terminal::start(&["--cluster", &lab.peers(), "watch"]);
+    let terminal = Terminal::start(&["--cluster", &lab.peer_list(), "watch"]);
     let file = lab.data_dir(1).with_file_name("watch.log");
     let (file_watch, mut pipe_watch) =
         (WatchProcess::start(&lab, File::create(&file)?.into()), WatchProcess::start(&lab, Stdio::piped()));
@@ -254,16 +264,16 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
     for node_prefix in (1..=3).map(|node| format!(" node_{node} t")) {
         wait_for_file_text(&node_prefix, 1);
         assert!(pipe_lines.any(|line| line.contains(&node_prefix)));
-        while !stream.line()?.contains(&node_prefix) {}
+        while !stream.read_line()?.contains(&node_prefix) {}
     }
     #[cfg(unix)]
-    terminal.wait_for(0, &["HEARTBEAT"]);
+    terminal.wait_for_row(0, &["HEARTBEAT"]);
 
-    flood(&lab, 0..STRINGS);
+    append_items(&lab, 0..STRINGS);
     // Send this only to the leader. A follower would log its redirect, and `count_items` would count that line.
-    lab.ask(lab.wait_for_leader(), "append \"the end\"\n")?;
+    lab.request(lab.wait_for_leader(), "append \"the end\"\n")?;
     // Each string has six lines: APPEND and COMMIT on each of three nodes.
-    assert_eq!(count_items(std::iter::from_fn(|| stream.line().ok())), 6 * STRINGS);
+    assert_eq!(count_items(std::iter::from_fn(|| stream.read_line().ok())), 6 * STRINGS);
     assert_eq!(
         (
             count_items(wait_for_file_text("\"the end\"", 6).lines().map(String::from)),
@@ -280,8 +290,8 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
     assert!(skipped > 0 && received + skipped >= 6 * STRINGS, "{received} lines, {skipped} skipped");
     #[cfg(unix)]
     {
-        let notice_offset = terminal.wait_for(0, &["-- skipped ", " lines to keep up"]);
-        terminal.wait_for(notice_offset, &["L t", " COMMIT ", "\"the end\""]);
+        let notice_offset = terminal.wait_for_row(0, &["-- skipped ", " lines to keep up"]);
+        terminal.wait_for_row(notice_offset, &["L t", " COMMIT ", "\"the end\""]);
     }
     Ok(())
 }
@@ -290,41 +300,43 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
 /// output.
 #[test]
 fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
-    let mut lab = Lab::start(1);
-    let proxy = Cable::to(lab.address(1));
-    let mut command = played::command(&[&proxy.address()], &["watch", "--restarted"]);
+    let mut lab = LabCluster::start(1);
+    let proxy = Proxy::start(lab.address(1));
+    let mut command = played::client_command(&[&proxy.address()], &["watch", "--restarted"]);
     let mut watch = WatchProcess(command.stdout(Stdio::piped()).spawn()?);
     let mut lines = lines_of(watch.0.stdout.take().unwrap());
     // The client closes one connection after it has identified the node's process, and another when the node becomes
     // unreachable.
     let wait_for_closed = |count| {
-        lab.wait_until("the client has identified the process", || (proxy.closed_by_client() >= count).then_some(()));
+        lab.wait_until("the client has identified the process", || {
+            (proxy.connections_closed_by_client() >= count).then_some(())
+        });
     };
     wait_for_closed(1);
-    flood(&lab, 0..2000);
-    lab.wait_for_lines(1, "\"item1999\"", 2);
-    let printed = lab.marked_lines(1).concat().len();
+    append_items(&lab, 0..2000);
+    lab.wait_for_log_lines(1, "\"item1999\"", 2);
+    let printed = lab.marked_log_lines(1).concat().len();
     assert!(proxy.bytes_from_server() < printed / 2, "{} of {printed} bytes", proxy.bytes_from_server());
 
     // A lost connection and `crash --for` must not count as restarts, because Compose still shows the node's output.
     proxy.cut();
-    proxy.mend();
+    proxy.repair();
     wait_for_closed(3);
-    lab.fault(1, "crash --for 100ms")?;
+    lab.inject_fault(1, "crash --for 100ms")?;
     wait_for_closed(5);
     lab.stop(1);
 
-    let before = lab.lines(1).len();
+    let before = lab.log_lines(1).len();
     lab.start_node(1);
     lab.append("after the restart");
-    lab.wait_for_lines(1, "after the restart", 2);
+    lab.wait_for_log_lines(1, "after the restart", 2);
     assert_eq!(lines.next().unwrap(), "node_1 was restarted. Its log output continues here.");
-    let expected = &lab.marked_lines(1)[before..];
+    let expected = &lab.marked_log_lines(1)[before..];
     assert_eq!(lines.take(expected.len()).collect::<Vec<_>>(), expected);
     Ok(())
 }
 
-/// Counts the lines that contain a string from [`flood`], until all nodes have appended and committed "the end".
+/// Counts the lines that contain a string from [`append_items`], until all nodes have appended and committed "the end".
 fn count_items(mut lines: impl Iterator<Item = String>) -> usize {
     let (mut items, mut end_lines) = (0, 0);
     while end_lines < 6 {

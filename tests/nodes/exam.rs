@@ -18,9 +18,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Once};
 use std::{fs, thread};
 
-use crate::common::installed::require;
-use crate::common::sample::{sample, seed};
-use crate::common::{TempDir, program};
+use crate::common::installed::require_program;
+use crate::common::sample::{sample_unless_full, test_seed};
+use crate::common::{TempDir, binary_path};
 
 const CORRECT_NODE: &str = include_str!("exam/good.py");
 const CHANGES: &str = include_str!("exam/changes.txt");
@@ -155,8 +155,8 @@ fn collect_failures<T: Sync>(items: &[T], jobs: usize, check: impl Fn(&T) -> Opt
 /// Returns a command for the client. Fails the test if `python3` is not installed.
 fn client_command() -> Command {
     static CHECKED: Once = Once::new();
-    CHECKED.call_once_force(|_| require("python3"));
-    Command::new(program("client"))
+    CHECKED.call_once_force(|_| require_program("python3"));
+    Command::new(binary_path("client"))
 }
 
 fn exam_command() -> Command {
@@ -254,7 +254,7 @@ fn correct_node_passes_all_checks() {
 #[test]
 #[ignore = "needs python3"]
 fn unreachable_node_and_double_voter_fail() {
-    assert_verdicts(&["localhost_only", "candidate_votes_twice"].map(variant), seed());
+    assert_verdicts(&["localhost_only", "candidate_votes_twice"].map(variant), test_seed());
 }
 
 /// Unless `FULL=1` is set, tests a random sample: one broken node per check, one inconclusive node and three correct
@@ -262,12 +262,14 @@ fn unreachable_node_and_double_voter_fail() {
 #[test]
 #[ignore = "long, needs python3"]
 fn each_node_gets_expected_verdict() {
-    let seed = seed();
+    let seed = test_seed();
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for node in variants() {
         groups.entry(if node.expected == "FAIL" { node.checks[0] } else { node.expected }).or_default().push(node);
     }
-    let nodes = groups.into_iter().flat_map(|(group, nodes)| sample(nodes, if group == "ok" { 3 } else { 1 }, seed));
+    let nodes = groups
+        .into_iter()
+        .flat_map(|(group, nodes)| sample_unless_full(nodes, if group == "ok" { 3 } else { 1 }, seed));
     assert_verdicts(&nodes.collect::<Vec<_>>(), seed);
 }
 
@@ -277,14 +279,14 @@ fn each_node_gets_expected_verdict() {
 fn verdicts_do_not_depend_on_machine_load() {
     let dir = TempDir::new();
     // Even with `FULL=1`, only every eleventh variant is tested.
-    let nodes = sample(variants().into_iter().step_by(11), 1, seed());
+    let nodes = sample_unless_full(variants().into_iter().step_by(11), 1, test_seed());
     for node in &nodes {
         println!("{}", node.name);
         fs::write(dir.path().join(format!("{}.py", node.name)), &node.code).unwrap();
     }
     let run_exam_csv = || {
         let mut shell = Command::new("sh");
-        shell.args(["-c", "ulimit -n 256; exec \"$@\"", "sh"]).arg(program("client")).stdin(Stdio::null());
+        shell.args(["-c", "ulimit -n 256; exec \"$@\"", "sh"]).arg(binary_path("client")).stdin(Stdio::null());
         let exam_output = run_to_completion(shell.args(["exam", "--csv", "-"]).arg(dir.path()));
         String::from_utf8(exam_output.stdout).unwrap()
     };

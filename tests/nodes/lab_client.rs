@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 
-use crate::common::installed::{PYTHON, require};
-use crate::common::{CALM, Connection, Lab};
+use crate::common::installed::{PYTHON, require_program};
+use crate::common::{Connection, LabCluster, SLOW_TIMERS};
 
 /// This constant and the next two are the exact requests that Python 3.11 sends to `http://127.0.0.1:1234`.
 const IS_LEADER_CALL: &str = "\
@@ -16,7 +16,7 @@ const IS_LEADER_CALL: &str = "\
     User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 103\r\n\r\n\
     <?xml version='1.0'?>\n<methodCall>\n<methodName>is_leader</methodName>\n<params>\n</params>\n\
     </methodCall>\n";
-pub const SET_5: &str = "\
+pub const SET_5_CALL: &str = "\
     POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
     User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 167\r\n\r\n\
     <?xml version='1.0'?>\n<methodCall>\n<methodName>leader_receive_log</methodName>\n<params>\n<param>\n\
@@ -30,10 +30,10 @@ const SPECIAL_CHARS_CALL: &str = "\
 
 /// Reads an HTTP response, and returns its status code followed by the boolean result, the fault message or the raw
 /// body. For example, "200 1" is a call that returned true.
-pub fn answer(connection: &mut Connection) -> String {
+pub fn read_rpc_response(connection: &mut Connection) -> String {
     let (mut status, mut length) = (String::new(), 0);
     loop {
-        let line = connection.line().unwrap_or_else(|error| panic!("{error} after {status:?}"));
+        let line = connection.read_line().unwrap_or_else(|error| panic!("{error} after {status:?}"));
         match line.trim_end().split_once(' ') {
             Some(("HTTP/1.1", rest)) => status = rest.split(' ').next().unwrap_or_default().to_string(),
             Some(("Content-Length:", bytes)) => length = bytes.parse().unwrap_or_else(|_| panic!("{line}")),
@@ -50,11 +50,11 @@ pub fn answer(connection: &mut Connection) -> String {
     format!("{status} {}", value.unwrap_or(body))
 }
 
-/// Sends a request on a new connection, and returns the response in the format of [`answer`].
-fn send_request(lab: &Lab, node: usize, request: &str) -> String {
-    let mut connection = lab.open(node);
+/// Sends a request on a new connection, and returns the response in the format of [`read_rpc_response`].
+fn send_request(lab: &LabCluster, node: usize, request: &str) -> String {
+    let mut connection = lab.connect_or_fail(node);
     connection.send_bytes(request.as_bytes()).unwrap_or_else(|error| lab.fail(&error.to_string()));
-    answer(&mut connection)
+    read_rpc_response(&mut connection)
 }
 
 fn http_post(headers: &str, body: &str) -> String {
@@ -70,54 +70,54 @@ fn append_call_xml(text: &str) -> String {
 }
 
 /// Waits until all nodes have the same log, and returns its strings without their entry ids.
-fn logged_strings(lab: &Lab) -> Vec<String> {
+fn logged_strings(lab: &LabCluster) -> Vec<String> {
     let lines = lab.wait_for_equal_logs();
     lines.iter().filter_map(|line| Some(line.split_once(' ')?.1.to_string())).collect()
 }
 
 #[test]
 fn xml_rpc_calls_return_true_only_on_leader() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
     for node in 1..=3 {
         let expected = if node == leader { "200 1" } else { "200 0" };
         // Use one connection for all calls, as Python does.
-        let mut connection = lab.open(node);
-        for call in [IS_LEADER_CALL, SET_5, SPECIAL_CHARS_CALL, IS_LEADER_CALL] {
+        let mut connection = lab.connect_or_fail(node);
+        for call in [IS_LEADER_CALL, SET_5_CALL, SPECIAL_CHARS_CALL, IS_LEADER_CALL] {
             let (head, body) = call.split_once("\r\n\r\n").unwrap_or_default();
             let sent = connection.send_bytes(format!("{head}\r\n\r\n").as_bytes());
             let sent = sent.and_then(|()| connection.send_bytes(body.as_bytes()));
             assert!(sent.is_ok(), "{sent:?}");
-            assert_eq!(answer(&mut connection), expected, "node {node}: {call}");
+            assert_eq!(read_rpc_response(&mut connection), expected, "node {node}: {call}");
         }
         if node != leader {
-            lab.wait_for_lines(node, &format!("CLIENT     append \"SET 5\" redirected to node_{leader}"), 1);
+            lab.wait_for_log_lines(node, &format!("CLIENT     append \"SET 5\" redirected to node_{leader}"), 1);
         }
     }
     let as_http_1_0 = |call: &str| call.replace("HTTP/1.1\r\nHost: 127.0.0.1:1234", "HTTP/1.0");
-    let mut connection = lab.open(leader);
-    assert!(connection.send_bytes(as_http_1_0(SET_5).as_bytes()).is_ok());
-    assert_eq!(answer(&mut connection), "200 1");
-    assert_eq!(connection.line().ok().as_deref(), Some(""), "the node must close an HTTP/1.0 connection");
+    let mut connection = lab.connect_or_fail(leader);
+    assert!(connection.send_bytes(as_http_1_0(SET_5_CALL).as_bytes()).is_ok());
+    assert_eq!(read_rpc_response(&mut connection), "200 1");
+    assert_eq!(connection.read_line().ok().as_deref(), Some(""), "the node must close an HTTP/1.0 connection");
     let special_string = r#""a < b & \"c\"\r\n\té🐭 ]]> \u{1}""#;
     assert_eq!(logged_strings(&lab), [r#""SET 5""#, special_string, r#""SET 5""#]);
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 #[test]
 fn xml_rpc_append_returns_false_without_majority() {
-    let mut lab = Lab::start_with(3, &CALM);
+    let mut lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
     (1..=3).filter(|node| *node != leader).for_each(|node| lab.kill(node));
-    assert_eq!(send_request(&lab, leader, SET_5), "200 0");
+    assert_eq!(send_request(&lab, leader, SET_5_CALL), "200 0");
     assert_eq!(send_request(&lab, leader, IS_LEADER_CALL), "200 0", "the leader must have stepped down");
-    assert_eq!(send_request(&lab, leader, SET_5), "200 0");
-    lab.wait_for_lines(leader, "CLIENT     append \"SET 5\" refused: no leader is known", 1);
+    assert_eq!(send_request(&lab, leader, SET_5_CALL), "200 0");
+    lab.wait_for_log_lines(leader, "CLIENT     append \"SET 5\" refused: no leader is known", 1);
 }
 
 #[test]
 fn invalid_xml_rpc_requests_are_rejected_without_effect() {
-    let lab = Lab::start_with(1, &CALM);
+    let lab = LabCluster::start_with(1, &SLOW_TIMERS);
     lab.wait_for_leader();
     let xml_headers = "Host: localhost\r\nContent-Type: text/xml";
     let long_call = |bytes: usize| append_call_xml(&"x".repeat(bytes));
@@ -161,12 +161,12 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
         assert!(response.starts_with(expected), "{}: {response}", &request[..request.len().min(300)]);
     }
     // Close the connection before the last byte of a call.
-    let mut truncated = lab.open(1);
-    let sent = truncated.send_bytes(&SET_5.as_bytes()[..SET_5.len() - 1]);
+    let mut truncated = lab.connect_or_fail(1);
+    let sent = truncated.send_bytes(&SET_5_CALL.as_bytes()[..SET_5_CALL.len() - 1]);
     assert!(sent.and_then(|()| truncated.stream.shutdown(Shutdown::Write)).is_ok());
-    assert_eq!(truncated.line().ok().as_deref(), Some(""), "a truncated call must get no response");
+    assert_eq!(truncated.read_line().ok().as_deref(), Some(""), "a truncated call must get no response");
     assert!(logged_strings(&lab).is_empty());
-    lab.wait_for_lines(1, "sent an invalid request: unknown method \"heartbeat\"", 1);
+    lab.wait_for_log_lines(1, "sent an invalid request: unknown method \"heartbeat\"", 1);
     assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &long_call(65_536))), "200 1");
     // The longest allowed string must be accepted even if every character is escaped.
     assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &append_call_xml(&"&lt;".repeat(65_536)))), "200 1");
@@ -196,8 +196,8 @@ for port in sys.argv[1:]:
 assert leaders == 1, leaders
 print("all as it should be")
 "#;
-    require(PYTHON);
-    let lab = Lab::start_with(3, &CALM);
+    require_program(PYTHON);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     lab.wait_for_leader();
     let ports = (1..=3).map(|node| lab.address(node).port().to_string());
     let output = Command::new(PYTHON).args(["-c", SCRIPT]).args(ports).output();
@@ -229,7 +229,7 @@ for call in sys.stdin.buffer.read().split(b"\0"):
     sys.stdout.buffer.write("\0".join([shown, dumps(params[:1], method, allow_none=True), *answers, ""]).encode())
 sys.stdout.buffer.write(dumps(Fault(1, "a < b")).encode())
 "#;
-    require(PYTHON);
+    require_program(PYTHON);
     let text = |text: &str| Value::Text(text.to_string());
     let texts =
         ["", "SET 5", " a < b && c > d ]]> &amp; ", "\r\n\t\r", "it's", "\"it's\" \\", "é🐭\u{7f}\u{85}\u{a0}\u{202e}"];

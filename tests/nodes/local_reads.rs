@@ -5,31 +5,31 @@
 use std::fs;
 use std::process::Output;
 
-use crate::common::web::Web;
-use crate::common::{Lab, TempDir, copy_folder, played};
-use crate::missing_entry::{append_everywhere, kill_all};
+use crate::common::web::WebServer;
+use crate::common::{LabCluster, TempDir, copy_dir, played};
+use crate::missing_entry::{commit_on_all_nodes, kill_all};
 use raft_lab::event::Fact;
 
-fn client(lab: &Lab, arguments: &[&str]) -> Output {
-    played::client(&[&lab.peers()], arguments)
+fn client(lab: &LabCluster, arguments: &[&str]) -> Output {
+    played::run_client(&[&lab.peer_list()], arguments)
 }
 
 /// Starts a cluster, and writes the key "a" and some strings. Returns the cluster and the expected output of `client
 /// log`.
-fn start_with_data(settings: &[(&str, &str)]) -> (Lab, String) {
-    let lab = Lab::start_with(3, settings);
+fn start_with_data(settings: &[(&str, &str)]) -> (LabCluster, String) {
+    let lab = LabCluster::start_with(3, settings);
     (1..=20).for_each(|number| _ = lab.append(&format!("string {number}")));
     assert!(client(&lab, &["put", "a", "cat"]).status.success());
-    append_everywhere(&lab, "last");
-    lab.wait_for_trust();
+    commit_on_all_nodes(&lab, "last");
+    lab.wait_until_all_trusted();
     let log = lab.wait_for_equal_logs().join("\n") + "\n";
     (lab, log)
 }
 
-fn wait_until_not_ready(lab: &Lab, node: usize, reason: &str) {
+fn wait_until_not_ready(lab: &LabCluster, node: usize, reason: &str) {
     let expected = format!("error no-leader not ready: {reason}");
     for request in ["log local", "get \"a\" local", "keys local"] {
-        lab.wait_until(&expected, || lab.ask(node, request).ok().filter(|reply| *reply == [expected.clone()]));
+        lab.wait_until(&expected, || lab.request(node, request).ok().filter(|reply| *reply == [expected.clone()]));
     }
 }
 
@@ -40,12 +40,12 @@ fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
     lab.start_node(2);
     let before = lab.wait_until("the node reports its status", || lab.status(2));
     let output = client(&lab, &["log", "--stale"]);
-    played::done(&output, &log);
+    played::assert_success(&output, &log);
     let applied = format!("applied through {},", before.last.index);
-    assert!(played::text(&output.stderr).contains(&applied), "{}", played::text(&output.stderr));
-    played::done(&client(&lab, &["get", "a", "--node", "2"]), "\"cat\"\n");
-    played::done(&client(&lab, &["keys", "--stale"]), "\"a\" values=1\n\"log\" values=21\n");
-    assert_eq!(Web::start(&lab, &[]).get(2, "/keys/a").expect(200).body, "[\"cat\"]\n");
+    assert!(played::utf8(&output.stderr).contains(&applied), "{}", played::utf8(&output.stderr));
+    played::assert_success(&client(&lab, &["get", "a", "--node", "2"]), "\"cat\"\n");
+    played::assert_success(&client(&lab, &["keys", "--stale"]), "\"a\" values=1\n\"log\" values=21\n");
+    assert_eq!(WebServer::start(&lab, &[]).get(2, "/keys/a").expect_status(200).body, "[\"cat\"]\n");
 
     let after = lab.wait_until("the node reports its status", || lab.status(2));
     assert_eq!(
@@ -57,12 +57,12 @@ fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
     assert!(
         !lab.events(2)[old_event_count..].iter().any(|event| matches!(event.fact, Fact::Commit { .. })),
         "{}",
-        lab.story()
+        lab.recent_output()
     );
     lab.start_node(1);
     let added = format!("{} \"added\"\n", lab.append("added"));
     assert_eq!(lab.wait_for_equal_logs().join("\n") + "\n", log + &added, "each string must appear once");
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 #[test]
@@ -81,34 +81,36 @@ fn read_after_power_failure_reports_omitted_entries() {
     let (mut lab, log) = start_with_data(&[]);
     let file = lab.data_dir(2).join("committed");
     let old = fs::read_to_string(&file).unwrap();
-    ["one", "two"].iter().for_each(|text| append_everywhere(&lab, text));
+    ["one", "two"].iter().for_each(|text| commit_on_all_nodes(&lab, text));
     kill_all(&mut lab);
     fs::write(file, &old).unwrap();
     lab.start_node(2);
     let output = client(&lab, &["log", "--node", "2"]);
-    played::done(&output, &log);
+    played::assert_success(&output, &log);
     let omitted = lab.status(2).unwrap().last.index - old.split('@').next().unwrap().parse::<u64>().unwrap();
-    assert!(played::text(&output.stderr).contains(&format!("omits {omitted} entries of the node's log")), "{output:?}");
+    assert!(played::utf8(&output.stderr).contains(&format!("omits {omitted} entries of the node's log")), "{output:?}");
 }
 
 #[test]
 fn http_and_status_show_follower_lag() {
     let mut commit = 1000;
-    let node = played::Played::new(move |line| match line {
-        "status" => played::say(&played::exchanged(played::STATUS_2).replace("commit=7", &format!("commit={commit}"))),
+    let node = played::MockNode::new(move |line| match line {
+        "status" => played::reply_line(
+            &played::swap_nodes_1_and_2(played::FOLLOWER_STATUS).replace("commit=7", &format!("commit={commit}")),
+        ),
         "keys local" => {
             commit += 1000;
-            played::say("end-of-keys applied=5 heard=0.200")
+            played::reply_line("end-of-keys applied=5 heard=0.200")
         }
         _ => played::Reply::Close,
     });
-    let status = played::client(&[&node.address], &["status", "--json"]);
-    assert!(played::text(&status.stdout).contains("\"lag\":995,"), "{status:?}");
-    let web = Web::start_at(&node.address, 1, &[]);
+    let status = played::run_client(&[&node.address], &["status", "--json"]);
+    assert!(played::utf8(&status.stdout).contains("\"lag\":995,"), "{status:?}");
+    let web = WebServer::start_for_cluster(&node.address, 1, &[]);
     // The second request reuses the connection to the node.
     for commit in ["1000", "2000"] {
-        let response = web.get(1, "/keys").expect(200);
-        let headers = ["Raft-Leader-Commit-Index", "Raft-Last-Log-Index"].map(|name| response.field(name).unwrap());
+        let response = web.get(1, "/keys").expect_status(200);
+        let headers = ["Raft-Leader-Commit-Index", "Raft-Last-Log-Index"].map(|name| response.header(name).unwrap());
         assert_eq!(headers, [commit, "7"]);
     }
 }
@@ -117,7 +119,7 @@ fn http_and_status_show_follower_lag() {
 fn node_without_valid_committed_file_needs_leader_to_read() {
     let (mut lab, log) = start_with_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
     kill_all(&mut lab);
-    let (web, file) = (Web::start(&lab, &[]), lab.data_dir(1).join("committed"));
+    let (web, file) = (WebServer::start(&lab, &[]), lab.data_dir(1).join("committed"));
     let commit_unknown = "it does not know yet which entries are committed";
     // The last case keeps the file from the previous start. That start must not have overwritten the file with the
     // snapshot's last entry id, which would make the node ready.
@@ -132,20 +134,20 @@ fn node_without_valid_committed_file_needs_leader_to_read() {
         content.into_iter().for_each(|content| fs::write(&file, content).unwrap());
         lab.start_node(1);
         wait_until_not_ready(&lab, 1, reason);
-        let response = web.get(1, "/keys/a").expect(503);
+        let response = web.get(1, "/keys/a").expect_status(503);
         assert!(response.error().starts_with(&format!("node_1 is not ready: {reason}; ")), "{}", response.error());
     }
     for target_flags in [&["--stale"][..], &["--node", "1"]] {
         let output = client(&lab, &[&["--timeout", played::REFUSAL_TIMEOUT, "log"], target_flags].concat());
-        played::gave_up(
+        played::assert_gave_up(
             &output,
             &[&format!(": not ready: {commit_unknown}\n"), "If node_2 and node_3 are stopped, type `start 2` in"],
         );
-        assert_eq!(played::text(&output.stdout), "");
+        assert_eq!(played::utf8(&output.stdout), "");
     }
     lab.start_node(2);
-    played::done(&client(&lab, &["log", "--node", "1"]), &log);
-    web.get(1, "/keys/a").expect(200);
+    played::assert_success(&client(&lab, &["log", "--node", "1"]), &log);
+    web.get(1, "/keys/a").expect_status(200);
 }
 
 /// The node first runs on a new disk, which is untrusted until the `readmit` command registers it. The node then
@@ -153,7 +155,7 @@ fn node_without_valid_committed_file_needs_leader_to_read() {
 #[test]
 fn stale_read_skips_untrusted_node() {
     let (mut lab, log) = start_with_data(&[]);
-    let assert_node_1_is_skipped = |lab: &Lab, peers_up: usize, log: &str| {
+    let assert_node_1_is_skipped = |lab: &LabCluster, peers_up: usize, log: &str| {
         // Wait for the connections first. The node forgets a peer's rejection when it connects to that peer, and is
         // rejected again with its next message.
         let connected_peers = || Some(lab.status(1)?.peers.iter().filter(|(_, up)| *up).count());
@@ -161,7 +163,7 @@ fn stale_read_skips_untrusted_node() {
             connected_peers().filter(|count| *count == peers_up)
         });
         wait_until_not_ready(lab, 1, "the cluster does not trust its disk");
-        played::done(&client(lab, &["log", "--stale"]), log);
+        played::assert_success(&client(lab, &["log", "--stale"]), log);
     };
     let (data_dir, old_dir) = (lab.data_dir(1), lab.data_dir(1).with_extension("old"));
     lab.kill(1);
@@ -169,9 +171,9 @@ fn stale_read_skips_untrusted_node() {
     lab.start_node(1);
     assert_node_1_is_skipped(&lab, 2, &log);
     lab.readmit(1);
-    append_everywhere(&lab, "newer");
+    commit_on_all_nodes(&lab, "newer");
     let log = lab.wait_for_equal_logs().join("\n") + "\n";
-    played::done(&client(&lab, &["log", "--node", "1"]), &log);
+    played::assert_success(&client(&lab, &["log", "--node", "1"]), &log);
 
     lab.kill(1);
     fs::remove_dir_all(&data_dir).and_then(|()| fs::rename(&old_dir, &data_dir)).unwrap();
@@ -183,17 +185,19 @@ fn stale_read_skips_untrusted_node() {
 #[test]
 fn stale_read_skips_node_of_another_cluster() {
     let (mut lab, log) = start_with_data(&[]);
-    let mut other_cluster = Lab::start(3);
-    append_everywhere(&other_cluster, "foreign");
+    let mut other_cluster = LabCluster::start(3);
+    commit_on_all_nodes(&other_cluster, "foreign");
     kill_all(&mut other_cluster);
     lab.kill(1);
     fs::remove_dir_all(lab.data_dir(1)).unwrap();
-    copy_folder(&other_cluster.data_dir(1), &lab.data_dir(1));
+    copy_dir(&other_cluster.data_dir(1), &lab.data_dir(1));
     lab.start_node(1);
     wait_until_not_ready(&lab, 1, "a majority of the nodes rejects it");
-    played::done(&client(&lab, &["log", "--stale"]), &log);
+    played::assert_success(&client(&lab, &["log", "--stale"]), &log);
     (2..=3).for_each(|node| lab.kill(node));
-    lab.wait_until("node_1 serves its own data once it is alone", || lab.log(1).filter(|log| log.len() == 1));
+    lab.wait_until("node_1 serves its own data once it is alone", || {
+        lab.committed_strings(1).filter(|log| log.len() == 1)
+    });
 }
 
 /// node_1 keeps its data while the other two nodes are restored from older copies.
@@ -201,20 +205,23 @@ fn stale_read_skips_node_of_another_cluster() {
 fn conflicting_log_is_read_only_with_node_flag() {
     let (mut lab, old_log) = start_with_data(&[]);
     let backup = TempDir::new();
-    (2..=3).for_each(|node| copy_folder(&lab.data_dir(node), &backup.path().join(node.to_string())));
-    append_everywhere(&lab, "only on node_1");
+    (2..=3).for_each(|node| copy_dir(&lab.data_dir(node), &backup.path().join(node.to_string())));
+    commit_on_all_nodes(&lab, "only on node_1");
     let new_log = lab.wait_for_equal_logs().join("\n") + "\n";
     kill_all(&mut lab);
     for node in 2..=3 {
-        copy_folder(&backup.path().join(node.to_string()), &lab.data_dir(node));
+        copy_dir(&backup.path().join(node.to_string()), &lab.data_dir(node));
         lab.start_node(node);
     }
     let added = format!("{} \"since the restore\"\n", lab.append("since the restore"));
     lab.wait_for_equal_logs();
     lab.start_node(1);
-    lab.wait_for_lines(1, "has a conflicting log", 1);
-    played::done(&client(&lab, &["log", "--node", "1"]), &new_log);
-    played::done(&client(&lab, &["log", "--stale"]), &(old_log + &added));
+    lab.wait_for_log_lines(1, "has a conflicting log", 1);
+    played::assert_success(&client(&lab, &["log", "--node", "1"]), &new_log);
+    played::assert_success(&client(&lab, &["log", "--stale"]), &(old_log + &added));
     (2..=3).for_each(|node| lab.kill(node));
-    played::gave_up(&client(&lab, &["--timeout", "2", "log", "--stale"]), &["conflicts with the leader's; use --node"]);
+    played::assert_gave_up(
+        &client(&lab, &["--timeout", "2", "log", "--stale"]),
+        &["conflicts with the leader's; use --node"],
+    );
 }

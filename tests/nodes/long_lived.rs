@@ -10,9 +10,12 @@ use std::time::Duration;
 
 use raft_lab::store::limits::MAX_SESSIONS;
 
-use crate::common::played::{Played, Reply, SESSION, STATUS_1, client, command, done, gave_up, say, text};
-use crate::common::web::Web;
-use crate::common::{CALM, Lab, TempDir, copy_folder};
+use crate::common::played::{
+    LEADER_STATUS, MockNode, Reply, SESSION_REPLY, assert_gave_up, assert_success, client_command, reply_line,
+    run_client, utf8,
+};
+use crate::common::web::WebServer;
+use crate::common::{LabCluster, SLOW_TIMERS, TempDir, copy_dir};
 
 /// A client process that runs in the background. `output` collects both its standard output and its standard error.
 struct BackgroundClient {
@@ -22,8 +25,8 @@ struct BackgroundClient {
 }
 
 impl BackgroundClient {
-    fn start(lab: &Lab, arguments: &[&str]) -> BackgroundClient {
-        let mut command = command(&[&lab.peers()], arguments);
+    fn start(lab: &LabCluster, arguments: &[&str]) -> BackgroundClient {
+        let mut command = client_command(&[&lab.peer_list()], arguments);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let output = Arc::new(Mutex::new(String::new()));
         let streams: [Box<dyn Read + Send>; 2] =
@@ -39,7 +42,7 @@ impl BackgroundClient {
         self.output.lock().unwrap().clone()
     }
 
-    fn wait_for_output(&self, lab: &Lab, part: &str) {
+    fn wait_for_output(&self, lab: &LabCluster, part: &str) {
         lab.wait_until(&format!("the client prints {part:?}"), || self.output().contains(part).then_some(()));
     }
 
@@ -49,7 +52,7 @@ impl BackgroundClient {
 
     /// Closes standard input, waits for the process to exit, and checks its exit code. Returns its output.
     #[track_caller]
-    fn assert_exit_code(mut self, lab: &Lab, code: i32) -> String {
+    fn assert_exit_code(mut self, lab: &LabCluster, code: i32) -> String {
         drop(self.child.stdin.take());
         let status = lab.wait_until("the client exits", || self.child.try_wait().unwrap());
         self.readers.drain(..).for_each(|reader| reader.join().unwrap());
@@ -65,30 +68,30 @@ impl Drop for BackgroundClient {
 }
 
 /// Copies the data directory of a single-node cluster. The node is stopped during the copy.
-fn take_backup(lab: &mut Lab) -> TempDir {
+fn take_backup(lab: &mut LabCluster) -> TempDir {
     let backup = TempDir::new();
     lab.kill(1);
-    copy_folder(&lab.data_dir(1), &backup.path().join("data"));
+    copy_dir(&lab.data_dir(1), &backup.path().join("data"));
     lab.start_node(1);
     backup
 }
 
 /// Restarts the node from `backup`. Without a backup, the node starts as a new, empty cluster.
-fn restore(lab: &mut Lab, backup: Option<&TempDir>) {
+fn restore(lab: &mut LabCluster, backup: Option<&TempDir>) {
     lab.kill(1);
     fs::remove_dir_all(lab.data_dir(1)).unwrap();
-    backup.inspect(|backup| copy_folder(&backup.path().join("data"), &lab.data_dir(1)));
+    backup.inspect(|backup| copy_dir(&backup.path().join("data"), &lab.data_dir(1)));
     lab.start_node(1);
     lab.wait_for_leader();
 }
 
 /// Fills the node's session table with new sessions. A session id consists of a committed log index and a unique
 /// number.
-fn evict_all_sessions(lab: &Lab) {
-    let (applied_index, mut connection) = (lab.status(1).unwrap().applied, lab.open(1));
+fn evict_all_sessions(lab: &LabCluster) {
+    let (applied_index, mut connection) = (lab.status(1).unwrap().applied, lab.connect_or_fail(1));
     let puts: Vec<String> = (1..=MAX_SESSIONS).map(|n| format!("put {applied_index}-{n:016x} 1 \"crowd\"")).collect();
     connection.send(&puts.join("\n")).unwrap();
-    puts.iter().for_each(|put| assert!(connection.line().unwrap().starts_with("ok "), "{put}"));
+    puts.iter().for_each(|put| assert!(connection.read_line().unwrap().starts_with("ok "), "{put}"));
 }
 
 fn numbered_lines(prefix: &str, count: usize) -> String {
@@ -97,7 +100,7 @@ fn numbered_lines(prefix: &str, count: usize) -> String {
 
 #[test]
 fn expired_resumed_session_appends_no_duplicates() {
-    let lab = Lab::start(1);
+    let lab = LabCluster::start(1);
     let mut first = BackgroundClient::start(&lab, &["append", "-"]);
     first.write_stdin(&numbered_lines("line", 100));
     let output = first.assert_exit_code(&lab, 0);
@@ -108,7 +111,7 @@ fn expired_resumed_session_appends_no_duplicates() {
     evict_all_sessions(&lab);
     second.write_stdin(&numbered_lines("line", 110));
     assert!(second.assert_exit_code(&lab, 1).contains("not confirmed: \"line 37\""));
-    assert_eq!(lab.log(1).unwrap().len(), 100);
+    assert_eq!(lab.committed_strings(1).unwrap().len(), 100);
 }
 
 #[test]
@@ -117,7 +120,7 @@ fn append_survives_session_eviction_but_not_data_loss() {
         // The last two cases restart with an empty cluster, which rejects the session for different reasons. The
         // original session has a gap in its sequence numbers. A session opened after the eviction counts as expired.
         for (has_backup, is_evicted) in [(true, false), (false, false), (false, true)] {
-            let mut lab = Lab::start(1);
+            let mut lab = LabCluster::start(1);
             let mut append = BackgroundClient::start(&lab, arguments);
             append.write_stdin("one\n");
             append.wait_for_output(&lab, "\"one\"");
@@ -141,26 +144,26 @@ fn append_survives_session_eviction_but_not_data_loss() {
 #[test]
 fn http_service_opens_new_session_after_data_loss() {
     for has_backup in [true, false] {
-        let mut lab = Lab::start(1);
-        let web = Web::start(&lab, &[]);
+        let mut lab = LabCluster::start(1);
+        let web = WebServer::start(&lab, &[]);
         let append =
-            |value| web.post(1, "/keys/a", &format!(r#"{{"type": "APPEND", "value": "{value}"}}"#)).expect(204);
+            |value| web.post(1, "/keys/a", &format!(r#"{{"type": "APPEND", "value": "{value}"}}"#)).expect_status(204);
         append("one");
         let backup = has_backup.then(|| take_backup(&mut lab));
         append("two");
         restore(&mut lab, backup.as_ref());
         append("three");
         let expected = if has_backup { r#"["one","three"]"# } else { r#"["three"]"# };
-        assert_eq!(web.get(1, "/keys/a").expect(200).json().to_string(), expected);
+        assert_eq!(web.get(1, "/keys/a").expect_status(200).json().to_string(), expected);
     }
 }
 
 #[test]
 fn follow_fails_only_if_printed_entries_are_lost() {
-    let mut lab = Lab::start(1);
+    let mut lab = LabCluster::start(1);
     lab.append("kept");
     let backup = take_backup(&mut lab);
-    let follow = |lab: &Lab, last: &str| {
+    let follow = |lab: &LabCluster, last: &str| {
         [&["log", "--follow"][..], &["log", "--follow", "--stale"]].map(|arguments| {
             let process = BackgroundClient::start(lab, arguments);
             process.wait_for_output(lab, last);
@@ -187,14 +190,14 @@ fn follow_fails_only_if_printed_entries_are_lost() {
     assert!(output.contains("this is a different log") && !output.contains("\"new"), "{output}");
 }
 
-fn assert_client_succeeds(lab: &Lab, arguments: &[&str]) {
-    let output = client(&[&lab.peers()], arguments);
+fn assert_client_succeeds(lab: &LabCluster, arguments: &[&str]) {
+    let output = run_client(&[&lab.peer_list()], arguments);
     assert!(output.status.success(), "{output:?}");
 }
 
 #[test]
 fn follow_switches_to_node_with_newer_entries() {
-    let mut lab = Lab::start_with(3, &CALM);
+    let mut lab = LabCluster::start_with(3, &SLOW_TIMERS);
     lab.append("first");
     lab.wait_for_equal_logs();
     let stale = BackgroundClient::start(&lab, &["log", "--follow", "--stale"]);
@@ -221,9 +224,9 @@ fn follow_switches_to_node_with_newer_entries() {
 #[test]
 #[ignore = "long"]
 fn follow_times_out_only_with_explicit_timeout() {
-    let mut lab = Lab::prepare(1, &[]);
+    let mut lab = LabCluster::new_stopped(1, &[]);
     let follow = BackgroundClient::start(&lab, &["log", "--follow"]);
-    gave_up(&client(&[&lab.peers()], &["log", "--follow", "--timeout", "32"]), &["within 32 s"]);
+    assert_gave_up(&run_client(&[&lab.peer_list()], &["log", "--follow", "--timeout", "32"]), &["within 32 s"]);
     lab.start_node(1);
     lab.append("late");
     follow.wait_for_output(&lab, "late");
@@ -235,7 +238,7 @@ fn follow_times_out_only_with_explicit_timeout() {
 fn client_retries_after_suspension_beyond_timeout() {
     use crate::common::send_signal;
 
-    let mut lab = Lab::prepare(1, &[]);
+    let mut lab = LabCluster::new_stopped(1, &[]);
     let append = BackgroundClient::start(&lab, &["--timeout", "4", "append", "x"]);
     append.wait_for_output(&lab, "no leader yet");
     send_signal("STOP", &[append.child.id()]);
@@ -248,19 +251,19 @@ fn client_retries_after_suspension_beyond_timeout() {
 
 #[test]
 fn timeout_excludes_time_blocked_on_stdout() {
-    let lab = Lab::start(1);
+    let lab = LabCluster::start(1);
     let dir = TempDir::new();
     let input = dir.path().join("input");
     fs::write(&input, numbered_lines(&"x".repeat(10_000), 150)).unwrap();
-    let mut command = command(&[&lab.peers()], &["--timeout", "3", "append", "-"]);
+    let mut command = client_command(&[&lab.peer_list()], &["--timeout", "3", "append", "-"]);
     let process = command.stdin(fs::File::open(input).unwrap()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     thread::sleep(Duration::from_secs(5));
     let output = process.unwrap().wait_with_output().unwrap();
     assert_eq!(
-        (output.status.code(), text(&output.stdout).lines().count()),
+        (output.status.code(), utf8(&output.stdout).lines().count()),
         (Some(0), 150),
         "{}",
-        text(&output.stderr)
+        utf8(&output.stderr)
     );
 }
 
@@ -273,9 +276,9 @@ fn client_resends_request_that_node_did_not_fully_read() {
         "ok 2@1",
     ]
     .into_iter();
-    let node = Played::with(STATUS_1, move |line| match line {
-        "session" => Reply::Say(SESSION.to_string()),
-        _ => say(replies.next().unwrap()),
+    let node = MockNode::with_status(LEADER_STATUS, move |line| match line {
+        "session" => Reply::Text(SESSION_REPLY.to_string()),
+        _ => reply_line(replies.next().unwrap()),
     });
-    done(&client(&[&node.address], &["append", "x"]), "ok 2@1 \"x\"\n");
+    assert_success(&run_client(&[&node.address], &["append", "x"]), "ok 2@1 \"x\"\n");
 }

@@ -10,7 +10,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::terminal::Terminal;
-use crate::common::{CALM, Lab, PATIENCE, PATIENT, TempDir, clean_command, free_ports, preload, started_by};
+use crate::common::{
+    LabCluster, SLOW_TIMERS, TEST_TIMEOUT, TempDir, VERY_SLOW_TIMERS, build_preload_library, clean_command, free_ports,
+    replace_program,
+};
 
 struct ImitatedSystem {
     /// The behaviours to imitate, separated by commas.
@@ -21,7 +24,7 @@ struct ImitatedSystem {
 impl ImitatedSystem {
     fn new(behaviours: &'static str) -> ImitatedSystem {
         let dir = TempDir::new();
-        preload("other_systems", &dir.path().join("preload.so"));
+        build_preload_library("other_systems", &dir.path().join("preload.so"));
         ImitatedSystem { behaviours, dir }
     }
 
@@ -39,19 +42,22 @@ impl ImitatedSystem {
         self.apply(clean_command(env!("CARGO_BIN_EXE_client")))
     }
 
-    fn start_cluster(&self) -> Lab {
-        let mut lab = Lab::prepare(3, &CALM);
+    fn start_cluster(&self) -> LabCluster {
+        let mut lab = LabCluster::new_stopped(3, &SLOW_TIMERS);
         for node in 1..=3 {
-            lab.start_as(node, self.apply(started_by(env!("CARGO_BIN_EXE_node"), &[], &lab.command(node))));
+            lab.start_node_with(
+                node,
+                self.apply(replace_program(env!("CARGO_BIN_EXE_node"), &[], &lab.node_command(node))),
+            );
         }
-        lab.elect();
+        lab.start_first_election();
         lab
     }
 
     /// Runs a client command that must succeed, and returns its output.
-    fn run(&self, lab: &Lab, arguments: &[&str]) -> String {
-        let output = self.client().env("CLUSTER", lab.peers()).args(arguments).output().unwrap();
-        assert!(output.status.success(), "{output:?}\n{}", lab.story());
+    fn run(&self, lab: &LabCluster, arguments: &[&str]) -> String {
+        let output = self.client().env("CLUSTER", lab.peer_list()).args(arguments).output().unwrap();
+        assert!(output.status.success(), "{output:?}\n{}", lab.recent_output());
         String::from_utf8(output.stdout).unwrap()
     }
 }
@@ -73,7 +79,7 @@ impl ClusterProcess {
 
     /// Waits for a line with this text, and returns it.
     fn wait_for(&self, text: &str) -> String {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             let output = fs::read_to_string(self.1.path().join("output")).unwrap();
             if let Some(line) = output.split_inclusive('\n').find(|line| line.contains(text) && line.ends_with('\n')) {
@@ -121,20 +127,20 @@ fn windows_stopped_node_is_reported_as_connection_refused() {
     let mut lab = windows.start_cluster();
     lab.kill(3);
     assert!(windows.run(&lab, &["status"]).contains("connection refused"));
-    let offline = lab.wait_until("node_3 is offline", || lab.lines_with(1, "node_3 offline").pop());
+    let offline = lab.wait_until("node_3 is offline", || lab.log_lines_with(1, "node_3 offline").pop());
     assert!(offline.contains("refused"), "{offline}");
 }
 
 #[test]
 fn ipv6_only_host_name_is_reported() {
-    let (system, mut lab) = (ImitatedSystem::new("ipv6-only"), Lab::prepare(1, &CALM));
+    let (system, mut lab) = (ImitatedSystem::new("ipv6-only"), LabCluster::new_stopped(1, &SLOW_TIMERS));
     let port = lab.address(1).port();
     let output = system.client().env("CLUSTER", format!("node.invalid:{port}")).arg("status").output().unwrap();
     assert!(String::from_utf8_lossy(&output.stdout).contains("--listen a node listens on 0.0.0.0"), "{output:?}");
-    let mut node = system.apply(started_by(env!("CARGO_BIN_EXE_node"), &[], &lab.command(1)));
+    let mut node = system.apply(replace_program(env!("CARGO_BIN_EXE_node"), &[], &lab.node_command(1)));
     node.env("PEERS", format!("1=node.invalid:{port}")).env_remove("LISTEN");
-    lab.start_as(1, node);
-    lab.wait_for_lines(1, &format!("listens on 0.0.0.0:{port}, which is IPv4; help: set --listen"), 1);
+    lab.start_node_with(1, node);
+    lab.wait_for_log_lines(1, &format!("listens on 0.0.0.0:{port}, which is IPv4; help: set --listen"), 1);
 }
 
 /// After each "not ready" reply, the client searches for another node. It does so long before a stopped node's port
@@ -142,9 +148,10 @@ fn ipv6_only_host_name_is_reported() {
 #[test]
 fn windows_client_lists_stopped_nodes_despite_unready_node() {
     let windows = ImitatedSystem::new("windows,slow-refusal");
-    let mut lab = Lab::prepare(3, &CALM);
+    let mut lab = LabCluster::new_stopped(3, &SLOW_TIMERS);
     lab.start_node(1);
-    let output = windows.client().env("CLUSTER", lab.peers()).args(["--timeout=4", "log", "--stale"]).output().unwrap();
+    let output =
+        windows.client().env("CLUSTER", lab.peer_list()).args(["--timeout=4", "log", "--stale"]).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("If node_2 and node_3 are stopped"), "{output:?}");
 }
 
@@ -152,9 +159,9 @@ fn windows_client_lists_stopped_nodes_despite_unready_node() {
 /// their timers, so the election timeout must be longer than that.
 #[test]
 fn windows_live_scenario_detects_crashed_nodes() {
-    let lab = Lab::start_with(3, &PATIENT);
+    let lab = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
     lab.wait_for_leader();
-    let timers = ["--election-timeout-ms", PATIENT[0].1, "--heartbeat-interval-ms", PATIENT[1].1];
+    let timers = ["--election-timeout-ms", VERY_SLOW_TIMERS[0].1, "--heartbeat-interval-ms", VERY_SLOW_TIMERS[1].1];
     ImitatedSystem::new("windows,slow-refusal")
         .run(&lab, &[&["scenario", "--live", "crash-and-recovery"], &timers[..]].concat());
 }
@@ -164,9 +171,9 @@ fn windows_frozen_peer_is_reported_as_lost() {
     let windows = ImitatedSystem::new("windows");
     let lab = windows.start_cluster();
     let leader = lab.wait_for_leader();
-    let frozen = lab.others(leader)[0];
+    let frozen = lab.other_nodes(leader)[0];
     lab.pause(frozen);
-    lab.wait_for_lines(leader, &format!("node_{frozen} lost: no answer"), 1);
+    lab.wait_for_log_lines(leader, &format!("node_{frozen} lost: no answer"), 1);
     lab.resume_all(&[frozen]);
     lab.append("after the pause");
     lab.wait_for_equal_logs();
@@ -178,8 +185,8 @@ fn windows_socket_is_never_used_after_timeout() {
     let lab = windows.start_cluster();
     // Delay the reply to the client for longer than the client's poll interval.
     let leader = lab.wait_for_leader();
-    for node in lab.others(leader) {
-        lab.fault(leader, &format!("delay {node} 200ms")).unwrap();
+    for node in lab.other_nodes(leader) {
+        lab.inject_fault(leader, &format!("delay {node} 200ms")).unwrap();
     }
     windows.run(&lab, &["append", "slow"]);
     windows.run(&lab, &["heal"]);
@@ -187,13 +194,13 @@ fn windows_socket_is_never_used_after_timeout() {
     // The node's writes block, because the replies exceed the socket buffer and the client starts reading late.
     let long_string = "x".repeat(60_000);
     lab.append(&long_string);
-    let mut connection = lab.open(lab.wait_for_leader());
+    let mut connection = lab.connect_or_fail(lab.wait_for_leader());
     connection.send(&"log\n".repeat(200)).unwrap();
     thread::sleep(Duration::from_millis(1500));
     let mut replies = 0;
     while replies < 200 {
-        let line = connection.line().unwrap();
-        assert!(!line.is_empty(), "closed after {replies} replies\n{}", lab.story());
+        let line = connection.read_line().unwrap();
+        assert!(!line.is_empty(), "closed after {replies} replies\n{}", lab.recent_output());
         replies += usize::from(line.contains(&long_string));
     }
 }
@@ -231,13 +238,13 @@ fn escape_codes_require_term_or_wt_session() {
         let (setup, port) =
             (format!("stty cols 80 rows 24; unset TERM WT_SESSION NO_COLOR; export A=1 {variable}"), free_ports(2));
         let ports = [format!("--base-port={port}"), format!("--http-base={}", port + 1)];
-        let mut cluster = Terminal::after(&setup, &["cluster", "1", &ports[0], &ports[1]]);
-        let deadline = Instant::now() + PATIENCE;
-        while !cluster.raw().contains("START") {
-            assert!(Instant::now() < deadline, "{}", cluster.raw());
+        let mut cluster = Terminal::start_with_setup(&setup, &["cluster", "1", &ports[0], &ports[1]]);
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        while !cluster.raw_output().contains("START") {
+            assert!(Instant::now() < deadline, "{}", cluster.raw_output());
             thread::sleep(Duration::from_millis(20));
         }
-        cluster.types("quit\n");
-        assert_eq!(cluster.raw().contains('\x1b'), has_codes, "{variable}: {:?}", cluster.raw());
+        cluster.type_keys("quit\n");
+        assert_eq!(cluster.raw_output().contains('\x1b'), has_codes, "{variable}: {:?}", cluster.raw_output());
     }
 }

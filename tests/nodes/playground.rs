@@ -11,8 +11,8 @@ use std::{env, fs};
 
 use crate::common::browser::Browser;
 use crate::common::web::json::Json;
-use crate::common::web::member;
-use crate::common::{TempDir, clean_command, program};
+use crate::common::web::json_member;
+use crate::common::{TempDir, binary_path, clean_command};
 
 /// A command line, as a JavaScript array.
 const PLAY_ARGUMENTS: &str = "['client', 'play', '--json', '-']";
@@ -35,7 +35,7 @@ fn find_or_build_page(dir: &Path) -> PathBuf {
 
 /// Returns the output of the native `client play --json LINK`. If `link` is `-`, the client reads `story` from stdin.
 fn native_output(link: &str, story: &str) -> String {
-    let mut client = clean_command(program("client"));
+    let mut client = clean_command(binary_path("client"));
     client.args(["play", "--json", link]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut client = client.spawn().unwrap();
     client.stdin.take().unwrap().write_all(story.as_bytes()).unwrap();
@@ -44,7 +44,7 @@ fn native_output(link: &str, story: &str) -> String {
 
 /// Runs the page's WebAssembly client with `story` on stdin, and returns its output or the error message.
 fn wasm_output(browser: &Browser, arguments: &str, story: &str) -> String {
-    browser.run(&format!("return Page.core({arguments}, {}).catch(error => error.message)", Json::string(story)))
+    browser.run_script(&format!("return Page.core({arguments}, {}).catch(error => error.message)", Json::string(story)))
 }
 
 #[test]
@@ -56,18 +56,18 @@ fn single_file_page_works_offline_and_matches_client() {
     browser.go_offline();
     let url = format!("file://{}", file.display()).replace(' ', "%20");
     browser.open(&url);
-    browser.wait("document.querySelector('[data-node=\"1\"]')");
-    browser.run("document.querySelector('#ring .clock').dispatchEvent(new Event('click'))");
-    browser.wait("document.querySelectorAll('.message').length === 2 && location.hash.endsWith('timer.1')");
+    browser.wait_until("document.querySelector('[data-node=\"1\"]')");
+    browser.run_script("document.querySelector('#ring .clock').dispatchEvent(new Event('click'))");
+    browser.wait_until("document.querySelectorAll('.message').length === 2 && location.hash.endsWith('timer.1')");
 
     let catalogue = Json::parse(&native_output("#", "")).unwrap();
-    let story_text = |story: &Json| match member(story, "text") {
+    let story_text = |story: &Json| match json_member(story, "text") {
         Some(Json::String(text)) => text,
         _ => panic!("{story}"),
     };
     let mut stories: Vec<String> = Vec::new();
     for list_name in ["ready", "levels"] {
-        let Some(Json::Array(list)) = member(&catalogue, list_name) else {
+        let Some(Json::Array(list)) = json_member(&catalogue, list_name) else {
             panic!("the catalogue has no list {list_name}")
         };
         stories.extend(list.iter().map(story_text));
@@ -82,31 +82,31 @@ fn single_file_page_works_offline_and_matches_client() {
     let error = wasm_output(&browser, "['client', 'cluster']", "");
     assert!(error.starts_with("the program in this file has failed: "), "{error}");
     assert_eq!(wasm_output(&browser, PLAY_ARGUMENTS, "lab 3"), native_output("-", "lab 3"));
-    assert_eq!(browser.console(), [""; 0]);
-    assert_eq!(browser.value("performance.getEntriesByType('resource').length"), "0");
+    assert_eq!(browser.console_errors(), [""; 0]);
+    assert_eq!(browser.eval("performance.getEntriesByType('resource').length"), "0");
 
     // The result of a solved puzzle is remembered, even for a page opened from a `file://` URL.
-    browser.run("location.hash = '#nobody-wins'");
+    browser.run_script("location.hash = '#nobody-wins'");
     for node in 1..=3 {
-        browser.wait(&format!("document.querySelector('[data-node=\"{node}\"]')?.ariaLabel.includes('term 0')"));
-        browser.run(&format!(
+        browser.wait_until(&format!("document.querySelector('[data-node=\"{node}\"]')?.ariaLabel.includes('term 0')"));
+        browser.run_script(&format!(
             "document.querySelector('[data-node=\"{node}\"] + .clock').dispatchEvent(new Event('click'))"
         ));
     }
-    browser.wait("document.body.innerText.includes('Solved in 3 moves.')");
-    browser.run("location.hash = '#levels'");
-    browser.wait("document.body.innerText.includes('Nobody wins ✓ 3 moves')");
+    browser.wait_until("document.body.innerText.includes('Solved in 3 moves.')");
+    browser.run_script("location.hash = '#levels'");
+    browser.wait_until("document.body.innerText.includes('Nobody wins ✓ 3 moves')");
 
     // Markup in a link is shown as plain text.
     browser.open(&format!("{url}#lab+3;%23+%3Cimg+src=x+onerror=alert(1)%3E;timer+1"));
-    browser.run("location.reload()");
-    browser.wait("document.body.innerText.includes('<img')");
-    assert_eq!(browser.value("document.images.length"), "0");
+    browser.run_script("location.reload()");
+    browser.wait_until("document.body.innerText.includes('<img')");
+    assert_eq!(browser.eval("document.images.length"), "0");
 
     // A browser that is too old gets an error message.
-    browser.run_first("delete globalThis.DecompressionStream");
-    browser.run("location.reload()");
-    browser.wait("document.body.innerText.includes('needs a browser from 2024')");
+    browser.add_init_script("delete globalThis.DecompressionStream");
+    browser.run_script("location.reload()");
+    browser.wait_until("document.body.innerText.includes('needs a browser from 2024')");
 }
 
 #[test]

@@ -11,87 +11,88 @@ use crate::common::played::*;
 
 #[test]
 fn client_reaches_leader_at_configured_address() {
-    let leader = leader();
-    let follower = Played::with(&exchanged(STATUS_2), |line| match line {
-        "session" => Reply::Say(SESSION.to_string()),
+    let leader = mock_leader();
+    let follower = MockNode::with_status(&swap_nodes_1_and_2(FOLLOWER_STATUS), |line| match line {
+        "session" => Reply::Text(SESSION_REPLY.to_string()),
         // This host name resolves only inside the cluster's own network.
-        _ => say("redirect node_2 node_2.invalid:1234"),
+        _ => reply_line("redirect node_2 node_2.invalid:1234"),
     });
-    let output = client(&[&follower.address, &leader.address], &["append", "SET 5", "say \"x\""]);
-    done(&output, "ok 2@1 \"SET 5\"\nok 3@1 \"say \\\"x\\\"\"\n");
+    let output = run_client(&[&follower.address, &leader.address], &["append", "SET 5", "say \"x\""]);
+    assert_success(&output, "ok 2@1 \"SET 5\"\nok 3@1 \"say \\\"x\\\"\"\n");
     let expected_requests = [r#"append 4-00000000000000aa 1 "SET 5""#, r#"append 4-00000000000000aa 2 "say \"x\"""#];
-    assert_eq!(leader.appends(), expected_requests);
-    assert!(follower.heard().iter().all(|line| line == "status"), "{:?}", follower.heard());
+    assert_eq!(leader.append_requests(), expected_requests);
+    assert!(follower.requests().iter().all(|line| line == "status"), "{:?}", follower.requests());
 }
 
 #[test]
 fn append_waits_for_election_and_retries() {
     let (mut appends, mut status_requests) = (0, 0);
-    let node = Played::new(move |line| {
+    let node = MockNode::new(move |line| {
         if line == "session" {
-            return Reply::Say(SESSION.to_string());
+            return Reply::Text(SESSION_REPLY.to_string());
         }
         if line == "status" {
             // While there is no leader, the client must only poll the status, so that the node logs no refused
             // requests.
             status_requests += 1;
-            let leader_status = exchanged(STATUS_1);
-            return say(&if status_requests > 3 {
+            let leader_status = swap_nodes_1_and_2(LEADER_STATUS);
+            return reply_line(&if status_requests > 3 {
                 leader_status
             } else {
-                STATUS_2.replace("leader=node_1", "leader=none")
+                FOLLOWER_STATUS.replace("leader=node_1", "leader=none")
             });
         }
         appends += 1;
         match appends {
-            1 => say("error no-leader an election is on"),
-            2 => say("error busy too much at a time"),
-            3 => say("unknown 7@2 node_1 is no longer the leader"),
-            _ => say("ok 7@3"),
+            1 => reply_line("error no-leader an election is on"),
+            2 => reply_line("error busy too much at a time"),
+            3 => reply_line("unknown 7@2 node_1 is no longer the leader"),
+            _ => reply_line("ok 7@3"),
         }
     });
-    done(&client(&[&nobody(), &node.address], &["append", "x"]), "ok 7@3 \"x\"\n");
-    assert_eq!(node.appends(), ["append 4-00000000000000aa 1 \"x\""; 4]);
-    assert!(node.heard()[..4].iter().all(|line| line == "status"), "{:?}", node.heard());
+    assert_success(&run_client(&[&unused_address(), &node.address], &["append", "x"]), "ok 7@3 \"x\"\n");
+    assert_eq!(node.append_requests(), ["append 4-00000000000000aa 1 \"x\""; 4]);
+    assert!(node.requests()[..4].iter().all(|line| line == "status"), "{:?}", node.requests());
 }
 
 #[test]
 fn append_leaves_silent_node_and_keeps_sequence_number() {
-    let silent =
-        Played::with(STATUS_1, |line| if line == "session" { Reply::Say(SESSION.to_string()) } else { Reply::Hang });
-    let leader = leader();
-    done(&client(&[&silent.address, &leader.address], &["append", "x"]), "ok 2@1 \"x\"\n");
-    assert_eq!(silent.appends(), leader.appends());
+    let silent = MockNode::with_status(LEADER_STATUS, |line| {
+        if line == "session" { Reply::Text(SESSION_REPLY.to_string()) } else { Reply::Hang }
+    });
+    let leader = mock_leader();
+    assert_success(&run_client(&[&silent.address, &leader.address], &["append", "x"]), "ok 2@1 \"x\"\n");
+    assert_eq!(silent.append_requests(), leader.append_requests());
 }
 
 #[test]
 fn session_expired_before_first_write_is_replaced() {
     let mut sessions = 0;
-    let node = Played::with(STATUS_1, move |line| {
+    let node = MockNode::with_status(LEADER_STATUS, move |line| {
         if line == "session" {
             sessions += 1;
-            return say(&format!("session {sessions}-00000000000000aa"));
+            return reply_line(&format!("session {sessions}-00000000000000aa"));
         }
-        say(if line.contains(" 1-") { "error session-expired it is forgotten" } else { "ok 9@2" })
+        reply_line(if line.contains(" 1-") { "error session-expired it is forgotten" } else { "ok 9@2" })
     });
-    done(&client(&[&node.address], &["append", "x"]), "ok 9@2 \"x\"\n");
-    assert_eq!(node.appends(), ["append 1-00000000000000aa 1 \"x\"", "append 2-00000000000000aa 1 \"x\""]);
+    assert_success(&run_client(&[&node.address], &["append", "x"]), "ok 9@2 \"x\"\n");
+    assert_eq!(node.append_requests(), ["append 1-00000000000000aa 1 \"x\"", "append 2-00000000000000aa 1 \"x\""]);
 }
 
 /// Other sessions have evicted this one while it was idle. The next line was not accepted, so a new session is safe.
 #[test]
 fn session_expired_between_input_lines_is_replaced() {
     let mut sessions = 0;
-    let node = Played::with(STATUS_1, move |line| match line.split(' ').nth(2) {
-        None if line == "log from=2" => say("2@1 \"one\"\nend next=3 commit=2"),
+    let node = MockNode::with_status(LEADER_STATUS, move |line| match line.split(' ').nth(2) {
+        None if line == "log from=2" => reply_line("2@1 \"one\"\nend next=3 commit=2"),
         None => {
             sessions += 1;
-            say(&format!("session {sessions}-00000000000000aa"))
+            reply_line(&format!("session {sessions}-00000000000000aa"))
         }
-        Some("2") if line.contains(" 1-") => say("error session-expired it is forgotten"),
-        _ => say("ok 2@1"),
+        Some("2") if line.contains(" 1-") => reply_line("error session-expired it is forgotten"),
+        _ => reply_line("ok 2@1"),
     });
-    let mut command = command(&[&node.address], &["append", "-"]);
+    let mut command = client_command(&[&node.address], &["append", "-"]);
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let (mut input, stdout) = (process.stdin.take().unwrap(), process.stdout.take().unwrap());
     let mut lines = BufReader::new(stdout).lines().map_while(Result::ok);
@@ -101,89 +102,99 @@ fn session_expired_between_input_lines_is_replaced() {
     }
     drop(input);
     let output = process.wait_with_output().unwrap();
-    assert!(text(&output.stderr).contains("+1\n"), "the resume token must count the first line: {output:?}");
+    assert!(utf8(&output.stderr).contains("+1\n"), "the resume token must count the first line: {output:?}");
 }
 
 #[test]
 fn expired_session_from_lagging_node_is_replaced() {
-    let leader = Played::new(|line| match line {
-        "session" => Reply::Say(SESSION.to_string()),
-        "status" => say(&exchanged(STATUS_1)),
-        line if line.contains(" 0-") => say("error session-expired it is not known"),
-        _ => say("ok 9@2"),
+    let leader = MockNode::new(|line| match line {
+        "session" => Reply::Text(SESSION_REPLY.to_string()),
+        "status" => reply_line(&swap_nodes_1_and_2(LEADER_STATUS)),
+        line if line.contains(" 0-") => reply_line("error session-expired it is not known"),
+        _ => reply_line("ok 9@2"),
     });
     let redirect = format!("redirect node_2 {}", leader.address);
-    let lagging = Played::with(&exchanged(STATUS_2), move |line| match line {
-        "session" => say("session 0-00000000000000aa"),
-        _ => say(&redirect),
+    let lagging = MockNode::with_status(&swap_nodes_1_and_2(FOLLOWER_STATUS), move |line| match line {
+        "session" => reply_line("session 0-00000000000000aa"),
+        _ => reply_line(&redirect),
     });
     // The lagging node only redirected the request, so a retry in a new session cannot create a duplicate.
-    done(&client(&[&lagging.address], &["append", "x"]), "ok 9@2 \"x\"\n");
-    assert_eq!(lagging.appends().len(), 1);
+    assert_success(&run_client(&[&lagging.address], &["append", "x"]), "ok 9@2 \"x\"\n");
+    assert_eq!(lagging.append_requests().len(), 1);
 }
 
 #[test]
 fn session_expired_after_send_reports_unknown_outcome() {
     let mut sent = 0;
-    let node = Played::with(STATUS_1, move |line| {
+    let node = MockNode::with_status(LEADER_STATUS, move |line| {
         if line == "session" {
-            return Reply::Say(SESSION.to_string());
+            return Reply::Text(SESSION_REPLY.to_string());
         }
         sent += 1;
-        if sent == 1 { Reply::Close } else { say("error session-expired it is forgotten") }
+        if sent == 1 { Reply::Close } else { reply_line("error session-expired it is forgotten") }
     });
-    let output = client(&[&node.address], &["append", "x"]);
-    failed(&output, 1, &["not confirmed: \"x\" (it may still be committed)", "client log"]);
+    let output = run_client(&[&node.address], &["append", "x"]);
+    assert_failure(&output, 1, &["not confirmed: \"x\" (it may still be committed)", "client log"]);
 }
 
 #[test]
 fn timeout_error_states_whether_append_may_still_commit() {
-    let output = client(&[&nobody(), &nobody(), &nobody()], &["--timeout", REFUSAL_TIMEOUT, "append", "x", "y"]);
+    let output = run_client(
+        &[&unused_address(), &unused_address(), &unused_address()],
+        &["--timeout", REFUSAL_TIMEOUT, "append", "x", "y"],
+    );
     let parts = ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
-    gave_up(&output, &parts);
+    assert_gave_up(&output, &parts);
     // The mock steps down when it refuses the request. Otherwise a retry could be in flight at the timeout, and its
     // outcome would be unknown.
-    let mut status = STATUS_1.to_string();
-    let refusing = Played::new(move |line| match line {
-        "status" => say(&status),
-        "session" => Reply::Say(SESSION.to_string()),
+    let mut status = LEADER_STATUS.to_string();
+    let refusing = MockNode::new(move |line| match line {
+        "status" => reply_line(&status),
+        "session" => Reply::Text(SESSION_REPLY.to_string()),
         _ => {
-            status = STATUS_1.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none");
-            say("error no-leader an election is on")
+            status = LEADER_STATUS.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none");
+            reply_line("error no-leader an election is on")
         }
     });
-    let output = client(&[&refusing.address], &["--timeout", "0.5", "append", "x"]);
-    gave_up(&output, &["\"x\" (no node accepted it, so it is not in the log)"]);
-    let silent =
-        Played::with(STATUS_1, |line| if line == "session" { Reply::Say(SESSION.to_string()) } else { Reply::Hang });
-    let output = client(&[&silent.address], &["--timeout", "0.5", "append", "x"]);
+    let output = run_client(&[&refusing.address], &["--timeout", "0.5", "append", "x"]);
+    assert_gave_up(&output, &["\"x\" (no node accepted it, so it is not in the log)"]);
+    let silent = MockNode::with_status(LEADER_STATUS, |line| {
+        if line == "session" { Reply::Text(SESSION_REPLY.to_string()) } else { Reply::Hang }
+    });
+    let output = run_client(&[&silent.address], &["--timeout", "0.5", "append", "x"]);
     let unconfirmed = "is the leader, but has not confirmed the request; it may lack a majority";
-    gave_up(&output, &["\"x\" (it may still be committed)", "within 0.5 s", "node_1 at 127.0.0.1:", unconfirmed]);
-    assert!(!text(&output.stderr).contains("no leader"), "{output:?}");
+    assert_gave_up(
+        &output,
+        &["\"x\" (it may still be committed)", "within 0.5 s", "node_1 at 127.0.0.1:", unconfirmed],
+    );
+    assert!(!utf8(&output.stderr).contains("no leader"), "{output:?}");
 }
 
 #[test]
 fn stdin_lines_are_sent_in_one_session() {
-    let leader = leader();
-    let mut process =
-        command(&[&leader.address], &["append", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let leader = mock_leader();
+    let mut process = client_command(&[&leader.address], &["append", "-"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let lines: String = (1..=300).map(|n| format!("line {n}\n")).collect();
     process.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
     let output = process.wait_with_output().unwrap();
     let expected_stdout: String = (1..=300).map(|n| format!("ok {}@1 \"line {n}\"\n", n + 1)).collect();
-    done(&output, &expected_stdout);
+    assert_success(&output, &expected_stdout);
     let expected_requests: Vec<_> = (1..=300).map(|n| format!("append 4-00000000000000aa {n} \"line {n}\"")).collect();
-    assert_eq!(leader.appends(), expected_requests);
+    assert_eq!(leader.append_requests(), expected_requests);
 }
 
 #[test]
 fn in_flight_appends_are_resent_in_order_after_disconnect() {
     let (mut sessions, mut next_seq) = (0, 1);
     let mut requests = 0;
-    let node = Played::with(STATUS_1, move |line| {
+    let node = MockNode::with_status(LEADER_STATUS, move |line| {
         if line == "session" {
             sessions += 1;
-            return say(&format!("session {sessions}-00000000000000aa"));
+            return reply_line(&format!("session {sessions}-00000000000000aa"));
         }
         requests += 1;
         if requests == 10 {
@@ -193,18 +204,18 @@ fn in_flight_appends_are_resent_in_order_after_disconnect() {
         // Like a real node, apply the next sequence number, and answer an earlier one with its original result.
         assert!(seq <= next_seq, "skipped a sequence number: {line}");
         next_seq = next_seq.max(seq + 1);
-        say(&format!("ok {}@1", seq + 1))
+        reply_line(&format!("ok {}@1", seq + 1))
     });
     let texts: Vec<String> = (1..=20).map(|n| format!("t{n}")).collect();
     let arguments: Vec<&str> = ["append"].into_iter().chain(texts.iter().map(String::as_str)).collect();
     let expected_stdout: String = (1..=20).map(|n| format!("ok {}@1 \"t{n}\"\n", n + 1)).collect();
-    done(&client(&[&node.address], &arguments), &expected_stdout);
+    assert_success(&run_client(&[&node.address], &arguments), &expected_stdout);
 }
 
 #[test]
 fn invalid_stdin_line_is_reported_after_earlier_appends() {
-    let leader = leader();
-    let mut process = command(&[&leader.address], &["append", "-"])
+    let leader = mock_leader();
+    let mut process = client_command(&[&leader.address], &["append", "-"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -212,95 +223,99 @@ fn invalid_stdin_line_is_reported_after_earlier_appends() {
         .unwrap();
     process.stdin.take().unwrap().write_all(b"good\n\xff\nnever\n").unwrap();
     let output = process.wait_with_output().unwrap();
-    let [_resume_hint, error] = text(&output.stderr).lines().collect::<Vec<_>>()[..] else { panic!("{output:?}") };
+    let [_resume_hint, error] = utf8(&output.stderr).lines().collect::<Vec<_>>()[..] else { panic!("{output:?}") };
     assert!(error.contains("standard input, line 2: expected UTF-8"), "{error}");
     assert_eq!(output.status.code(), Some(1));
-    assert_eq!(text(&output.stdout), "ok 2@1 \"good\"\n");
+    assert_eq!(utf8(&output.stdout), "ok 2@1 \"good\"\n");
 }
 
 #[test]
 fn invalid_stdin_line_fails_even_if_stdout_is_closed() {
-    let leader = Played::with(STATUS_1, |line| match line {
-        "session" => Reply::Say(SESSION.to_string()),
+    let leader = MockNode::with_status(LEADER_STATUS, |line| match line {
+        "session" => Reply::Text(SESSION_REPLY.to_string()),
         _ => {
             thread::sleep(Duration::from_millis(300));
-            say("ok 2@1")
+            reply_line("ok 2@1")
         }
     });
-    let mut command = command(&[&leader.address], &["append", "-"]);
+    let mut command = client_command(&[&leader.address], &["append", "-"]);
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(process.stdout.take());
     process.stdin.take().unwrap().write_all(b"good\n\xff\n").unwrap();
     // The error depends on whether the client reads the second line before the first reply arrives.
     let output = process.wait_with_output().unwrap();
-    let stderr = text(&output.stderr);
+    let stderr = utf8(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(stderr.contains("line 2: expected UTF-8") || stderr.contains("standard output was closed"), "{stderr}");
 }
 
 #[test]
 fn paged_log_read_resumes_after_disconnect() {
-    let follower = Played::with(&exchanged(STATUS_2), |_| say("redirect node_2 node_2.invalid:1234"));
+    let follower = MockNode::with_status(&swap_nodes_1_and_2(FOLLOWER_STATUS), |_| {
+        reply_line("redirect node_2 node_2.invalid:1234")
+    });
     let mut requests = 0;
-    let leader = Played::with(&exchanged(STATUS_1), move |line| {
+    let leader = MockNode::with_status(&swap_nodes_1_and_2(LEADER_STATUS), move |line| {
         requests += 1;
         match (line, requests) {
-            ("log", _) => say("2@1 \"a\"\n3@1 \"b\\n\"\nend next=4 commit=5"),
+            ("log", _) => reply_line("2@1 \"a\"\n3@1 \"b\\n\"\nend next=4 commit=5"),
             // Close the connection instead of sending the second page. No entry may be printed twice.
             ("log from=4", 2) => Reply::Close,
             // After reconnecting, the client reads the last printed entry again.
-            ("log from=3", _) => say("3@1 \"b\\n\"\n5@3 \"c\"\nend next=6 commit=5"),
-            _ => say("error bad-request unexpected"),
+            ("log from=3", _) => reply_line("3@1 \"b\\n\"\n5@3 \"c\"\nend next=6 commit=5"),
+            _ => reply_line("error bad-request unexpected"),
         }
     });
-    let output = client(&[&follower.address, &leader.address], &["log"]);
-    done(&output, "2@1 \"a\"\n3@1 \"b\\n\"\n5@3 \"c\"\n");
+    let output = run_client(&[&follower.address, &leader.address], &["log"]);
+    assert_success(&output, "2@1 \"a\"\n3@1 \"b\\n\"\n5@3 \"c\"\n");
 }
 
 #[test]
 fn log_with_node_flag_reads_that_nodes_local_copy() {
-    let node = Played::new(|line| match line {
-        "status" => say(STATUS_2),
-        "log from=3 local" => say("3@1 \"b\"\nend next=4 commit=3"),
-        _ => say("error bad-request unexpected"),
+    let node = MockNode::new(|line| match line {
+        "status" => reply_line(FOLLOWER_STATUS),
+        "log from=3 local" => reply_line("3@1 \"b\"\nend next=4 commit=3"),
+        _ => reply_line("error bad-request unexpected"),
     });
-    let output = client(&[&nobody(), &node.address], &["log", "--node", "2", "--from", "3"]);
-    done(&output, "3@1 \"b\"\n");
+    let output = run_client(&[&unused_address(), &node.address], &["log", "--node", "2", "--from", "3"]);
+    assert_success(&output, "3@1 \"b\"\n");
     let expected_stderr = "-- node_2's local copy (follower of node_1, term 3): \
          applied through 3, heard from its leader 0.3 s ago\n\
          -- it is at least 4 entries behind: index 7 is committed\n";
-    assert_eq!(text(&output.stderr), expected_stderr);
-    let dead_node_output = client(&[&nobody(), &node.address], &["--timeout", REFUSAL_TIMEOUT, "log", "--node", "1"]);
-    gave_up(&dead_node_output, &[&format!("did not answer within {REFUSAL_TIMEOUT} s"), "connection refused"]);
+    assert_eq!(utf8(&output.stderr), expected_stderr);
+    let dead_node_output =
+        run_client(&[&unused_address(), &node.address], &["--timeout", REFUSAL_TIMEOUT, "log", "--node", "1"]);
+    assert_gave_up(&dead_node_output, &[&format!("did not answer within {REFUSAL_TIMEOUT} s"), "connection refused"]);
 }
 
 #[test]
 fn log_exits_successfully_if_stdout_is_closed() {
     let page: String = (2..900).map(|n| format!("{n}@1 \"{}\"\n", "x".repeat(500))).collect();
-    let node = Played::with(STATUS_1, move |_| say(&format!("{page}end next=900 commit=899")));
+    let node = MockNode::with_status(LEADER_STATUS, move |_| reply_line(&format!("{page}end next=900 commit=899")));
     let mut process =
-        command(&[&node.address], &["log"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        client_command(&[&node.address], &["log"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut first = String::new();
     BufReader::new(process.stdout.take().unwrap()).read_line(&mut first).unwrap();
     assert!(first.starts_with("2@1 "));
     let output = process.wait_with_output().unwrap();
-    assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), ""));
+    assert_eq!((output.status.code(), utf8(&output.stderr)), (Some(0), ""));
 }
 
 #[test]
 fn status_shows_row_for_dead_node() {
-    let (node_1, node_2) = (Played::new(|_| say(STATUS_1)), Played::new(|_| say(STATUS_2)));
-    let addresses = [node_1.address.as_str(), &node_2.address, &nobody()];
+    let (node_1, node_2) =
+        (MockNode::new(|_| reply_line(LEADER_STATUS)), MockNode::new(|_| reply_line(FOLLOWER_STATUS)));
+    let addresses = [node_1.address.as_str(), &node_2.address, &unused_address()];
     let throughput = "node_1: 20 entries/s, 10.0 entries per sync, 75 bytes sent per entry, longest queue 6\n";
     let table = "node    role      term  leader  last  commit  applied  lag  snapshot  peers up\n\
                  node_1  leader    3     node_1  7@3   7       7        0    -         1 of 2\n\
                  node_2  follower  3     node_1  7@3   6       5        2    3@1       1 of 2\n\
                  node_3  down      -     -       -     -       -        -    -         connection refused\n";
-    let output = client(&addresses, &["status"]);
-    done(&output, &format!("{table}{throughput}"));
+    let output = run_client(&addresses, &["status"]);
+    assert_success(&output, &format!("{table}{throughput}"));
     // The snapshot column is omitted if no node has a snapshot.
-    done(
-        &client(&[&node_1.address], &["status"]),
+    assert_success(
+        &run_client(&[&node_1.address], &["status"]),
         &format!(
             "node    role    term  leader  last  commit  applied  lag  peers up\n\
              node_1  leader  3     node_1  7@3   7       7        0    1 of 2\n{throughput}"
@@ -310,9 +325,10 @@ fn status_shows_row_for_dead_node() {
 
 #[test]
 fn status_json_includes_live_and_dead_nodes() {
-    let (node_1, node_2) = (Played::new(|_| say(STATUS_1)), Played::new(|_| say(STATUS_2)));
-    let output = client(&[&node_1.address, &node_2.address, &nobody()], &["status", "--json"]);
-    let json = text(&output.stdout);
+    let (node_1, node_2) =
+        (MockNode::new(|_| reply_line(LEADER_STATUS)), MockNode::new(|_| reply_line(FOLLOWER_STATUS)));
+    let output = run_client(&[&node_1.address, &node_2.address, &unused_address()], &["status", "--json"]);
+    let json = utf8(&output.stdout);
     for part in [
         r#"{"node":"node_1","up":true,"role":"leader","term":3,"leader":"node_1","last_index":7,"#,
         r#""commit_index":6,"last_applied":5,"leader_commit_index":7,"lag":2,"#,
@@ -329,37 +345,40 @@ fn status_json_includes_live_and_dead_nodes() {
 
 #[test]
 fn status_fails_but_prints_rows_if_all_nodes_are_down() {
-    let addresses = [nobody(), nobody()];
-    let output = client(&[&addresses[0], &addresses[1]], &["status"]);
-    failed(&output, 1, &["no node answered", "\nhelp: no node is reachable"]);
-    assert_eq!(text(&output.stdout).matches("down").count(), 2);
+    let addresses = [unused_address(), unused_address()];
+    let output = run_client(&[&addresses[0], &addresses[1]], &["status"]);
+    assert_failure(&output, 1, &["no node answered", "\nhelp: no node is reachable"]);
+    assert_eq!(utf8(&output.stdout).matches("down").count(), 2);
 }
 
 /// The node is running, so the help must not suggest starting it.
 #[test]
 fn node_at_connection_limit_is_not_reported_as_down() {
-    let full_node = Played::new(|_| say("error too-many-connections all places are taken"));
+    let full_node = MockNode::new(|_| reply_line("error too-many-connections all places are taken"));
     for arguments in [&["log", "--node", "1"][..], &["get", "a", "--stale"], &["append", "x", "--node", "1"]] {
-        let output = client(&[&full_node.address], &[&["--timeout", "0.5"], arguments].concat());
-        gave_up(&output, &["help: too many clients are connected"]);
-        assert!(!text(&output.stderr).contains("start"), "{output:?}");
+        let output = run_client(&[&full_node.address], &[&["--timeout", "0.5"], arguments].concat());
+        assert_gave_up(&output, &["help: too many clients are connected"]);
+        assert!(!utf8(&output.stderr).contains("start"), "{output:?}");
     }
-    let status = client(&[&full_node.address], &["status"]);
-    failed(&status, 1, &["\nhelp: too many clients are connected"]);
-    assert!(text(&status.stdout).contains("\nnode_1  busy"), "{status:?}");
+    let status = run_client(&[&full_node.address], &["status"]);
+    assert_failure(&status, 1, &["\nhelp: too many clients are connected"]);
+    assert!(utf8(&status.stdout).contains("\nnode_1  busy"), "{status:?}");
 }
 
 #[test]
 fn watch_prints_log_lines_and_reports_lost_node() {
     let line = "12:00:00.002 node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1";
     let mut requests = 0;
-    let node = Played::new(move |_| {
+    let node = MockNode::new(move |_| {
         requests += 1;
-        if requests > 2 { Reply::Hang } else { say(&format!("ok watching node_2\n{line}")) }
+        if requests > 2 { Reply::Hang } else { reply_line(&format!("ok watching node_2\n{line}")) }
     });
     // `watch` never exits by itself, so check only the first line of each output stream.
-    let mut process =
-        command(&[&nobody(), &node.address], &["watch"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut process = client_command(&[&unused_address(), &node.address], &["watch"])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut stdout = String::new();
     BufReader::new(process.stdout.take().unwrap()).read_line(&mut stdout).unwrap();
     let mut stderr = String::new();
@@ -400,23 +419,23 @@ fn usage_error_prints_one_line_and_exits_with_2() {
         (&["cluster", "--election-timeout-ms", "5-1"], &["--election-timeout-ms", "5-1"]),
         (&["demo", "--pause", "x"], &["--pause: expected seconds", "\"x\""]),
     ] {
-        failed(&client(&["127.0.0.1:1"], arguments), 2, parts);
+        assert_failure(&run_client(&["127.0.0.1:1"], arguments), 2, parts);
     }
 }
 
 #[test]
 fn offline_command_ignores_invalid_cluster_variable() {
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
-    assert_eq!(client(&["foo"], &["verify", log]).status.code(), Some(0));
-    failed(&client(&["foo"], &["--cluster", "foo", "verify", log]), 2, &["--cluster: expected host:port"]);
+    assert_eq!(run_client(&["foo"], &["verify", log]).status.code(), Some(0));
+    assert_failure(&run_client(&["foo"], &["--cluster", "foo", "verify", log]), 2, &["--cluster: expected host:port"]);
 }
 
 #[test]
 fn short_help_fits_terminal_and_points_to_all_commands() {
     let help = |args: &[&str]| {
-        let output = client(&["127.0.0.1:1"], args);
+        let output = run_client(&["127.0.0.1:1"], args);
         assert_eq!(output.status.code(), Some(0), "{args:?}");
-        text(&output.stdout).to_string()
+        utf8(&output.stdout).to_string()
     };
     let commands = |page: &str| -> Vec<String> {
         let rows = page.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
@@ -435,15 +454,15 @@ fn short_help_fits_terminal_and_points_to_all_commands() {
 
 #[test]
 fn usage_error_points_to_help_of_its_command() {
-    let error = |args: &[&str]| text(&client(&["127.0.0.1:1"], args).stderr).to_string();
+    let error = |args: &[&str]| utf8(&run_client(&["127.0.0.1:1"], args).stderr).to_string();
     assert!(error(&["shout"]).ends_with("(see client help all)\n"));
     assert!(error(&["get"]).ends_with("(see client get --help)\n"));
 }
 
 #[test]
 fn unknown_option_error_omits_obsolete_options() {
-    let output = client(&["127.0.0.1:1"], &["exam", "--job"]);
-    let stderr = text(&output.stderr);
+    let output = run_client(&["127.0.0.1:1"], &["exam", "--job"]);
+    let stderr = utf8(&output.stderr);
     assert!(stderr.ends_with("(see client exam --help)\n") && stderr.contains("--only"), "{stderr}");
     assert!(!stderr.contains("--jobs") && !stderr.contains("--real-time"), "{stderr}");
 }
@@ -452,14 +471,14 @@ fn unknown_option_error_omits_obsolete_options() {
 #[test]
 fn frozen_node_does_not_delay_healing_of_other_nodes() {
     let ((request_sender, request_receiver), (result_sender, result_receiver)) = (channel(), channel());
-    let healthy = Played::with(STATUS_1, move |line| {
+    let healthy = MockNode::with_status(LEADER_STATUS, move |line| {
         let _ = request_sender.send(line.to_string());
-        say("ok fault")
+        reply_line("ok fault")
     });
-    let frozen = Played::new(move |_| {
+    let frozen = MockNode::new(move |_| {
         let _ = result_sender.send(request_receiver.recv_timeout(Duration::from_secs(2)));
         Reply::Close
     });
-    client(&[&healthy.address, &frozen.address], &["heal"]);
+    run_client(&[&healthy.address, &frozen.address], &["heal"]);
     assert_eq!(result_receiver.recv(), Ok(Ok("fault heal".to_string())));
 }

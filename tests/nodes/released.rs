@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use crate::common::{Lab, copy_folder};
+use crate::common::{LabCluster, copy_dir};
 
 fn releases_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
@@ -21,19 +21,19 @@ fn subdirs(path: &Path) -> Vec<PathBuf> {
 }
 
 /// Starts three nodes on copies of the fixture's data directories.
-fn start_from_fixture(fixture: &Path) -> Lab {
-    let mut lab = Lab::prepare(3, &[]);
+fn start_from_fixture(fixture: &Path) -> LabCluster {
+    let mut lab = LabCluster::new_stopped(3, &[]);
     for node in 1..=3 {
-        copy_folder(&fixture.join(format!("node_{node}")), &lab.data_dir(node));
+        copy_dir(&fixture.join(format!("node_{node}")), &lab.data_dir(node));
         lab.start_node(node);
     }
-    lab.elect();
+    lab.start_first_election();
     lab
 }
 
 /// Returns one line for each key in the node's store, with the key and its values. Omits the key "log".
-fn key_value_lines(lab: &Lab, node: usize) -> Vec<String> {
-    let request = |line: &str| lab.ask(node, line).unwrap_or_else(|error| lab.fail(&format!("{line}: {error}")));
+fn key_value_lines(lab: &LabCluster, node: usize) -> Vec<String> {
+    let request = |line: &str| lab.request(node, line).unwrap_or_else(|error| lab.fail(&format!("{line}: {error}")));
     let keys = request("keys local").into_iter().filter_map(|line| {
         let (key, _) = line.strip_prefix("key ")?.rsplit_once(" values=")?;
         (key != "\"log\"").then(|| key.to_owned())
@@ -52,7 +52,7 @@ fn read_lines(fixture: &Path, name: &str) -> Vec<String> {
 }
 
 /// Asserts that all nodes have the fixture's data, and that the log ends with the `added` strings.
-fn assert_has_fixture_data(lab: &Lab, fixture: &Path, added: &[String]) {
+fn assert_has_fixture_data(lab: &LabCluster, fixture: &Path, added: &[String]) {
     let log = lab.wait_for_equal_logs();
     assert!(log == [read_lines(fixture, "log.txt"), added.to_vec()].concat(), "{}: {log:#?}", fixture.display());
     for node in 1..=3 {
@@ -68,26 +68,26 @@ fn check_fixture_opens(fixture: &Path) {
         assert_has_fixture_data(&lab, fixture, &added);
         (1..=3).for_each(|node| lab.kill(node));
         (1..=3).for_each(|node| lab.start_node(node));
-        lab.elect();
+        lab.start_first_election();
     }
     let retry = read_lines(fixture, "retry.txt");
     let leader = lab.wait_for_leader();
     lab.wait_until("a retried request gets its original reply", || {
-        (lab.ask(leader, &retry[0]).ok()? == retry[1..]).then_some(())
+        (lab.request(leader, &retry[0]).ok()? == retry[1..]).then_some(())
     });
     assert_has_fixture_data(&lab, fixture, &added);
-    lab.wait_for_trust();
-    lab.judge();
+    lab.wait_until_all_trusted();
+    lab.assert_no_violations();
 }
 
 /// Writes sample data to a new cluster, kills all nodes, and saves their data as a fixture. With `lose_disk`, one node
 /// first loses its disk, and rejoins the cluster with the `readmit` command.
 fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
-    let mut lab = Lab::start_with(3, settings);
-    let session = lab.ask(lab.wait_for_leader(), "session").unwrap().remove(0).split_off("session ".len());
-    let write = |lab: &Lab, request: &str| {
+    let mut lab = LabCluster::start_with(3, settings);
+    let session = lab.request(lab.wait_for_leader(), "session").unwrap().remove(0).split_off("session ".len());
+    let write = |lab: &LabCluster, request: &str| {
         lab.wait_until(request, || {
-            let reply = lab.ask(lab.leader()?, request).ok()?.pop()?;
+            let reply = lab.request(lab.leader()?, request).ok()?.pop()?;
             reply.starts_with("ok ").then_some(reply)
         })
     };
@@ -116,7 +116,7 @@ fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
     ];
     for node in 1..=3 {
         lab.kill(node);
-        copy_folder(&lab.data_dir(node), &fixture.join(format!("node_{node}")));
+        copy_dir(&lab.data_dir(node), &fixture.join(format!("node_{node}")));
         fs::remove_file(fixture.join(format!("node_{node}/lock"))).unwrap();
         shorten_padding(&fixture.join(format!("node_{node}")));
     }
@@ -154,14 +154,14 @@ fn data_of_every_release_opens_without_loss() {
 #[test]
 fn disk_lost_during_upgrade_is_detected() {
     let fixture = releases_dir().join("98df1f8/plain");
-    let mut lab = Lab::prepare(3, &[]);
+    let mut lab = LabCluster::new_stopped(3, &[]);
     for node in 1..=2 {
-        copy_folder(&fixture.join(format!("node_{node}")), &lab.data_dir(node));
+        copy_dir(&fixture.join(format!("node_{node}")), &lab.data_dir(node));
     }
     (1..=3).for_each(|node| lab.start_node(node));
     let leader = lab.wait_for_leader();
     assert_ne!(leader, 3);
-    lab.wait_for_lines(leader, "client readmit node_3", 1);
+    lab.wait_for_log_lines(leader, "client readmit node_3", 1);
     lab.readmit(3);
     assert_has_fixture_data(&lab, &fixture, &[]);
 }

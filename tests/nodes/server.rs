@@ -9,19 +9,21 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::installed::require;
+use crate::common::installed::require_program;
 use crate::common::played::REFUSAL_TIMEOUT;
 use crate::common::web::json::Json;
-use crate::common::web::{Web, command, member};
-use crate::common::{CALM, Lab, PATIENCE, clean_command, free_ports, program, while_trickling};
+use crate::common::web::{WebServer, json_member, web_command};
+use crate::common::{
+    LabCluster, SLOW_TIMERS, TEST_TIMEOUT, binary_path, clean_command, free_ports, while_sending_slowly,
+};
 
 #[test]
 #[ignore = "needs curl"]
 fn assignment_requests_work_with_curl() {
-    require("curl");
-    let lab = Lab::start_with(3, &CALM);
+    require_program("curl");
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     lab.wait_for_leader();
-    let web = Web::start(&lab, &["--timeout", "20"]);
+    let web = WebServer::start(&lab, &["--timeout", "20"]);
     let curl = |arguments: &[&str]| {
         let output =
             Command::new("curl").args(["-s", "--max-time", "30", "-w", "%{http_code}"]).args(arguments).output();
@@ -69,16 +71,17 @@ fn assignment_requests_work_with_curl() {
 #[test]
 #[ignore = "long"]
 fn slow_request_head_times_out_with_408() {
-    let lab = Lab::prepare(1, &[]);
-    let web = Web::start(&lab, &[]);
+    let lab = LabCluster::new_stopped(1, &[]);
+    let web = WebServer::start(&lab, &[]);
     thread::scope(|scope| {
-        scope.spawn(|| assert_eq!(web.raw(1, b"GET /keys HTTP/1.1\r\nHost: ").get(9..12), Some("408")));
+        scope.spawn(|| assert_eq!(web.send_raw(1, b"GET /keys HTTP/1.1\r\nHost: ").get(9..12), Some("408")));
         let mut slow_client = TcpStream::connect(web.address(1)).unwrap();
-        slow_client.set_read_timeout(Some(PATIENCE)).unwrap();
+        slow_client.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         let mut status_line = [0; 12];
         slow_client.write_all(b"GET /keys HTTP/1.1\r\nX: ").unwrap();
-        let result =
-            while_trickling(&slow_client, Duration::from_millis(100), || (&slow_client).read_exact(&mut status_line));
+        let result = while_sending_slowly(&slow_client, Duration::from_millis(100), || {
+            (&slow_client).read_exact(&mut status_line)
+        });
         result.expect("the server must time out although bytes keep arriving");
         assert_eq!(&status_line[9..], b"408");
     });
@@ -87,13 +90,13 @@ fn slow_request_head_times_out_with_408() {
 /// The addresses are listed in reverse order, but each HTTP port must still serve the node with its number.
 #[test]
 fn ports_map_to_nodes_and_requests_are_validated() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     lab.wait_for_leader();
     let addresses = [3, 2, 1].map(|node| lab.address(node).to_string()).join(",");
-    let web = Web::start_at(&addresses, 3, &["--host", "Lab.example,other"]);
+    let web = WebServer::start_for_cluster(&addresses, 3, &["--host", "Lab.example,other"]);
     for port in 1..=3 {
-        let log = web.ask(port, "GET", "/keys/log", &[("Host", "lab.example:9")], "").expect(200);
-        assert_eq!((&*log.body, log.field("Raft-Node")), ("[]\n", Some(format!("node_{port}"))), "{}", log.head);
+        let log = web.request(port, "GET", "/keys/log", &[("Host", "lab.example:9")], "").expect_status(200);
+        assert_eq!((&*log.body, log.header("Raft-Node")), ("[]\n", Some(format!("node_{port}"))), "{}", log.head);
     }
     let put_many_values = |count: usize| format!(r#"{{"type":"PUT","value":[{}]}}"#, vec!["\"\""; count].join(","));
     let put_long_value = |bytes: usize| format!(r#"{{"type":"PUT","value":"{}"}}"#, "x".repeat(bytes));
@@ -113,22 +116,22 @@ fn ports_map_to_nodes_and_requests_are_validated() {
         (&put_many_values(1025), 413, "1024 strings"),
         (&put_long_value(65_536), 413, "65536 bytes"),
     ] {
-        let response = web.post(1, "/keys/a", body).expect(status);
+        let response = web.post(1, "/keys/a", body).expect_status(status);
         assert!(response.error().contains(part), "{body}: {}", response.body);
     }
     let put = r#"{"type":"PUT","value":["x"]}"#;
     // Another site could send these content types from a form, or from a script without a CORS preflight.
     for content_type in ["text/plain", "multipart/form-data; boundary=application/json", "text/plain; application/json"]
     {
-        web.ask(1, "POST", "/keys/a", &[("Content-Type", content_type)], put).expect(415);
+        web.request(1, "POST", "/keys/a", &[("Content-Type", content_type)], put).expect_status(415);
     }
     for query in ["x=1", "consistency=strong", "consistency=local&consistency=local", "only=node"] {
-        web.get(2, &format!("/keys/a?{query}")).expect(400);
+        web.get(2, &format!("/keys/a?{query}")).expect_status(400);
     }
     for query in ["only=nodes", "only=node&x", "consistency=local"] {
-        web.post(1, &format!("/keys/a?{query}"), put).expect(400);
+        web.post(1, &format!("/keys/a?{query}"), put).expect_status(400);
     }
-    let raw = web.raw(2, "GET /keys/é HTTP/1.1\r\nHost: localhost\r\n\r\n".as_bytes());
+    let raw = web.send_raw(2, "GET /keys/é HTTP/1.1\r\nHost: localhost\r\n\r\n".as_bytes());
     assert!(raw.starts_with("HTTP/1.1 400 ") && raw.contains("percent-encode it"), "{raw}");
     for (method, path, allowed) in [
         ("PUT", "/keys/a", "GET, HEAD, POST"),
@@ -136,20 +139,23 @@ fn ports_map_to_nodes_and_requests_are_validated() {
         ("POST", "/keys", "GET, HEAD"),
         ("POST", "/admin/status", "GET, HEAD"),
     ] {
-        let response = web.ask(1, method, path, &[("Content-Type", "application/json")], "{}").expect(405);
+        let response = web.request(1, method, path, &[("Content-Type", "application/json")], "{}").expect_status(405);
         assert_eq!(response.body.contains("help: POST"), method == "PUT", "{}", response.body);
-        assert_eq!(response.field("Allow").as_deref(), Some(allowed));
+        assert_eq!(response.header("Allow").as_deref(), Some(allowed));
     }
-    web.get(1, "/keys/a?consistency=linearizable").expect(404);
-    web.post(1, "/keys/a", &put_many_values(1024)).expect(204);
-    web.post(1, "/keys/a", &put_long_value(65_535)).expect(204);
+    web.get(1, "/keys/a?consistency=linearizable").expect_status(404);
+    web.post(1, "/keys/a", &put_many_values(1024)).expect_status(204);
+    web.post(1, "/keys/a", &put_long_value(65_535)).expect_status(204);
 
     for (path, key) in [("a%2Fb", "a/b"), ("%20", " "), ("%C3%A9%22", "é\\\""), ("a+b", "a+b"), ("..", "..")] {
         let path = format!("/keys/{path}");
-        web.post(1, &path, r#"{"type":"APPEND","value":"1"}"#).expect(204);
-        web.post(2, &path, r#"{"type":"APPEND","value":["2","3"]}"#).expect(204);
-        assert_eq!(web.get(3, &format!("{path}?consistency=linearizable")).expect(200).body, "[\"1\",\"2\",\"3\"]\n");
-        let keys = web.get(3, "/keys?consistency=linearizable").expect(200);
+        web.post(1, &path, r#"{"type":"APPEND","value":"1"}"#).expect_status(204);
+        web.post(2, &path, r#"{"type":"APPEND","value":["2","3"]}"#).expect_status(204);
+        assert_eq!(
+            web.get(3, &format!("{path}?consistency=linearizable")).expect_status(200).body,
+            "[\"1\",\"2\",\"3\"]\n"
+        );
+        let keys = web.get(3, "/keys?consistency=linearizable").expect_status(200);
         assert!(keys.body.contains(&format!("\"{key}\"")), "{key} is not in {}", keys.body);
     }
 }
@@ -158,9 +164,9 @@ fn ports_map_to_nodes_and_requests_are_validated() {
 #[test]
 fn http_writes_survive_leader_crash_exactly_once() {
     const WRITES: usize = 40;
-    let mut lab = Lab::start(3);
+    let mut lab = LabCluster::start(3);
     let leader = lab.wait_for_leader();
-    let web = Web::start(&lab, &["--timeout", "25"]);
+    let web = WebServer::start(&lab, &["--timeout", "25"]);
     thread::scope(|scope| {
         let clients: Vec<_> = (1..=3)
             .map(|node| {
@@ -168,7 +174,7 @@ fn http_writes_survive_leader_crash_exactly_once() {
                 scope.spawn(move || {
                     for number in 0..WRITES {
                         let body = format!(r#"{{"type":"APPEND","value":"{number}"}}"#);
-                        web.post(node, &format!("/keys/{node}"), &body).expect(204);
+                        web.post(node, &format!("/keys/{node}"), &body).expect_status(204);
                     }
                 })
             })
@@ -183,27 +189,27 @@ fn http_writes_survive_leader_crash_exactly_once() {
     });
     let expected: Vec<String> = (0..WRITES).map(|number| format!("\"{number}\"")).collect();
     for key in 1..=3 {
-        let list = web.get(key, &format!("/keys/{key}?consistency=linearizable")).expect(200);
+        let list = web.get(key, &format!("/keys/{key}?consistency=linearizable")).expect_status(200);
         assert_eq!(list.body, format!("[{}]\n", expected.join(",")));
     }
 }
 
-fn any_node_has_value(lab: &Lab, key: usize) -> bool {
-    lab.running()
-        .iter()
-        .any(|node| lab.ask(*node, &format!("get \"{key}\" local")).is_ok_and(|lines| lines[0].starts_with("value")))
+fn any_node_has_value(lab: &LabCluster, key: usize) -> bool {
+    lab.running_nodes().iter().any(|node| {
+        lab.request(*node, &format!("get \"{key}\" local")).is_ok_and(|lines| lines[0].starts_with("value"))
+    })
 }
 
 #[test]
 fn error_503_states_whether_write_may_still_commit() {
-    let mut lab = Lab::start_with(3, &CALM);
+    let mut lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
-    let web = Web::start(&lab, &["--timeout", "1"]);
-    let followers = lab.others(leader);
+    let web = WebServer::start(&lab, &["--timeout", "1"]);
+    let followers = lab.other_nodes(leader);
     let assert_refused = |node: usize, path: &str, reason: &str, may_still_happen: bool| {
-        let response = web.post(node, path, r#"{"type":"APPEND","value":"dog"}"#).expect(503);
+        let response = web.post(node, path, r#"{"type":"APPEND","value":"dog"}"#).expect_status(503);
         assert_eq!(
-            member(&response.json(), "may_still_happen"),
+            json_member(&response.json(), "may_still_happen"),
             Some(Json::Bool(may_still_happen)),
             "{}",
             response.body
@@ -226,28 +232,28 @@ fn error_503_states_whether_write_may_still_commit() {
     followers.iter().for_each(|node| lab.kill(*node));
     lab.wait_until("the leader steps down", || (lab.status(leader)?.leader.is_none()).then_some(()));
     assert_refused(leader, "/keys/a", "", false);
-    let read = web.get(leader, "/keys").expect(200);
-    let seconds = read.field("Raft-Heard-Leader-Seconds").and_then(|seconds| seconds.parse::<f64>().ok());
+    let read = web.get(leader, "/keys").expect_status(200);
+    let seconds = read.header("Raft-Heard-Leader-Seconds").and_then(|seconds| seconds.parse::<f64>().ok());
     assert!(
         seconds.is_some_and(|seconds| seconds > 0.0),
         "expected the time since the node stepped down: {}",
         read.head
     );
-    let web = if cfg!(windows) { Web::start(&lab, &["--timeout", REFUSAL_TIMEOUT]) } else { web };
-    let response = web.get(followers[1], "/keys/a").expect(503);
-    assert_eq!(member(&response.json(), "node"), Some(Json::string(format!("node_{}", followers[1]))));
-    assert_eq!(response.field("Retry-After").as_deref(), Some("1"));
+    let web = if cfg!(windows) { WebServer::start(&lab, &["--timeout", REFUSAL_TIMEOUT]) } else { web };
+    let response = web.get(followers[1], "/keys/a").expect_status(503);
+    assert_eq!(json_member(&response.json(), "node"), Some(Json::string(format!("node_{}", followers[1]))));
+    assert_eq!(response.header("Retry-After").as_deref(), Some("1"));
     assert!(response.error().contains("does not answer: connection refused"), "{}", response.body);
 }
 
 /// The default ports are 8080 to 8082. If one is taken, the server tries 8090, 8100 and so on.
 #[test]
 fn web_uses_next_free_ports_if_default_is_taken() {
-    let lab = Lab::prepare(3, &[]);
+    let lab = LabCluster::new_stopped(3, &[]);
     // If binding fails, another program already has the port, which is just as good for this test.
     let _taken = TcpListener::bind(("127.0.0.1", 8081));
-    let mut child = clean_command(program("client"))
-        .env("CLUSTER", lab.peers())
+    let mut child = clean_command(binary_path("client"))
+        .env("CLUSTER", lab.peer_list())
         .args(["web", "--stop-with-stdin"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -270,7 +276,7 @@ fn web_uses_next_free_ports_if_default_is_taken() {
 
 #[test]
 fn web_validates_ports_and_flags_before_printing() {
-    let lab = Lab::prepare(3, &[]);
+    let lab = LabCluster::new_stopped(3, &[]);
     let base = free_ports(3);
     let _taken = TcpListener::bind(("127.0.0.1", base + 2)).unwrap();
     for (arguments, code, part) in [
@@ -280,7 +286,7 @@ fn web_validates_ports_and_flags_before_printing() {
         (&["--host", "a:80"], 2, "--host: expected names"),
         (&["word"], 2, "web takes none"),
     ] {
-        let output = command(&lab, base, arguments).stdin(Stdio::null()).output().unwrap();
+        let output = web_command(&lab, base, arguments).stdin(Stdio::null()).output().unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!((output.status.code(), output.stdout.len()), (Some(code), 0), "{stderr}");
         assert!(stderr.contains(part), "{part:?} is not in {stderr}");
@@ -289,29 +295,29 @@ fn web_validates_ports_and_flags_before_printing() {
 
 #[test]
 fn web_replay_needs_only_one_port() {
-    let lab = Lab::prepare(3, &[]);
+    let lab = LabCluster::new_stopped(3, &[]);
     let base = free_ports(3);
     let _taken = TcpListener::bind(("127.0.0.1", base + 2)).unwrap();
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
-    let output = command(&lab, base, &["--replay", log]).stdin(Stdio::null()).output().unwrap();
+    let output = web_command(&lab, base, &["--replay", log]).stdin(Stdio::null()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]
 fn web_rejects_base_port_that_is_too_high() {
-    let lab = Lab::prepare(3, &[]);
-    let output = command(&lab, 65_534, &[]).stdin(Stdio::null()).output().unwrap();
+    let lab = LabCluster::new_stopped(3, &[]);
+    let output = web_command(&lab, 65_534, &[]).stdin(Stdio::null()).output().unwrap();
     assert_eq!(output.status.code(), Some(2), "node 3 would have port 65536");
 }
 
 #[test]
 fn web_exits_when_stdin_closes() {
-    let lab = Lab::prepare(3, &[]);
-    let mut child = command(&lab, free_ports(3), &[]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let lab = LabCluster::new_stopped(3, &[]);
+    let mut child = web_command(&lab, free_ports(3), &[]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut first_bytes = [0; 9];
     child.stdout.as_mut().unwrap().read_exact(&mut first_bytes).unwrap();
     drop(child.stdin.take());
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     while child.try_wait().unwrap().is_none() {
         assert!(Instant::now() < deadline, "`client web` did not exit");
         thread::sleep(Duration::from_millis(10));
@@ -320,8 +326,8 @@ fn web_exits_when_stdin_closes() {
 
 #[test]
 fn body_may_start_with_byte_order_mark() {
-    let lab = Lab::start(1);
-    let web = Web::start(&lab, &[]);
+    let lab = LabCluster::start(1);
+    let web = WebServer::start(&lab, &[]);
     let body = "\u{feff}{\"type\": \"APPEND\", \"value\": \"Jürgen 🦀\"}\r\n";
     let utf16 = |to_bytes: fn(u16) -> [u8; 2]| body.encode_utf16().flat_map(to_bytes).collect::<Vec<u8>>();
     let truncated = utf16(u16::to_le_bytes).split_last().unwrap().1.to_vec();
@@ -333,26 +339,26 @@ fn body_may_start_with_byte_order_mark() {
              Connection: close\r\n\r\n",
             body.len()
         );
-        let response = web.raw(1, &[head.as_bytes(), &body].concat());
+        let response = web.send_raw(1, &[head.as_bytes(), &body].concat());
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response}");
     }
-    assert_eq!(web.get(1, "/keys/a").expect(200).body.matches("\"Jürgen 🦀\"").count(), 3);
+    assert_eq!(web.get(1, "/keys/a").expect_status(200).body.matches("\"Jürgen 🦀\"").count(), 3);
 }
 
 /// `PRE_VOTE=off` also disables check-quorum, so the leader does not step down. Its followers stay connected, but hold
 /// back their replies.
 #[test]
 fn leader_without_replies_from_majority_reports_no_quorum() {
-    let lab = Lab::start_with(3, &[("PRE_VOTE", "off"), ("ELECTION_TIMEOUT_MS", "1200-2000")]);
-    let (leader, web) = (lab.wait_for_leader(), Web::start(&lab, &[]));
-    assert_eq!(lab.ask(leader, "timers").unwrap(), ["timers election-timeout-ms=1200-2000"]);
-    for follower in lab.others(leader) {
+    let lab = LabCluster::start_with(3, &[("PRE_VOTE", "off"), ("ELECTION_TIMEOUT_MS", "1200-2000")]);
+    let (leader, web) = (lab.wait_for_leader(), WebServer::start(&lab, &[]));
+    assert_eq!(lab.request(leader, "timers").unwrap(), ["timers election-timeout-ms=1200-2000"]);
+    for follower in lab.other_nodes(leader) {
         for fault in ["timer off".to_string(), format!("hold {leader}")] {
-            assert_eq!(lab.fault(follower, &fault).unwrap(), "ok fault");
+            assert_eq!(lab.inject_fault(follower, &fault).unwrap(), "ok fault");
         }
     }
     let seconds: f64 = lab.wait_until("the leader reports connections but no quorum", || {
-        let explanation = web.get(leader, "/admin/status/explain").expect(200).body;
+        let explanation = web.get(leader, "/admin/status/explain").expect_status(200).body;
         explanation.split_once("but it has not heard from a majority for ")?.1.split(' ').next()?.parse().ok()
     });
     assert!(seconds >= 1.2, "{seconds}");

@@ -5,11 +5,11 @@ use std::process::{Output, Stdio};
 use raft_lab::event::mark::Mark;
 use raft_lab::event::paint::RESET;
 
-use crate::common::{Lab, clean_command, program};
+use crate::common::{LabCluster, binary_path, clean_command};
 
 /// Runs `node` with only these arguments and variables, and with an empty standard input.
 fn run_node(args: &[&str], environment: &[(&str, &str)]) -> Output {
-    let mut command = clean_command(program("node"));
+    let mut command = clean_command(binary_path("node"));
     command.args(args).envs(environment.iter().copied()).stdin(Stdio::null());
     command.output().unwrap_or_else(|error| panic!("cannot run the node: {error}"))
 }
@@ -85,7 +85,7 @@ fn non_utf8_setting_is_rejected() {
 
     let latin1 = OsStr::from_bytes(b"d\xe9");
     for (flag, variable) in [(Some("--data-dir"), None), (None, Some("DATA_DIR"))] {
-        let mut command = clean_command(program("node"));
+        let mut command = clean_command(binary_path("node"));
         command.arg("1").stdin(Stdio::null()).current_dir(std::env::temp_dir());
         if let Some(flag) = flag {
             command.arg(flag).arg(latin1);
@@ -140,7 +140,7 @@ fn version_flag_prints_version() {
 /// The other tests rely on `--stop-with-stdin` to avoid orphaned nodes.
 #[test]
 fn node_exits_when_stdin_closes() {
-    let mut lab = Lab::start(1);
+    let mut lab = LabCluster::start(1);
     lab.append("it runs");
     assert_eq!(lab.stop(1).code(), Some(0));
 }
@@ -150,14 +150,14 @@ fn node_exits_when_stdin_closes() {
 #[test]
 fn marks_off_affects_only_standard_output() -> std::io::Result<()> {
     for color in ["never", "always"] {
-        let lab = Lab::start_with(1, &[("MARKS", "off"), ("COLOR", color)]);
+        let lab = LabCluster::start_with(1, &[("MARKS", "off"), ("COLOR", color)]);
         lab.append("looks like #17zena");
-        lab.wait_for_lines(1, "looks like", 2);
-        let mut watcher = lab.open(1);
+        lab.wait_for_log_lines(1, "looks like", 2);
+        let mut watcher = lab.connect_or_fail(1);
         watcher.send("watch past marks")?;
-        watcher.line()?;
-        for printed in lab.marked_lines(1) {
-            let watched = watcher.line()?;
+        watcher.read_line()?;
+        for printed in lab.marked_log_lines(1) {
+            let watched = watcher.read_line()?;
             let (text, _) = Mark::split(&watched).expect("a watched line has a mark");
             let (before, after) = printed.split_once(text).expect(&printed);
             assert_eq!(after, if before.is_empty() { "" } else { RESET }, "{printed:?}");

@@ -9,7 +9,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use crate::common::{Lab, PATIENCE};
+use crate::common::{LabCluster, TEST_TIMEOUT};
 use raft_lab::event::Fact;
 use raft_lab::types::{NodeId, Role};
 use raft_lab::verify::logs::LogReader;
@@ -52,8 +52,8 @@ fn forward(mut from: TcpStream, mut to: TcpStream, chunk_size: impl Fn() -> usiz
 }
 
 /// Returns the log lines in which the node became a pre-candidate or stepped down as leader.
-fn election_lines(lab: &Lab, node: usize) -> Vec<String> {
-    lab.lines(node)
+fn election_lines(lab: &LabCluster, node: usize) -> Vec<String> {
+    lab.log_lines(node)
         .into_iter()
         .filter(|line| line.contains("-> pre-candidate") || line.contains("leader -> "))
         .collect()
@@ -62,13 +62,13 @@ fn election_lines(lab: &Lab, node: usize) -> Vec<String> {
 #[test]
 #[ignore = "long"]
 fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
-    let mut lab = Lab::prepare(3, &[]);
+    let mut lab = LabCluster::new_stopped(3, &[]);
     let rate = Arc::new(AtomicU64::new(u64::MAX));
     let proxy = start_slow_proxy(lab.address(3), &rate)?;
     for node in [1, 2] {
-        let mut command = lab.command(node);
-        command.env("PEERS", lab.peers().replace(&lab.address(3).to_string(), &proxy.to_string()));
-        lab.start_as(node, command);
+        let mut command = lab.node_command(node);
+        command.env("PEERS", lab.peer_list().replace(&lab.address(3).to_string(), &proxy.to_string()));
+        lab.start_node_with(node, command);
     }
     let leader = lab.wait_for_leader();
     let text = "x".repeat(60_000);
@@ -87,30 +87,30 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
     let mut client = lab.connect(leader)?;
     client.send(&vec![format!("append \"{text}\""); 8].join("\n"))?;
     for _ in 0..8 {
-        let reply = client.line()?;
-        assert!(reply.starts_with("ok "), "{reply}\n{}", lab.story());
+        let reply = client.read_line()?;
+        assert!(reply.starts_with("ok "), "{reply}\n{}", lab.recent_output());
     }
-    assert_eq!(lab.status(leader).map(|status| (status.role, status.term)), before, "{}", lab.story());
+    assert_eq!(lab.status(leader).map(|status| (status.role, status.term)), before, "{}", lab.recent_output());
     assert_eq!(before.map(|(role, _)| role), Some(Role::Leader));
     assert_eq!(
         election_lines(&lab, 3).len() + election_lines(&lab, leader).len(),
         election_lines_before,
         "{}",
-        lab.story()
+        lab.recent_output()
     );
-    assert_eq!(election_lines(&lab, 3), Vec::<String>::new(), "{}", lab.story());
+    assert_eq!(election_lines(&lab, 3), Vec::<String>::new(), "{}", lab.recent_output());
     Ok(())
 }
 
 #[test]
 fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
-    let mut lab = Lab::prepare(3, &[]);
+    let mut lab = LabCluster::new_stopped(3, &[]);
     // All three nodes write to one pipe, as they would to a shared terminal.
     let (reader, writer) = io::pipe()?;
     for node in 1..=3 {
-        let mut command = lab.command(node);
+        let mut command = lab.node_command(node);
         command.stdout(Stdio::from(writer.try_clone()?));
-        lab.start_as(node, command);
+        lab.start_node_with(node, command);
     }
     drop(writer);
     let leader = lab.wait_for_leader();
@@ -121,7 +121,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     let terms: Vec<_> = (1..=3).map(|node| lab.status(node).map(|status| status.term)).collect();
     // A node must tolerate blocked output for longer than the election timeout.
     thread::sleep(Duration::from_millis(1500));
-    (1..=3).for_each(|node| assert_eq!(lab.ended(node), None, "{:?}", lab.errors(node)));
+    (1..=3).for_each(|node| assert_eq!(lab.exit_status(node), None, "{:?}", lab.stderr_lines(node)));
     assert_eq!((1..=3).map(|node| lab.status(node).map(|status| status.term)).collect::<Vec<_>>(), terms);
 
     // The time for which a process is paused must not count as blocked output.
@@ -132,14 +132,14 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
         lab.resume_all(&[1, 2, 3]);
     }
     lab.append("after the stop");
-    (1..=3).for_each(|node| assert_eq!(lab.ended(node), None, "{:?}", lab.errors(node)));
+    (1..=3).for_each(|node| assert_eq!(lab.exit_status(node), None, "{:?}", lab.stderr_lines(node)));
 
     // Read the pipe now. No line may be missing.
     let (sender, lines) = mpsc::channel();
     thread::spawn(move || BufReader::new(reader).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
     let (mut text, mut commits) = (String::new(), 0);
     while commits < 3 {
-        let line = lines.recv_timeout(PATIENCE).expect("each node logs the last commit");
+        let line = lines.recv_timeout(TEST_TIMEOUT).expect("each node logs the last commit");
         commits += usize::from(line.contains(" COMMIT ") && line.contains("after the stop"));
         text += &(line + "\n");
     }

@@ -6,15 +6,15 @@ use std::process::Stdio;
 use std::thread;
 use std::time::Duration;
 
-use crate::common::played::{client, command, nobody, text};
-use crate::common::web::Web;
-use crate::common::{Lab, PATIENCE};
+use crate::common::played::{client_command, run_client, unused_address, utf8};
+use crate::common::web::WebServer;
+use crate::common::{LabCluster, TEST_TIMEOUT};
 
 const CHUNKS_PER_SECOND: usize = 10;
 
 /// Starts a proxy for node 1, and returns its address. Each connection waits for `delay`, as with a slow name server,
 /// and then forwards `bytes_per_second` in each direction.
-fn start_slow_proxy(lab: &Lab, delay: Duration, bytes_per_second: usize) -> String {
+fn start_slow_proxy(lab: &LabCluster, delay: Duration, bytes_per_second: usize) -> String {
     let (listener, node) = (TcpListener::bind("127.0.0.1:0").unwrap(), lab.address(1));
     let address = listener.local_addr().unwrap().to_string();
     let forward = move |mut from: TcpStream, mut to: TcpStream| {
@@ -42,15 +42,15 @@ fn start_slow_proxy(lab: &Lab, delay: Duration, bytes_per_second: usize) -> Stri
 #[test]
 #[ignore = "long"]
 fn commands_work_if_connecting_takes_four_seconds() {
-    let lab = Lab::start(1);
+    let lab = LabCluster::start(1);
     lab.append("first");
     let proxy = start_slow_proxy(&lab, Duration::from_secs(4), 10_000_000);
     // The second address fails at once. The client must still wait for the first.
-    let addresses = format!("{proxy},{}", nobody());
-    let web = Web::start_at(&addresses, 2, &["--timeout", "20"]);
+    let addresses = format!("{proxy},{}", unused_address());
+    let web = WebServer::start_for_cluster(&addresses, 2, &["--timeout", "20"]);
     let assert_output_contains = |arguments: &[&str], part: &str| {
-        let output = client(&[&addresses], arguments);
-        assert!(output.status.success() && text(&output.stdout).contains(part), "{arguments:?}: {output:?}");
+        let output = run_client(&[&addresses], arguments);
+        assert!(output.status.success() && utf8(&output.stdout).contains(part), "{arguments:?}: {output:?}");
     };
     thread::scope(|scope| {
         scope.spawn(|| assert_output_contains(&["status", "--json"], "\"faults\":[]"));
@@ -58,13 +58,13 @@ fn commands_work_if_connecting_takes_four_seconds() {
         scope.spawn(|| assert_output_contains(&["log", "--stale"], "first"));
         scope.spawn(|| assert_output_contains(&["fault", "1", "heal"], ""));
         for path in ["/keys/log", "/admin/status"] {
-            scope.spawn(|| web.get(1, path).expect(200));
+            scope.spawn(|| web.get(1, path).expect_status(200));
         }
         let mut watch =
-            command(&[&addresses], &["watch"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+            client_command(&[&addresses], &["watch"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
         let line = scope.spawn(move || lines.next());
-        for _ in 0..PATIENCE.as_secs() {
+        for _ in 0..TEST_TIMEOUT.as_secs() {
             if !line.is_finished() {
                 lab.append("for watch");
                 thread::sleep(Duration::from_secs(1));
@@ -80,13 +80,15 @@ fn commands_work_if_connecting_takes_four_seconds() {
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
 fn long_strings_pass_low_bandwidth_link() {
-    let (lab, string) = (Lab::start(1), "x".repeat(60_000));
+    let (lab, string) = (LabCluster::start(1), "x".repeat(60_000));
     let proxy = start_slow_proxy(&lab, Duration::ZERO, 12_000);
     let lines: String = (0..3).map(|_| format!("{} \"{string}\"\n", lab.append(&string))).collect();
     thread::scope(|scope| {
-        scope.spawn(|| crate::common::played::done(&client(&[&proxy], &["--timeout", "4", "log"]), &lines));
-        let output = client(&[&proxy], &["put", "a", &string]);
-        assert!(output.status.success(), "{}", text(&output.stderr));
+        scope.spawn(|| {
+            crate::common::played::assert_success(&run_client(&[&proxy], &["--timeout", "4", "log"]), &lines)
+        });
+        let output = run_client(&[&proxy], &["put", "a", &string]);
+        assert!(output.status.success(), "{}", utf8(&output.stderr));
     });
 }
 
@@ -95,10 +97,10 @@ fn long_strings_pass_low_bandwidth_link() {
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
 fn long_requests_between_short_ones_are_rarely_resent() {
-    let (lab, string) = (Lab::start(1), "x".repeat(60_000));
+    let (lab, string) = (LabCluster::start(1), "x".repeat(60_000));
     let (proxy, before) = (start_slow_proxy(&lab, Duration::ZERO, 15_000), lab.append("first").index);
-    let output = client(&[&proxy], &["append", &string, "a", &string, "b", &string, "c", &string]);
-    assert!(output.status.success(), "{}", text(&output.stderr));
+    let output = run_client(&[&proxy], &["append", &string, "a", &string, "b", &string, "c", &string]);
+    assert!(output.status.success(), "{}", utf8(&output.stderr));
     // Some of the 7 strings get a second entry. The client abandons its first connection, but the proxy still delivers
     // some of the requests that were sent on it.
     let entries = lab.status(1).unwrap().last.index - before;

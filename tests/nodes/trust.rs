@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::Stdio;
 
-use crate::common::{Lab, TempDir, free_port, played};
+use crate::common::{LabCluster, TempDir, free_port, played};
 
 /// These timers make unplanned elections unlikely. One test checks that the term and the leader do not change.
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
@@ -12,36 +12,36 @@ const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTB
 /// The second process has its own data directory and port, so its handshake contains a different disk id.
 #[test]
 fn leader_reports_two_processes_with_same_node_id() {
-    let lab = Lab::start_with(3, &TIMERS);
+    let lab = LabCluster::start_with(3, &TIMERS);
     lab.append("a");
-    lab.wait_for_trust();
+    lab.wait_until_all_trusted();
     let leader = lab.wait_for_leader();
     let follower = leader % 3 + 1;
     let term_and_leader = || lab.status(leader).map(|status| (status.term, status.leader));
     let before = term_and_leader();
     let dir = TempDir::new();
-    let mut command = lab.command(follower);
+    let mut command = lab.node_command(follower);
     command.env("DATA_DIR", dir.path()).env("LISTEN", format!("127.0.0.1:{}", free_port()));
     let mut process = command.stdout(Stdio::null()).spawn().unwrap_or_else(|error| panic!("{error}"));
     let expected = format!("two processes claim to be node_{follower}");
-    lab.wait_for_lines(leader, &expected, 1);
+    lab.wait_for_log_lines(leader, &expected, 1);
     (0..20).for_each(|number| _ = lab.append(&format!("string {number}")));
-    let lines = lab.lines_with(leader, &expected);
+    let lines = lab.log_lines_with(leader, &expected);
     let _ = process.kill().and_then(|()| process.wait());
     assert_eq!(lines[0].matches(" at 127.0.0.1:").count(), 2, "expected both addresses in: {}", lines[0]);
-    assert!(lines.len() <= 4, "the error was logged {} times\n{}", lines.len(), lab.story());
-    assert_eq!(term_and_leader(), before, "{}", lab.story());
-    lab.wait_for_trust();
+    assert!(lines.len() <= 4, "the error was logged {} times\n{}", lines.len(), lab.recent_output());
+    assert_eq!(term_and_leader(), before, "{}", lab.recent_output());
+    lab.wait_until_all_trusted();
 }
 
 /// If two of three disks are lost, `readmit` fails. The error messages must advise restoring an old data directory.
 #[test]
 fn recovery_from_two_lost_disks_needs_one_old_disk() {
-    let mut lab = Lab::start_with(3, &TIMERS);
+    let mut lab = LabCluster::start_with(3, &TIMERS);
     lab.append("a");
-    lab.wait_for_trust();
+    lab.wait_until_all_trusted();
     let survivor = lab.wait_for_leader();
-    let wiped = lab.others(survivor);
+    let wiped = lab.other_nodes(survivor);
     for node in &wiped {
         lab.kill(*node);
         fs::rename(lab.data_dir(*node), lab.data_dir(*node).with_extension("kept")).unwrap_or_else(|e| panic!("{e}"));
@@ -49,18 +49,18 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
     wiped.iter().for_each(|node| lab.start_node(*node));
     let help = "restore the old data directory of";
     lab.wait_until("the survivor logs help for both nodes", || {
-        let errors = lab.lines_with(survivor, " ERROR ");
+        let errors = lab.log_lines_with(survivor, " ERROR ");
         let has_help = |event_text: String| errors.iter().any(|line| line.contains(help) && line.contains(&event_text));
         wiped.iter().all(|node| has_help(format!("node_{node} connected"))).then_some(())
     });
-    let status = played::client(&[&lab.peers()], &["status"]);
-    let stdout = played::text(&status.stdout);
+    let status = played::run_client(&[&lab.peer_list()], &["status"]);
+    let stdout = played::utf8(&status.stdout);
     for node in &wiped {
         let row = format!("\nnode_{node} has a new disk, like most nodes, and is not trusted; ");
         assert!(stdout.contains(&row), "{stdout}");
     }
     assert_eq!(stdout.matches(help).count(), 2, "{stdout}");
-    let reply = lab.ask(survivor, &format!("readmit node_{}", wiped[0])).unwrap_or_default();
+    let reply = lab.request(survivor, &format!("readmit node_{}", wiped[0])).unwrap_or_default();
     assert!(reply.iter().any(|line| line.starts_with("error cannot-readmit ")), "{reply:?}");
     // Restore the old disk of one node, and readmit the other node.
     lab.kill(wiped[0]);
@@ -71,22 +71,22 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
     lab.readmit(wiped[1]);
     lab.append("b");
     assert_eq!(lab.wait_for_equal_logs().len(), 2);
-    lab.wait_for_trust();
-    lab.judge();
+    lab.wait_until_all_trusted();
+    lab.assert_no_violations();
 }
 
 #[test]
 #[cfg(unix)] // signals
 fn failed_append_lists_paused_and_untrusted_nodes() {
-    let mut lab = Lab::start_with(3, &TIMERS);
-    lab.wait_for_trust();
-    let append = |lab: &Lab| played::client(&[&lab.peers()], &["--timeout=2", "append", "x"]);
+    let mut lab = LabCluster::start_with(3, &TIMERS);
+    lab.wait_until_all_trusted();
+    let append = |lab: &LabCluster| played::run_client(&[&lab.peer_list()], &["--timeout=2", "append", "x"]);
     [2, 3].into_iter().for_each(|node| lab.pause(node));
-    played::gave_up(&append(&lab), &["If node_2 and node_3 are paused, "]);
+    played::assert_gave_up(&append(&lab), &["If node_2 and node_3 are paused, "]);
 
     [2, 3].into_iter().for_each(|node| lab.kill(node));
     fs::remove_dir_all(lab.data_dir(2)).unwrap();
     lab.start_node(2);
-    lab.wait_for_lines(1, "node_2 connected with unknown disk", 1);
-    played::gave_up(&append(&lab), &["help: node_2 is not trusted; ", "If node_3 is stopped, type `start 3`"]);
+    lab.wait_for_log_lines(1, "node_2 connected with unknown disk", 1);
+    played::assert_gave_up(&append(&lab), &["help: node_2 is not trusted; ", "If node_3 is stopped, type `start 3`"]);
 }

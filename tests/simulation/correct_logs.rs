@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::marked::marked;
-use super::released::released;
+use super::marked::add_marks;
+use super::released::format_as_old_release;
 use crate::effort::case_count;
 use crate::event::mark::Mark;
 use crate::text::random::Random;
@@ -235,7 +235,7 @@ fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> boo
         let hour = (hour.parse::<u64>().unwrap() + if is_ahead(number, line) { hours } else { 0 }) % 24;
         format!("{hour:02}:{rest}\n")
     };
-    vec![marked(&lines.iter().enumerate().map(shift_line).collect::<String>())]
+    vec![add_marks(&lines.iter().enumerate().map(shift_line).collect::<String>())]
 }
 
 /// Checks the files like one call of `client verify`. Returns the runs, or an error if the result is not `expected`.
@@ -343,7 +343,7 @@ fn output_of_old_release_passes() {
 fn output_converted_to_old_format_passes() {
     for run in RUNS {
         let events = run.lines().filter_map(|line| Mark::strip(strip_compose_prefix(line)).parse().ok());
-        let text: String = events.map(|event| released(&event)).collect();
+        let text: String = events.map(|event| format_as_old_release(&event)).collect();
         assert_eq!(text.lines().count(), node_lines(run).len());
         assert_verifies(&[text], Pass, "converted to the old format");
     }

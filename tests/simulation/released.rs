@@ -3,7 +3,7 @@
 use raft_lab::event::{Event, Fact};
 
 /// Formats the event without disk ids, and without the line number and checksum that later versions append.
-pub fn released(event: &Event) -> String {
+pub fn format_as_old_release(event: &Event) -> String {
     let mut event = event.clone();
     if let Fact::Start { disk, .. } | Fact::Peer { disk, .. } = &mut event.fact {
         *disk = None;

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::WINDOW;
 
-use crate::net::writer::{Resume, Writer, summary};
+use crate::net::writer::{ResumeToken, Writer, format_committed};
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, ProgressLine, print, report};
+use crate::terminal::output::{Failure, ProgressLine, print, print_stderr};
 use input::{Input, LineFormat, append_change, read_lines};
 use resume::ResumeCheck;
 
@@ -48,11 +48,11 @@ strings may still be committed. TEXT is UTF-8, up to 65536 bytes. If it starts
 with --, put the argument -- before it.
 ",
     flags: &[("--key", Some("KEY")), ("--node", Some("N")), ("--quoted", None), ("--resume", Some("SESSION"))],
-    run: Action::WithCluster(run),
+    action: Action::WithCluster(run),
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    let (key, texts) = (arguments.value("--key"), &arguments.words[..]);
+    let (key, texts) = (arguments.value("--key"), &arguments.positional[..]);
     let usage_error = |message: &str| Err(Failure::Usage(message.to_string()));
     let writer = Writer::from_arguments(options, arguments)?;
     // After the `--` separator, `-` is an ordinary string and does not mean standard input.
@@ -77,9 +77,10 @@ fn append_lines(mut writer: Writer, key: Option<&str>, arguments: &Arguments) ->
     let resume = arguments.value("--resume").map(|value| {
         let message =
             || format!("--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {value:?}");
-        Resume::parse(value).ok_or_else(|| Failure::Usage(message()))
+        ResumeToken::parse(value).ok_or_else(|| Failure::Usage(message()))
     });
-    writer.on_session = Some(|token| report(format_args!("client: if this is cut off, go on with --resume {token}\n")));
+    writer.on_session_opened =
+        Some(|token| print_stderr(format_args!("client: if this is cut off, go on with --resume {token}\n")));
     let resume = resume.transpose()?;
     let format = match (arguments.has("--quoted"), key) {
         (false, _) => LineFormat::Plain,
@@ -117,18 +118,18 @@ fn write_pipelined(
         if input_result.is_ok() && output_result.is_ok() && !check.as_ref().is_some_and(ResumeCheck::is_replaying) {
             input_result = fill_window(&mut writer, changes);
         }
-        if writer.pending() == 0 {
+        if writer.pending_count() == 0 {
             break input_result;
         }
         let mut committed = Vec::new();
         let step_result = match &mut check {
             Some(check) => check.advance(&mut writer, &mut committed),
-            None => writer.advance(&mut committed),
+            None => writer.wait_for_commits(&mut committed),
         };
         count += committed.len();
         progress.clear();
         if output_result.is_ok() {
-            output_result = print(&summary(&committed));
+            output_result = print(&format_committed(&committed));
         }
         if output_result.is_err() {
             unprinted.append(&mut committed);
@@ -139,7 +140,9 @@ fn write_pipelined(
         }
     };
     if result.is_ok() && count == 0 {
-        report("client: nothing was appended: no new lines on standard input (docker exec and docker run need -i)\n");
+        print_stderr(
+            "client: nothing was appended: no new lines on standard input (docker exec and docker run need -i)\n",
+        );
     }
     progress.finish(format_args!("{count} appended in {:.1} s", started_at.elapsed().as_secs_f64()));
     let Err(output_error) = output_result else { return result };
@@ -163,14 +166,14 @@ pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) 
         Failure::OutputClosed => (u8::from(!all_appended), "standard output was closed"),
         other => (1, other.message()),
     };
-    report(format_args!("client: {cause}\n{details}\n"));
-    Failure::Reported(code)
+    print_stderr(format_args!("client: {cause}\n{details}\n"));
+    Failure::AlreadyReported(code)
 }
 
 /// Queues changes until [`WINDOW`] requests are pending. Blocks on the input only if no request is pending.
 fn fill_window(writer: &mut Writer, changes: &Input) -> Result<(), Failure> {
-    while writer.pending() < WINDOW {
-        let next = match writer.pending() {
+    while writer.pending_count() < WINDOW {
+        let next = match writer.pending_count() {
             0 => changes.recv().ok(),
             _ => changes.try_recv().ok(),
         };

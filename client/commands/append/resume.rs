@@ -16,8 +16,8 @@ use raft_lab::wire::client::{Answer, Request};
 
 use super::input::{Input, REST_NOT_APPENDED};
 use crate::net::leader::ClusterConnection;
-use crate::net::writer::{Resume, Writer};
-use crate::terminal::output::{Failure, report};
+use crate::net::writer::{ResumeToken, Writer};
+use crate::terminal::output::{Failure, print_stderr};
 
 pub struct ResumeCheck {
     leader: ClusterConnection,
@@ -44,10 +44,10 @@ enum Comparison {
 impl ResumeCheck {
     /// Resumes the session, and consumes the lines of `input` that are already appended. The most recent of these lines
     /// are queued in `writer` again, because the interrupted command may not have printed their replies.
-    pub fn start(writer: &mut Writer, token: Resume, key: Option<&str>, input: &Input) -> Result<Self, Failure> {
+    pub fn start(writer: &mut Writer, token: ResumeToken, key: Option<&str>, input: &Input) -> Result<Self, Failure> {
         let (skipped, appended) = writer.resume(token)?;
         if skipped > 0 {
-            report(format_args!("client: skipping the first {skipped} lines, which are already appended\n"));
+            print_stderr(format_args!("client: skipping the first {skipped} lines, which are already appended\n"));
         }
         let (leader, key) = (writer.new_connection(), key.filter(|key| *key != LOG_KEY).map(Arc::from));
         let mut check = Self { leader, key, appended, checked: skipped, log_page: VecDeque::new(), has_warned: false };
@@ -79,17 +79,17 @@ impl ResumeCheck {
         self.checked < self.appended
     }
 
-    /// Like [`Writer::advance`], but waits for all replies, and adds the changes to `committed` only if they pass the
-    /// check.
+    /// Like [`Writer::wait_for_commits`], but waits for all replies, and adds the changes to `committed` only if they
+    /// pass the check.
     pub fn advance(&mut self, writer: &mut Writer, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
         let (mut answered, mut result) = (Vec::new(), Ok(()));
-        let (first, last) = (self.checked + 1, self.checked + writer.pending() as u64);
-        while result.is_ok() && writer.pending() > 0 {
-            result = writer.advance(&mut answered);
+        let (first, last) = (self.checked + 1, self.checked + writer.pending_count() as u64);
+        while result.is_ok() && writer.pending_count() > 0 {
+            result = writer.wait_for_commits(&mut answered);
         }
         let unconfirmed_error = |reason: &str| {
             if let Err(failure) = &result {
-                report(format_args!("client: {}\n", failure.message()));
+                print_stderr(format_args!("client: {}\n", failure.message()));
             }
             Failure::Failed(format!("--resume: the input was sent through line {last}, but {reason}"))
         };
@@ -106,7 +106,7 @@ impl ResumeCheck {
                     )),
                 });
             }
-            Comparison::Unknown if !std::mem::replace(&mut self.has_warned, true) => report(
+            Comparison::Unknown if !std::mem::replace(&mut self.has_warned, true) => print_stderr(
                 "client: some lines cannot be compared with their entries, because the data may have changed since; \
                  their ok assumes the same input and --key\n",
             ),

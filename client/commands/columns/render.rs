@@ -8,7 +8,7 @@ use super::table::{Roles, Row, Table};
 use super::time;
 use crate::terminal::output::Failure;
 use crate::terminal::palette;
-use crate::terminal::width::{columns_of, wrap};
+use crate::terminal::width::{display_width, wrap};
 
 /// The width of the time column, including its trailing space, in characters.
 const TIME_WIDTH: usize = 13;
@@ -132,7 +132,7 @@ impl Renderer {
                     self.push_idle_cell(*role);
                     continue;
                 }
-                let padding = " ".repeat(self.column_width - 2 - columns_of(segment));
+                let padding = " ".repeat(self.column_width - 2 - display_width(segment));
                 let lifeline = self.paint(role_color, &lifeline(event.role).to_string());
                 // The event's style (bold, dim or red) is applied on top of the role's colour.
                 let segment = self.paint(&format!("{role_color}{style}"), segment);
@@ -155,5 +155,5 @@ fn lifeline(role: Role) -> char {
 }
 
 fn pad(text: &str, width: usize) -> String {
-    format!("{text}{}", " ".repeat(width.saturating_sub(columns_of(text))))
+    format!("{text}{}", " ".repeat(width.saturating_sub(display_width(text))))
 }

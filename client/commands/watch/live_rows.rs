@@ -12,7 +12,7 @@ use super::story_faults::{StoryFaults, fault_of};
 use crate::net::faults::join_nodes;
 use crate::net::feed::WatchedLine;
 use crate::terminal::screen::Screen;
-use crate::terminal::width::{columns_of, wrap};
+use crate::terminal::width::{display_width, wrap};
 
 /// The width of the time column, including its trailing space, in characters: `12:00:07 `.
 const TIME_WIDTH: usize = 9;
@@ -107,10 +107,10 @@ impl LiveRows {
         let heartbeats = self.rows.heartbeats().iter().map(|group| (&group.event, heartbeats_text(group)));
         let groups = faults.into_iter().chain(heartbeats).map(|(event, row_text)| {
             let text = wrap(&row_text, width - TIME_WIDTH).swap_remove(0);
-            (TIME_WIDTH + columns_of(&text), self.with_time(event, &text))
+            (TIME_WIDTH + display_width(&text), self.with_time(event, &text))
         });
         let footer = self.footer.iter().map(|footer| wrap(&format!("-- {footer}"), width).swap_remove(0));
-        groups.chain(footer.map(|text| (columns_of(&text), text + "\n"))).collect()
+        groups.chain(footer.map(|text| (display_width(&text), text + "\n"))).collect()
     }
 
     fn with_time(&self, event: &Event, row_text: &str) -> String {

@@ -22,7 +22,7 @@ use raft_lab::types::NodeId;
 use crate::net::feed::{self, FeedItem, WatchedLine, receive_batch};
 use crate::net::throttle::{self, Throttle};
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, report};
+use crate::terminal::output::{Failure, print_stderr};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
 pub use live_rows::LiveRows;
@@ -51,7 +51,7 @@ Options:
                     are restarted from now on; obeys COLOR=always and MARKS=off
 ",
     flags: &[("--no-heartbeats", None), ("--restarted", None)],
-    run: Action::WithCluster(run),
+    action: Action::WithCluster(run),
 };
 
 /// The maximum number of lines waiting to be printed. When the queue is full, further lines stay in the socket buffers,
@@ -65,12 +65,12 @@ const HISTORY_TIMEOUT: Duration = Duration::from_millis(1500);
 const SLOW_PIPE_THRESHOLD: Duration = Duration::from_secs(3);
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    arguments.expect_no_words("watch")?;
+    arguments.expect_no_positional("watch")?;
     let (sender, incoming) = sync_channel(QUEUE_CAPACITY);
     let only_restarted = arguments.has("--restarted");
     match only_restarted {
         true => restarts::watch(&options.cluster, &sender)?,
-        false => feed::watch(options.cluster.members(), false, &sender)?,
+        false => feed::watch_nodes(options.cluster.members(), false, &sender)?,
     }
     drop(sender);
     // A terminal gets short rows. A pipe or file gets the full log lines.
@@ -108,7 +108,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         {
             match &mut rows {
                 Some(rows) => rows.push_message(&throttle::skipped_notice(count)),
-                None => report(format!("-- {}\n", throttle::skipped_notice(count))),
+                None => print_stderr(format!("-- {}\n", throttle::skipped_notice(count))),
             }
         }
         if omits_marks {
@@ -128,7 +128,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         }
         let elapsed = throttle.print(&text)?;
         print_time = if is_lagging { print_time + elapsed } else { Duration::ZERO };
-        report(notices);
+        print_stderr(notices);
     }
     Ok(())
 }
@@ -165,7 +165,7 @@ fn receive_until_quiet(receiver: &Receiver<FeedItem>) -> Vec<FeedItem> {
     let mut items = Vec::new();
     for _ in 0..MAX_HOLD_BACK_ROUNDS {
         let previous_len = items.len();
-        thread::sleep(2 * feed::RETRY_DELAY);
+        thread::sleep(2 * feed::RECONNECT_DELAY);
         items.extend(receiver.try_iter().take(QUEUE_CAPACITY));
         if items.len() == previous_len || items.len() >= feed::MAX_BATCH_LEN {
             break;

@@ -19,7 +19,7 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
 
 use crate::net::connection::Connection;
-use crate::net::feed::{self, FeedItem, IDLE_TIMEOUT, RETRY_DELAY, WatchedLine};
+use crate::net::feed::{self, FeedItem, IDLE_TIMEOUT, RECONNECT_DELAY, WatchedLine};
 use crate::net::thread::start_thread;
 use crate::terminal::output::{Failure, print_line};
 
@@ -66,7 +66,7 @@ fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
                 && query_node_id(&mut idle_connection).is_some()
             {}
         }
-        thread::sleep(RETRY_DELAY);
+        thread::sleep(RECONNECT_DELAY);
     }
 }
 

@@ -5,7 +5,7 @@ use super::election::last_election;
 use super::live_rows::LiveRows;
 use crate::net::feed::WatchedLine;
 use crate::terminal::screen::Screen;
-use crate::terminal::width::columns_of;
+use crate::terminal::width::display_width;
 
 /// Log output of three nodes. The leader crashes, a new leader appends a string, and the old leader restarts.
 const SAMPLE_LOG: &str = r#"
@@ -129,7 +129,7 @@ fn leader_crash_and_restart_fit_on_one_screen() {
     let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
     emulate_terminal(&mut screen, &live_rows.render_lines(&parse_lines(SAMPLE_LOG), 80));
     assert_eq!(screen.join("\n") + "\n", EXPECTED_ROWS);
-    assert!(screen.iter().all(|row| columns_of(row) <= 80));
+    assert!(screen.iter().all(|row| display_width(row) <= 80));
     let rows_since_election = screen.iter().skip_while(|row| !row.contains("no heartbeat")).count();
     assert!(rows_since_election < 24, "{rows_since_election} rows and the cursor do not fit on a 24-row screen");
 }

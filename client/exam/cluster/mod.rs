@@ -30,7 +30,7 @@ const PAGE_UPDATES_PER_CHECK: u32 = 20;
 pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error| Failure::Usage(format!("{file}: {error}"));
     let path = path::absolute(file).and_then(|path| fs::read(&path).map(|_| path)).map_err(usage_error)?;
-    let (use_colours, python) = (palette::from_arguments(arguments)?, Python::require("cluster FILE")?);
+    let (use_colours, python) = (palette::parse_color_flag(arguments)?, Python::require("cluster FILE")?);
     let (quit_sender, quit_receiver) = sync_channel(1);
     let quit_on_error = quit_sender.clone();
     let print_output = move |node: NodeId, line: Option<&str>| {

@@ -31,16 +31,20 @@ use submissions::Submissions;
 
 use crate::exam::student::processes::Python;
 use crate::page::browser;
-use crate::terminal::file::{OutputKind, OutputWriter};
+use crate::terminal::file::{OutputFileKind, OutputWriter};
 use crate::terminal::json::Json;
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, print_or_report, worst_exit_code};
+use crate::terminal::output::{Failure, combine_exit_codes, print_stdout_or_stderr};
 
 /// The version of the checks. Increment it with every change that can alter the result for a file.
 const EXAM_VERSION: u32 = 5;
-const CSV_FILE: OutputKind = OutputKind { flag: "--csv", name: "a table of client exam", matches: report::is_exam_csv };
-const PAGE_FILE: OutputKind =
-    OutputKind { flag: "--save", name: "a page of client exam", matches: browser::is_standalone_page };
+const CSV_FILE: OutputFileKind =
+    OutputFileKind { flag: "--csv", description: "a table of client exam", has_expected_format: report::is_exam_csv };
+const PAGE_FILE: OutputFileKind = OutputFileKind {
+    flag: "--save",
+    description: "a page of client exam",
+    has_expected_format: browser::is_standalone_page,
+};
 
 pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     let checks = select_checks(arguments.value("--only"))?;
@@ -48,7 +52,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     arguments.number("--jobs", 1, 100)?;
     let mut csv_writer =
         arguments.value("--csv").map(|name| CSV_FILE.open(name.as_ref())).transpose().map_err(as_usage_error)?;
-    let submissions = Submissions::find(&arguments.words)?;
+    let submissions = Submissions::find(&arguments.positional)?;
     let (paths, python) = (submissions.absolute_paths()?, Python::require("exam")?);
     let pages_dir = arguments.value("--save").map(Path::new);
     if let Some(dir) = pages_dir {
@@ -58,7 +62,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
 
     // If the CSV goes to standard output, the reports go to standard error.
     let csv_on_stdout = csv_writer.as_ref().is_some_and(OutputWriter::is_stdout);
-    let print_report = |text: &str| print_or_report(csv_on_stdout, text);
+    let print_report = |text: &str| print_stdout_or_stderr(csv_on_stdout, text);
     let mut add_row =
         |row: String| csv_writer.as_mut().map_or(Ok(()), |writer| writer.append(&row)).map_err(as_usage_error);
     add_row(report::csv_header(&checks))?;
@@ -87,7 +91,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
         print_report(&format!("\n{} files\n{summary}", exit_codes.len()))?;
     }
     csv_writer.map_or(Ok(()), |mut writer| writer.add_bom().and_then(|()| writer.finish())).map_err(as_usage_error)?;
-    worst_exit_code(&exit_codes)
+    combine_exit_codes(&exit_codes)
 }
 
 /// Writes an HTML page for each failed check that has a story. Returns the report lines that list the paths.

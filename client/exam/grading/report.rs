@@ -9,8 +9,8 @@ use super::result::{CheckError, CheckFailure};
 use crate::exam::csv;
 use crate::stories::link;
 use crate::terminal::container::in_container;
-use crate::terminal::options::is_python;
-use crate::terminal::shell::{quote_word, this_program};
+use crate::terminal::options::is_python_file;
+use crate::terminal::shell::{quote_word, quoted_program_name};
 
 /// The command that runs `client play` in the exam's container, as documented in client/docs/exam.md.
 const CONTAINER_PLAY_COMMAND: &str = "docker run --rm -it --init -p 127.0.0.1:8080:8080 -v \"${PWD}:/files:ro\" --entrypoint client \
@@ -112,9 +112,10 @@ fn format_failures(results: &[CheckOutcome], file: &str) -> String {
 /// Returns the command that replays the story. Returns `None` if the story is empty, or if `client play` would not
 /// recognise the file name as a Python file.
 pub fn replay_command(file: &str, story: &[String]) -> Option<String> {
-    let is_playable = is_python(Path::new(file)) && !story.is_empty();
-    let (file, story) = (quote_word(&escape_file_name(file)), link::address(&story.join("\n")));
-    let program = if in_container() { CONTAINER_PLAY_COMMAND.to_string() } else { format!("{} play", this_program()) };
+    let is_playable = is_python_file(Path::new(file)) && !story.is_empty();
+    let (file, story) = (quote_word(&escape_file_name(file)), link::encode_fragment(&story.join("\n")));
+    let program =
+        if in_container() { CONTAINER_PLAY_COMMAND.to_string() } else { format!("{} play", quoted_program_name()) };
     is_playable.then(|| format!("{program} {file} {story}"))
 }
 

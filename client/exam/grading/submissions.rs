@@ -8,7 +8,7 @@ use std::path::{self, Path, PathBuf};
 use raft_lab::text::plain;
 
 use crate::terminal::container;
-use crate::terminal::options::is_python;
+use crate::terminal::options::is_python_file;
 use crate::terminal::output::Failure;
 
 /// Every node defines this method, so its name distinguishes the node from a student's other files.
@@ -49,7 +49,7 @@ impl Submissions {
             return self.add_file(path.to_owned());
         }
         let DirListing { mut files, dirs: subdirs } = DirListing::read(path)?;
-        files.retain(|file| is_python(file) || is_zip(file));
+        files.retain(|file| is_python_file(file) || is_zip(file));
         let has_py_extension =
             |file: &PathBuf| file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("py"));
         let Some(last_file) = files.last().filter(|_| files.iter().any(has_py_extension)) else {
@@ -143,7 +143,7 @@ impl DirListing {
 
     /// Adds the Python files in this directory to `files`, searching recursively.
     fn add_python_files(self, files: &mut Vec<PathBuf>) -> Result<(), Failure> {
-        files.extend(self.files.into_iter().filter(|file| is_python(file)));
+        files.extend(self.files.into_iter().filter(|file| is_python_file(file)));
         self.dirs.iter().try_for_each(|dir| DirListing::read(dir)?.add_python_files(files))
     }
 }
@@ -161,6 +161,7 @@ fn format_file_list(files: &[PathBuf], dir: &Path) -> String {
 }
 
 fn read_error(path: &Path, error: &io::Error) -> Failure {
-    let reason = container::explain_error_with(error, "To run the exam in a container, see client/docs/exam.md");
+    let reason =
+        container::explain_file_error_with_hint(error, "To run the exam in a container, see client/docs/exam.md");
     Failure::Usage(format!("cannot read {}: {reason}", path.display()))
 }

@@ -11,10 +11,10 @@ use raft_lab::text::shorten;
 use super::mail;
 use crate::exam::csv;
 use crate::stories::PAGE_STORIES;
-use crate::stories::level::{LEVELS, find};
+use crate::stories::level::{LEVELS, find_level};
 use crate::stories::link::{self, INVISIBLE_CHARS, STORY_PREFIX};
-use crate::terminal::output::report;
-use crate::terminal::width::columns_of;
+use crate::terminal::output::print_stderr;
+use crate::terminal::width::display_width;
 
 /// Characters that may surround a link. They are part of neither the link nor the student's name.
 const DELIMITERS: [char; 16] = [' ', '\t', ',', ';', ':', '"', '\'', '<', '>', '(', ')', '[', ']', '|', '=', '\u{a0}'];
@@ -48,9 +48,9 @@ pub fn format_table(text: &str, as_csv: bool) -> String {
         });
         return header + &cells.collect::<String>();
     }
-    let width = rows.iter().map(|row| columns_of(&row.name)).max().unwrap_or_default().min(MAX_NAME_WIDTH);
+    let width = rows.iter().map(|row| display_width(&row.name)).max().unwrap_or_default().min(MAX_NAME_WIDTH);
     let line = |CheckedLink { name, level, result, .. }: &CheckedLink| {
-        format!("{name}{}  {level:<12} {result}\n", " ".repeat(width.saturating_sub(columns_of(name))))
+        format!("{name}{}  {level:<12} {result}\n", " ".repeat(width.saturating_sub(display_width(name))))
     };
     rows.iter().map(line).collect()
 }
@@ -59,7 +59,7 @@ fn check_submission(Submission { name, fragment }: Submission) -> CheckedLink {
     let error_row = |result: String| CheckedLink { name: name.clone(), level: "-", score: None, result };
     let Some(fragment) = fragment else { return error_row("no link".to_string()) };
     let Some(story) = decode_story(&fragment) else { return error_row("the link is damaged".to_string()) };
-    let (level, fewest) = match find(&story) {
+    let (level, fewest) = match find_level(&story) {
         Ok(found) => found,
         Err(reason) => return error_row(reason),
     };
@@ -79,7 +79,7 @@ fn find_submissions(text: &str) -> Vec<Submission> {
     let (lines, is_mail) = (join_wrapped_links(text), mail::has_soft_breaks(text));
     let header = find_header(&lines);
     if let Some(index) = header {
-        report(format_args!("client: skipping the header {}, and any lines above it\n", shorten(&lines[index])));
+        print_stderr(format_args!("client: skipping the header {}, and any lines above it\n", shorten(&lines[index])));
     }
     for line in &lines[header.map_or(0, |index| index + 1)..] {
         let (mut fragments, mut seen) = (Vec::new(), BTreeSet::new());
@@ -165,7 +165,7 @@ fn story_at_end(line: &str) -> Option<String> {
 }
 
 fn decode_story(fragment: &str) -> Option<String> {
-    link::resolve(fragment, &[PAGE_STORIES, LEVELS])
+    link::decode_fragment(fragment, &[PAGE_STORIES, LEVELS])
 }
 
 /// Returns true if the current link format allows this character in a fragment.
@@ -233,7 +233,7 @@ mod tests {
     /// Returns the full URL of the first level with these moves appended.
     fn solution_link(moves: &str) -> String {
         let (_, level) = LEVELS[0];
-        format!("http://127.0.0.1:8080/#{}", link::address(&format!("{level}{moves}")))
+        format!("http://127.0.0.1:8080/#{}", link::encode_fragment(&format!("{level}{moves}")))
     }
 
     /// Returns the name and the result for each submission in `text`.
@@ -297,7 +297,7 @@ mod tests {
         // Encodes a byte as quoted-printable.
         let encode_byte =
             |byte: u8| if byte.is_ascii() && byte != b'=' { char::from(byte).into() } else { format!("={byte:02X}") };
-        let width_measures: [fn(&str) -> usize; 3] = [str::len, |text| text.chars().count(), columns_of];
+        let width_measures: [fn(&str) -> usize; 3] = [str::len, |text| text.chars().count(), display_width];
         for name in ["Jürgen", "René", "Zoë Müller-Lüdenscheidt", "李小龙", "Александра Петрова"]
         {
             for link in mail::tests::redirect_variants(&link).into_iter().chain([link.clone()]) {

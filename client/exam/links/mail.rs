@@ -2,7 +2,7 @@
 //! The input is a list of students' names, each with a link to that student's solution.
 
 use crate::stories::link::{decode_escaped_bytes, decode_escapes};
-use crate::terminal::width::columns_of;
+use crate::terminal::width::display_width;
 
 /// The maximum number of lines that a wrapped link may span.
 pub const MAX_WRAPPED_LINES: usize = 2000;
@@ -33,7 +33,7 @@ pub fn lines(text: &str) -> Vec<String> {
 /// differ for a name like Jürgen. The continuation of a link is ASCII, so its length shows which measure was used.
 fn wrap_width(lines: &[&str]) -> usize {
     let matches_next = |wrap_width: &usize| lines.get(1).is_some_and(|next| next.len() == *wrap_width);
-    [lines[0].len(), columns_of(lines[0])].into_iter().find(matches_next).unwrap_or(lines[0].chars().count())
+    [lines[0].len(), display_width(lines[0])].into_iter().find(matches_next).unwrap_or(lines[0].chars().count())
 }
 
 /// Decodes a quoted-printable name such as `J=C3=BCrgen`. Plain text such as `group=C1` looks like an escaped Latin-1

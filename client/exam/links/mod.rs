@@ -22,7 +22,7 @@ pub fn check_links(file: &str, as_csv: bool) -> Result<(), Failure> {
 
 /// Reads the list of links from a file, or from standard input for `-`. Links are ASCII, so any encoding is accepted.
 fn read_list(file: &str) -> Result<String, Failure> {
-    let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_error(&error)));
+    let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
     let input: Box<dyn Read> =
         if file == "-" { Box::new(io::stdin()) } else { Box::new(File::open(file).map_err(usage_error)?) };
     let mut text = Vec::new();

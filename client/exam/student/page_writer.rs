@@ -128,7 +128,7 @@ impl PageWriter {
                 }
                 RunEvent::Stopped(node) => {
                     let at = self.wall_time(self.clocks.displayed(node, at));
-                    self.lines.push(note::node_lost(at, node, &note::process_exited("has exited")));
+                    self.lines.push(note::node_disconnected(at, node, &note::process_exited("has exited")));
                 }
                 RunEvent::Raised(node, PrintedException { text, .. }) => {
                     if !self.is_repeat(node, RepeatKind::PrintedException, &text, at) {

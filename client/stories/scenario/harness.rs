@@ -13,9 +13,9 @@ use raft_lab::wire::fault::Fault;
 use super::narrator::{Narrator, truncate_line};
 use super::nodes::ScenarioNodes;
 use crate::net::connection::Connection;
-use crate::net::faults::{heal, send_faults};
+use crate::net::faults::{heal_all_nodes, send_faults};
 use crate::net::feed::{FeedItem, WatchedLine};
-use crate::net::status::{self, active_faults};
+use crate::net::status::{self, query_active_faults};
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::Failure;
 
@@ -188,7 +188,7 @@ impl Harness {
 
     /// Returns the node's status, or `None` if it does not reply.
     fn status(&self, node: NodeId) -> Option<NodeStatus> {
-        status::connect(self.address(node), REQUEST_TIMEOUT).ok().map(|(_, status)| status)
+        status::connect_with_status(self.address(node), REQUEST_TIMEOUT).ok().map(|(_, status)| status)
     }
 
     /// Returns the status of each of these nodes, or `None` if any of them does not reply.
@@ -199,7 +199,7 @@ impl Harness {
     /// Returns the leader and its term, provided that all running nodes follow it.
     pub fn leader(&self) -> Option<(NodeId, Term)> {
         let statuses = self.statuses(&self.running_nodes())?;
-        let leader = status::leader(&statuses)?;
+        let leader = status::find_leader_status(&statuses)?;
         let follows = |status: &NodeStatus| status.leader == Some(leader.node) && status.term == leader.term;
         statuses.iter().all(follows).then_some((leader.node, leader.term))
     }
@@ -267,7 +267,7 @@ impl Harness {
     pub fn set_up(&mut self) -> PlayResult {
         let nodes = self.running_nodes();
         if !self.cluster_nodes.is_temporary() {
-            let faults = |node| active_faults(&mut Connection::open(self.address(node), REQUEST_TIMEOUT).ok()?);
+            let faults = |node| query_active_faults(&mut Connection::open(self.address(node), REQUEST_TIMEOUT).ok()?);
             let is_healthy = |node: &NodeId| faults(*node).is_some_and(|active_faults| active_faults.is_empty());
             return if nodes.iter().all(is_healthy) { Ok(()) } else { Ok(self.heal()?) };
         }
@@ -283,7 +283,7 @@ impl Harness {
         let log_end = |status: &NodeStatus| (status.last.term, status.last.index);
         let newest = statuses.iter().map(log_end).max().unwrap_or_default();
         let have_caught_up = |statuses: &[NodeStatus]| {
-            let leader = status::leader(statuses).map(|leader| leader.node);
+            let leader = status::find_leader_status(statuses).map(|leader| leader.node);
             let follows = |status: &NodeStatus| leader.is_none() || status.leader == leader;
             statuses
                 .iter()
@@ -303,7 +303,7 @@ impl Harness {
     /// of each node.
     pub fn tear_down(mut self) -> (Narrator, BTreeMap<NodeId, String>) {
         if !self.cluster_nodes.is_temporary() {
-            heal(&self.options);
+            heal_all_nodes(&self.options);
         }
         let nodes: Vec<NodeId> = self.all_nodes().collect();
         nodes.iter().for_each(|node| self.cluster_nodes.kill(*node));

@@ -87,7 +87,7 @@ impl Interpreter<'_> {
                 Instruction::Claim(claim) => interpreter.check_claim(claim, line)?,
                 Instruction::Lab { .. } => interpreter.prepare(script.keeps_leader)?,
                 instruction => {
-                    interpreter.harness.narrator.command('>', &line.words)?;
+                    interpreter.harness.narrator.print_command('>', &line.words)?;
                     interpreter.execute(instruction, next_delivers_all)?;
                 }
             }
@@ -184,7 +184,7 @@ impl Interpreter<'_> {
     }
 
     fn leader(&mut self) -> PlayResult<Option<NodeId>> {
-        Ok(status::leader(&self.statuses()?).map(|status| status.node))
+        Ok(status::find_leader_status(&self.statuses()?).map(|status| status.node))
     }
 
     /// Makes the leader, if any, step down. Restarting it is the last resort, because the log output would then look

@@ -10,7 +10,7 @@ use raft_lab::text::cut;
 use crate::net::feed::WatchedLine;
 use crate::terminal::output::{Failure, print};
 use crate::terminal::palette;
-use crate::terminal::width::{columns, wrap};
+use crate::terminal::width::{terminal_width, wrap};
 
 /// The maximum width of a paragraph, in columns.
 const MAX_PARAGRAPH_WIDTH: usize = 96;
@@ -38,7 +38,7 @@ pub struct Narrator {
 impl Narrator {
     /// Creates a narrator that writes to standard output.
     pub fn new(quiet: bool) -> Narrator {
-        let width = columns().map_or(MAX_PARAGRAPH_WIDTH, |columns| MAX_PARAGRAPH_WIDTH.min(columns as usize));
+        let width = terminal_width().map_or(MAX_PARAGRAPH_WIDTH, |columns| MAX_PARAGRAPH_WIDTH.min(columns as usize));
         let is_interactive = !quiet && io::stdin().is_terminal() && io::stdout().is_terminal();
         Narrator { collector: None, colors: palette::use_colors(), quiet, is_interactive, width }
     }
@@ -100,7 +100,7 @@ impl Narrator {
     }
 
     /// Prints a command after a prompt: `>` for a story command, or `$` for a suggested shell command.
-    pub fn command(&self, prompt: char, command: &str) -> Result<(), Failure> {
+    pub fn print_command(&self, prompt: char, command: &str) -> Result<(), Failure> {
         self.print(&format!("   {}\n", self.paint("36", &format!("{prompt} {command}"))))
     }
 

@@ -10,8 +10,8 @@ use raft_lab::settings::cluster::Cluster;
 use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
-use crate::net::feed::{FeedItem, watch};
-use crate::net::process::{Process, arguments};
+use crate::net::feed::{FeedItem, watch_nodes};
+use crate::net::process::{Process, node_arguments};
 use crate::net::status::{loopback_cluster, poll_all, statuses_of};
 use crate::net::temp_dir::TempDir;
 use crate::terminal::options::Options;
@@ -76,7 +76,7 @@ impl ScenarioNodes {
         let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
         // Watch only reachable nodes. The thread for a stopped node would outlive the scenario until the node restarts.
         let mut pending: BTreeSet<NodeId> = statuses_of(&polled).map(|status| status.node).collect();
-        watch(cluster.members().filter(|(node, _)| pending.contains(node)), false, &sender)?;
+        watch_nodes(cluster.members().filter(|(node, _)| pending.contains(node)), false, &sender)?;
         while !pending.is_empty() {
             if let Ok(FeedItem::Connected(node) | FeedItem::Disconnected(node, _)) = receiver.recv() {
                 pending.remove(&node);
@@ -103,7 +103,7 @@ impl ScenarioNodes {
     /// Starts a node of a temporary cluster. Does nothing for an existing cluster.
     pub fn start(&mut self, node: NodeId) -> Result<(), Failure> {
         let Some(temporary) = &mut self.temporary else { return Ok(()) };
-        let arguments = arguments(&self.cluster, node, &temporary.data_dir.path, &temporary.settings);
+        let arguments = node_arguments(&self.cluster, node, &temporary.data_dir.path, &temporary.settings);
         temporary.processes.insert(node, Process::start(node, arguments, self.sender.clone())?);
         Ok(())
     }

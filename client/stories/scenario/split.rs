@@ -15,7 +15,7 @@ use super::narrator::Narrator;
 use super::nodes::ScenarioNodes;
 use super::script::Script;
 use crate::net::faults::join_nodes;
-use crate::net::status::{leader, poll_all, statuses_of};
+use crate::net::status::{find_leader_status, poll_all, statuses_of};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
@@ -74,7 +74,7 @@ pub fn split_vote(options: &Options, requested: &[NodeId], narrator: Narrator) -
 impl SplitVote {
     fn choose(options: &Options, requested: &[NodeId]) -> Result<SplitVote, Failure> {
         let polled = poll_all(options);
-        let leader = leader(statuses_of(&polled)).map(|status| status.node);
+        let leader = find_leader_status(statuses_of(&polled)).map(|status| status.node);
         if let Some(leader) = leader.filter(|leader| requested.contains(leader)) {
             return Err(Failure::Usage(format!("split-vote: {leader} is the leader; name two followers, or no nodes")));
         }

@@ -3,10 +3,10 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use crate::common::{CALM, Lab, PATIENT, TempDir, program};
+use crate::common::{LabCluster, SLOW_TIMERS, TempDir, VERY_SLOW_TIMERS, binary_path};
 
 fn bench(cluster: &str, arguments: &[&str]) -> Output {
-    let output = Command::new(program("client"))
+    let output = Command::new(binary_path("client"))
         .args(["--cluster", cluster, "bench"])
         .args(arguments)
         .env("NO_COLOR", "1")
@@ -20,10 +20,10 @@ fn utf8(bytes: &[u8]) -> &str {
 
 #[test]
 fn bench_count_and_history_match_its_operations() {
-    let (lab, dir) = (Lab::start_with(3, &CALM), TempDir::new());
+    let (lab, dir) = (LabCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
     lab.wait_for_leader();
     let arguments = ["--clients", "4", "--count", "400", "--pipeline", "8", "--seconds", "60", "--size", "100"];
-    let output = bench(&lab.peers(), &arguments);
+    let output = bench(&lab.peer_list(), &arguments);
     let (stdout, stderr) = (utf8(&output.stdout), utf8(&output.stderr));
     assert!(
         stderr.starts_with("Appending strings of 100 bytes to the log with 4 clients, for 60 s or 400 operations."),
@@ -36,11 +36,11 @@ fn bench_count_and_history_match_its_operations() {
 
     let file = dir.path().join("history").display().to_string();
     let workload = ["--clients", "2", "--reads", "50%", "--seconds", "1", "--history", &file];
-    let output = bench(&lab.peers(), &[&workload[..], &["--count", "2000000000"]].concat());
+    let output = bench(&lab.peer_list(), &[&workload[..], &["--count", "2000000000"]].concat());
     assert_eq!(output.status.code(), Some(2), "--history must reject a huge count: {}", utf8(&output.stderr));
     // The history file of an earlier run is overwritten.
     fs::write(&file, "1 0 9 read ok \"of an earlier run\"\n").unwrap_or_else(|error| panic!("{error}"));
-    let output = bench(&lab.peers(), &workload);
+    let output = bench(&lab.peer_list(), &workload);
     assert_eq!(output.status.code(), Some(0), "{}", utf8(&output.stderr));
     let history = fs::read_to_string(&file).unwrap_or_else(|error| panic!("{error}"));
     // A line is `CLIENT START END write VALUE ok ENTRY` or `CLIENT START END read ok VALUE`.
@@ -54,7 +54,7 @@ fn bench_count_and_history_match_its_operations() {
     );
     let parse_time = |field: &str| field.parse::<u64>().unwrap_or_else(|error| panic!("{field}: {error}"));
     assert!(operations.iter().all(|fields| parse_time(fields[1]) <= parse_time(fields[2])));
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 #[test]
@@ -74,14 +74,14 @@ fn bench_rejects_invalid_arguments() {
 
 #[test]
 fn bench_finds_leader_via_follower_despite_frozen_node() {
-    let lab = Lab::start_with(3, &PATIENT);
-    lab.wait_for_trust();
+    let lab = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
+    lab.wait_until_all_trusted();
     let leader = lab.wait_for_leader();
-    let [frozen, follower] = lab.others(leader)[..] else { panic!() };
-    let output = bench(&lab.peers(), &["--count=10", "--reads=100"]);
+    let [frozen, follower] = lab.other_nodes(leader)[..] else { panic!() };
+    let output = bench(&lab.peer_list(), &["--count=10", "--reads=100"]);
     assert!(utf8(&output.stdout).ends_with("because no entry was committed\n"), "{output:?}");
 
-    lab.fault(frozen, "pause 60s").unwrap();
+    lab.inject_fault(frozen, "pause 60s").unwrap();
     for nodes in [&[follower][..], &[frozen, follower, leader]] {
         let addresses: Vec<_> = nodes.iter().map(|node| lab.address(*node).to_string()).collect();
         let output = bench(&addresses.join(","), &["--count=10", "--seconds=4"]);

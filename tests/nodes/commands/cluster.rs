@@ -9,9 +9,9 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::{TempDir, clean_command, free_port, free_ports, program, temp_variables};
+use crate::common::{TempDir, binary_path, clean_command, free_port, free_ports, temp_dir_env};
 #[cfg(target_os = "linux")]
-use crate::common::{copy_program, installed::require};
+use crate::common::{copy_program, installed::require_program};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -27,7 +27,7 @@ struct ClusterProcess {
 }
 
 fn client_command(arguments: &[&str]) -> Command {
-    let mut command = clean_command(program("client"));
+    let mut command = clean_command(binary_path("client"));
     command.args(arguments).stdin(Stdio::null());
     command
 }
@@ -181,9 +181,9 @@ fn nodes_exit_when_client_is_killed() {
 fn cluster_runs_in_background_and_reads_commands_after_fg() {
     const JOB_CONTROL_SCRIPT: &str = "import pty, sys
 pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.argv[1:])";
-    require("python3");
+    require_program("python3");
     let mut command = Command::new("python3");
-    command.args(["-c", JOB_CONTROL_SCRIPT, &program("client")]);
+    command.args(["-c", JOB_CONTROL_SCRIPT, &binary_path("client")]);
     let mut cluster = ClusterProcess::start_with(command, 1);
     cluster.wait_for_line(&["candidate -> leader"]);
     cluster.send_command("\x1a"); // Ctrl-Z
@@ -198,7 +198,7 @@ pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.arg
 fn temp_dir_is_removed_when_process_group_is_terminated() {
     let (temp_dir, base_port) = (TempDir::new(), free_port().to_string());
     let mut command = client_command(&["cluster", "1", "--base-port", &base_port]);
-    command.envs(temp_variables(temp_dir.path())).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.envs(temp_dir_env(temp_dir.path())).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = std::os::unix::process::CommandExt::process_group(&mut command, 0).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     assert!(lines.any(|line| line.contains(" START ")));
@@ -259,7 +259,7 @@ fn cluster_prints_page_url_or_reports_http_port_in_use() {
     let (node_port, http_port, temp_dir) =
         (free_port().to_string(), address.rsplit(':').next().unwrap(), TempDir::new());
     let mut command = client_command(&["cluster", "1", "--base-port", &node_port, "--http-base", http_port]);
-    let output = command.envs(temp_variables(temp_dir.path())).output().unwrap();
+    let output = command.envs(temp_dir_env(temp_dir.path())).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(

@@ -8,7 +8,7 @@ use crate::common::TempDir;
 use crate::common::played::*;
 
 fn columns(arguments: &[&str]) -> std::process::Output {
-    client(&[], &[&["columns"], arguments].concat())
+    run_client(&[], &[&["columns"], arguments].concat())
 }
 
 /// Returns `count` heartbeat log lines. They are 1 ms apart, because identical lines would be dropped as duplicates.
@@ -28,17 +28,17 @@ fn columns_reports_invalid_input_with_hints() {
     fs::write(&log, &lines).unwrap();
     fs::write(&not_a_log, "hello\nworld\n").unwrap();
 
-    failed(&columns(&[]), 2, &["columns expects files with log output, or - for standard input"]);
-    failed(&columns(&[&path("none")]), 2, &["cannot read", "none: "]);
-    failed(&columns(&[&not_a_log]), 1, &["other.txt contains no log lines"]);
-    failed(
+    assert_failure(&columns(&[]), 2, &["columns expects files with log output, or - for standard input"]);
+    assert_failure(&columns(&[&path("none")]), 2, &["cannot read", "none: "]);
+    assert_failure(&columns(&[&not_a_log]), 1, &["other.txt contains no log lines"]);
+    assert_failure(
         &columns(&[&log, "--from", "13:00"]),
         1,
         &["nothing to show: the log output covers 12:00:00.000 to 12:00:20.999"],
     );
-    failed(&columns(&[&log, "--to", "noon"]), 2, &["--to: expected a time of day like 12:00:07", "\"noon\""]);
-    failed(&columns(&[&log, "--width", "10"]), 2, &["--width: expected a number from 40 to 1000, got \"10\""]);
-    failed(&columns(&[&log, "--color=blue"]), 2, &["--color: expected auto, always or never, got \"blue\""]);
+    assert_failure(&columns(&[&log, "--to", "noon"]), 2, &["--to: expected a time of day like 12:00:07", "\"noon\""]);
+    assert_failure(&columns(&[&log, "--width", "10"]), 2, &["--width: expected a number from 40 to 1000, got \"10\""]);
+    assert_failure(&columns(&[&log, "--color=blue"]), 2, &["--color: expected auto, always or never, got \"blue\""]);
 
     let too_many_rows = [
         "20001 rows",
@@ -46,12 +46,16 @@ fn columns_reports_invalid_input_with_hints() {
         "\nhelp: use --no-heartbeats (remaining rows: 1)",
         "12:00:00.000 and 12:00:20.999",
     ];
-    failed(&columns(&[&log, "--html", &page]), 1, &too_many_rows);
+    assert_failure(&columns(&[&log, "--html", &page]), 1, &too_many_rows);
     assert!(fs::read(&page).is_err(), "the HTML file must not be created");
     let expected = format!("{page}: 1 row, 12:00:00.000 to 12:00:00.000\n");
-    done_with_path(&columns(&[&log, "--html", &page, "--no-heartbeats"]), &expected);
+    assert_success_with_path(&columns(&[&log, "--html", &page, "--no-heartbeats"]), &expected);
 
-    failed(&columns(&[&log, "--no-heartbeats", "--html", &path("no/page.html")]), 1, &["cannot write ", "page.html: "]);
+    assert_failure(
+        &columns(&[&log, "--no-heartbeats", "--html", &path("no/page.html")]),
+        1,
+        &["cannot write ", "page.html: "],
+    );
 }
 
 /// Imitates `client columns … | head -1`.
@@ -60,9 +64,9 @@ fn columns_exits_successfully_when_stdout_is_closed() {
     let dir = TempDir::new();
     let log = dir.path().join("node_2.log");
     fs::write(&log, heartbeats(20_000)).unwrap();
-    let mut command = command(&[], &["columns", log.to_str().unwrap()]);
+    let mut command = client_command(&[], &["columns", log.to_str().unwrap()]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());
     let output = child.wait_with_output().unwrap();
-    assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), ""));
+    assert_eq!((output.status.code(), utf8(&output.stderr)), (Some(0), ""));
 }

@@ -2,29 +2,29 @@
 
 use std::process::{Output, Stdio};
 
-use crate::common::{CALM, Lab, TempDir, clean_command, program, without_client_path};
+use crate::common::{LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, shorten_client_path};
 use raft_lab::event::Fact;
 use raft_lab::types::Role;
 
-fn run_client(lab: &Lab, arguments: &[&str]) -> Output {
-    let mut command = clean_command(program("client"));
-    command.env("CLUSTER", lab.peers()).args(arguments).stdin(Stdio::null());
+fn run_client(lab: &LabCluster, arguments: &[&str]) -> Output {
+    let mut command = clean_command(binary_path("client"));
+    command.env("CLUSTER", lab.peer_list()).args(arguments).stdin(Stdio::null());
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
 }
 
 /// Runs the client, and asserts that it succeeds with empty stderr. Returns stdout, with the client's path shortened to
 /// `client`.
 #[track_caller]
-fn expect_success(lab: &Lab, arguments: &[&str]) -> String {
+fn expect_success(lab: &LabCluster, arguments: &[&str]) -> String {
     let output = run_client(lab, arguments);
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!((output.status.code(), &*stderr), (Some(0), ""), "{arguments:?}: {stdout}");
-    without_client_path(&stdout)
+    shorten_client_path(&stdout)
 }
 
 /// Runs the client, asserts that it exits with `code`, and returns stderr.
 #[track_caller]
-fn expect_failure(lab: &Lab, arguments: &[&str], code: i32) -> String {
+fn expect_failure(lab: &LabCluster, arguments: &[&str], code: i32) -> String {
     let output = run_client(lab, arguments);
     assert_eq!(output.status.code(), Some(code), "{arguments:?}: {output:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
@@ -32,7 +32,7 @@ fn expect_failure(lab: &Lab, arguments: &[&str], code: i32) -> String {
 
 #[test]
 fn faults_are_described_logged_and_shown_in_status() {
-    let mut lab = Lab::start(3);
+    let mut lab = LabCluster::start(3);
     lab.wait_for_leader();
     for (arguments, fault_text, description) in [
         (
@@ -61,7 +61,7 @@ fn faults_are_described_logged_and_shown_in_status() {
         assert!(lines[0].starts_with(&format!("node_1: {fault_text}: ")) && lines[0].contains(description), "{stdout}");
         assert!(lines.len() == 2 && lines[1].starts_with(&format!("  it logs FAULT {fault_text}")), "{stdout}");
         lab.wait_until(fault_text, || {
-            lab.lines(1).iter().find(|line| line.contains(&format!(" FAULT      {fault_text}: "))).cloned()
+            lab.log_lines(1).iter().find(|line| line.contains(&format!(" FAULT      {fault_text}: "))).cloned()
         });
     }
     lab.wait_until("node 1 has restarted", || lab.status(1));
@@ -97,13 +97,13 @@ fn faults_are_described_logged_and_shown_in_status() {
 
     // With the timers paused, no role changes, so the last line of the status depends only on the links.
     let leader = lab.wait_until("there is a leader and all timers are paused", || {
-        (1..=3).for_each(|node| _ = lab.fault(node, "timer on"));
+        (1..=3).for_each(|node| _ = lab.inject_fault(node, "timer on"));
         lab.wait_for_leader();
-        (1..=3).for_each(|node| _ = lab.fault(node, "timer off"));
+        (1..=3).for_each(|node| _ = lab.inject_fault(node, "timer off"));
         lab.leader().filter(|_| !expect_success(&lab, &["status"]).contains("Cannot commit"))
     });
-    let (term, others) = (lab.status(leader).unwrap().term, lab.others(leader));
-    others.iter().for_each(|node| _ = lab.fault(*node, &format!("cut --to {leader}")));
+    let (term, others) = (lab.status(leader).unwrap().term, lab.other_nodes(leader));
+    others.iter().for_each(|node| _ = lab.inject_fault(*node, &format!("cut --to {leader}")));
     let expected = format!(
         "\nCannot commit: node_{leader} is the leader of term {term}, but it is cut off from node_{}, node_{}.\n",
         others[0], others[1]
@@ -121,12 +121,12 @@ fn faults_are_described_logged_and_shown_in_status() {
 /// The client must identify each node by the id that it reports, not by its position in the address list.
 #[test]
 fn commands_find_nodes_when_addresses_are_reordered() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
     let addresses = [2, 3, 1].map(|node| lab.address(node).to_string()).join(",");
     let run = |arguments: &[&str]| expect_success(&lab, &[&["--cluster", &addresses], arguments].concat());
     run(&["fault", "1", "loss", "2", "5%"]);
-    lab.wait_for_lines(1, "FAULT      loss 2 5%: ", 1);
+    lab.wait_for_log_lines(1, "FAULT      loss 2 5%: ", 1);
     run(&["append", "x", "--node", &leader.to_string()]);
     let stdout = run(&["partition", "1"]);
     assert!(stdout.contains("node_1 is cut off from node_2, node_3\n"), "{stdout}");
@@ -139,13 +139,13 @@ fn commands_find_nodes_when_addresses_are_reordered() {
 
 #[test]
 fn fault_commands_fail_with_hint_when_faults_are_disabled() {
-    let mut lab = Lab::start_with(3, &[("FAULTS", "off")]);
+    let mut lab = LabCluster::start_with(3, &[("FAULTS", "off")]);
     let leader = lab.wait_for_leader();
     for arguments in [&["fault", "1", "crash"][..], &["partition", "1"], &["heal"], &["split-vote"]] {
         let error = expect_failure(&lab, arguments, 1);
         assert!(error.contains("start the node with FAULTS=on or --faults on"), "{error}");
     }
-    let output = run_client(&lab, &["--cluster", &lab.peers(), "scenario", "split-vote"]);
+    let output = run_client(&lab, &["--cluster", &lab.peer_list(), "scenario", "split-vote"]);
     let verdict = "FAIL split-vote: cannot run the story: node_1: ";
     assert!(String::from_utf8_lossy(&output.stdout).contains(verdict), "{output:?}");
     assert_eq!(lab.leader(), Some(leader));
@@ -160,11 +160,11 @@ fn fault_commands_fail_with_hint_when_faults_are_disabled() {
 
 #[test]
 fn partition_isolates_minority_until_healed() {
-    let mut lab = Lab::start(5);
+    let mut lab = LabCluster::start(5);
     let old_leader = lab.wait_for_leader();
     lab.append("together");
     // The minority consists of the leader and one follower.
-    let others = lab.others(old_leader);
+    let others = lab.other_nodes(old_leader);
     let join_ids = |nodes: &[usize]| nodes.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
     let (minority, majority) = ([old_leader, others[0]], &others[1..]);
     // A new partition must replace an earlier one completely.
@@ -183,9 +183,9 @@ fn partition_isolates_minority_until_healed() {
         let count_connected = || lab.status(node).map(|status| status.peers.iter().filter(|(_, up)| *up).count());
         lab.wait_until("the node is connected only to its own side", || (count_connected() == Some(1)).then_some(()));
     }
-    lab.wait_for_lines(old_leader, "offline: cut by a fault", 1);
+    lab.wait_for_log_lines(old_leader, "offline: cut by a fault", 1);
     lab.append("without two");
-    assert_eq!(lab.log(old_leader).map(|log| log.len()), Some(1));
+    assert_eq!(lab.committed_strings(old_leader).map(|log| log.len()), Some(1));
 
     // With one node down, `heal` reports that node and still heals the others.
     lab.kill(minority[1]);
@@ -203,7 +203,7 @@ fn partition_isolates_minority_until_healed() {
     lab.start_node(minority[1]);
     assert_eq!(lab.wait_for_equal_logs().len(), 2);
     assert_eq!(expect_success(&lab, &["heal"]).matches(": healed").count(), 5);
-    lab.judge();
+    lab.assert_no_violations();
 
     for (arguments, expected_error) in
         [(&["1,2", "2,3"][..], "given twice"), (&[], "at least two groups"), (&["6"], "from 1 to 5")]
@@ -214,9 +214,9 @@ fn partition_isolates_minority_until_healed() {
 
 #[test]
 fn split_vote_works_with_two_candidates_and_two_voters() {
-    let lab = Lab::start_with(5, &CALM);
+    let lab = LabCluster::start_with(5, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
-    let others = lab.others(leader);
+    let others = lab.other_nodes(leader);
     let stdout = expect_success(&lab, &["split-vote", &format!("{},{}", others[1], others[3])]);
     assert_eq!(stdout.matches("VOTE       received from").count(), 2, "each candidate must receive one vote: {stdout}");
     assert!(
@@ -229,12 +229,12 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
     let events: Vec<_> = lab.all_events().into_iter().filter(|event| event.term == term).collect();
     assert_eq!(events.iter().filter(|event| matches!(event.fact, Fact::VotedForItself { .. })).count(), 2, "{stdout}");
     assert!(events.iter().all(|event| event.role != Role::Leader), "{stdout}");
-    lab.wait_for_lines(1, "heal: ", 1);
-    assert!(lab.lines_with(1, "heal: ").len() == 1, "expected exactly one heal: {stdout}");
+    lab.wait_for_log_lines(1, "heal: ", 1);
+    assert!(lab.log_lines_with(1, "heal: ").len() == 1, "expected exactly one heal: {stdout}");
     assert_few_faults_and_no_restart(&lab);
-    lab.judge();
+    lab.assert_no_violations();
     let leader = lab.wait_for_leader();
-    let with_leader = format!("{leader},{}", lab.others(leader)[0]);
+    let with_leader = format!("{leader},{}", lab.other_nodes(leader)[0]);
     for (nodes, expected_error) in [
         ("1", "expected at least two nodes"),
         ("1,1", "given twice"),
@@ -245,24 +245,24 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
     }
 }
 
-fn assert_few_faults_and_no_restart(lab: &Lab) {
+fn assert_few_faults_and_no_restart(lab: &LabCluster) {
     let count = |topic: &str| lab.all_events().iter().filter(|event| event.fact.topic() == topic).count();
-    assert_eq!(count("START"), lab.size(), "{}", lab.story());
-    // `Lab::elect` injects one fault, and the split vote may inject up to 25.
-    assert!(count("FAULT") <= 1 + 25, "{}", lab.story());
+    assert_eq!(count("START"), lab.size(), "{}", lab.recent_output());
+    // `LabCluster::start_first_election` injects one fault, and the split vote may inject up to 25.
+    assert!(count("FAULT") <= 1 + 25, "{}", lab.recent_output());
 }
 
 #[test]
 fn split_vote_stops_no_node_and_logs_few_faults() {
     for size in [3, 5] {
-        let lab = Lab::start_with(size, &CALM);
+        let lab = LabCluster::start_with(size, &SLOW_TIMERS);
         lab.append("before");
         expect_success(&lab, &["split-vote"]);
-        (1..=size).for_each(|node| lab.wait_for_lines(node, "heal: ", 1));
+        (1..=size).for_each(|node| lab.wait_for_log_lines(node, "heal: ", 1));
         assert_few_faults_and_no_restart(&lab);
         let dir = TempDir::new();
         let log = dir.path().join("run.log");
-        std::fs::write(&log, (1..=size).flat_map(|node| lab.marked_lines(node)).collect::<Vec<_>>().join("\n"))
+        std::fs::write(&log, (1..=size).flat_map(|node| lab.marked_log_lines(node)).collect::<Vec<_>>().join("\n"))
             .unwrap();
         let report = expect_success(&lab, &["verify", &log.display().to_string()]);
         for line in ["seen      split vote: ", "not seen  dead leader: ", "not seen  dead follower: "] {
@@ -274,9 +274,9 @@ fn split_vote_stops_no_node_and_logs_few_faults() {
 #[test]
 #[ignore = "long"]
 fn split_vote_needs_majority_of_followers() {
-    let mut lab = Lab::start_with(4, &CALM);
+    let mut lab = LabCluster::start_with(4, &SLOW_TIMERS);
     lab.wait_for_equal_logs();
-    let stopped = lab.others(lab.wait_for_leader())[0];
+    let stopped = lab.other_nodes(lab.wait_for_leader())[0];
     lab.kill(stopped);
     let error = expect_failure(&lab, &["split-vote"], 1);
     assert!(error.contains(&format!("to win a pre-vote; help: type `start {stopped}`")), "{error}");

@@ -9,24 +9,24 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use crate::common::played::*;
-use crate::common::{CALM, Lab, TempDir, free_port};
+use crate::common::{LabCluster, SLOW_TIMERS, TempDir, free_port};
 use raft_lab::text::quote;
 
 /// Runs the client against `node`, with `input` as its standard input.
-fn run_with_stdin(node: &Played, arguments: &[&str], input: &[u8]) -> Output {
-    let mut command = command(&[&node.address], arguments);
+fn run_with_stdin(node: &MockNode, arguments: &[&str], input: &[u8]) -> Output {
+    let mut command = client_command(&[&node.address], arguments);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(input).unwrap();
     child.wait_with_output().unwrap()
 }
 
 /// Returns a mock leader that accepts every write and every fault.
-fn accepting_node() -> Played {
-    Played::new(|line| match line.split(' ').next() {
-        Some("status") => say(&STATUS_1.replace("size=3", "size=1")),
-        Some("session") => Reply::Say(SESSION.to_string()),
-        Some("append" | "put" | "append-to" | "readmit") => say("ok 7@3"),
-        Some("fault") => say("ok fault"),
+fn accepting_node() -> MockNode {
+    MockNode::new(|line| match line.split(' ').next() {
+        Some("status") => reply_line(&LEADER_STATUS.replace("size=3", "size=1")),
+        Some("session") => Reply::Text(SESSION_REPLY.to_string()),
+        Some("append" | "put" | "append-to" | "readmit") => reply_line("ok 7@3"),
+        Some("fault") => reply_line("ok fault"),
         _ => Reply::Close,
     })
 }
@@ -63,10 +63,10 @@ fn outcome_goes_to_stderr_when_stdout_fails() {
         let path = dir.path().join("input");
         std::fs::write(&path, "line\n").unwrap();
         for stdout in failing_outputs() {
-            let mut command = command(&[&node.address], arguments);
+            let mut command = client_command(&[&node.address], arguments);
             command.stdin(File::open(&path).unwrap());
             let output = command.stdout(stdout).stderr(Stdio::piped()).output().unwrap();
-            let stderr = text(&output.stderr);
+            let stderr = utf8(&output.stderr);
             assert_eq!(output.status.code(), Some(1), "{arguments:?}: {stderr}");
             assert!(
                 stderr.contains("cannot write to standard output") && stderr.contains(outcome),
@@ -82,45 +82,45 @@ fn append_reports_committed_count_when_stdout_is_closed() {
     let dir = TempDir::new();
     let path = dir.path().join("input");
     for (line_count, code, suffix) in [(1, 0, ""), (1000, 1, "; the remaining lines were not sent")] {
-        let node = leader();
+        let node = mock_leader();
         std::fs::write(&path, "line\n".repeat(line_count)).unwrap();
-        let mut command = command(&[&node.address], &["append", "-"]);
+        let mut command = client_command(&[&node.address], &["append", "-"]);
         let (reader, closed_pipe) = std::io::pipe().unwrap();
         drop(reader);
         let output = command.stdin(File::open(&path).unwrap()).stdout(closed_pipe).output().unwrap();
-        let sent = node.appends().len();
+        let sent = node.append_requests().len();
         let expected = format!("committed, but not printed: {sent}, through {}@1{suffix}\n", sent + 1);
-        assert!(text(&output.stderr).ends_with(&expected), "{expected}{output:?}");
+        assert!(utf8(&output.stderr).ends_with(&expected), "{expected}{output:?}");
         assert_eq!(output.status.code(), Some(code), "{output:?}");
     }
 }
 
 #[test]
 fn dash_means_stdin_except_after_double_dash() {
-    let node = leader();
-    done(&client(&[&node.address], &["append", "--", "-"]), "ok 2@1 \"-\"\n");
+    let node = mock_leader();
+    assert_success(&run_client(&[&node.address], &["append", "--", "-"]), "ok 2@1 \"-\"\n");
     for arguments in [["append", "-", "x"], ["append", "x", "-"]] {
-        failed(&client(&[&node.address], &arguments), 2, &["- cannot be combined", "put -- before it"]);
+        assert_failure(&run_client(&[&node.address], &arguments), 2, &["- cannot be combined", "put -- before it"]);
     }
     let empty = run_with_stdin(&node, &["append", "-"], b"");
-    done(&empty, "");
-    assert!(text(&empty.stderr).contains("nothing was appended") && text(&empty.stderr).contains("-i"));
+    assert_success(&empty, "");
+    assert!(utf8(&empty.stderr).contains("nothing was appended") && utf8(&empty.stderr).contains("-i"));
     // Windows writes a byte order mark only at the start of a file, so only the first one is removed.
     let with_bom = run_with_stdin(&node, &["append", "-"], "\u{feff}first\n\u{feff}second\n".as_bytes());
-    done(&with_bom, "ok 3@1 \"first\"\nok 4@1 \"\\u{feff}second\"\n");
+    assert_success(&with_bom, "ok 3@1 \"first\"\nok 4@1 \"\\u{feff}second\"\n");
 }
 
 /// A frozen node accepts connections but never replies, like a process after SIGSTOP.
 #[test]
 fn client_skips_frozen_first_node() {
-    let (frozen, live_leader) = (Played::new(|_| Reply::Hang), leader());
-    let output = client(&[&frozen.address, &live_leader.address], &["--timeout", "2.5", "append", "x"]);
-    done(&output, "ok 2@1 \"x\"\n");
-    let leader_with_data = Played::with(STATUS_1, |line| match line {
-        "log" => say("2@1 \"x\"\nend next=3 commit=2"),
-        "keys" => say("key \"a\" values=1\nend-of-keys applied=2 heard=0.012"),
-        "get \"a\"" => say("value \"y\"\nend-of-values next=2 total=1 changed=2@1 applied=2 heard=0.012"),
-        _ => say("ok 4@1"),
+    let (frozen, live_leader) = (MockNode::new(|_| Reply::Hang), mock_leader());
+    let output = run_client(&[&frozen.address, &live_leader.address], &["--timeout", "2.5", "append", "x"]);
+    assert_success(&output, "ok 2@1 \"x\"\n");
+    let leader_with_data = MockNode::with_status(LEADER_STATUS, |line| match line {
+        "log" => reply_line("2@1 \"x\"\nend next=3 commit=2"),
+        "keys" => reply_line("key \"a\" values=1\nend-of-keys applied=2 heard=0.012"),
+        "get \"a\"" => reply_line("value \"y\"\nend-of-values next=2 total=1 changed=2@1 applied=2 heard=0.012"),
+        _ => reply_line("ok 4@1"),
     });
     let addresses = [frozen.address.as_str(), &leader_with_data.address];
     for (arguments, expected) in [
@@ -129,18 +129,20 @@ fn client_skips_frozen_first_node() {
         (&["get", "a"], "\"y\"\n"),
         (&["readmit", "1"], "ok 4@1 node_1 is trusted again, with its new disk\n"),
     ] {
-        done(&client(&addresses, &[&["--timeout", "2.5"], arguments].concat()), expected);
+        assert_success(&run_client(&addresses, &[&["--timeout", "2.5"], arguments].concat()), expected);
     }
 }
 
 #[test]
 fn watch_omits_heartbeats_on_request() {
-    let node = Played::new(|_| {
-        say("ok watching node_1\n12:00:00.001 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3\n\
-             12:00:00.002 node_1 t1  LEADER    COMMIT     2@1 \"x\"")
+    let node = MockNode::new(|_| {
+        reply_line(
+            "ok watching node_1\n12:00:00.001 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3\n\
+             12:00:00.002 node_1 t1  LEADER    COMMIT     2@1 \"x\"",
+        )
     });
     for (flag, first_topic) in [(&[][..], "HEARTBEAT"), (&["--no-heartbeats"], "COMMIT")] {
-        let mut command = command(&[&node.address], &[&["watch"], flag].concat());
+        let mut command = client_command(&[&node.address], &[&["watch"], flag].concat());
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
@@ -153,58 +155,58 @@ fn watch_omits_heartbeats_on_request() {
 #[test]
 #[ignore = "long"]
 fn client_reports_long_wait_and_uncertain_outcome() {
-    let leaderless = Played::new(|line| match line {
-        "session" => Reply::Say(SESSION.to_string()),
-        "status" => say(&STATUS_2.replace("leader=node_1", "leader=none")),
-        _ => say("error no-leader an election is on"),
+    let leaderless = MockNode::new(|line| match line {
+        "session" => Reply::Text(SESSION_REPLY.to_string()),
+        "status" => reply_line(&FOLLOWER_STATUS.replace("leader=node_1", "leader=none")),
+        _ => reply_line("error no-leader an election is on"),
     });
-    let output = client(&[&leaderless.address], &["--timeout", "4", "append", "x"]);
-    let stderr = text(&output.stderr);
+    let output = run_client(&[&leaderless.address], &["--timeout", "4", "append", "x"]);
+    let stderr = utf8(&output.stderr);
     assert!(stderr.starts_with("client: no leader yet (timeout 4 s)\n"), "{stderr}");
     assert_eq!(stderr.matches(" yet").count(), 1, "expected exactly one progress message: {stderr}");
     let mut request_count = 0;
     // This node is the leader until it receives the append, and then closes the connection without a reply.
-    let deposed_leader = Played::new(move |line| match line {
-        "session" => Reply::Say(SESSION.to_string()),
-        "status" if request_count == 0 => say(STATUS_1),
-        "status" => say(&STATUS_2.replace("leader=node_1", "leader=none")),
+    let deposed_leader = MockNode::new(move |line| match line {
+        "session" => Reply::Text(SESSION_REPLY.to_string()),
+        "status" if request_count == 0 => reply_line(LEADER_STATUS),
+        "status" => reply_line(&FOLLOWER_STATUS.replace("leader=node_1", "leader=none")),
         _ => {
             request_count += 1;
-            if request_count == 1 { Reply::Close } else { say("error no-leader an election is on") }
+            if request_count == 1 { Reply::Close } else { reply_line("error no-leader an election is on") }
         }
     });
-    let output = client(&[&deposed_leader.address], &["--timeout", "4", "append", "x"]);
-    let stderr = text(&output.stderr);
+    let output = run_client(&[&deposed_leader.address], &["--timeout", "4", "append", "x"]);
+    let stderr = utf8(&output.stderr);
     assert!(
         stderr.starts_with("client: no leader yet") && stderr.contains("\nclient: the request may still be"),
         "{stderr}"
     );
     // The client does not report a short wait.
-    let output = client(&[&leaderless.address], &["--timeout", "1", "append", "x"]);
-    assert!(!text(&output.stderr).contains(" yet"), "{output:?}");
+    let output = run_client(&[&leaderless.address], &["--timeout", "1", "append", "x"]);
+    assert!(!utf8(&output.stderr).contains(" yet"), "{output:?}");
 }
 
 #[test]
 fn commands_report_no_error_before_first_election() {
-    let mut lab = Lab::prepare(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
+    let mut lab = LabCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
     (1..=3).for_each(|node| lab.start_node(node));
-    let (peers, spawn_client) = (lab.peers(), |arguments| {
-        command(&[&lab.peers()], arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    let (peers, spawn_client) = (lab.peer_list(), |arguments| {
+        client_command(&[&lab.peer_list()], arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     });
-    (1..=3).for_each(|node| lab.wait_for_lines(node, " connected: ", 2));
-    let status = client(&[&peers], &["status"]);
+    (1..=3).for_each(|node| lab.wait_for_log_lines(node, " connected: ", 2));
+    let status = run_client(&[&peers], &["status"]);
     // Skip the table, which has a header and three rows.
-    let notes: Vec<&str> = text(&status.stdout).lines().skip(4).collect();
+    let notes: Vec<&str> = utf8(&status.stdout).lines().skip(4).collect();
     assert!(matches!(notes[..], [line] if line.starts_with("The first election has not happened yet")), "{notes:?}");
 
     let (demo, mut append) = (spawn_client(&["demo", "--pause=0"]), spawn_client(&["append", "x"]));
     let mut stderr_lines = BufReader::new(append.stderr.take().unwrap()).lines().map(Result::unwrap);
     assert_eq!(stderr_lines.next().unwrap(), "client: no leader yet (timeout 30 s)");
-    lab.elect();
+    lab.start_first_election();
     assert!(append.wait().unwrap().success());
     let demo = demo.wait_with_output().unwrap();
-    let (stdout, leader) = (text(&demo.stdout), lab.wait_for_leader());
-    assert_eq!(text(&demo.stderr), "");
+    let (stdout, leader) = (utf8(&demo.stdout), lab.wait_for_leader());
+    assert_eq!(utf8(&demo.stderr), "");
     assert!(
         stdout.contains(&format!("The leader is node_{leader}.\n")) && stdout.contains(" append hello`"),
         "{stdout}"
@@ -219,25 +221,27 @@ fn responsive_new_leader_causes_no_wait_warning() {
     let runs_without_warning = || {
         let (elected_at, is_elected) = (Instant::now() + Duration::from_millis(1500), Arc::new(AtomicBool::new(false)));
         let shared_flag = is_elected.clone();
-        let follower = Played::new(move |_| {
+        let follower = MockNode::new(move |_| {
             shared_flag.store(Instant::now() > elected_at, Relaxed);
-            say(&STATUS_2
-                .replace("leader=node_1", if shared_flag.load(Relaxed) { "leader=node_1" } else { "leader=none" }))
+            reply_line(
+                &FOLLOWER_STATUS
+                    .replace("leader=node_1", if shared_flag.load(Relaxed) { "leader=node_1" } else { "leader=none" }),
+            )
         });
-        let leader = Played::new(move |line| match line {
-            "session" => Reply::Say(SESSION.to_string()),
+        let leader = MockNode::new(move |line| match line {
+            "session" => Reply::Text(SESSION_REPLY.to_string()),
             "status" => {
                 // Let the follower's reply arrive first.
                 std::thread::sleep(Duration::from_millis(30));
                 let candidate =
-                    STATUS_1.replace("role=leader", "role=candidate").replace("leader=node_1", "leader=none");
-                say(if is_elected.load(Relaxed) { STATUS_1 } else { &candidate })
+                    LEADER_STATUS.replace("role=leader", "role=candidate").replace("leader=node_1", "leader=none");
+                reply_line(if is_elected.load(Relaxed) { LEADER_STATUS } else { &candidate })
             }
-            _ => say("ok 2@1"),
+            _ => reply_line("ok 2@1"),
         });
-        let output = client(&[&leader.address, &follower.address], &["append", "x"]);
+        let output = run_client(&[&leader.address, &follower.address], &["append", "x"]);
         assert!(output.status.success(), "{output:?}");
-        !text(&output.stderr).contains("no answer yet")
+        !utf8(&output.stderr).contains("no answer yet")
     };
     // Allow three attempts, because a reply can really be late on a busy machine.
     assert!((0..3).any(|_| runs_without_warning()));
@@ -245,11 +249,12 @@ fn responsive_new_leader_causes_no_wait_warning() {
 
 #[test]
 fn waiting_client_lists_unreachable_nodes() {
-    let follower =
-        Played::new(|_| say(&STATUS_1.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none")));
-    let dead = [nobody(), nobody()];
+    let follower = MockNode::new(|_| {
+        reply_line(&LEADER_STATUS.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none"))
+    });
+    let dead = [unused_address(), unused_address()];
     let append_stderr =
-        |addresses: &[&str]| text(&client(addresses, &["--timeout", "3", "append", "x"]).stderr).to_string();
+        |addresses: &[&str]| utf8(&run_client(addresses, &["--timeout", "3", "append", "x"]).stderr).to_string();
     let in_order = append_stderr(&[&follower.address, &dead[0], &dead[1]]);
     assert!(in_order.contains("client: no leader yet; node_2 and node_3 are unreachable"), "{in_order}");
     let swapped = append_stderr(&[&dead[0], &follower.address]);
@@ -258,73 +263,82 @@ fn waiting_client_lists_unreachable_nodes() {
 
 #[test]
 fn node_name_comes_from_status_not_address_order() {
-    let (node_2, dead) = (Played::new(|_| say(&STATUS_2.replace("leader=node_1", "leader=none"))), nobody());
+    let (node_2, dead) =
+        (MockNode::new(|_| reply_line(&FOLLOWER_STATUS.replace("leader=node_1", "leader=none"))), unused_address());
     let addresses = [node_2.address.as_str(), &dead];
-    let output = client(&addresses, &["--timeout", REFUSAL_TIMEOUT, "append", "x"]);
-    gave_up(&output, &[&format!("node_2 at {}", node_2.address), &format!("  {dead}: connection refused")]);
-    assert!(!text(&output.stderr).contains("node_1"), "{output:?}");
-    let status = client(&addresses, &["status"]);
-    let table = text(&status.stdout);
+    let output = run_client(&addresses, &["--timeout", REFUSAL_TIMEOUT, "append", "x"]);
+    assert_gave_up(&output, &[&format!("node_2 at {}", node_2.address), &format!("  {dead}: connection refused")]);
+    assert!(!utf8(&output.stderr).contains("node_1"), "{output:?}");
+    let status = run_client(&addresses, &["status"]);
+    let table = utf8(&status.stdout);
     assert!(table.contains("\nnode_2  follower"), "{table}");
     assert!(table.contains("\nnode_1  down") && table.contains(&format!("{dead}: connection refused")), "{table}");
 }
 
 #[test]
 fn write_with_node_flag_goes_only_to_that_node() {
-    let follower = Played::new(|line| match line {
-        "status" => say(STATUS_2),
-        "session" => Reply::Say(SESSION.to_string()),
-        _ => say("redirect node_1 node_1.invalid:1234"),
+    let follower = MockNode::new(|line| match line {
+        "status" => reply_line(FOLLOWER_STATUS),
+        "session" => Reply::Text(SESSION_REPLY.to_string()),
+        _ => reply_line("redirect node_1 node_1.invalid:1234"),
     });
-    let leader = leader();
+    let leader = mock_leader();
     let addresses = [leader.address.as_str(), &follower.address];
     for write in [&["append", "x"][..], &["put", "a", "x"], &["append", "--key", "a", "x"]] {
-        let output = client(&addresses, &[write, &["--node", "2"]].concat());
-        failed(&output, 1, &["no node accepted it", "is not the leader (node_1 is); no other node was tried"]);
+        let output = run_client(&addresses, &[write, &["--node", "2"]].concat());
+        assert_failure(&output, 1, &["no node accepted it", "is not the leader (node_1 is); no other node was tried"]);
     }
-    assert!(leader.heard().iter().all(|line| line == "status"), "{:?}", leader.heard());
-    done(&client(&addresses, &["append", "x", "--node=1"]), "ok 2@1 \"x\"\n");
-    done(&client(&addresses, &["--node", "1", "append", "y"]), "ok 3@1 \"y\"\n");
-    failed(&client(&addresses, &["--stale", "append", "y"]), 2, &["unknown option \"--stale\" for append"]);
-    failed(&client(&addresses, &["append", "x", "--node", "3"]), 2, &["--node: expected a number from 1 to 2"]);
+    assert!(leader.requests().iter().all(|line| line == "status"), "{:?}", leader.requests());
+    assert_success(&run_client(&addresses, &["append", "x", "--node=1"]), "ok 2@1 \"x\"\n");
+    assert_success(&run_client(&addresses, &["--node", "1", "append", "y"]), "ok 3@1 \"y\"\n");
+    assert_failure(&run_client(&addresses, &["--stale", "append", "y"]), 2, &["unknown option \"--stale\" for append"]);
+    assert_failure(
+        &run_client(&addresses, &["append", "x", "--node", "3"]),
+        2,
+        &["--node: expected a number from 1 to 2"],
+    );
 }
 
 #[test]
 fn write_and_read_are_aliases_of_put_and_get() {
-    let node = Played::with(STATUS_1, |line| match line.split(' ').next() {
-        Some("session") => Reply::Say(SESSION.to_string()),
-        Some("put") => say("ok 2@1"),
-        Some("get") => say("value \"x\"\nend-of-values next=2 total=1 changed=2@1 applied=2 heard=0.012"),
+    let node = MockNode::with_status(LEADER_STATUS, |line| match line.split(' ').next() {
+        Some("session") => Reply::Text(SESSION_REPLY.to_string()),
+        Some("put") => reply_line("ok 2@1"),
+        Some("get") => reply_line("value \"x\"\nend-of-values next=2 total=1 changed=2@1 applied=2 heard=0.012"),
         _ => Reply::Close,
     });
     let addresses = [node.address.as_str()];
-    done(&client(&addresses, &["write", "a", "x"]), "ok 2@1 put \"a\" \"x\"\n");
-    done(&client(&addresses, &["read", "a"]), "\"x\"\n");
+    assert_success(&run_client(&addresses, &["write", "a", "x"]), "ok 2@1 put \"a\" \"x\"\n");
+    assert_success(&run_client(&addresses, &["read", "a"]), "\"x\"\n");
 }
 
 #[test]
 fn mistyped_command_gets_suggestion() {
-    let node = leader();
+    let node = mock_leader();
     let addresses = [node.address.as_str()];
     for (typo, suggestion) in [("stauts", "status"), ("apend", "append"), ("colums", "columns"), ("veryfy", "verify")] {
-        failed(&client(&addresses, &[typo]), 2, &[&format!("unknown command {typo:?}; did you mean {suggestion}?")]);
+        assert_failure(
+            &run_client(&addresses, &[typo]),
+            2,
+            &[&format!("unknown command {typo:?}; did you mean {suggestion}?")],
+        );
     }
 }
 
 #[test]
 fn unknown_scenario_is_rejected_and_list_is_numbered() {
-    let node = leader();
+    let node = mock_leader();
     let addresses = [node.address.as_str()];
-    failed(&client(&addresses, &["scenario", "split-vot"]), 2, &["did you mean split-vote?"]);
-    failed(&client(&addresses, &["scenario", "0"]), 2, &["unknown scenario \"0\""]);
-    let list = client(&addresses, &["scenario"]);
-    assert!(text(&list.stdout).contains("\n   3  "), "the scenarios must be numbered: {}", text(&list.stdout));
+    assert_failure(&run_client(&addresses, &["scenario", "split-vot"]), 2, &["did you mean split-vote?"]);
+    assert_failure(&run_client(&addresses, &["scenario", "0"]), 2, &["unknown scenario \"0\""]);
+    let list = run_client(&addresses, &["scenario"]);
+    assert!(utf8(&list.stdout).contains("\n   3  "), "the scenarios must be numbered: {}", utf8(&list.stdout));
 }
 
 /// A port inside the container is not reachable from the host, so the URL must point to the Compose service `web`.
 #[test]
 fn play_in_docker_image_prints_url_of_web_service() {
-    let mut command = command(&[], &["play", "figure8", "--http-base", &free_port().to_string()]);
+    let mut command = client_command(&[], &["play", "figure8", "--http-base", &free_port().to_string()]);
     let mut child = command.env("RAFT_LAB_IMAGE", "1").stdout(Stdio::piped()).spawn().unwrap();
     let mut line = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
@@ -337,26 +351,30 @@ fn play_in_docker_image_prints_url_of_web_service() {
 #[test]
 fn invalid_cluster_variable_is_reported() {
     use std::os::unix::ffi::OsStrExt;
-    let mut command = command(&[], &["status"]);
+    let mut command = client_command(&[], &["status"]);
     let output = command.env("CLUSTER", std::ffi::OsStr::from_bytes(b"\xff:1")).output().unwrap();
-    failed(&output, 2, &["CLUSTER: expected UTF-8"]);
-    let output = client(&["http://localhost:8080"], &["status"]);
-    failed(&output, 2, &["CLUSTER: expected host:port without http://", "localhost:8080"]);
+    assert_failure(&output, 2, &["CLUSTER: expected UTF-8"]);
+    let output = run_client(&["http://localhost:8080"], &["status"]);
+    assert_failure(&output, 2, &["CLUSTER: expected host:port without http://", "localhost:8080"]);
 }
 
 /// Imitates a user of `nc` who sends blank lines, asks for help, and makes a syntax error.
 #[test]
 fn node_handles_hand_typed_requests() {
-    let lab = Lab::start_with(1, &CALM);
+    let lab = LabCluster::start_with(1, &SLOW_TIMERS);
     lab.wait_for_leader();
-    let reply = lab.ask(1, "\n  \nhelp\nappend \"x\"").unwrap();
+    let reply = lab.request(1, "\n  \nhelp\nappend \"x\"").unwrap();
     assert!(reply[0].starts_with("help one request per line: append \"text\""), "{reply:?}");
     assert!(reply[1].starts_with("ok "), "{reply:?}");
-    assert!(lab.lines_with(1, "CLIENT").is_empty(), "a blank line must not be logged as an error: {}", lab.story());
-    let reply = lab.ask(1, "append \"x\" \"y\"").unwrap();
+    assert!(
+        lab.log_lines_with(1, "CLIENT").is_empty(),
+        "a blank line must not be logged as an error: {}",
+        lab.recent_output()
+    );
+    let reply = lab.request(1, "append \"x\" \"y\"").unwrap();
     let expected_error = format!("found {}", quote(" \"y\""));
     assert!(reply[0].contains(&expected_error), "the text must be escaped exactly once: {reply:?}");
-    lab.wait_for_lines(1, &expected_error, 1);
+    lab.wait_for_log_lines(1, &expected_error, 1);
 }
 
 #[test]
@@ -373,7 +391,8 @@ fn columns_fit_terminal_width() {
     }
     // The timestamp takes 13 characters, and the three nodes share the rest equally.
     for (terminal_width, expected) in [(61, 16), (199, 62)] {
-        let terminal = Terminal::after(&format!("stty cols {terminal_width}"), &["columns", log.to_str().unwrap()]);
+        let terminal =
+            Terminal::start_with_setup(&format!("stty cols {terminal_width}"), &["columns", log.to_str().unwrap()]);
         let width = terminal.wait_until("the header row", |rows| {
             let header = rows.iter().find(|row| row.starts_with("time (UTC)"))?;
             Some(header.find("node_2")? - header.find("node_1")?)

@@ -5,19 +5,21 @@ use std::io::{Read, Write};
 use std::process::Stdio;
 use std::thread;
 
-use crate::common::Lab;
+use crate::common::LabCluster;
 use crate::common::played::*;
 
 /// The end of a read reply: the node's applied index, and the seconds since its last contact with a leader or majority.
 const FRESHNESS: &str = "applied=7 heard=0.012";
 
 /// Returns a mock leader that replies to `status` and `session`, and passes all other requests to `handler`.
-fn leader_with(mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> Played {
-    Played::with(STATUS_1, move |line| if line == "session" { Reply::Say(SESSION.to_string()) } else { handler(line) })
+fn leader_with(mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> MockNode {
+    MockNode::with_status(LEADER_STATUS, move |line| {
+        if line == "session" { Reply::Text(SESSION_REPLY.to_string()) } else { handler(line) }
+    })
 }
 
-fn requests_starting_with(node: &Played, prefix: &str) -> Vec<String> {
-    node.heard().into_iter().filter(|line| line.starts_with(prefix)).collect()
+fn requests_starting_with(node: &MockNode, prefix: &str) -> Vec<String> {
+    node.requests().into_iter().filter(|line| line.starts_with(prefix)).collect()
 }
 
 #[test]
@@ -27,25 +29,28 @@ fn put_retries_with_same_session_and_sequence_number() {
         request_count += 1;
         match request_count {
             1 => Reply::Close,
-            2 => say("unknown 3@1 node_1 is no longer the leader"),
-            _ => say("ok 4@2"),
+            2 => reply_line("unknown 3@1 node_1 is no longer the leader"),
+            _ => reply_line("ok 4@2"),
         }
     });
-    done(&client(&[&node.address], &["put", "a", "cat", "a \"dog\""]), "ok 4@2 put \"a\" \"cat\" \"a \\\"dog\\\"\"\n");
+    assert_success(
+        &run_client(&[&node.address], &["put", "a", "cat", "a \"dog\""]),
+        "ok 4@2 put \"a\" \"cat\" \"a \\\"dog\\\"\"\n",
+    );
     assert_eq!(requests_starting_with(&node, "put"), [r#"put 4-00000000000000aa 1 "a" "cat" "a \"dog\"""#; 3]);
-    done(&client(&[&node.address], &["put", "--", "--empty"]), "ok 4@2 put \"--empty\"\n");
+    assert_success(&run_client(&[&node.address], &["put", "--", "--empty"]), "ok 4@2 put \"--empty\"\n");
 }
 
 #[test]
 fn append_to_key_batches_arguments_but_not_stdin_lines() {
-    let node = leader_with(|_| say("ok 5@1"));
+    let node = leader_with(|_| reply_line("ok 5@1"));
     let expected = "ok 5@1 append-to \"a\" \"mouse\" \"rat\"\n";
-    done(&client(&[&node.address], &["append", "--key", "a", "mouse", "rat"]), expected);
-    let mut append = command(&[&node.address], &["append", "--key=a", "-"]);
+    assert_success(&run_client(&[&node.address], &["append", "--key", "a", "mouse", "rat"]), expected);
+    let mut append = client_command(&[&node.address], &["append", "--key=a", "-"]);
     let mut child = append.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(b"x\ny\n").unwrap();
     let output = child.wait_with_output().unwrap();
-    done(&output, "ok 5@1 append-to \"a\" \"x\"\nok 5@1 append-to \"a\" \"y\"\n");
+    assert_success(&output, "ok 5@1 append-to \"a\" \"x\"\nok 5@1 append-to \"a\" \"y\"\n");
     let writes = [r#"1 "a" "mouse" "rat""#, r#"1 "a" "x""#, r#"2 "a" "y""#];
     assert_eq!(
         requests_starting_with(&node, "append-to"),
@@ -55,9 +60,9 @@ fn append_to_key_batches_arguments_but_not_stdin_lines() {
 
 #[test]
 fn append_to_full_list_is_not_retried() {
-    let node = leader_with(|_| say("error full \"a\" would have 65537 strings"));
-    let output = client(&[&node.address], &["append", "--key", "a", "x"]);
-    failed(&output, 1, &["client: not done: append-to \"a\" \"x\": \"a\" would have 65537 strings\n"]);
+    let node = leader_with(|_| reply_line("error full \"a\" would have 65537 strings"));
+    let output = run_client(&[&node.address], &["append", "--key", "a", "x"]);
+    assert_failure(&output, 1, &["client: not done: append-to \"a\" \"x\": \"a\" would have 65537 strings\n"]);
     assert_eq!(requests_starting_with(&node, "append-to").len(), 1);
 }
 
@@ -66,49 +71,51 @@ fn failed_put_reports_whether_it_may_still_commit() {
     let mut request_count = 0;
     let node = leader_with(move |_| {
         request_count += 1;
-        if request_count == 1 { Reply::Close } else { say("error session-expired it is forgotten") }
+        if request_count == 1 { Reply::Close } else { reply_line("error session-expired it is forgotten") }
     });
-    let output = client(&[&node.address], &["put", "a b", "x"]);
-    failed(&output, 1, &["not confirmed: put \"a b\" \"x\" (it may still be committed)", "client get 'a b'"]);
-    let rejecting_node = leader_with(|_| say("error no-leader an election is on"));
-    let output = client(&[&rejecting_node.address], &["--timeout", "0.5", "put", "a", "x"]);
-    gave_up(&output, &["not written: put \"a\" \"x\" (no node accepted it, so it is not in the log)"]);
+    let output = run_client(&[&node.address], &["put", "a b", "x"]);
+    assert_failure(&output, 1, &["not confirmed: put \"a b\" \"x\" (it may still be committed)", "client get 'a b'"]);
+    let rejecting_node = leader_with(|_| reply_line("error no-leader an election is on"));
+    let output = run_client(&[&rejecting_node.address], &["--timeout", "0.5", "put", "a", "x"]);
+    assert_gave_up(&output, &["not written: put \"a\" \"x\" (no node accepted it, so it is not in the log)"]);
 }
 
 #[test]
 fn get_reads_from_leader_and_prints_one_string_per_line() {
-    let follower = Played::with(&exchanged(STATUS_2), |_| say("redirect node_2 node_2.invalid:1234"));
-    let leader = Played::with(&exchanged(STATUS_1), |line| match line {
+    let follower = MockNode::with_status(&swap_nodes_1_and_2(FOLLOWER_STATUS), |_| {
+        reply_line("redirect node_2 node_2.invalid:1234")
+    });
+    let leader = MockNode::with_status(&swap_nodes_1_and_2(LEADER_STATUS), |line| match line {
         r#"get "a""# => {
-            say(&format!("value \"cat\"\nvalue \"a\\nb\"\nend-of-values next=3 total=2 changed=4@1 {FRESHNESS}"))
+            reply_line(&format!("value \"cat\"\nvalue \"a\\nb\"\nend-of-values next=3 total=2 changed=4@1 {FRESHNESS}"))
         }
-        r#"get "empty""# => say(&format!("end-of-values next=1 total=0 changed=4@1 {FRESHNESS}")),
-        _ => say(&format!("no-key \"b\" {FRESHNESS}")),
+        r#"get "empty""# => reply_line(&format!("end-of-values next=1 total=0 changed=4@1 {FRESHNESS}")),
+        _ => reply_line(&format!("no-key \"b\" {FRESHNESS}")),
     });
     let addresses = [follower.address.as_str(), &leader.address];
-    let output = client(&addresses, &["get", "a"]);
-    done(&output, "\"cat\"\n\"a\\nb\"\n");
-    assert_eq!(text(&output.stderr), "");
-    let output = client(&addresses, &["get", "empty"]);
-    done(&output, "");
-    assert_eq!(text(&output.stderr), "-- \"empty\" has an empty list\n");
-    failed(&client(&addresses, &["get", "b"]), 1, &["no such key: \"b\"\nhelp: ", " keys` lists"]);
+    let output = run_client(&addresses, &["get", "a"]);
+    assert_success(&output, "\"cat\"\n\"a\\nb\"\n");
+    assert_eq!(utf8(&output.stderr), "");
+    let output = run_client(&addresses, &["get", "empty"]);
+    assert_success(&output, "");
+    assert_eq!(utf8(&output.stderr), "-- \"empty\" has an empty list\n");
+    assert_failure(&run_client(&addresses, &["get", "b"]), 1, &["no such key: \"b\"\nhelp: ", " keys` lists"]);
 }
 
 #[test]
 fn get_suggests_stale_read_without_leader() {
-    let leaderless = Played::new(|_| say(&STATUS_2.replace("leader=node_1", "leader=none")));
-    let output = client(&[&leaderless.address], &["--timeout", "0.5", "get", "a"]);
-    gave_up(&output, &["no leader was found within 0.5 s", "--stale"]);
+    let leaderless = MockNode::new(|_| reply_line(&FOLLOWER_STATUS.replace("leader=node_1", "leader=none")));
+    let output = run_client(&[&leaderless.address], &["--timeout", "0.5", "get", "a"]);
+    assert_gave_up(&output, &["no leader was found within 0.5 s", "--stale"]);
 }
 
 #[test]
 fn get_restarts_when_list_changes_between_pages() {
     let mut request_count = 0;
-    let node = Played::with(STATUS_1, move |line| {
+    let node = MockNode::with_status(LEADER_STATUS, move |line| {
         request_count += 1;
         let page = |value: u8, next: u8, changed: &str| {
-            say(&format!("value \"{value}\"\nend-of-values next={next} total=2 changed={changed} {FRESHNESS}"))
+            reply_line(&format!("value \"{value}\"\nend-of-values next={next} total=2 changed={changed} {FRESHNESS}"))
         };
         match (line, request_count) {
             (r#"get "a""#, 1) => page(1, 2, "4@1"),
@@ -118,76 +125,78 @@ fn get_restarts_when_list_changes_between_pages() {
             _ => Reply::Close,
         }
     });
-    done(&client(&[&node.address], &["get", "a"]), "\"11\"\n\"22\"\n");
+    assert_success(&run_client(&[&node.address], &["get", "a"]), "\"11\"\n\"22\"\n");
 }
 
 #[test]
 fn get_log_stops_paging_at_initial_commit_index() {
     let mut request_count = 0;
-    let node = Played::with(STATUS_1, move |line| {
+    let node = MockNode::with_status(LEADER_STATUS, move |line| {
         request_count += 1;
         match (line, request_count) {
-            ("log", 1) => say("2@1 \"1\"\nend next=3 commit=3"),
-            ("log from=3", 2) => say("3@1 \"2\"\n4@1 \"3\"\nend next=5 commit=9"),
+            ("log", 1) => reply_line("2@1 \"1\"\nend next=3 commit=3"),
+            ("log from=3", 2) => reply_line("3@1 \"2\"\n4@1 \"3\"\nend next=5 commit=9"),
             _ => Reply::Close,
         }
     });
-    done(&client(&[&node.address], &["get", "log"]), "\"1\"\n\"2\"\n\"3\"\n");
+    assert_success(&run_client(&[&node.address], &["get", "log"]), "\"1\"\n\"2\"\n\"3\"\n");
 }
 
 #[test]
 fn keys_reads_all_pages() {
-    let node = Played::with(STATUS_1, |line| match line {
-        "keys" => say(&format!("key \"a\" values=2\nend-of-keys next \"b c\" {FRESHNESS}")),
-        "keys from \"b c\"" => say(&format!("key \"b c\" values=0\nend-of-keys {FRESHNESS}")),
+    let node = MockNode::with_status(LEADER_STATUS, |line| match line {
+        "keys" => reply_line(&format!("key \"a\" values=2\nend-of-keys next \"b c\" {FRESHNESS}")),
+        "keys from \"b c\"" => reply_line(&format!("key \"b c\" values=0\nend-of-keys {FRESHNESS}")),
         _ => Reply::Close,
     });
-    done(&client(&[&node.address], &["keys"]), "\"a\" values=2\n\"b c\" values=0\n");
+    assert_success(&run_client(&[&node.address], &["keys"]), "\"a\" values=2\n\"b c\" values=0\n");
 }
 
 #[test]
 fn keys_reports_empty_store() {
-    let empty = Played::with(STATUS_1, |_| say(&format!("end-of-keys {FRESHNESS}")));
-    let output = client(&[&empty.address], &["keys"]);
-    done(&output, "");
-    assert_eq!(text(&output.stderr), "-- there are no keys yet\n");
+    let empty = MockNode::with_status(LEADER_STATUS, |_| reply_line(&format!("end-of-keys {FRESHNESS}")));
+    let output = run_client(&[&empty.address], &["keys"]);
+    assert_success(&output, "");
+    assert_eq!(utf8(&output.stderr), "-- there are no keys yet\n");
 }
 
 /// Returns a mock node that serves key `a` from its local copy, in two pages, and redirects all other requests.
-fn node_with_local_copy(status: &'static str, freshness: &'static str) -> Played {
-    Played::new(move |line| match line {
-        "status" => say(status),
-        r#"get "a" local"# => say(&format!("value \"old\"\nend-of-values next=2 total=2 changed=4@1 {freshness}")),
-        r#"get "a" from=2 local"# => {
-            say(&format!("value \"too\"\nend-of-values next=3 total=2 changed=4@1 {freshness}"))
+fn node_with_local_copy(status: &'static str, freshness: &'static str) -> MockNode {
+    MockNode::new(move |line| match line {
+        "status" => reply_line(status),
+        r#"get "a" local"# => {
+            reply_line(&format!("value \"old\"\nend-of-values next=2 total=2 changed=4@1 {freshness}"))
         }
-        _ => say("redirect node_1 node_1.invalid:1234"),
+        r#"get "a" from=2 local"# => {
+            reply_line(&format!("value \"too\"\nend-of-values next=3 total=2 changed=4@1 {freshness}"))
+        }
+        _ => reply_line("redirect node_1 node_1.invalid:1234"),
     })
 }
 
 #[test]
 fn stale_read_uses_one_node_and_names_it() {
     let (follower, leader) = (
-        node_with_local_copy(STATUS_2, "applied=5 heard=never"),
-        node_with_local_copy(STATUS_1, "applied=7 heard=0.012"),
+        node_with_local_copy(FOLLOWER_STATUS, "applied=5 heard=never"),
+        node_with_local_copy(LEADER_STATUS, "applied=7 heard=0.012"),
     );
-    let (unused, other_unused) = (nobody(), nobody());
+    let (unused, other_unused) = (unused_address(), unused_address());
     let addresses = [unused.as_str(), &follower.address, &leader.address];
-    let output = client(&addresses, &["get", "a", "--stale"]);
-    done(&output, "\"old\"\n\"too\"\n");
+    let output = run_client(&addresses, &["get", "a", "--stale"]);
+    assert_success(&output, "\"old\"\n\"too\"\n");
     let expected_note = "-- node_2's local copy (follower of node_1, term 3): applied through 5, \
                          has not heard from a leader since it started\n\
                          -- it is at least 2 entries behind: index 7 is committed\n";
-    assert_eq!(text(&output.stderr), expected_note);
-    assert!(leader.heard().iter().all(|line| line == "status"), "all pages must come from the same node");
-    let output = client(&addresses, &["get", "a", "--node=1"]);
-    done(&output, "\"old\"\n\"too\"\n");
+    assert_eq!(utf8(&output.stderr), expected_note);
+    assert!(leader.requests().iter().all(|line| line == "status"), "all pages must come from the same node");
+    let output = run_client(&addresses, &["get", "a", "--node=1"]);
+    assert_success(&output, "\"old\"\n\"too\"\n");
     let expected_note = "-- node_1's local copy (leader, term 3): applied through 7, heard from a majority just now\n";
-    assert_eq!(text(&output.stderr), expected_note);
-    let output = client(&addresses, &["--timeout=0.5", "get", "a", "--node=3"]);
-    gave_up(&output, &["did not answer within 0.5 s"]);
-    let output = client(&[addresses[0], &other_unused], &["--timeout", REFUSAL_TIMEOUT, "keys", "--stale"]);
-    gave_up(
+    assert_eq!(utf8(&output.stderr), expected_note);
+    let output = run_client(&addresses, &["--timeout=0.5", "get", "a", "--node=3"]);
+    assert_gave_up(&output, &["did not answer within 0.5 s"]);
+    let output = run_client(&[addresses[0], &other_unused], &["--timeout", REFUSAL_TIMEOUT, "keys", "--stale"]);
+    assert_gave_up(
         &output,
         &[&format!("no node answered within {REFUSAL_TIMEOUT} s"), "connection refused", "help: one node is enough"],
     );
@@ -196,39 +205,44 @@ fn stale_read_uses_one_node_and_names_it() {
 #[test]
 fn stale_read_reports_node_restart_between_pages() {
     let mut request_count = 0;
-    let node = Played::new(move |line| match line {
-        "status" => say(STATUS_2),
+    let node = MockNode::new(move |line| match line {
+        "status" => reply_line(FOLLOWER_STATUS),
         _ => {
             request_count += 1;
-            say(if request_count == 1 { "2@1 \"a\"\nend next=3 commit=5" } else { "end next=3 commit=0" })
+            reply_line(if request_count == 1 { "2@1 \"a\"\nend next=3 commit=5" } else { "end next=3 commit=0" })
         }
     });
-    let output = client(&[&node.address], &["log", "--stale"]);
-    assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), "2@1 \"a\"\n"));
-    assert!(text(&output.stderr).contains("restarted during the read"), "{}", text(&output.stderr));
+    let output = run_client(&[&node.address], &["log", "--stale"]);
+    assert_eq!((output.status.code(), utf8(&output.stdout)), (Some(1), "2@1 \"a\"\n"));
+    assert!(utf8(&output.stderr).contains("restarted during the read"), "{}", utf8(&output.stderr));
 }
 
 #[test]
 fn readmit_goes_to_leader_and_is_safe_to_retry() {
-    let follower = Played::with(&exchanged(STATUS_2), |_| say("redirect node_2 node_2.invalid:1234"));
+    let follower = MockNode::with_status(&swap_nodes_1_and_2(FOLLOWER_STATUS), |_| {
+        reply_line("redirect node_2 node_2.invalid:1234")
+    });
     let mut request_count = 0;
-    let leader = Played::new(move |line| {
+    let leader = MockNode::new(move |line| {
         if line == "status" {
-            return say(&exchanged(STATUS_1));
+            return reply_line(&swap_nodes_1_and_2(LEADER_STATUS));
         }
         request_count += 1;
-        say(if request_count == 1 { "error busy too much waits" } else { "ok 12@4" })
+        reply_line(if request_count == 1 { "error busy too much waits" } else { "ok 12@4" })
     });
     let addresses = [follower.address.as_str(), &leader.address];
-    done(&client(&addresses, &["readmit", "node_1"]), "ok 12@4 node_1 is trusted again, with its new disk\n");
+    assert_success(
+        &run_client(&addresses, &["readmit", "node_1"]),
+        "ok 12@4 node_1 is trusted again, with its new disk\n",
+    );
     assert_eq!(requests_starting_with(&leader, "readmit"), ["readmit node_1", "readmit node_1"]);
     let mut request_count = 0;
-    let flaky_leader = Played::with(STATUS_1, move |_| {
+    let flaky_leader = MockNode::with_status(LEADER_STATUS, move |_| {
         request_count += 1;
-        if request_count == 1 { Reply::Close } else { say("error not-refused node_1 is trusted already") }
+        if request_count == 1 { Reply::Close } else { reply_line("error not-refused node_1 is trusted already") }
     });
-    done(
-        &client(&[&flaky_leader.address], &["readmit", "1"]),
+    assert_success(
+        &run_client(&[&flaky_leader.address], &["readmit", "1"]),
         "ok node_1 is trusted again, with its new disk, or was before\n",
     );
 }
@@ -236,14 +250,19 @@ fn readmit_goes_to_leader_and_is_safe_to_retry() {
 #[test]
 fn readmit_distinguishes_trusted_from_disconnected_node() {
     let mock_with_status = |status: &'static str| {
-        Played::new(move |line| say(if line == "status" { status } else { "error not-refused it is trusted already" }))
+        MockNode::new(move |line| {
+            reply_line(if line == "status" { status } else { "error not-refused it is trusted already" })
+        })
     };
-    let leader = mock_with_status(STATUS_1);
+    let leader = mock_with_status(LEADER_STATUS);
     let addresses = [leader.address.as_str(), "127.0.0.1:1", "127.0.0.1:2"];
-    done(&client(&addresses, &["readmit", "2"]), "ok node_2 is trusted already: there is nothing to do\n");
-    let output = client(&addresses, &["--timeout", "1", "readmit", "3"]);
-    assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), ""));
-    let stderr_lines: Vec<&str> = text(&output.stderr).lines().collect();
+    assert_success(
+        &run_client(&addresses, &["readmit", "2"]),
+        "ok node_2 is trusted already: there is nothing to do\n",
+    );
+    let output = run_client(&addresses, &["--timeout", "1", "readmit", "3"]);
+    assert_eq!((output.status.code(), utf8(&output.stdout)), (Some(1), ""));
+    let stderr_lines: Vec<&str> = utf8(&output.stderr).lines().collect();
     assert_eq!(stderr_lines.len(), 3, "{stderr_lines:?}");
     assert_eq!(stderr_lines[2], "help: type `start 3` in the terminal of `client cluster`, then try again");
     assert_eq!(stderr_lines[0], "-- waiting for node_3 to connect to the leader, node_1");
@@ -255,10 +274,10 @@ fn readmit_distinguishes_trusted_from_disconnected_node() {
 
 #[test]
 fn lines_are_appended_once_in_order_despite_leader_crash() {
-    let mut lab = Lab::start(3);
+    let mut lab = LabCluster::start(3);
     let leader = lab.wait_for_leader();
-    let peers = lab.peers();
-    let mut child = command(&[&peers], &["append", "--key", "a", "-"])
+    let peers = lab.peer_list();
+    let mut child = client_command(&[&peers], &["append", "--key", "a", "-"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -267,29 +286,29 @@ fn lines_are_appended_once_in_order_despite_leader_crash() {
     let mut input = child.stdin.take().unwrap();
     (1..=150).for_each(|n| writeln!(input, "line {n}").unwrap());
     lab.wait_until("the first lines are committed", || {
-        lab.lines_with(leader, "COMMIT").iter().find(|line| line.contains("line 1")).cloned()
+        lab.log_lines_with(leader, "COMMIT").iter().find(|line| line.contains("line 1")).cloned()
     });
     lab.kill(leader);
     (151..=300).for_each(|n| writeln!(input, "line {n}").unwrap());
     drop(input);
     let output = child.wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    assert_eq!(text(&output.stdout).lines().filter(|line| line.contains(" append-to \"a\" \"line ")).count(), 300);
+    assert_eq!(utf8(&output.stdout).lines().filter(|line| line.contains(" append-to \"a\" \"line ")).count(), 300);
     let lines: String = (1..=300).map(|n| format!("\"line {n}\"\n")).collect();
-    done(&client(&[&peers], &["get", "a"]), &lines);
+    assert_success(&run_client(&[&peers], &["get", "a"]), &lines);
 }
 
 /// Ctrl-C stops the client at once, so the log may contain more strings than the client has printed.
 #[test]
 fn interrupted_append_resumes_without_gaps_or_duplicates() {
-    let lab = Lab::start(3);
+    let lab = LabCluster::start(3);
     lab.wait_for_leader();
-    let peers = lab.peers();
+    let peers = lab.peer_list();
     // UTF-16 with a byte order mark and CRLF, as PowerShell saves it.
     let input: String = (1..=500).map(|n| format!("line {n}\r\n")).collect();
     let input: Vec<u8> = format!("\u{feff}{input}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let spawn_with_input = |arguments: &[&str]| {
-        let mut command = command(&[&peers], arguments);
+        let mut command = client_command(&[&peers], arguments);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         // Write in a thread and ignore errors, because the client may be killed before it has read all input.
         let (mut stdin, input) = (child.stdin.take().unwrap(), input.clone());
@@ -301,23 +320,23 @@ fn interrupted_append_resumes_without_gaps_or_duplicates() {
     interrupted.stdout.take().unwrap().read_exact(&mut first_bytes).unwrap();
     interrupted.kill().unwrap();
     let stderr = interrupted.wait_with_output().unwrap().stderr;
-    let session = text(&stderr).lines().next().and_then(|line| line.rsplit(' ').next()).unwrap().to_string();
+    let session = utf8(&stderr).lines().next().and_then(|line| line.rsplit(' ').next()).unwrap().to_string();
 
     let resumed = spawn_with_input(&["append", "--resume", &session, "-"]).wait_with_output().unwrap();
-    assert!(resumed.status.success() && text(&resumed.stdout).ends_with("\"line 500\"\n"), "{resumed:?}");
-    let log = client(&[&peers], &["log"]);
+    assert!(resumed.status.success() && utf8(&resumed.stdout).ends_with("\"line 500\"\n"), "{resumed:?}");
+    let log = run_client(&[&peers], &["log"]);
     let strings: Vec<&str> =
-        text(&log.stdout).lines().filter_map(|line| line.split_once(' ')).map(|(_, string)| string).collect();
+        utf8(&log.stdout).lines().filter_map(|line| line.split_once(' ')).map(|(_, string)| string).collect();
     assert_eq!(strings, (1..=500).map(|n| format!("\"line {n}\"")).collect::<Vec<_>>());
     // A second resume appends nothing. It resends the last 64 lines, and the nodes repeat their original replies.
     let resumed_again = spawn_with_input(&["append", "--resume", &session, "-"]).wait_with_output().unwrap();
-    assert_eq!(text(&resumed_again.stderr), "client: skipping the first 436 lines, which are already appended\n");
+    assert_eq!(utf8(&resumed_again.stderr), "client: skipping the first 436 lines, which are already appended\n");
     assert_eq!(
-        text(&resumed_again.stdout),
-        text(&log.stdout).lines().skip(436).map(|line| format!("ok {line}\n")).collect::<String>()
+        utf8(&resumed_again.stdout),
+        utf8(&log.stdout).lines().skip(436).map(|line| format!("ok {line}\n")).collect::<String>()
     );
-    assert_eq!(client(&[&peers], &["log"]).stdout, log.stdout);
-    (1..=3).for_each(|node| lab.wait_for_lines(node, " is skipped: a retry, already applied as ", 64));
-    let invalid_resume = client(&[&peers], &["append", "--resume", "17-x", "-"]);
-    failed(&invalid_resume, 2, &["--resume: expected the session that append - printed", "\"17-x\""]);
+    assert_eq!(run_client(&[&peers], &["log"]).stdout, log.stdout);
+    (1..=3).for_each(|node| lab.wait_for_log_lines(node, " is skipped: a retry, already applied as ", 64));
+    let invalid_resume = run_client(&[&peers], &["append", "--resume", "17-x", "-"]);
+    assert_failure(&invalid_resume, 2, &["--resume: expected the session that append - printed", "\"17-x\""]);
 }

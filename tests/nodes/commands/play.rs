@@ -4,19 +4,19 @@
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
 
-use crate::common::web::Web;
-use crate::common::{TempDir, free_ports, program};
+use crate::common::web::WebServer;
+use crate::common::{TempDir, binary_path, free_ports};
 
 /// Starts the client in `dir`. Returns its web server, and the output line that contains the URL.
-fn start_server(dir: &TempDir, arguments: &[&str]) -> (Web, String) {
+fn start_server(dir: &TempDir, arguments: &[&str]) -> (WebServer, String) {
     let base_port = free_ports(1);
-    let mut command = Command::new(program("client"));
+    let mut command = Command::new(binary_path("client"));
     command.current_dir(dir.path()).args(arguments).args(["--http-base", &base_port.to_string()]);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(child.stdout.take().unwrap());
     let url_line = output.by_ref().lines().map_while(Result::ok).find(|line| line.contains("for a browser: "));
     child.stdout = Some(output.into_inner());
-    (Web::beside(child, base_port), url_line.unwrap_or_else(|| panic!("{arguments:?} printed no URL")))
+    (WebServer::from_process(child, base_port), url_line.unwrap_or_else(|| panic!("{arguments:?} printed no URL")))
 }
 
 #[test]
@@ -24,8 +24,8 @@ fn host_flag_allows_only_given_host() {
     let (dir, port) = (TempDir::new(), free_ports(1).to_string());
     for command in [&["play"][..], &["cluster", "1", "--base-port", &port]] {
         let (web, _) = start_server(&dir, &[command, &["--host", "hub.example"]].concat());
-        web.ask(1, "GET", "/", &[("Host", "hub.example")], "").expect(200);
-        web.ask(1, "GET", "/", &[("Host", "other.example")], "").expect(421);
+        web.request(1, "GET", "/", &[("Host", "hub.example")], "").expect_status(200);
+        web.request(1, "GET", "/", &[("Host", "other.example")], "").expect_status(421);
     }
 }
 
@@ -34,10 +34,10 @@ fn host_flag_allows_only_given_host() {
 #[ignore = "needs python3"]
 #[cfg(all(feature = "exam", unix))] // students' nodes do not run on Windows
 fn story_file_with_link_like_name_is_read_as_file() {
-    use crate::common::installed::require;
+    use crate::common::installed::require_program;
     use std::fs;
 
-    require("python3");
+    require_program("python3");
     let dir = TempDir::new();
     fs::write(dir.path().join("node.py"), include_str!("../exam/good.py")).unwrap();
     for name in ["story.txt", "story.lab.3", "week#6.txt"] {
@@ -48,7 +48,7 @@ fn story_file_with_link_like_name_is_read_as_file() {
     // No file has this name, so it is read as a link. It encodes one line, with two spaces after `lab`.
     let (_web, url_line) = start_server(&dir, &["play", "node.py", "story.lab_20.3"]);
     assert!(url_line.ends_with("/#story.lab_20.3"), "{url_line}");
-    let mut missing_file = Command::new(program("client"));
+    let mut missing_file = Command::new(binary_path("client"));
     let missing_file = missing_file.current_dir(dir.path()).args(["play", "node.py", "story.md"]).output().unwrap();
     assert!(String::from_utf8_lossy(&missing_file.stderr).contains("cannot be read as a file"), "{missing_file:?}");
 }

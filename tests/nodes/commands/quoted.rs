@@ -7,12 +7,12 @@ use raft_lab::text::random::Random;
 use raft_lab::text::{is_hidden, unquote};
 use raft_lab::types::{MAX_TEXT_BYTES, WriteKind};
 
-use crate::common::played::{client, command, failed, nobody, text};
-use crate::common::{Lab, sample};
+use crate::common::played::{assert_failure, client_command, run_client, unused_address, utf8};
+use crate::common::{LabCluster, sample};
 
 /// Returns random strings, many of which need escapes. The last string has the longest possible quoted form.
 fn random_strings(max_bytes: usize) -> Vec<String> {
-    let mut rng = Random::from_seed(sample::seed());
+    let mut rng = Random::from_seed(sample::test_seed());
     let hidden: Vec<char> = ('\0'..='\u{ffff}').filter(|c| is_hidden(*c)).collect();
     let syntax = ["\"", "\\", "\n", "\r", "\t", " ", "n", "u{200b}", "2@1 ", "\u{feff}"];
     let mut random_piece = || match rng.below(3) {
@@ -34,23 +34,24 @@ fn assert_round_trip(
     read_arguments: &[&str],
     append_arguments: &[&str],
 ) {
-    let lab = Lab::start(1);
+    let lab = LabCluster::start(1);
     lab.wait_for_leader();
     let mut requests = String::new();
     for string in strings {
         make_change(string).request(None).encode(&mut requests);
         requests.push('\n');
     }
-    assert!(lab.ask(1, &requests).unwrap().iter().all(|reply| reply.starts_with("ok ")));
+    assert!(lab.request(1, &requests).unwrap().iter().all(|reply| reply.starts_with("ok ")));
 
-    let read_all = || text(&client(&[&lab.peers()], read_arguments).stdout).to_owned();
+    let read_all = || utf8(&run_client(&[&lab.peer_list()], read_arguments).stdout).to_owned();
     let (saved, path) = (read_all(), lab.data_dir(1).with_file_name("strings.txt"));
     let notepad = format!("\u{feff}{}", saved.replace('\n', "\r\n"));
     let powershell: Vec<u8> = notepad.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [saved.as_bytes(), notepad.trim_end().as_bytes(), &powershell] {
         fs::write(&path, bytes).unwrap();
-        let output = command(&[&lab.peers()], append_arguments).stdin(File::open(&path).unwrap()).output().unwrap();
-        assert!(output.status.success(), "{}", text(&output.stderr));
+        let output =
+            client_command(&[&lab.peer_list()], append_arguments).stdin(File::open(&path).unwrap()).output().unwrap();
+        assert!(output.status.success(), "{}", utf8(&output.stderr));
     }
     let final_output = read_all();
     assert_eq!(final_output.lines().count(), 4 * strings.len());
@@ -78,5 +79,9 @@ fn random_strings_in_list_round_trip() {
 
 #[test]
 fn quoted_flag_requires_stdin() {
-    failed(&client(&[&nobody()], &["append", "--quoted", "strings.txt"]), 2, &["--quoted works only with -"]);
+    assert_failure(
+        &run_client(&[&unused_address()], &["append", "--quoted", "strings.txt"]),
+        2,
+        &["--quoted works only with -"],
+    );
 }

@@ -5,33 +5,33 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Output, Stdio};
 
-use crate::common::Lab;
-use crate::common::played::{client, command, text};
+use crate::common::LabCluster;
+use crate::common::played::{client_command, run_client, utf8};
 
-fn spawn_append(lab: &Lab, arguments: &[&str], input: &str) -> Child {
-    let mut command = command(&[&lab.peers()], &[&["append", "-"], arguments].concat());
+fn spawn_append(lab: &LabCluster, arguments: &[&str], input: &str) -> Child {
+    let mut command = client_command(&[&lab.peer_list()], &[&["append", "-"], arguments].concat());
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.as_mut().unwrap().write_all(input.as_bytes()).unwrap();
     child
 }
 
 /// Appends the lines of `input`, and returns the session id.
-fn append(lab: &Lab, key_flags: &[&str], input: &str) -> String {
+fn append(lab: &LabCluster, key_flags: &[&str], input: &str) -> String {
     let output = spawn_append(lab, key_flags, input).wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    text(&output.stderr).split_once("--resume ").unwrap().1.lines().next().unwrap().to_string()
+    utf8(&output.stderr).split_once("--resume ").unwrap().1.lines().next().unwrap().to_string()
 }
 
-fn resume(lab: &Lab, session: &str, key_flags: &[&str], input: &str) -> Output {
+fn resume(lab: &LabCluster, session: &str, key_flags: &[&str], input: &str) -> Output {
     spawn_append(lab, &[&["--resume", session], key_flags].concat(), input).wait_with_output().unwrap()
 }
 
 #[track_caller]
-fn assert_rejected(lab: &Lab, session: &str, key_flags: &[&str], input: &str, reason: &str) {
-    let list_lengths = || client(&[&lab.peers()], &["keys"]).stdout;
+fn assert_rejected(lab: &LabCluster, session: &str, key_flags: &[&str], input: &str, reason: &str) {
+    let list_lengths = || run_client(&[&lab.peer_list()], &["keys"]).stdout;
     let (before, output) = (list_lengths(), resume(lab, session, key_flags, input));
     assert!(output.status.code() == Some(1) && output.stdout.is_empty(), "{output:?}");
-    assert!(text(&output.stderr).contains(reason), "{reason}: {output:?}");
+    assert!(utf8(&output.stderr).contains(reason), "{reason}: {output:?}");
     assert_eq!(list_lengths(), before);
 }
 
@@ -41,7 +41,7 @@ fn numbered_lines(count: usize) -> String {
 
 #[test]
 fn resume_rejects_different_input() {
-    let lab = Lab::start(1);
+    let lab = LabCluster::start(1);
     for key_flags in [&[][..], &["--key", "log"], &["--key", "a"]] {
         let session = append(&lab, key_flags, &numbered_lines(100));
         // The replayed lines are 37 to 100. Earlier lines can be compared only in the log, not in another list.
@@ -61,9 +61,9 @@ fn resume_rejects_different_input() {
             );
         }
         let output = resume(&lab, &session, key_flags, &numbered_lines(300));
-        assert!(output.status.success() && !text(&output.stderr).contains("compared"), "{output:?}");
+        assert!(output.status.success() && !utf8(&output.stderr).contains("compared"), "{output:?}");
         // The output has the 64 replayed lines and the 200 new lines.
-        assert_eq!(text(&output.stdout).lines().count(), 264);
+        assert_eq!(utf8(&output.stdout).lines().count(), 264);
 
         // The input was cut off in the middle of a line.
         let session = append(&lab, key_flags, "pay 60");
@@ -79,7 +79,7 @@ fn resume_rejects_different_input() {
 
 #[test]
 fn edited_list_line_is_rejected_after_earlier_resume() {
-    let (lab, key_flags) = (Lab::start(1), ["--key", "a"]);
+    let (lab, key_flags) = (LabCluster::start(1), ["--key", "a"]);
     let session = append(&lab, &key_flags, &numbered_lines(2));
     assert!(resume(&lab, &session, &key_flags, &numbered_lines(4)).status.success());
     for line in 1..=4 {
@@ -90,7 +90,7 @@ fn edited_list_line_is_rejected_after_earlier_resume() {
 
 #[test]
 fn resume_rejects_different_key() {
-    let lab = Lab::start(1);
+    let lab = LabCluster::start(1);
     let [_, log_session, list_session] =
         [&["--key", "older"][..], &[], &["--key", "a"]].map(|key_flags| append(&lab, key_flags, &numbered_lines(2)));
     assert_rejected(&lab, &list_session, &[], &numbered_lines(3), "did not append to the log");
@@ -101,29 +101,29 @@ fn resume_rejects_different_key() {
 
 #[test]
 fn resume_succeeds_despite_writes_of_other_clients() {
-    let lab = Lab::start(1);
+    let lab = LabCluster::start(1);
     for (key, other_verb, warnings) in [("log", "append-to", 0), ("a", "append-to", 1), ("b", "put", 1)] {
         let session = append(&lab, &["--key", key], &numbered_lines(10));
-        assert!(lab.ask(1, &format!("{other_verb} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
+        assert!(lab.request(1, &format!("{other_verb} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
         // The other client's write is after the replayed lines in round 1, among them in round 2, and before them in
         // round 3. `warnings` is the expected number of "cannot be compared" messages.
         for (count, warnings) in [(20, warnings), (100, warnings), (101, 0)] {
             let output = resume(&lab, &session, &["--key", key], &numbered_lines(count));
-            assert!(output.status.success() && text(&output.stdout).ends_with(&format!(" \"row {count}\"\n")));
-            assert_eq!(text(&output.stderr).matches("cannot be compared").count(), warnings, "{output:?}");
+            assert!(output.status.success() && utf8(&output.stdout).ends_with(&format!(" \"row {count}\"\n")));
+            assert_eq!(utf8(&output.stderr).matches("cannot be compared").count(), warnings, "{output:?}");
         }
     }
 }
 
 #[test]
 fn resume_checks_line_that_commits_late() {
-    let lab = Lab::start(1);
+    let lab = LabCluster::start(1);
     let session = append(&lab, &[], "first\n");
     let mut resumed = spawn_append(&lab, &["--resume", &session], "first\n");
     BufReader::new(resumed.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
-    lab.ask(1, &format!("append {session} 2 \"pay 60\"\n")).unwrap();
+    lab.request(1, &format!("append {session} 2 \"pay 60\"\n")).unwrap();
     resumed.stdin.as_mut().unwrap().write_all(b"pay 6000\n").unwrap();
     let output = resumed.wait_with_output().unwrap();
     assert!(output.status.code() == Some(1) && output.stdout.is_empty(), "{output:?}");
-    assert!(text(&output.stderr).contains("line 2 is \"pay 6000\", but entry "), "{output:?}");
+    assert!(utf8(&output.stderr).contains("line 2 is \"pay 6000\", but entry "), "{output:?}");
 }

@@ -7,7 +7,9 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-use crate::common::{CALM, Lab, TempDir, clean_command, played, program, with_plain_paths, without_client_path};
+use crate::common::{
+    LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, played, shorten_client_path, unescape_paths,
+};
 
 /// Scripts select scenarios by name or number, so neither may change.
 const SCENARIOS: [&str; 19] = [
@@ -33,7 +35,7 @@ const SCENARIOS: [&str; 19] = [
 ];
 
 fn run_client(arguments: &[&str], input: &[u8]) -> Output {
-    let mut command = clean_command(program("client"));
+    let mut command = clean_command(binary_path("client"));
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     child.stdin.take().unwrap().write_all(input).unwrap();
@@ -105,7 +107,7 @@ fn custom_story_runs_from_file_or_stdin() {
     let output = run_client(&["scenario", &file], b"");
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(1), "{printed}");
-    let verdict = with_plain_paths(printed.lines().last().unwrap());
+    let verdict = unescape_paths(printed.lines().last().unwrap());
     let expected = format!("FAIL {file}: line 8, \"never APPEND \\\"hello\\\"\": found a matching line: ");
     assert!(verdict.starts_with(&expected) && verdict.contains("APPEND     2@1 \"hello\" from client #"), "{verdict}");
 
@@ -119,42 +121,43 @@ const TIMER_FLAGS: [&str; 4] = ["--election-timeout-ms", "1200-2000", "--heartbe
 
 #[test]
 fn scenarios_run_on_live_cluster() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     lab.wait_for_leader();
     lab.append("before");
     let addresses: Vec<String> = (1..=lab.size()).map(|node| lab.address(node).to_string()).collect();
     let addresses = addresses.join(",");
     // The first scenario leaves node_1 as the leader, and the second starts with an election that node_1 must win.
     let scenarios = ["typical-run", "dead-leader"];
-    let mut command = played::command(&[&addresses], &[&["scenario", "--live"], &scenarios[..], &TIMER_FLAGS].concat());
+    let mut command =
+        played::client_command(&[&addresses], &[&["scenario", "--live"], &scenarios[..], &TIMER_FLAGS].concat());
     let output = command.output().unwrap();
     let printed = combined_output(&output);
-    assert_eq!(output.status.code(), Some(0), "{printed}\n{}", lab.story());
+    assert_eq!(output.status.code(), Some(0), "{printed}\n{}", lab.recent_output());
     assert!(printed.contains("\n2 of 2 scenarios have passed\n"), "{printed}");
     // Join the lines, because a long path changes where this paragraph wraps.
     let introduction = printed.lines().skip(1).take(3).map(str::trim).collect::<Vec<_>>().join(" ");
-    assert!(without_client_path(&introduction).contains("client heal"), "{printed}");
+    assert!(shorten_client_path(&introduction).contains("client heal"), "{printed}");
     // The output must show the cluster's real term in place of the story's term 2.
     let term = lab.newest_term();
     for expected in [format!("✓ node_2 became leader in term {term}\n"), format!("learned of term {term} from")] {
         assert!(term > 2 && printed.contains(&expected), "{expected} is not in\n{printed}");
     }
     // The only restarts are those of node_1, which the story itself crashes.
-    assert_eq!([1, 2, 3].map(|node| lab.lines_with(node, " START ").len()), [3, 1, 1], "{}", lab.story());
-    let log: Vec<String> = (1..=3).flat_map(|node| lab.marked_lines(node)).collect();
+    assert_eq!([1, 2, 3].map(|node| lab.log_lines_with(node, " START ").len()), [3, 1, 1], "{}", lab.recent_output());
+    let log: Vec<String> = (1..=3).flat_map(|node| lab.marked_log_lines(node)).collect();
     let report = combined_output(&run_client(&["verify", "-"], log.join("\n").as_bytes()));
     assert!(report.contains("not seen  dead follower") && !report.contains("stopped again"), "{report}");
     // No fault remains, and all nodes are running.
     lab.append("afterwards");
     lab.wait_for_equal_logs();
-    lab.judge();
+    lab.assert_no_violations();
 }
 
 #[test]
 fn scenario_restarts_leader_that_cannot_step_down() {
-    let lab = Lab::start_with(3, &[CALM[0], CALM[1], ("PRE_VOTE", "off")]);
+    let lab = LabCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
     let leader = lab.wait_for_leader();
-    let arguments = ["--cluster", &lab.peers(), "scenario", "-", "--pre-vote", "off"];
+    let arguments = ["--cluster", &lab.peer_list(), "scenario", "-", "--pre-vote", "off"];
     let output =
         run_client(&[&arguments[..], &TIMER_FLAGS].concat(), b"lab 3\ntimer 1\ndeliver\nsee 1: LEADER STATE\n");
     assert!(
@@ -162,34 +165,34 @@ fn scenario_restarts_leader_that_cannot_step_down() {
         "{}",
         combined_output(&output)
     );
-    assert_eq!(lab.lines_with(leader, " START ").len(), 2);
+    assert_eq!(lab.log_lines_with(leader, " START ").len(), 2);
 }
 
 #[test]
 fn scenario_suggests_starting_stopped_node() {
-    let mut lab = Lab::start(3);
+    let mut lab = LabCluster::start(3);
     lab.kill(3);
-    let output = run_client(&["--cluster", &lab.peers(), "scenario", "four-runs", "1", "--quiet"], b"");
+    let output = run_client(&["--cluster", &lab.peer_list(), "scenario", "four-runs", "1", "--quiet"], b"");
     assert_eq!(combined_output(&output).matches("help: type `start 3`").count(), 5, "{}", combined_output(&output));
 }
 
 #[test]
 fn scenario_waits_for_lagging_follower() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
     lab.wait_for_equal_logs();
     // Make node_1 lag. Its timer fires first in the story, and it can win only with a complete log.
     if leader == 1 {
-        lab.fault(1, "cut 2 3").unwrap();
+        lab.inject_fault(1, "cut 2 3").unwrap();
         lab.wait_until("a new leader is elected", || lab.leader().filter(|leader| *leader != 1));
     }
-    lab.fault(1, "cut 2 3").unwrap();
+    lab.inject_fault(1, "cut 2 3").unwrap();
     lab.append("node_1 lacks this");
     let output = run_client(
-        &[&["--cluster", &lab.peers(), "scenario", "typical-run", "--quiet"], &TIMER_FLAGS[..]].concat(),
+        &[&["--cluster", &lab.peer_list(), "scenario", "typical-run", "--quiet"], &TIMER_FLAGS[..]].concat(),
         b"",
     );
-    assert_eq!(output.status.code(), Some(0), "{}\n{}", combined_output(&output), lab.story());
+    assert_eq!(output.status.code(), Some(0), "{}\n{}", combined_output(&output), lab.recent_output());
 }
 
 #[test]

@@ -5,10 +5,10 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use crate::common::terminal::Terminal;
-use crate::common::{Lab, TempDir, free_ports, program, send_signal};
+use crate::common::{LabCluster, TempDir, binary_path, free_ports, send_signal};
 
-fn watch(lab: &Lab) -> Terminal {
-    Terminal::start(&["--cluster", &lab.peers(), "watch"])
+fn watch(lab: &LabCluster) -> Terminal {
+    Terminal::start(&["--cluster", &lab.peer_list(), "watch"])
 }
 
 /// `watch` must show a node from its START line, whether the node starts late or restarts after a kill. Consecutive
@@ -16,24 +16,24 @@ fn watch(lab: &Lab) -> Terminal {
 #[test]
 #[ignore = "needs python3"]
 fn watch_shows_late_and_restarted_nodes() {
-    let mut lab = Lab::prepare(3, &[]);
+    let mut lab = LabCluster::new_stopped(3, &[]);
     [1, 2].into_iter().for_each(|node| lab.start_node(node));
-    lab.elect();
+    lab.start_first_election();
     let leader = lab.wait_for_leader();
     let mut watch = watch(&lab);
-    watch.wait_for(0, &["HEARTBEAT ", " in "]);
+    watch.wait_for_row(0, &["HEARTBEAT ", " in "]);
     lab.start_node(3);
-    let joined = watch.wait_for(0, &["node_3 F t0 START node_3 of 3, …, new disk"]);
+    let joined = watch.wait_for_row(0, &["node_3 F t0 START node_3 of 3, …, new disk"]);
     lab.kill(leader);
-    let elected = watch.wait_for(joined, &[" STATE candidate -> leader: 2 of 3 votes"]);
+    let elected = watch.wait_for_row(joined, &[" STATE candidate -> leader: 2 of 3 votes"]);
     lab.append("while it is down");
     lab.start_node(leader);
-    let restarted = watch.wait_for(elected, &[&format!("START node_{leader} of 3, …, log through ")]);
-    watch.wait_for(restarted, &["HEARTBEAT ", " in "]);
+    let restarted = watch.wait_for_row(elected, &[&format!("START node_{leader} of 3, …, log through ")]);
+    watch.wait_for_row(restarted, &["HEARTBEAT ", " in "]);
     // Ctrl-C
-    watch.types("\x03");
-    watch.wait_for_end();
-    watch.wait_for(restarted, &["^C"]);
+    watch.type_keys("\x03");
+    watch.wait_for_exit();
+    watch.wait_for_row(restarted, &["^C"]);
 
     let rows = watch.rows();
     // The first 9 characters of a row are its timestamp.
@@ -54,8 +54,8 @@ fn watch_shows_late_and_restarted_nodes() {
 #[test]
 #[ignore = "needs python3"]
 fn watch_prints_full_lines_on_terminal_without_width() {
-    let lab = Lab::start(1);
-    let watch = Terminal::after("stty cols 0 rows 24", &["--cluster", &lab.peers(), "watch"]);
+    let lab = LabCluster::start(1);
+    let watch = Terminal::start_with_setup("stty cols 0 rows 24", &["--cluster", &lab.peer_list(), "watch"]);
     lab.wait_until("watch prints an unabridged line", || {
         lab.append("x");
         watch
@@ -69,24 +69,24 @@ fn watch_prints_full_lines_on_terminal_without_width() {
 #[test]
 #[ignore = "needs python3"]
 fn watch_starts_at_last_election_and_shows_truncated_string() {
-    let mut lab = Lab::start_without_ties();
+    let mut lab = LabCluster::start_without_split_votes();
     let old_leader = lab.wait_for_leader();
-    let [other_a, other_b] = lab.others(old_leader)[..] else { panic!() };
+    let [other_a, other_b] = lab.other_nodes(old_leader)[..] else { panic!() };
     lab.wait_for_equal_logs();
-    lab.fault(old_leader, &format!("cut {other_a} {other_b}")).unwrap();
-    let mut client = lab.open(old_leader);
+    lab.inject_fault(old_leader, &format!("cut {other_a} {other_b}")).unwrap();
+    let mut client = lab.connect_or_fail(old_leader);
     client.send("append \"never committed\"").unwrap();
-    lab.wait_for_lines(old_leader, "\"never committed\"", 1);
+    lab.wait_for_log_lines(old_leader, "\"never committed\"", 1);
     lab.wait_until("a new leader is elected", || lab.leader().filter(|leader| *leader != old_leader));
 
     let watch = watch(&lab);
-    let elected = watch.wait_for(0, &["STATE candidate -> leader"]);
-    watch.wait_for(0, &[" F t", " TERM node_", "; my own timer had "]);
+    let elected = watch.wait_for_row(0, &["STATE candidate -> leader"]);
+    watch.wait_for_row(0, &[" F t", " TERM node_", "; my own timer had "]);
     let rows = watch.rows();
     assert!(rows[0].contains(" STATE follower -> pre-candidate") && !rows[elected].contains(" t1 "), "{rows:#?}");
     lab.kill(old_leader);
     lab.start_node(old_leader);
-    watch.wait_for(elected, &[&format!("node_{old_leader} F t"), " TRUNCATE ", " \"never committed\": leader"]);
+    watch.wait_for_row(elected, &[&format!("node_{old_leader} F t"), " TRUNCATE ", " \"never committed\": leader"]);
 }
 
 #[test]
@@ -95,30 +95,30 @@ fn cluster_shows_short_rows_and_saves_full_lines_to_file() {
     let (dir, base_port, http_port) = (TempDir::new(), free_ports(3).to_string(), free_ports(3).to_string());
     let setup = format!("stty cols 80 rows 24; export TMPDIR='{}'; echo $$", dir.path().display());
     let timers = ["--election-timeout-ms=1200-2000", "--heartbeat-interval-ms=150"];
-    let mut cluster = Terminal::after(
+    let mut cluster = Terminal::start_with_setup(
         &setup,
         &[&["cluster", "--base-port", &base_port, "--http-base", &http_port], &timers[..]].concat(),
     );
     let footer = format!("-- page: http://127.0.0.1:{http_port}/  commands: stop N, start N, help, quit");
-    let elected = cluster.wait_for(0, &["STATE candidate -> leader"]);
-    cluster.wait_for(elected, &["HEARTBEAT ", " in "]);
+    let elected = cluster.wait_for_row(0, &["STATE candidate -> leader"]);
+    cluster.wait_for_row(elected, &["HEARTBEAT ", " in "]);
     cluster.wait_until("the footer in the last row", |rows| (rows.last() == Some(&footer)).then_some(()));
-    cluster.types("stop 3\n");
-    let stopped = cluster.wait_for(elected, &["-- node_3 has exited"]);
-    cluster.types("start 3\n");
-    let started = cluster.wait_for(stopped, &["START node_3 of 3"]);
+    cluster.type_keys("stop 3\n");
+    let stopped = cluster.wait_for_row(elected, &["-- node_3 has exited"]);
+    cluster.type_keys("start 3\n");
+    let started = cluster.wait_for_row(stopped, &["START node_3 of 3"]);
     // node_3 may have been the leader and may win the next election, so accept a COMMIT line in any role.
-    cluster.wait_for(started, &["node_3", " COMMIT "]);
+    cluster.wait_for_row(started, &["node_3", " COMMIT "]);
     // The first row is the client's process id, from `echo $$`.
     send_signal("KILL", &[&cluster.rows()[0]]);
-    cluster.wait_for_end();
+    cluster.wait_for_exit();
 
     let rows = cluster.rows();
     let mut events = rows.iter().filter(|row| !row.starts_with("-- "));
     assert!(events.all(|row| row.chars().count() <= 80 && !row.contains('#')), "{rows:#?}");
     let file = rows.iter().find_map(|row| row.strip_prefix("-- full log output, for client verify, in ")).unwrap();
     assert!(fs::read_to_string(file).unwrap().contains("\nclient  | node_3 is killed\n"));
-    let output = Command::new(program("client")).args(["verify", file]).output().unwrap();
+    let output = Command::new(binary_path("client")).args(["verify", file]).output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
     // Exit code 3 (incomplete) is allowed: after kill -9, the file may have a line but lack its cause on another node.
     assert!(report.contains("3 nodes") && matches!(output.status.code(), Some(0 | 3)), "{output:?}");
@@ -129,17 +129,18 @@ fn cluster_shows_short_rows_and_saves_full_lines_to_file() {
 #[ignore = "needs python3"]
 fn watch_keeps_rows_written_while_it_was_suspended() {
     // Heartbeats are slow, so that the signal arrives long before `watch` prints the next row.
-    let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "6000-8000"), ("HEARTBEAT_INTERVAL_MS", "1000")]);
-    let mut watch = Terminal::after("stty cols 80 rows 24; echo $$", &["--cluster", &lab.peers(), "watch"]);
-    watch.wait_for(0, &["HEARTBEAT ", " in "]);
+    let lab = LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "6000-8000"), ("HEARTBEAT_INTERVAL_MS", "1000")]);
+    let mut watch =
+        Terminal::start_with_setup("stty cols 80 rows 24; echo $$", &["--cluster", &lab.peer_list(), "watch"]);
+    watch.wait_for_row(0, &["HEARTBEAT ", " in "]);
     let pid = watch.rows()[0].clone();
     send_signal("STOP", &[&pid]);
     thread::sleep(Duration::from_millis(1500));
     // The terminal echoes this text, which stands in for the output of a shell.
-    watch.types("of the shell\n");
-    let typed = watch.wait_for(0, &["of the shell"]);
+    watch.type_keys("of the shell\n");
+    let typed = watch.wait_for_row(0, &["of the shell"]);
     send_signal("CONT", &[&pid]);
-    watch.wait_for(typed + 1, &["HEARTBEAT ", " in "]);
+    watch.wait_for_row(typed + 1, &["HEARTBEAT ", " in "]);
     assert_eq!(watch.rows()[typed], "of the shell");
 }
 
@@ -149,13 +150,14 @@ fn watch_keeps_rows_written_while_it_was_suspended() {
 fn commands_use_terminal_size_that_is_set_late() {
     let resize_later = "(sleep 0.2; stty cols 76 rows 24 </dev/tty) &";
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/client/wrong/two-votes.log");
-    let mut columns = Terminal::after(resize_later, &["columns", log]);
-    columns.wait_for_end();
-    columns.wait_for(0, &["node_1", "node_2", "node_3"]);
+    let mut columns = Terminal::start_with_setup(resize_later, &["columns", log]);
+    columns.wait_for_exit();
+    columns.wait_for_row(0, &["node_1", "node_2", "node_3"]);
     let rows = columns.rows();
     assert!(rows.iter().all(|row| row.starts_with("-- ") || row.chars().count() <= 76), "{rows:#?}");
-    let scenario = Terminal::after(&format!("exec </dev/null; {resize_later}"), &["scenario", "typical-run"]);
-    let paragraph = scenario.wait_for(0, &["node_1 has timed out"]);
-    scenario.wait_for(paragraph + 1, &[" "]);
+    let scenario =
+        Terminal::start_with_setup(&format!("exec </dev/null; {resize_later}"), &["scenario", "typical-run"]);
+    let paragraph = scenario.wait_for_row(0, &["node_1 has timed out"]);
+    scenario.wait_for_row(paragraph + 1, &[" "]);
     assert!(scenario.rows()[paragraph].chars().count() <= 76, "{:#?}", scenario.rows());
 }

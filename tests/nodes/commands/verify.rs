@@ -6,8 +6,8 @@ use std::fs;
 use std::io::Write;
 use std::process::{Output, Stdio};
 
-use crate::common::marked::marked;
-use crate::common::{TempDir, clean_command, program};
+use crate::common::marked::add_marks;
+use crate::common::{TempDir, binary_path, clean_command};
 use raft_lab::types::EntryId;
 use raft_lab::types::sum::{Content, chain};
 use raft_lab::verify::logs::LogReader;
@@ -83,7 +83,7 @@ fn valid_log() -> String {
 
 /// Runs `client verify` with `input` as standard input. Returns the exit code, stdout and stderr.
 fn verify(arguments: &[&str], input: &str) -> (Option<i32>, String, String) {
-    let mut command = clean_command(program("client"));
+    let mut command = clean_command(binary_path("client"));
     command.arg("verify").args(arguments);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
@@ -107,7 +107,7 @@ fn assert_report(input: &str, code: i32, parts: &[&str]) -> String {
 #[test]
 fn valid_log_passes_with_full_checklist() {
     let report = assert_report(
-        &marked(&valid_log()),
+        &add_marks(&valid_log()),
         0,
         &["\n(stdin): PASS: no violation found; checked 14 of 14 properties\n"],
     );
@@ -123,7 +123,7 @@ fn passing_report_lists_what_was_not_checked() {
     assert_report(&valid_log(), 0, &["heartbeats: 4; intervals are not checked\n", unmarked]);
     let valid_log = valid_log();
     let (first_term, _) = valid_log.split_once("12:00:16.001").unwrap();
-    assert_report(&marked(first_term), 0, &["PASS: no violation found; checked 13 of 14 properties\n"]);
+    assert_report(&add_marks(first_term), 0, &["PASS: no violation found; checked 13 of 14 properties\n"]);
 }
 
 /// Ctrl-C followed by `docker compose up` restarts all nodes. That must not count as a dead leader or follower.
@@ -131,7 +131,7 @@ fn passing_report_lists_what_was_not_checked() {
 fn full_cluster_restart_is_not_dead_leader_or_follower() {
     let expected =
         ["seen      typical run: ", "not seen  split vote: ", "seen      dead leader: ", "not seen  dead follower"];
-    assert_report(&marked(&valid_log()), 0, &expected);
+    assert_report(&add_marks(&valid_log()), 0, &expected);
     let start_line = |node| {
         let disk = format!("log through 2@1 sum={}, disk 000000000000000{node}", checksum(2));
         format!("12:00:11.000 node_{node} t1  FOLLOWER  START      node_{node} of 3, {SETTINGS}, {disk}\n")
@@ -142,7 +142,7 @@ fn full_cluster_restart_is_not_dead_leader_or_follower() {
         &format!("{peer_lost_line}{}{}12:00:16.001", start_line(2), start_line(3)),
         1,
     );
-    let (_, report, _) = verify(&["-"], &marked(&text));
+    let (_, report, _) = verify(&["-"], &add_marks(&text));
     assert!(report.contains("not seen  dead leader: ") && report.contains("not seen  dead follower: "), "{report}");
 }
 
@@ -155,11 +155,11 @@ fn node_stopped_right_after_restart_need_not_catch_up() {
         "12:00:16.500 node_1 t1  FOLLOWER  START      node_1 of 3, {SETTINGS}, {recovered_state}12:00:17.001 node_1"
     );
     let expected = "of 1 restarts; node_1 has caught up through entry 3; stopped again before catching up: node_1\n";
-    assert_report(&marked(&valid_log().replace("12:00:17.001 node_1", &extra_start)), 0, &[expected]);
+    assert_report(&add_marks(&valid_log().replace("12:00:17.001 node_1", &extra_start)), 0, &[expected]);
     // node_1 stays down. This is certain only after it has printed nothing for the maximum election timeout (10 s).
     let valid_log = valid_log();
     let (before, _) = valid_log.split_once("12:00:17.002").unwrap();
-    let log_until = |time: &str| marked(&format!("{before}{time} node_2 t2  LEADER    HEARTBEAT  sent to node_3\n"));
+    let log_until = |time: &str| add_marks(&format!("{before}{time} node_2 t2  LEADER    HEARTBEAT  sent to node_3\n"));
     assert_report(&log_until("12:00:26.000"), 3, &["(stdin): INCOMPLETE: "]);
     assert_report(
         &log_until("12:00:28.000"),
@@ -235,7 +235,7 @@ fn violation_shows_property_and_conflicting_lines() {
         let text = valid_log().replacen(old, new, 1);
         let line = new.lines().next().unwrap_or_default();
         let summary = "\n(stdin): FAIL: the protocol did not hold: 1 property is violated\n";
-        let report = assert_report(&marked(&text), 1, &[&format!("\nFAIL  {property}"), summary]);
+        let report = assert_report(&add_marks(&text), 1, &[&format!("\nFAIL  {property}"), summary]);
         let expected_quote = |part: &&str| {
             let (number, line) = (1..).zip(text.lines()).find(|(_, line)| line.contains(part)).unwrap();
             format!("        (stdin):{number}  {line}")
@@ -254,7 +254,7 @@ fn committed_entry_lost_in_restart_fails() {
     let text =
         text.replace("node_1 t2  FOLLOWER  APPEND     3@2 no-op", "node_1 t2  FOLLOWER  APPEND     2@1 \"SET 5\"");
     let text = text.replace("12:00:17.003 node_1 t2  FOLLOWER  COMMIT     3@2 no-op\n", "");
-    assert_report(&marked(&text), 1, &["FAIL  a restart loses nothing committed", ": 1 property is violated\n"]);
+    assert_report(&add_marks(&text), 1, &["FAIL  a restart loses nothing committed", ": 1 property is violated\n"]);
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn new_leader_without_committed_entry_fails() {
     let text = text.replace("12:00:08.004 node_2 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"\n", "");
     let text = text.replace("REPLICATED 2@1 on node_2", "REPLICATED 2@1 on node_3");
     let text = text.replace("3@2 no-op", "2@2 no-op").replace("1@1..3@2", "1@1..2@2");
-    assert_report(&marked(&text), 1, &["FAIL  a new leader has all committed entries"]);
+    assert_report(&add_marks(&text), 1, &["FAIL  a new leader has all committed entries"]);
 }
 
 /// The check continues after a violation, so that every property gets its own verdict.
@@ -276,14 +276,17 @@ fn one_line_can_violate_several_properties() {
     let text = valid_log().replacen("12:00:16.003 node_2", line, 1);
     let self_contradiction = "FAIL  no line contradicts itself: a follower cannot log this APPEND line\n";
     let summary = "(stdin): FAIL: the protocol did not hold: 3 properties are violated\n";
-    let report =
-        assert_report(&marked(&text), 1, &[self_contradiction, "(and 2 more)", "Each FAIL shows the first", summary]);
+    let report = assert_report(
+        &add_marks(&text),
+        1,
+        &[self_contradiction, "(and 2 more)", "Each FAIL shows the first", summary],
+    );
     assert_eq!((report.matches("FAIL  ").count(), report.matches("PASS  ").count()), (3, 11), "{report}");
 }
 
 #[test]
 fn missing_or_altered_lines_are_reported_with_location() {
-    let full_log = marked(&valid_log());
+    let full_log = add_marks(&valid_log());
     // Keep only the later lines of node_2. The last one is truncated below.
     let partial_log: String = full_log.split_inclusive('\n').filter(|line| line[13..].starts_with("node_2")).collect();
     let partial_log = partial_log[partial_log.find("12:00:08").unwrap()..].trim_end();
@@ -343,13 +346,13 @@ fn same_log_given_twice_is_deduplicated() {
 
 #[test]
 fn file_with_several_runs_gets_worst_verdict() {
-    let second_run = marked(&valid_log().replace(" 000000000000000", " 100000000000000"));
+    let second_run = add_marks(&valid_log().replace(" 000000000000000", " 100000000000000"));
     let summary = "\n-: PASS: of 2 runs 2 pass, 0 fail, 0 are incomplete\n";
-    assert_report(&(marked(&valid_log()) + &second_run), 0, &["2 runs, the second from (stdin):52: ", summary]);
+    assert_report(&(add_marks(&valid_log()) + &second_run), 0, &["2 runs, the second from (stdin):52: ", summary]);
     let faulty_run = valid_log()
         .replace("node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"", "node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 6\"");
     assert_report(
-        &(marked(&faulty_run) + &second_run),
+        &(add_marks(&faulty_run) + &second_run),
         1,
         &["\n-: FAIL: of 2 runs 1 pass, 1 fail, 0 are incomplete\n"],
     );
@@ -363,7 +366,7 @@ fn excerpt_of_run_counts_as_one_run() {
         files.iter().for_each(|text| reader.read("run.log", text.as_bytes()).unwrap());
         reader.finish().split().len()
     };
-    let other_run = marked(&valid_log());
+    let other_run = add_marks(&valid_log());
     for log in [include_str!("../logs/lab.log"), include_str!("../logs/five-nodes.log")] {
         let lines: Vec<&str> = log.split_inclusive('\n').collect();
         for length in [20, 50, 120] {

@@ -4,7 +4,7 @@
 use std::fs;
 
 use crate::common::TempDir;
-use crate::common::played::{client, done_with_path, failed, nobody};
+use crate::common::played::{assert_failure, assert_success_with_path, run_client, unused_address};
 
 const LOG: &str = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n";
 /// The beginnings of the HTML files that the releases at commits cbf6e5b and 4624594 write.
@@ -26,7 +26,7 @@ fn output_flags_do_not_overwrite_unrelated_files() {
     let (scenario_dir, keep_dir) = (dir.path().join("split-vote"), dir.path().display().to_string());
     fs::create_dir(&scenario_dir).unwrap();
     let file = scenario_dir.join("node_2.log").display().to_string();
-    let address = nobody();
+    let address = unused_address();
     for contents in [
         "def is_leader():\n",
         "\n",
@@ -45,7 +45,7 @@ fn output_flags_do_not_overwrite_unrelated_files() {
             ("--history", &["bench", "--history", &file]),
             ("--keep", &["scenario", "split-vote", "--keep", &keep_dir]),
         ] {
-            failed(&client(&[&address], arguments), 2, &[flag, "node_2.log exists and is not "]);
+            assert_failure(&run_client(&[&address], arguments), 2, &[flag, "node_2.log exists and is not "]);
             assert_eq!(fs::read_to_string(&file).unwrap(), contents, "{flag}");
         }
     }
@@ -55,7 +55,7 @@ fn output_flags_do_not_overwrite_unrelated_files() {
 fn html_flag_rejects_directory() {
     let dir = TempDir::new();
     let path = dir.path().display().to_string();
-    failed(&client(&[], &["columns", "--html", &path, "run_2.log"]), 2, &["--html: ", " is a folder"]);
+    assert_failure(&run_client(&[], &["columns", "--html", &path, "run_2.log"]), 2, &["--html: ", " is a folder"]);
 }
 
 #[test]
@@ -66,7 +66,11 @@ fn exam_rejects_csv_file_locked_by_another_process() {
     fs::write(&file, "").unwrap();
     let locked_file = fs::File::open(&file).unwrap();
     locked_file.lock().unwrap();
-    failed(&client(&[], &["exam", "--csv", &file, "node_B.py"]), 2, &["--csv", "is being written by another process"]);
+    assert_failure(
+        &run_client(&[], &["exam", "--csv", &file, "node_B.py"]),
+        2,
+        &["--csv", "is being written by another process"],
+    );
 }
 
 #[test]
@@ -78,11 +82,11 @@ fn old_html_file_is_replaced_only_on_success() {
     fs::write(&not_a_log, "no line\n").unwrap();
     for old in OLD_PAGE_PREFIXES.into_iter().chain([""]) {
         fs::write(&page, old).unwrap();
-        failed(&client(&[], &["columns", &not_a_log, "--html", &page]), 1, &["no log lines"]);
+        assert_failure(&run_client(&[], &["columns", &not_a_log, "--html", &page]), 1, &["no log lines"]);
         assert_eq!(fs::read_to_string(&page).unwrap(), old, "the old file must be unchanged");
         for _ in 0..2 {
             let expected = format!("{page}: 1 row, 12:00:01.000 to 12:00:01.000\n");
-            done_with_path(&client(&[], &["columns", &log, "--html", &page]), &expected);
+            assert_success_with_path(&run_client(&[], &["columns", &log, "--html", &page]), &expected);
             let new = fs::read_to_string(&page).unwrap();
             assert!(new.contains("12:00:01.000 node_1") && new.matches("<title>").count() == 1, "{new}");
         }
@@ -101,8 +105,8 @@ fn old_csv_file_is_kept_if_exam_cannot_run() {
     let old = "file,starts,typical-run,split-vote,dead-leader,dead-follower,votes,majority,honest-answers,one-follower,\
                mid-round,survives,output,old-term,alone,ok,findings\r\n";
     fs::write(&table, old).unwrap();
-    let mut exam = crate::common::played::command(&[], &["exam", "--csv", &table, "--save", &pages, &log]);
-    failed(&exam.env("PATH", dir.path()).output().unwrap(), 2, &["exam needs python3"]);
+    let mut exam = crate::common::played::client_command(&[], &["exam", "--csv", &table, "--save", &pages, &log]);
+    assert_failure(&exam.env("PATH", dir.path()).output().unwrap(), 2, &["exam needs python3"]);
     assert_eq!(fs::read_to_string(&table).unwrap(), old);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "no temporary file may remain");
 }

@@ -14,7 +14,7 @@ use super::Connection;
 /// The time after which an unresponsive node is abandoned for the next one.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub struct Appender {
+pub struct RetryingClient {
     nodes: Vec<SocketAddr>,
     /// The index in `nodes` of the node that receives the next request.
     current: usize,
@@ -24,10 +24,16 @@ pub struct Appender {
     last_sequence: u64,
 }
 
-impl Appender {
+impl RetryingClient {
     /// Creates a client that tries `nodes[first]` first. The index wraps around.
-    pub fn new(nodes: Vec<SocketAddr>, first: usize) -> Appender {
-        Appender { current: first % nodes.len(), nodes, connection: None, session: String::new(), last_sequence: 0 }
+    pub fn new(nodes: Vec<SocketAddr>, first: usize) -> RetryingClient {
+        RetryingClient {
+            current: first % nodes.len(),
+            nodes,
+            connection: None,
+            session: String::new(),
+            last_sequence: 0,
+        }
     }
 
     /// Appends a string exactly once. Fails on an unexpected reply, or when the deadline has passed.
@@ -87,6 +93,6 @@ impl Appender {
         let connection = self.connection.as_mut()?;
         connection.send(request).ok()?;
         // A line without a newline may be truncated, such as `ok 1` instead of `ok 12@3`.
-        Answer::decode(connection.whole_line().ok()?.strip_suffix('\n')?).ok()
+        Answer::decode(connection.read_line_with_newline().ok()?.strip_suffix('\n')?).ok()
     }
 }

@@ -8,10 +8,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
-use super::installed::require;
+use super::installed::require_program;
 use super::web::json::Json;
-use super::web::member;
-use super::{PATIENCE, TempDir, free_port, temp_variables};
+use super::web::json_member;
+use super::{TEST_TIMEOUT, TempDir, free_port, temp_dir_env};
 
 const CHROMIUM_FLAGS: [&str; 7] = [
     "--remote-debugging-pipe",
@@ -53,13 +53,13 @@ pub struct Browser {
 
 impl Browser {
     pub fn start() -> Browser {
-        require("chromedriver");
+        require_program("chromedriver");
         let (dir, port) = (TempDir::new(), free_port());
         let mut command = driver_command(port);
-        command.envs(temp_variables(dir.path()));
+        command.envs(temp_dir_env(dir.path()));
         let driver = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut browser = Browser { driver, port, idle_connection: Cell::default(), session: String::new(), dir };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         while let Err(error) = browser.http_request("GET", "/status", "") {
             assert!(Instant::now() < deadline, "chromedriver is not responding on port {port}: {error}");
             thread::sleep(Duration::from_millis(20));
@@ -71,17 +71,17 @@ impl Browser {
             r#"{{"capabilities":{{"alwaysMatch":{{"goog:loggingPrefs":{{"browser":"ALL"}},"goog:chromeOptions":{options}}}}}}}"#
         );
         let session = browser.request("POST", "/session", &capabilities);
-        browser.session = to_text(&member(&session, "sessionId").unwrap_or(Json::Null));
-        browser.size(1280, 720);
+        browser.session = to_text(&json_member(&session, "sessionId").unwrap_or(Json::Null));
+        browser.set_viewport(1280, 720);
         browser
     }
 
     /// Sends a WebDriver request, and returns the `value` member of the response.
     fn request(&self, method: &str, path: &str, body: &str) -> Json {
         let response = self.http_request(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"));
-        let value = member(&Json::parse(&response).unwrap_or_else(|error| panic!("{error}: {response}")), "value");
+        let value = json_member(&Json::parse(&response).unwrap_or_else(|error| panic!("{error}: {response}")), "value");
         let value = value.unwrap_or_else(|| panic!("no value in {response}"));
-        assert!(member(&value, "error").is_none() || path.ends_with("/log"), "{method} {path} {body}: {response}");
+        assert!(json_member(&value, "error").is_none() || path.ends_with("/log"), "{method} {path} {body}: {response}");
         value
     }
 
@@ -91,7 +91,7 @@ impl Browser {
             .take()
             .map_or_else(|| TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).map(BufReader::new), Ok);
         let mut reader = connection?;
-        reader.get_ref().set_read_timeout(Some(2 * PATIENCE))?;
+        reader.get_ref().set_read_timeout(Some(2 * TEST_TIMEOUT))?;
         let head = format!("{method} {path} HTTP/1.1\r\nHost: localhost:{}\r\n", self.port);
         let length_header =
             if method == "POST" { format!("Content-Length: {}\r\n", body.len()) } else { String::new() };
@@ -123,22 +123,23 @@ impl Browser {
     }
 
     /// Returns the role and name of every element that is exposed to screen readers.
-    pub fn accessible(&self) -> Vec<(String, String)> {
+    pub fn accessibility_tree(&self) -> Vec<(String, String)> {
         let tree = self.devtools("Accessibility.getFullAXTree", "{}");
-        let Some(Json::Array(nodes)) = member(&tree, "nodes") else { panic!("no nodes in {tree}") };
-        let exposed = nodes.iter().filter(|node| member(node, "ignored") == Some(Json::Bool(false)));
-        let value = |node: &Json, name: &str| member(&member(node, name)?, "value").map(|value| to_text(&value));
+        let Some(Json::Array(nodes)) = json_member(&tree, "nodes") else { panic!("no nodes in {tree}") };
+        let exposed = nodes.iter().filter(|node| json_member(node, "ignored") == Some(Json::Bool(false)));
+        let value =
+            |node: &Json, name: &str| json_member(&json_member(node, name)?, "value").map(|value| to_text(&value));
         exposed.map(|node| (value(node, "role").unwrap_or_default(), value(node, "name").unwrap_or_default())).collect()
     }
 
-    pub fn size(&self, width: u32, height: u32) {
+    pub fn set_viewport(&self, width: u32, height: u32) {
         let metrics =
             format!(r#"{{"width":{width},"height":{height},"deviceScaleFactor":1,"mobile":{}}}"#, width < 600);
         self.devtools("Emulation.setDeviceMetricsOverride", &metrics);
     }
 
     /// Sets a CSS media feature, such as `prefers-color-scheme`.
-    pub fn prefer(&self, name: &str, value: &str) {
+    pub fn emulate_media_feature(&self, name: &str, value: &str) {
         self.devtools(
             "Emulation.setEmulatedMedia",
             &format!(r#"{{"features":[{{"name":"{name}","value":"{value}"}}]}}"#),
@@ -159,50 +160,50 @@ impl Browser {
     }
 
     /// Makes requests fail if their URL matches one of the patterns.
-    pub fn block(&self, patterns: &[&str]) {
+    pub fn block_urls(&self, patterns: &[&str]) {
         self.devtools("Network.enable", "{}");
         self.devtools("Network.setBlockedURLs", &format!(r#"{{"urls":{patterns:?}}}"#));
     }
 
     /// Disables JavaScript, starting with the next page load.
-    pub fn run_no_scripts(&self) {
+    pub fn disable_scripts(&self) {
         self.devtools("Emulation.setScriptExecutionDisabled", r#"{"value":true}"#);
     }
 
     /// Runs `script` on every page load, before the page's own scripts.
-    pub fn run_first(&self, script: &str) {
-        let source = Json::members([("source", Json::string(script))]);
+    pub fn add_init_script(&self, script: &str) {
+        let source = Json::object([("source", Json::string(script))]);
         self.devtools("Page.addScriptToEvaluateOnNewDocument", &source.to_string());
     }
 
     /// Delays each animation frame, as on a busy machine. Takes effect with the next page load.
     pub fn delay_frames(&self) {
-        self.run_first(
+        self.add_init_script(
             "{ const frame = requestAnimationFrame;
                globalThis.requestAnimationFrame = draw => setTimeout(() => frame(draw), 400); }",
         );
     }
 
     pub fn open(&self, url: &str) {
-        self.session_request("POST", "/url", &Json::members([("url", Json::string(url))]).to_string());
+        self.session_request("POST", "/url", &Json::object([("url", Json::string(url))]).to_string());
     }
 
     /// Runs a function body on the page. Returns its result as text.
-    pub fn run(&self, script: &str) -> String {
-        let body = Json::members([("script", Json::string(script)), ("args", Json::Array(Vec::new()))]);
+    pub fn run_script(&self, script: &str) -> String {
+        let body = Json::object([("script", Json::string(script)), ("args", Json::Array(Vec::new()))]);
         to_text(&self.session_request("POST", "/execute/sync", &body.to_string()))
     }
 
     /// Evaluates a JavaScript expression, and returns its value as text.
-    pub fn value(&self, expression: &str) -> String {
-        self.run(&format!("return {expression}"))
+    pub fn eval(&self, expression: &str) -> String {
+        self.run_script(&format!("return {expression}"))
     }
 
     /// Waits until the expression is true, and then for the next frame, in which the page draws the change. An
     /// exception counts as false, because the elements that the expression uses may not exist yet.
     #[track_caller]
-    pub fn wait(&self, expression: &str) {
-        let deadline = Instant::now() + PATIENCE;
+    pub fn wait_until(&self, expression: &str) {
+        let deadline = Instant::now() + TEST_TIMEOUT;
         // This polls a flag, because a promise would be rejected if the page reloads. A hidden tab gets no frames.
         let script = format!(
             "if (!globalThis.awaitedFrame) {{
@@ -213,40 +214,36 @@ impl Browser {
              return (awaitedFrame === 'drawn' || document.hidden) && delete globalThis.awaitedFrame"
         );
         loop {
-            let result = self.run(&script);
+            let result = self.run_script(&script);
             if result == "true" {
                 return;
             }
             assert!(
                 Instant::now() < deadline,
                 "timed out waiting for: {expression}\nlast result: {result}\n{}",
-                self.story()
+                self.dump_page()
             );
             thread::sleep(Duration::from_millis(30));
         }
     }
 
     /// Presses and releases each key in turn.
-    pub fn press(&self, keys: &str) {
+    pub fn press_keys(&self, keys: &str) {
         let actions: Vec<Json> = keys
             .chars()
             .flat_map(|key| ["keyDown", "keyUp"].map(|kind| (kind, key)))
-            .map(|(kind, key)| Json::members([("type", Json::string(kind)), ("value", Json::string(key))]))
+            .map(|(kind, key)| Json::object([("type", Json::string(kind)), ("value", Json::string(key))]))
             .collect();
-        let keyboard = Json::members([
+        let keyboard = Json::object([
             ("type", Json::string("key")),
             ("id", Json::string("keyboard")),
             ("actions", Json::Array(actions)),
         ]);
-        self.session_request(
-            "POST",
-            "/actions",
-            &Json::members([("actions", Json::Array(vec![keyboard]))]).to_string(),
-        );
+        self.session_request("POST", "/actions", &Json::object([("actions", Json::Array(vec![keyboard]))]).to_string());
     }
 
     /// Returns the warnings and errors on the browser console.
-    pub fn console(&self) -> Vec<String> {
+    pub fn console_errors(&self) -> Vec<String> {
         match self.session_request("POST", "/se/log", r#"{"type":"browser"}"#) {
             Json::Array(entries) => {
                 entries.iter().map(ToString::to_string).filter(|entry| !entry.contains("\"INFO\"")).collect()
@@ -256,8 +253,8 @@ impl Browser {
     }
 
     /// Returns the last log lines that the page has received and its visible text, for failure messages.
-    pub fn story(&self) -> String {
-        self.run("return Page.run.tape.lines.filter(l => !l.kind.startsWith('beat')).slice(-40).map(l => l.raw).join('\\n') + '\\n' + document.body.innerText.slice(0, 3000) + document.querySelector('#detail').innerText")
+    pub fn dump_page(&self) -> String {
+        self.run_script("return Page.run.tape.lines.filter(l => !l.kind.startsWith('beat')).slice(-40).map(l => l.raw).join('\\n') + '\\n' + document.body.innerText.slice(0, 3000) + document.querySelector('#detail').innerText")
     }
 }
 

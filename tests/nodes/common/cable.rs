@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-pub struct Cable {
+pub struct Proxy {
     port: u16,
     is_up: Arc<AtomicBool>,
     /// Both sockets of every proxied connection.
@@ -22,11 +22,11 @@ struct Traffic {
     closed: AtomicUsize,
 }
 
-impl Cable {
-    pub fn to(server: SocketAddr) -> Cable {
+impl Proxy {
+    pub fn start(server: SocketAddr) -> Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let proxy = Cable {
+        let proxy = Proxy {
             port,
             is_up: Arc::new(AtomicBool::new(true)),
             sockets: Arc::default(),
@@ -65,7 +65,7 @@ impl Cable {
     }
 
     /// Returns the number of connections that the client has closed.
-    pub fn closed_by_client(&self) -> usize {
+    pub fn connections_closed_by_client(&self) -> usize {
         self.traffic[0].closed.load(Ordering::SeqCst)
     }
 
@@ -77,7 +77,7 @@ impl Cable {
         format!("http://localhost:{}{path}", self.port)
     }
 
-    /// Closes all connections. Until [`Cable::mend`] is called, new connections are closed at once.
+    /// Closes all connections. Until [`Proxy::repair`] is called, new connections are closed at once.
     pub fn cut(&self) {
         let mut sockets = self.sockets.lock().unwrap();
         self.is_up.store(false, Ordering::SeqCst);
@@ -86,7 +86,7 @@ impl Cable {
         }
     }
 
-    pub fn mend(&self) {
+    pub fn repair(&self) {
         self.is_up.store(true, Ordering::SeqCst);
     }
 }

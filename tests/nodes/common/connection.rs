@@ -6,7 +6,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 
 pub struct Connection {
     pub stream: TcpStream,
@@ -16,8 +16,8 @@ pub struct Connection {
 impl Connection {
     pub fn open(address: SocketAddr) -> io::Result<Connection> {
         let stream = TcpStream::connect_timeout(&address, Duration::from_secs(2))?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TEST_TIMEOUT))?;
+        stream.set_write_timeout(Some(TEST_TIMEOUT))?;
         stream.set_nodelay(true)?;
         Ok(Connection { reader: BufReader::new(stream.try_clone()?), stream })
     }
@@ -33,12 +33,12 @@ impl Connection {
     }
 
     /// Reads the next line, without its newline. Returns an empty string at the end of the stream.
-    pub fn line(&mut self) -> io::Result<String> {
-        Ok(self.whole_line()?.trim_end_matches('\n').to_string())
+    pub fn read_line(&mut self) -> io::Result<String> {
+        Ok(self.read_line_with_newline()?.trim_end_matches('\n').to_string())
     }
 
     /// Reads the next line, including its newline. The newline is missing if the stream ends within the line.
-    pub fn whole_line(&mut self) -> io::Result<String> {
+    pub fn read_line_with_newline(&mut self) -> io::Result<String> {
         let mut line = String::new();
         self.reader.read_line(&mut line)?;
         Ok(line)
@@ -47,7 +47,7 @@ impl Connection {
 
 /// Runs `read` while another thread sends one byte per `interval`. Alternating writes with reads that time out would
 /// not work, because on Windows a socket must not be used again after a timeout.
-pub fn while_trickling<T>(mut stream: &TcpStream, interval: Duration, read: impl FnOnce() -> T) -> T {
+pub fn while_sending_slowly<T>(mut stream: &TcpStream, interval: Duration, read: impl FnOnce() -> T) -> T {
     thread::scope(|scope| {
         let (_stop_on_drop, stopped) = channel::<()>();
         scope.spawn(move || {

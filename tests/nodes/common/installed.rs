@@ -7,7 +7,7 @@ pub const PYTHON: &str = if cfg!(windows) { "python" } else { "python3" };
 
 /// Fails the test if `program` is not installed.
 #[track_caller]
-pub fn require(program: &str) {
+pub fn require_program(program: &str) {
     let status = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
     assert!(status.is_ok_and(|status| status.success()), "this test needs {program}: install it, and add it to PATH");
 }

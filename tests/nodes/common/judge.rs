@@ -9,16 +9,16 @@ use raft_lab::types::{NodeId, Role, Term};
 use raft_lab::verify::audit::Audit;
 use raft_lab::verify::property::Violation;
 
-use super::Lab;
+use super::LabCluster;
 
 /// Timestamps are times of day, so they wrap around at midnight.
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-impl Lab {
+impl LabCluster {
     /// Parses the log lines of all runs of a node. Fails the test on an invalid line, except for the last line of a
     /// run, which `kill -9` may have truncated.
     pub fn events(&self, node: usize) -> Vec<Event> {
-        let lines = self.lines(node);
+        let lines = self.log_lines(node);
         let mut events = Vec::with_capacity(lines.len());
         for (number, line) in lines.iter().enumerate() {
             match line.parse() {
@@ -31,7 +31,7 @@ impl Lab {
     }
 
     /// Counts the events of a node that satisfy `predicate`.
-    pub fn count(&self, node: usize, predicate: impl Fn(&Event) -> bool) -> usize {
+    pub fn count_events(&self, node: usize, predicate: impl Fn(&Event) -> bool) -> usize {
         self.events(node).iter().filter(|event| predicate(event)).count()
     }
 
@@ -62,7 +62,7 @@ impl Lab {
     }
 
     /// Fails the test if the output violates one of Raft's properties, or if a line contradicts its node's role.
-    pub fn judge(&self) {
+    pub fn assert_no_violations(&self) {
         if let Some(violation) = self.violations().first() {
             let earlier = violation.earlier.as_ref().map_or(String::new(), |event| format!("\nearlier: {event}"));
             self.fail(&format!("{violation}{earlier}\nline:    {}", violation.event));
@@ -73,8 +73,8 @@ impl Lab {
     }
 
     /// Returns the leader of each term, sorted by term. Fails the test if a term has two leaders.
-    pub fn leaders(&self) -> Vec<(Term, NodeId)> {
-        let wins = self.all_events().into_iter().filter(won);
+    pub fn leaders_by_term(&self) -> Vec<(Term, NodeId)> {
+        let wins = self.all_events().into_iter().filter(is_election_win);
         let mut leaders: Vec<(Term, NodeId)> = wins.map(|event| (event.term, event.node)).collect();
         leaders.sort();
         if let Some(pair) = leaders.windows(2).find(|pair| pair[0].0 == pair[1].0) {
@@ -97,6 +97,6 @@ fn contradicts_its_role(event: &Event) -> bool {
 }
 
 /// Returns true if the event is a node's transition to leader.
-pub fn won(event: &Event) -> bool {
+pub fn is_election_win(event: &Event) -> bool {
     event.role == Role::Leader && matches!(event.fact, Fact::State { .. })
 }

@@ -3,16 +3,16 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::{Lab, lock, program, started_by};
+use super::{LabCluster, binary_path, lock, replace_program};
 
 /// Wraps a node's command in a shell that first runs `limit`, such as `ulimit -n 200`.
-pub fn limited(command: &Command, limit: &str) -> Command {
-    let script = format!("{limit}; exec {} \"$@\"", program("node"));
-    started_by("sh", &["-c", &script, "node"], command)
+pub fn with_resource_limit(command: &Command, limit: &str) -> Command {
+    let script = format!("{limit}; exec {} \"$@\"", binary_path("node"));
+    replace_program("sh", &["-c", &script, "node"], command)
 }
 
 /// Compiles `preload.rs` in the subdirectory `dir` of `tests/nodes` to the shared library `library`, for `LD_PRELOAD`.
-pub fn preload(dir: &str, library: &Path) {
+pub fn build_preload_library(dir: &str, library: &Path) {
     let source = format!("{}/tests/nodes/{dir}/preload.rs", env!("CARGO_MANIFEST_DIR"));
     let status =
         Command::new("rustc").args(["--edition=2024", "--crate-type=cdylib", &source, "-o"]).arg(library).status();
@@ -20,15 +20,15 @@ pub fn preload(dir: &str, library: &Path) {
 }
 
 /// Reads a number from the node's `/proc/PID/status`, such as `Threads`, or `VmRSS` and `VmHWM` (both in KiB).
-pub fn proc_figure(lab: &Lab, node: usize, name: &str) -> u64 {
+pub fn proc_status_value(lab: &LabCluster, node: usize, name: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", lab.pid(node))).unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
     let number = line.and_then(|rest| rest.split_whitespace().next()).and_then(|number| number.parse().ok());
     number.unwrap_or_else(|| lab.fail(&format!("no {name} in the /proc status of node {node}")))
 }
 
-impl Lab {
-    pub fn last_line(&self, node: usize) -> String {
+impl LabCluster {
+    pub fn last_log_line(&self, node: usize) -> String {
         lock(&self.nodes[node - 1].lines).last().cloned().unwrap_or_default()
     }
 }

@@ -7,7 +7,7 @@ use raft_lab::event::mark::{Mark, Marker};
 
 /// Gives each node's line a valid mark, replacing any old one. A START line restarts the node's numbering. Lines that
 /// are not from a node get no mark.
-pub fn marked(text: &str) -> String {
+pub fn add_marks(text: &str) -> String {
     let mut markers: BTreeMap<&str, Marker> = BTreeMap::new();
     let mut output = String::new();
     for line in text.lines().map(Mark::strip) {

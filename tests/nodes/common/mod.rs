@@ -1,5 +1,5 @@
-//! Shared helpers for tests with real node processes. [`Lab`] starts a cluster on loopback with short timers, and can
-//! kill, pause, restart and query its nodes.
+//! Shared helpers for tests with real node processes. [`LabCluster`] starts a cluster on loopback with short timers,
+//! and can kill, pause, restart and query its nodes.
 //!
 //! *The log* is the replicated log, and *log lines* are a node's standard output. A *mark* is the line number and
 //! checksum at the end of a log line.
@@ -35,30 +35,31 @@ use raft_lab::event::mark::Mark;
 use raft_lab::types::{EntryId, Role};
 use raft_lab::wire::client::{Answer, NodeStatus};
 
-pub use connection::{Connection, while_trickling};
+pub use connection::{Connection, while_sending_slowly};
 #[cfg(target_os = "linux")]
-pub use linux::{limited, preload, proc_figure};
+pub use linux::{build_preload_library, proc_status_value, with_resource_limit};
 pub use programs::{
-    clean_command, copy_program, program, started_by, temp_variables, with_plain_paths, without_client_path,
+    binary_path, clean_command, copy_program, replace_program, shorten_client_path, temp_dir_env, unescape_paths,
 };
 #[cfg(unix)]
 pub use unix::send_signal;
 
 /// The time limit for any wait in a test. It is generous, because a machine that runs many builds and tests is slow.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An election timeout so long that no election happens while a test checks that there is none.
-pub const PATIENT: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "4000-6000"), ("HEARTBEAT_INTERVAL_MS", "300")];
+pub const VERY_SLOW_TIMERS: [(&str, &str); 2] =
+    [("ELECTION_TIMEOUT_MS", "4000-6000"), ("HEARTBEAT_INTERVAL_MS", "300")];
 /// The default timer settings of the nodes.
-pub const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "400-800"), ("HEARTBEAT_INTERVAL_MS", "100")];
+pub const DEFAULT_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "400-800"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
 /// For tests that count events or expect specific terms: a stall of most of a second causes no election.
-pub const CALM: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1200-2000"), ("HEARTBEAT_INTERVAL_MS", "150")];
+pub const SLOW_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1200-2000"), ("HEARTBEAT_INTERVAL_MS", "150")];
 
 static COUNTER: AtomicUsize = AtomicUsize::new(0);
 
 /// Copies the files of a data directory.
-pub fn copy_folder(from: &Path, to: &Path) {
+pub fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for file in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
         // The lock file is empty, and Windows refuses to read it while its node runs.
@@ -132,50 +133,50 @@ struct Node {
 }
 
 /// A cluster of node processes. Dropping it kills the nodes and, unless the test has failed, deletes their data.
-pub struct Lab {
+pub struct LabCluster {
     nodes: Vec<Node>,
     ports: Vec<u16>,
     dir: TempDir,
     settings: Vec<(String, String)>,
 }
 
-impl Lab {
-    /// Starts a cluster of `size` nodes, numbered from 1, with [`TIMERS`].
-    pub fn start(size: usize) -> Lab {
-        Lab::start_with(size, &[])
+impl LabCluster {
+    /// Starts a cluster of `size` nodes, numbered from 1, with [`DEFAULT_TIMERS`].
+    pub fn start(size: usize) -> LabCluster {
+        LabCluster::start_with(size, &[])
     }
 
-    /// Like [`Lab::start`], with additional environment variables for the nodes.
-    pub fn start_with(size: usize, settings: &[(&str, &str)]) -> Lab {
-        let mut lab = Lab::prepare(size, settings);
+    /// Like [`LabCluster::start`], with additional environment variables for the nodes.
+    pub fn start_with(size: usize, settings: &[(&str, &str)]) -> LabCluster {
+        let mut lab = LabCluster::new_stopped(size, settings);
         (1..=size).for_each(|node| lab.start_node(node));
-        lab.elect();
+        lab.start_first_election();
         lab
     }
 
-    /// Starts three nodes with [`PATIENT`], and node 1 as the leader. Node 3 gets a timeout range of ten minutes, so
-    /// that only node 2 times out if the leader fails. With equal ranges, both would time out together in about 1% of
-    /// runs.
-    pub fn start_without_ties() -> Lab {
-        let mut lab = Lab::prepare(3, &PATIENT);
-        let mut third_command = lab.command(3);
+    /// Starts three nodes with [`VERY_SLOW_TIMERS`], and node 1 as the leader. Node 3 gets a timeout range of ten
+    /// minutes, so that only node 2 times out if the leader fails. With equal ranges, both would time out together in
+    /// about 1% of runs.
+    pub fn start_without_split_votes() -> LabCluster {
+        let mut lab = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
+        let mut third_command = lab.node_command(3);
         third_command.env("ELECTION_TIMEOUT_MS", "4000-600000");
-        lab.start_as(3, third_command);
+        lab.start_node_with(3, third_command);
         [2, 1].into_iter().for_each(|node| lab.start_node(node));
         lab.start_election(1);
         lab
     }
 
     /// Starts the first election without waiting for a timer. The port numbers pick the candidate, so it varies.
-    pub fn elect(&self) {
-        let running = self.running();
+    pub fn start_first_election(&self) {
+        let running = self.running_nodes();
         self.start_election(running[usize::from(self.ports[0]) % running.len()]);
     }
 
     /// Waits until `node` is connected to all running nodes. Then fires its election timer, unless there is a leader or
     /// faults are disabled.
     pub fn start_election(&self, node: usize) {
-        let running = self.running();
+        let running = self.running_nodes();
         self.wait_until("the candidate is connected to all running nodes", || {
             let connected = self.status(node)?.peers.iter().filter(|(_, up)| *up).count();
             (connected + 1 == running.len()).then_some(())
@@ -183,21 +184,21 @@ impl Lab {
         let faults_enabled =
             self.settings.iter().rfind(|(name, _)| name == "FAULTS").is_some_and(|(_, value)| value == "on");
         if faults_enabled && self.leader().is_none() {
-            let _ = self.fault(node, "timeout");
+            let _ = self.inject_fault(node, "timeout");
         }
     }
 
     /// Creates a cluster, but starts none of its nodes.
-    pub fn prepare(size: usize, settings: &[(&str, &str)]) -> Lab {
+    pub fn new_stopped(size: usize, settings: &[(&str, &str)]) -> LabCluster {
         let new_node =
             || Node { process: None, lines: Arc::default(), errors: Arc::default(), paused: AtomicBool::new(false) };
-        Lab {
+        LabCluster {
             nodes: (0..size).map(|_| new_node()).collect(),
             ports: (0..size).map(|_| free_port()).collect(),
             dir: TempDir::new(),
             settings: [("FAULTS", "on")]
                 .iter()
-                .chain(&TIMERS)
+                .chain(&DEFAULT_TIMERS)
                 .chain(settings)
                 .map(|(key, value)| (key.to_string(), value.to_string()))
                 .collect(),
@@ -205,10 +206,10 @@ impl Lab {
     }
 
     /// Starts nodes 1 and 2 of a three-node cluster, and commits one string. The test can then act as node 3.
-    pub fn two_of_three() -> Lab {
-        let mut lab = Lab::prepare(3, &PATIENT);
+    pub fn start_two_of_three() -> LabCluster {
+        let mut lab = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
         [1, 2].into_iter().for_each(|node| lab.start_node(node));
-        lab.elect();
+        lab.start_first_election();
         lab.append("good");
         lab.wait_for_equal_logs();
         lab
@@ -219,7 +220,7 @@ impl Lab {
     }
 
     /// Returns the member list, in the format `1=127.0.0.1:…,2=127.0.0.1:…`.
-    pub fn peers(&self) -> String {
+    pub fn peer_list(&self) -> String {
         let members = self.ports.iter().zip(1..).map(|(port, node)| format!("{node}=127.0.0.1:{port}"));
         members.collect::<Vec<_>>().join(",")
     }
@@ -233,10 +234,10 @@ impl Lab {
     }
 
     /// Returns the command that starts a node, so that a test can modify it.
-    pub fn command(&self, node: usize) -> Command {
-        let mut command = clean_command(program("node"));
+    pub fn node_command(&self, node: usize) -> Command {
+        let mut command = clean_command(binary_path("node"));
         command.envs(self.settings.iter().map(|(key, value)| (key, value)));
-        command.env("PEERS", self.peers()).env("LISTEN", self.address(node).to_string());
+        command.env("PEERS", self.peer_list()).env("LISTEN", self.address(node).to_string());
         command.env("DATA_DIR", self.data_dir(node)).arg(node.to_string()).arg("--stop-with-stdin");
         command.current_dir(self.dir.path());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -245,12 +246,12 @@ impl Lab {
 
     /// Starts a stopped node. It keeps its data directory.
     pub fn start_node(&mut self, node: usize) {
-        let command = self.command(node);
-        self.start_as(node, command);
+        let command = self.node_command(node);
+        self.start_node_with(node, command);
     }
 
     /// Starts a stopped node with a custom command.
-    pub fn start_as(&mut self, node: usize, mut command: Command) {
+    pub fn start_node_with(&mut self, node: usize, mut command: Command) {
         let mut child = command.spawn().unwrap_or_else(|error| panic!("start node {node}: {error}"));
         let state = &mut self.nodes[node - 1];
         assert!(state.process.is_none(), "node {node} is already running");
@@ -275,12 +276,12 @@ impl Lab {
     /// Stops the node gracefully by closing its standard input.
     pub fn stop(&mut self, node: usize) -> ExitStatus {
         self.nodes[node - 1].process.iter_mut().for_each(|process| drop(process.stdin.take()));
-        self.wait_for_end(node)
+        self.wait_for_exit(node)
     }
 
     /// Waits until the node's process exits.
-    pub fn wait_for_end(&mut self, node: usize) -> ExitStatus {
-        let deadline = Instant::now() + PATIENCE;
+    pub fn wait_for_exit(&mut self, node: usize) -> ExitStatus {
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             let Some(process) = &mut self.nodes[node - 1].process else { panic!("node {node} is not running") };
             if let Ok(Some(status)) = process.child.try_wait() {
@@ -295,48 +296,48 @@ impl Lab {
     }
 
     /// Returns the exit status of the node's process, or `None` if it is still running or was already cleaned up.
-    pub fn ended(&mut self, node: usize) -> Option<ExitStatus> {
+    pub fn exit_status(&mut self, node: usize) -> Option<ExitStatus> {
         let status = self.nodes[node - 1].process.as_mut()?.child.try_wait().ok()??;
         self.kill(node);
         Some(status)
     }
 
     /// Returns true if the node has a process that is not paused.
-    pub fn runs(&self, node: usize) -> bool {
+    pub fn is_running(&self, node: usize) -> bool {
         let node = &self.nodes[node - 1];
         node.process.is_some() && !node.paused.load(Ordering::Relaxed)
     }
 
     /// Returns the ids of the running nodes.
-    pub fn running(&self) -> Vec<usize> {
-        (1..=self.size()).filter(|node| self.runs(*node)).collect()
+    pub fn running_nodes(&self) -> Vec<usize> {
+        (1..=self.size()).filter(|node| self.is_running(*node)).collect()
     }
 
     /// Returns the log lines of all runs of the node, without marks.
-    pub fn lines(&self, node: usize) -> Vec<String> {
+    pub fn log_lines(&self, node: usize) -> Vec<String> {
         lock(&self.nodes[node - 1].lines).iter().map(|line| Mark::strip(line).to_owned()).collect()
     }
 
-    /// Like [`Lab::lines`], but keeps the marks.
-    pub fn marked_lines(&self, node: usize) -> Vec<String> {
+    /// Like [`LabCluster::log_lines`], but keeps the marks.
+    pub fn marked_log_lines(&self, node: usize) -> Vec<String> {
         lock(&self.nodes[node - 1].lines).clone()
     }
 
     /// Returns the lines of the node's standard error.
-    pub fn errors(&self, node: usize) -> Vec<String> {
+    pub fn stderr_lines(&self, node: usize) -> Vec<String> {
         lock(&self.nodes[node - 1].errors).clone()
     }
 
     /// Returns the node's log lines that contain `part`.
-    pub fn lines_with(&self, node: usize, part: &str) -> Vec<String> {
-        self.lines(node).into_iter().filter(|line| line.contains(part)).collect()
+    pub fn log_lines_with(&self, node: usize, part: &str) -> Vec<String> {
+        self.log_lines(node).into_iter().filter(|line| line.contains(part)).collect()
     }
 
     /// Waits until at least `count` of the node's log lines contain `part`. A node may print a line shortly after it
     /// has replied to the client.
-    pub fn wait_for_lines(&self, node: usize, part: &str, count: usize) {
+    pub fn wait_for_log_lines(&self, node: usize, part: &str, count: usize) {
         self.wait_until(&format!("{count} lines of node_{node} with {part:?}"), || {
-            (self.lines_with(node, part).len() >= count).then_some(())
+            (self.log_lines_with(node, part).len() >= count).then_some(())
         });
     }
 
@@ -345,13 +346,13 @@ impl Lab {
         Connection::open(self.address(node))
     }
 
-    /// Like [`Lab::connect`], but fails the test on an error.
-    pub fn open(&self, node: usize) -> Connection {
+    /// Like [`LabCluster::connect`], but fails the test on an error.
+    pub fn connect_or_fail(&self, node: usize) -> Connection {
         self.connect(node).unwrap_or_else(|error| self.fail(&format!("connect to node {node}: {error}")))
     }
 
     /// Sends `lines` on a new connection, shuts down its write half, and returns all lines of the reply.
-    pub fn ask(&self, node: usize, lines: &str) -> io::Result<Vec<String>> {
+    pub fn request(&self, node: usize, lines: &str) -> io::Result<Vec<String>> {
         let mut connection = self.connect(node)?;
         connection.send(lines)?;
         connection.stream.shutdown(Shutdown::Write)?;
@@ -362,14 +363,14 @@ impl Lab {
 
     /// Injects a fault and returns the reply line. Does not wait for the connection to close, which takes long if the
     /// fault pauses the node.
-    pub fn fault(&self, node: usize, fault: &str) -> io::Result<String> {
+    pub fn inject_fault(&self, node: usize, fault: &str) -> io::Result<String> {
         let mut connection = self.connect(node)?;
         connection.send(&format!("fault {fault}"))?;
-        connection.line()
+        connection.read_line()
     }
 
     pub fn status(&self, node: usize) -> Option<NodeStatus> {
-        let reply = self.ask(node, "status").ok()?;
+        let reply = self.request(node, "status").ok()?;
         match Answer::decode(reply.first()?) {
             Ok(Answer::Status(status)) => Some(*status),
             _ => None,
@@ -378,20 +379,20 @@ impl Lab {
 
     /// Returns the node that reports itself as the leader of the newest term.
     pub fn leader(&self) -> Option<usize> {
-        let statuses: Vec<NodeStatus> = self.running().into_iter().filter_map(|node| self.status(node)).collect();
+        let statuses: Vec<NodeStatus> = self.running_nodes().into_iter().filter_map(|node| self.status(node)).collect();
         let newest_term = statuses.iter().map(|status| status.term).max()?;
         let leader = statuses.iter().find(|status| status.term == newest_term && status.role == Role::Leader)?;
         Some(leader.node.0 as usize)
     }
 
     /// Returns the ids of all nodes except `node`.
-    pub fn others(&self, node: usize) -> Vec<usize> {
+    pub fn other_nodes(&self, node: usize) -> Vec<usize> {
         (1..=self.size()).filter(|other| *other != node).collect()
     }
 
     /// Waits until every node is up and trusts the disks of all others. Only then can the cluster tolerate the loss of
     /// a disk (see `client/docs/data.md`).
-    pub fn wait_for_trust(&self) {
+    pub fn wait_until_all_trusted(&self) {
         let trusts_all = |node| {
             let status = self.status(node);
             status.is_some_and(|status| {
@@ -405,7 +406,7 @@ impl Lab {
     pub fn readmit(&self, node: usize) {
         let mut may_have_succeeded = false;
         self.wait_until("the node is readmitted", || {
-            let reply = self.ask(self.leader()?, &format!("readmit node_{node}")).ok()?;
+            let reply = self.request(self.leader()?, &format!("readmit node_{node}")).ok()?;
             let reply = reply.first()?;
             may_have_succeeded |= reply.starts_with("unknown ");
             (reply.starts_with("ok ") || may_have_succeeded && reply.starts_with("error not-refused ")).then_some(())
@@ -416,21 +417,21 @@ impl Lab {
     pub fn wait_for_leader(&self) -> usize {
         self.wait_until("a majority follows a leader", || {
             let leader = self.leader()?;
-            let statuses = self.running().into_iter().filter_map(|node| self.status(node));
+            let statuses = self.running_nodes().into_iter().filter_map(|node| self.status(node));
             let reported_leaders = statuses.filter_map(|status| status.leader);
             (reported_leaders.filter(|node| node.0 as usize == leader).count() > self.size() / 2).then_some(leader)
         })
     }
 
-    /// Polls `attempt` until it returns a value. After [`PATIENCE`], fails the test with `description`.
+    /// Polls `attempt` until it returns a value. After [`TEST_TIMEOUT`], fails the test with `description`.
     pub fn wait_until<T>(&self, description: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             if let Some(result) = attempt() {
                 return result;
             }
             if Instant::now() > deadline {
-                self.fail(&format!("timed out after {} s waiting for: {description}", PATIENCE.as_secs()));
+                self.fail(&format!("timed out after {} s waiting for: {description}", TEST_TIMEOUT.as_secs()));
             }
             thread::sleep(Duration::from_millis(20));
         }
@@ -438,14 +439,15 @@ impl Lab {
 
     /// Appends a string exactly once, retrying as needed, and returns the id of its entry.
     pub fn append(&self, text: &str) -> EntryId {
-        let running = || self.running().into_iter();
+        let running = || self.running_nodes().into_iter();
         let session = self.wait_until("a session is opened", || {
-            running()
-                .find_map(|node| self.ask(node, "session").ok()?.first()?.strip_prefix("session ").map(str::to_string))
+            running().find_map(|node| {
+                self.request(node, "session").ok()?.first()?.strip_prefix("session ").map(str::to_string)
+            })
         });
         let request = format!("append {session} 1 {}", raft_lab::text::quote(text));
         self.wait_until(&format!("{request} is committed"), || {
-            running().find_map(|node| match Answer::decode(self.ask(node, &request).ok()?.first()?) {
+            running().find_map(|node| match Answer::decode(self.request(node, &request).ok()?.first()?) {
                 Ok(Answer::Appended(id)) => Some(id),
                 _ => None,
             })
@@ -453,10 +455,10 @@ impl Lab {
     }
 
     /// Returns the committed strings in the node's local copy of the log, each in the format `2@1 "SET 5"`.
-    pub fn log(&self, node: usize) -> Option<Vec<String>> {
+    pub fn committed_strings(&self, node: usize) -> Option<Vec<String>> {
         let (mut log, mut from) = (Vec::new(), 1);
         loop {
-            let mut page = self.ask(node, &format!("log from={from} local")).ok()?;
+            let mut page = self.request(node, &format!("log from={from} local")).ok()?;
             let Ok(Answer::End { next, commit }) = Answer::decode(&page.pop()?) else { return None };
             log.append(&mut page);
             if next > commit {
@@ -469,7 +471,8 @@ impl Lab {
     /// Waits until all running nodes have applied the same entries, and returns the strings.
     pub fn wait_for_equal_logs(&self) -> Vec<String> {
         self.wait_until("all nodes have the same log", || {
-            let statuses: Option<Vec<NodeStatus>> = self.running().into_iter().map(|node| self.status(node)).collect();
+            let statuses: Option<Vec<NodeStatus>> =
+                self.running_nodes().into_iter().map(|node| self.status(node)).collect();
             let statuses = statuses?;
             let first = statuses.first()?;
             let is_equal =
@@ -478,7 +481,7 @@ impl Lab {
                 return None;
             }
             let logs: Option<Vec<Vec<String>>> =
-                statuses.iter().map(|status| self.log(status.node.0 as usize)).collect();
+                statuses.iter().map(|status| self.committed_strings(status.node.0 as usize)).collect();
             let mut logs = logs?;
             let last = logs.pop()?;
             logs.iter().all(|log| *log == last).then_some(last)
@@ -487,12 +490,12 @@ impl Lab {
 
     /// Fails the test with `message` and the recent output of all nodes.
     pub fn fail(&self, message: &str) -> ! {
-        panic!("{message}\n{}", self.story());
+        panic!("{message}\n{}", self.recent_output());
     }
 
     /// Returns the last log lines of all nodes, sorted by time and without heartbeats. A failed test also saves the
     /// full output in `all.log`.
-    pub fn story(&self) -> String {
+    pub fn recent_output(&self) -> String {
         const MAX_LINES: usize = 300;
         let output = self.merged_output();
         let lines: Vec<&str> = output.lines().filter(|line| !line.contains(" HEARTBEAT ")).collect();
@@ -500,16 +503,18 @@ impl Lab {
     }
 
     fn merged_output(&self) -> String {
-        let mut lines: Vec<String> = (1..=self.size()).flat_map(|node| self.lines(node)).collect();
+        let mut lines: Vec<String> = (1..=self.size()).flat_map(|node| self.log_lines(node)).collect();
         lines.sort();
         for node in 1..=self.size() {
-            lines.extend(self.errors(node).into_iter().map(|line| format!("standard error of node {node}: {line}")));
+            lines.extend(
+                self.stderr_lines(node).into_iter().map(|line| format!("standard error of node {node}: {line}")),
+            );
         }
         lines.join("\n")
     }
 }
 
-impl Drop for Lab {
+impl Drop for LabCluster {
     fn drop(&mut self) {
         (1..=self.size()).for_each(|node| self.kill(node));
         if thread::panicking() {

@@ -9,34 +9,34 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use super::{clean_command, free_port, program, with_plain_paths, without_client_path};
+use super::{binary_path, clean_command, free_port, shorten_client_path, unescape_paths};
 
-pub const SESSION: &str = "session 4-00000000000000aa\n";
+pub const SESSION_REPLY: &str = "session 4-00000000000000aa\n";
 
 /// The `--timeout` in seconds for tests in which the client must detect a closed port. Windows takes 2 s to refuse a
 /// connection.
 pub const REFUSAL_TIMEOUT: &str = "3.5";
 
 pub enum Reply {
-    Say(String),
+    Text(String),
     Hang,
     Close,
 }
 
-pub fn say(text: &str) -> Reply {
-    Reply::Say(format!("{text}\n"))
+pub fn reply_line(text: &str) -> Reply {
+    Reply::Text(format!("{text}\n"))
 }
 
 /// A mock node that records each request line and passes it to a handler. The `disk` request is an exception: it gets a
 /// fixed reply and is not recorded, because timing decides whether the client sends it.
-pub struct Played {
+pub struct MockNode {
     pub address: String,
     requests: Arc<Mutex<Vec<String>>>,
     is_dropped: Arc<AtomicBool>,
 }
 
-impl Played {
-    pub fn new(handler: impl FnMut(&str) -> Reply + Send + 'static) -> Played {
+impl MockNode {
+    pub fn new(handler: impl FnMut(&str) -> Reply + Send + 'static) -> MockNode {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let requests = Arc::new(Mutex::new(Vec::new()));
@@ -51,26 +51,26 @@ impl Played {
                 });
             }
         });
-        Played { address, requests, is_dropped }
+        MockNode { address, requests, is_dropped }
     }
 
-    /// Like [`Played::new`], but replies to every `status` request with `status`.
-    pub fn with(status: &str, mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> Played {
+    /// Like [`MockNode::new`], but replies to every `status` request with `status`.
+    pub fn with_status(status: &str, mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> MockNode {
         let status = status.to_string();
-        Played::new(move |line| if line == "status" { say(&status) } else { handler(line) })
+        MockNode::new(move |line| if line == "status" { reply_line(&status) } else { handler(line) })
     }
 
-    pub fn heard(&self) -> Vec<String> {
+    pub fn requests(&self) -> Vec<String> {
         self.requests.lock().unwrap().clone()
     }
 
-    pub fn appends(&self) -> Vec<String> {
-        self.heard().into_iter().filter(|line| line.starts_with("append")).collect()
+    pub fn append_requests(&self) -> Vec<String> {
+        self.requests().into_iter().filter(|line| line.starts_with("append")).collect()
     }
 }
 
 /// Closes the listener. The tests create about a hundred mock nodes, and macOS allows only 256 open files by default.
-impl Drop for Played {
+impl Drop for MockNode {
     fn drop(&mut self) {
         self.is_dropped.store(true, Ordering::SeqCst);
         // This wakes the thread that accepts connections.
@@ -81,13 +81,13 @@ impl Drop for Played {
 fn serve_connection(stream: &TcpStream, received: &Mutex<Vec<String>>, handler: &mut dyn FnMut(&str) -> Reply) {
     for line in BufReader::new(stream).lines().map_while(Result::ok) {
         let reply = if line == "disk" {
-            say("disk syncing=0.0")
+            reply_line("disk syncing=0.0")
         } else {
             received.lock().unwrap().push(line.clone());
             handler(&line)
         };
         match reply {
-            Reply::Say(text) => {
+            Reply::Text(text) => {
                 let mut stream = stream;
                 if stream.write_all(text.as_bytes()).is_err() {
                     return;
@@ -100,53 +100,53 @@ fn serve_connection(stream: &TcpStream, received: &Mutex<Vec<String>>, handler: 
 }
 
 /// Returns a mock leader that accepts every append. The first entry gets index 2.
-pub fn leader() -> Played {
+pub fn mock_leader() -> MockNode {
     let mut last_index = 1;
-    Played::with(STATUS_1, move |line| match line.split(' ').next() {
-        Some("session") => Reply::Say(SESSION.to_string()),
+    MockNode::with_status(LEADER_STATUS, move |line| match line.split(' ').next() {
+        Some("session") => Reply::Text(SESSION_REPLY.to_string()),
         Some("append") => {
             last_index += 1;
-            say(&format!("ok {last_index}@1"))
+            reply_line(&format!("ok {last_index}@1"))
         }
         _ => Reply::Close,
     })
 }
 
 /// Returns an address on which nothing listens. Each call returns a different one.
-pub fn nobody() -> String {
+pub fn unused_address() -> String {
     format!("127.0.0.1:{}", free_port())
 }
 
-pub fn command(addresses: &[&str], arguments: &[&str]) -> Command {
-    let mut command = clean_command(program("client"));
+pub fn client_command(addresses: &[&str], arguments: &[&str]) -> Command {
+    let mut command = clean_command(binary_path("client"));
     command.env("CLUSTER", addresses.join(",")).args(arguments).stdin(Stdio::null());
     command
 }
 
-pub fn client(addresses: &[&str], arguments: &[&str]) -> Output {
-    command(addresses, arguments).output().unwrap()
+pub fn run_client(addresses: &[&str], arguments: &[&str]) -> Output {
+    client_command(addresses, arguments).output().unwrap()
 }
 
-pub fn text(bytes: &[u8]) -> &str {
+pub fn utf8(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap()
 }
 
 #[track_caller]
-pub fn done(output: &Output, expected_stdout: &str) {
-    assert_eq!((output.status.code(), text(&output.stdout)), (Some(0), expected_stdout), "{}", text(&output.stderr));
+pub fn assert_success(output: &Output, expected_stdout: &str) {
+    assert_eq!((output.status.code(), utf8(&output.stdout)), (Some(0), expected_stdout), "{}", utf8(&output.stderr));
 }
 
-/// Like [`done`], for output that contains a file path.
+/// Like [`assert_success`], for output that contains a file path.
 #[track_caller]
-pub fn done_with_path(output: &Output, expected_stdout: &str) {
-    done(&Output { stdout: with_plain_paths(text(&output.stdout)).into(), ..output.clone() }, expected_stdout);
+pub fn assert_success_with_path(output: &Output, expected_stdout: &str) {
+    assert_success(&Output { stdout: unescape_paths(utf8(&output.stdout)).into(), ..output.clone() }, expected_stdout);
 }
 
 /// Asserts that the client exited with `code` and printed a one-line error that contains all `parts`. A second line,
 /// with `help:`, is expected only if one of the parts contains it.
 #[track_caller]
-pub fn failed(output: &Output, code: i32, parts: &[&str]) {
-    let stderr = text(&output.stderr);
+pub fn assert_failure(output: &Output, code: i32, parts: &[&str]) {
+    let stderr = utf8(&output.stderr);
     let expects_help = parts.iter().any(|part| part.contains("\nhelp: "));
     assert_eq!(stderr.lines().count(), 1 + usize::from(expects_help), "{stderr}");
     assert_exit_code_and_stderr(output, code, parts);
@@ -155,9 +155,9 @@ pub fn failed(output: &Output, code: i32, parts: &[&str]) {
 /// Asserts that the client gave up retrying, and that its error contains all `parts`. The error must consist of a
 /// summary line, an indented line for each node tried, and a `help:` line.
 #[track_caller]
-pub fn gave_up(output: &Output, parts: &[&str]) {
+pub fn assert_gave_up(output: &Output, parts: &[&str]) {
     // The `help:` line may contain the client's path.
-    let stderr = without_client_path(text(&output.stderr));
+    let stderr = shorten_client_path(utf8(&output.stderr));
     // Progress messages may precede the error.
     let is_progress_message = |line: &&str| {
         let prefixes = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];
@@ -174,7 +174,7 @@ pub fn gave_up(output: &Output, parts: &[&str]) {
 
 #[track_caller]
 fn assert_exit_code_and_stderr(output: &Output, code: i32, parts: &[&str]) {
-    let stderr = without_client_path(text(&output.stderr));
+    let stderr = shorten_client_path(utf8(&output.stderr));
     assert_eq!(output.status.code(), Some(code), "{stderr}");
     for part in parts {
         assert!(stderr.contains(part), "{part:?} is not in {stderr}");
@@ -182,17 +182,17 @@ fn assert_exit_code_and_stderr(output: &Output, code: i32, parts: &[&str]) {
 }
 
 /// The status reply of node_1, the leader of a three-node cluster in which node_3 is down.
-pub const STATUS_1: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
+pub const LEADER_STATUS: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
                         leader-commit=7 snapshot=0@0 log-len=7 log-bytes=420 snapshot-bytes=0 keys=1 \
                         peers=node_2:up,node_3:down progress=node_2:8:6,node_3:8:0 heard=0.250 size=3 uptime=12.3 syncs=4 sent=9 untrusted=none \
     entries=40 entries-per-second=20 sent-bytes=3000 queue=6";
 /// The status reply of node_2, a follower in the same cluster.
-pub const STATUS_2: &str = "status node=node_2 role=follower term=3 leader=node_1 last=7@3 commit=6 applied=5 \
+pub const FOLLOWER_STATUS: &str = "status node=node_2 role=follower term=3 leader=node_1 last=7@3 commit=6 applied=5 \
                         leader-commit=7 snapshot=3@1 log-len=4 log-bytes=240 snapshot-bytes=150 keys=1 \
                         peers=node_1:up,node_3:down progress=none heard=0.300 size=3 uptime=2.0 syncs=4 sent=9 untrusted=none \
     entries=0 entries-per-second=931 sent-bytes=0 queue=0";
 
 /// Swaps the names node_1 and node_2 in a status reply, so that node_2 is the leader.
-pub fn exchanged(status: &str) -> String {
+pub fn swap_nodes_1_and_2(status: &str) -> String {
     status.replace("node_1", "node_0").replace("node_2", "node_1").replace("node_0", "node_2")
 }

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 const SYSTEM_VARIABLES: [&str; 3] = ["SystemRoot", "TEMP", "TMP"];
 
 /// Returns the path of the binary `node` or `client`: in the directory `$PROGRAMS` if set, otherwise from this build.
-pub fn program(name: &str) -> String {
+pub fn binary_path(name: &str) -> String {
     let built_path = if name == "node" { env!("CARGO_BIN_EXE_node") } else { env!("CARGO_BIN_EXE_client") };
     let in_dir = |dir| Path::new(&dir).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
     env::var("PROGRAMS").map_or(built_path.to_owned(), in_dir)
@@ -17,15 +17,15 @@ pub fn program(name: &str) -> String {
 
 /// Replaces the path of the client in a suggested command with `client`. A path with spaces is quoted for the shell,
 /// which on Windows is PowerShell.
-pub fn without_client_path(text: &str) -> String {
-    let path = program("client");
+pub fn shorten_client_path(text: &str) -> String {
+    let path = binary_path("client");
     [format!("& '{path}'"), format!("'{path}'"), path]
         .iter()
         .fold(text.to_owned(), |text, spelling| text.replace(spelling, "client"))
 }
 
 /// Undoes the escaping of backslashes in the programs' output, so that it can be compared with a Windows path.
-pub fn with_plain_paths(text: &str) -> String {
+pub fn unescape_paths(text: &str) -> String {
     if cfg!(windows) { text.replace(r"\\", r"\") } else { text.to_owned() }
 }
 
@@ -37,7 +37,7 @@ pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
 }
 
 /// Returns the variables that make `path` a child's temporary directory, on Unix and on Windows.
-pub fn temp_variables(path: &Path) -> [(&str, &Path); 2] {
+pub fn temp_dir_env(path: &Path) -> [(&str, &Path); 2] {
     [("TMPDIR", path), ("TMP", path)]
 }
 
@@ -45,15 +45,15 @@ pub fn temp_variables(path: &Path) -> [(&str, &Path); 2] {
 /// process of another test could inherit our file descriptor. On Unix, `cp` therefore makes the copy.
 pub fn copy_program(name: &str, to: &Path) {
     let is_copied = match cfg!(unix) {
-        true => Command::new("cp").arg(program(name)).arg(to).status().is_ok_and(|status| status.success()),
-        false => std::fs::copy(program(name), to).is_ok(),
+        true => Command::new("cp").arg(binary_path(name)).arg(to).status().is_ok_and(|status| status.success()),
+        false => std::fs::copy(binary_path(name), to).is_ok(),
     };
     assert!(is_copied, "cannot copy {name} to {}", to.display());
 }
 
 /// Returns `command` with its program replaced, for example by a shell or a copy of the binary. The new command keeps
 /// the environment, and has `leading_arguments` before the original arguments.
-pub fn started_by(program: &str, leading_arguments: &[&str], command: &Command) -> Command {
+pub fn replace_program(program: &str, leading_arguments: &[&str], command: &Command) -> Command {
     let mut replaced = clean_command(program);
     replaced.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
     replaced.args(leading_arguments).args(command.get_args());

@@ -4,19 +4,19 @@ use std::env;
 
 use raft_lab::text::random::Random;
 
-pub fn is_full() -> bool {
+pub fn is_full_run() -> bool {
     env::var_os("FULL").is_some_and(|value| value == "1")
 }
 
 /// Returns the seed in `SEED`, or a random seed. Prints it, so that a failed test can be repeated.
-pub fn seed() -> u64 {
+pub fn test_seed() -> u64 {
     let seed = env::var("SEED").map_or_else(|_| Random::from_os().below(1_000_000), |seed| seed.parse().unwrap());
     println!("SEED={seed}");
     seed
 }
 
 /// Returns at most `count` randomly chosen items, in their original order.
-pub fn choose<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
+pub fn random_subset<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
     let (mut items, mut rng) = (Vec::from_iter(items), Random::from_seed(seed));
     while items.len() > count {
         items.remove(rng.below(items.len() as u64) as usize);
@@ -25,7 +25,7 @@ pub fn choose<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) ->
     items
 }
 
-/// Like [`choose`], but returns all items with `FULL=1`.
-pub fn sample<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
-    choose(items, if is_full() { usize::MAX } else { count }, seed)
+/// Like [`random_subset`], but returns all items with `FULL=1`.
+pub fn sample_unless_full<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
+    random_subset(items, if is_full_run() { usize::MAX } else { count }, seed)
 }

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::installed::require;
-use super::{PATIENCE, program};
+use super::installed::require_program;
+use super::{TEST_TIMEOUT, binary_path};
 
 /// A Python script that opens a pseudo-terminal, runs the shell command in its first argument, and then runs the
 /// program. It resets SIGINT, because a shell disables Ctrl-C for tests that run in the background.
@@ -31,14 +31,14 @@ pub struct Terminal {
 impl Terminal {
     /// Runs the client in a terminal with 80 columns and 24 rows.
     pub fn start(arguments: &[&str]) -> Terminal {
-        Terminal::after("stty cols 80 rows 24", arguments)
+        Terminal::start_with_setup("stty cols 80 rows 24", arguments)
     }
 
     /// Runs the shell command `setup`, and then the client. The terminal has no size unless `setup` sets it.
-    pub fn after(setup: &str, arguments: &[&str]) -> Terminal {
-        require("python3");
+    pub fn start_with_setup(setup: &str, arguments: &[&str]) -> Terminal {
+        require_program("python3");
         let mut command = Command::new("python3");
-        command.args(["-c", PTY_SCRIPT, setup, &program("client")]).args(arguments).env_remove("COLUMNS");
+        command.args(["-c", PTY_SCRIPT, setup, &binary_path("client")]).args(arguments).env_remove("COLUMNS");
         command.env("TERM", "xterm").env("NO_COLOR", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let (mut stdout, output) = (child.stdout.take().unwrap(), Arc::new(Mutex::new(Vec::new())));
@@ -52,19 +52,19 @@ impl Terminal {
         Terminal { child, output }
     }
 
-    pub fn types(&mut self, keys: &str) {
+    pub fn type_keys(&mut self, keys: &str) {
         self.child.stdin.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
     }
 
     /// Returns all output so far, including escape codes.
-    pub fn raw(&self) -> String {
+    pub fn raw_output(&self) -> String {
         String::from_utf8_lossy(&self.output.lock().unwrap()).into_owned()
     }
 
     /// Returns the rows of the screen, including the scrollback. Fails the test on an escape code that does more than
     /// move the cursor or erase, because its effect could outlive the program.
     pub fn rows(&self) -> Vec<String> {
-        let output = self.raw();
+        let output = self.raw_output();
         let (mut rows, mut row, mut saved_row) = (vec![String::new()], 0, 0);
         let mut rest = output.chars();
         while let Some(character) = rest.next() {
@@ -99,7 +99,7 @@ impl Terminal {
 
     /// Polls the rows until `find_in_rows` returns a value.
     pub fn wait_until<T>(&self, description: &str, mut find_in_rows: impl FnMut(&[String]) -> Option<T>) -> T {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             let rows = self.rows();
             if let Some(found) = find_in_rows(&rows) {
@@ -111,15 +111,15 @@ impl Terminal {
     }
 
     /// Waits for a row that contains all `parts`, ignoring the first `skipped_rows` rows. Returns its index.
-    pub fn wait_for(&self, skipped_rows: usize, parts: &[&str]) -> usize {
+    pub fn wait_for_row(&self, skipped_rows: usize, parts: &[&str]) -> usize {
         let is_match = |row: &String| parts.iter().all(|part| row.contains(part));
         skipped_rows
             + self
                 .wait_until(&format!("a row with {parts:?}"), |rows| rows.iter().skip(skipped_rows).position(is_match))
     }
 
-    pub fn wait_for_end(&mut self) {
-        let deadline = Instant::now() + PATIENCE;
+    pub fn wait_for_exit(&mut self) {
+        let deadline = Instant::now() + TEST_TIMEOUT;
         while self.child.try_wait().unwrap().is_none() {
             assert!(Instant::now() < deadline, "the client did not exit:\n{}", self.rows().join("\n"));
             thread::sleep(Duration::from_millis(20));

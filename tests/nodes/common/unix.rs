@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::sync::atomic::Ordering;
 
-use super::Lab;
+use super::LabCluster;
 
 /// Sends a signal, such as `STOP`, to processes. A negative pid means a process group. This uses the shell's built-in
 /// `kill`, which takes the same arguments on every system.
@@ -29,7 +29,7 @@ fn is_stopped(pid: u32) -> bool {
     state.stdout.trim_ascii().starts_with(b"T")
 }
 
-impl Lab {
+impl LabCluster {
     pub fn pid(&self, node: usize) -> u32 {
         self.nodes[node - 1]
             .process

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::common::played::{command, failed};
+use crate::common::played::{assert_failure, client_command};
 
 #[test]
 fn compose_file_keeps_services_volumes_and_variables() {
@@ -56,6 +56,6 @@ fn exam_dockerfile_keeps_workdir_entrypoint_and_user() {
 
 #[test]
 fn mount_hint_suggests_compose_run() {
-    let output = command(&[], &["play", "none.txt"]).env("RAFT_LAB_IMAGE", "1").output().unwrap();
-    failed(&output, 2, &["docker compose run --rm -v "]);
+    let output = client_command(&[], &["play", "none.txt"]).env("RAFT_LAB_IMAGE", "1").output().unwrap();
+    assert_failure(&output, 2, &["docker compose run --rm -v "]);
 }

@@ -6,8 +6,8 @@ use std::net::TcpStream;
 
 use super::lines::assert_log_line;
 use super::{assert_json_members, assert_pattern};
-use crate::common::web::{Response, Web};
-use crate::common::{CALM, Lab};
+use crate::common::web::{Response, WebServer};
+use crate::common::{LabCluster, SLOW_TIMERS};
 
 const PUT_BODY: &str = r#"{"type":"PUT","value":["cat","dog"]}"#;
 
@@ -17,7 +17,7 @@ const STATUS_MEMBERS: &str = "version revision self state leader has_quorum part
     self_code_version enabled_code_version";
 
 /// Returns the names of the members that the leader's status has for the peer `node`.
-fn peer_members(lab: &Lab, node: usize) -> String {
+fn peer_members(lab: &LabCluster, node: usize) -> String {
     let address = format!("node_{node}:{}", lab.address(node).port());
     ["partner_node_status", "next_node_idx", "match_idx"].map(|name| format!("{name}_server_{address}")).join(" ")
 }
@@ -30,23 +30,23 @@ fn assert_header(response: &Response, pattern: &str) {
 }
 
 /// Returns a cluster, its web server, the id of the leader, and the id of a follower.
-fn start_cluster_and_server() -> (Lab, Web, usize, usize) {
-    let lab = Lab::start_with(3, &CALM);
+fn start_cluster_and_server() -> (LabCluster, WebServer, usize, usize) {
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
-    let web = Web::start(&lab, &["--timeout", "5"]);
+    let web = WebServer::start(&lab, &["--timeout", "5"]);
     (lab, web, leader, leader % 3 + 1)
 }
 
 #[test]
 fn key_routes_write_and_read_lists() {
     let (_lab, web, leader, follower) = start_cluster_and_server();
-    assert_header(&web.post(follower, "/keys/a", PUT_BODY).expect(204), "Raft-Entry: #@#");
-    web.post(leader, "/keys/a?only=node", r#"{"type":"APPEND","value":["mouse"]}"#).expect(204);
-    web.post(leader, "/keys/a", r#"{"type":"APPEND","value":"owl"}"#).expect(204);
+    assert_header(&web.post(follower, "/keys/a", PUT_BODY).expect_status(204), "Raft-Entry: #@#");
+    web.post(leader, "/keys/a?only=node", r#"{"type":"APPEND","value":["mouse"]}"#).expect_status(204);
+    web.post(leader, "/keys/a", r#"{"type":"APPEND","value":"owl"}"#).expect_status(204);
     for (query, consistency) in
         [("", "local"), ("?consistency=local", "local"), ("?consistency=linearizable", "linearizable")]
     {
-        let response = web.get(leader, &format!("/keys/a{query}")).expect(200);
+        let response = web.get(leader, &format!("/keys/a{query}")).expect_status(200);
         assert_eq!(response.body, "[\"cat\",\"dog\",\"mouse\",\"owl\"]\n");
         assert_header(&response, &format!("Raft-Consistency: {consistency}"));
         for pattern in
@@ -54,9 +54,9 @@ fn key_routes_write_and_read_lists() {
         {
             assert_header(&response, pattern);
         }
-        assert_eq!(web.get(leader, &format!("/keys{query}")).expect(200).body, "[\"a\"]\n");
+        assert_eq!(web.get(leader, &format!("/keys{query}")).expect_status(200).body, "[\"a\"]\n");
     }
-    let refused = web.post(follower, "/keys/a?only=node", PUT_BODY).expect(503);
+    let refused = web.post(follower, "/keys/a?only=node", PUT_BODY).expect_status(503);
     assert_json_members(&refused.body, "error may_still_happen");
 }
 
@@ -79,34 +79,34 @@ fn errors_keep_their_status_codes() {
         (431, "GET", "/keys", &[("X", &long_text)], ""),
         (501, "BREW", "/keys", &[], ""),
     ] {
-        assert_json_members(&web.ask(1, method, path, headers, body).expect(status).body, "error");
+        assert_json_members(&web.request(1, method, path, headers, body).expect_status(status).body, "error");
     }
     let without_length = "POST /keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\r\n";
-    assert_pattern(&web.raw(1, without_length.as_bytes()), "HTTP/1.1 411");
+    assert_pattern(&web.send_raw(1, without_length.as_bytes()), "HTTP/1.1 411");
     // A list holds at most 64 × 1024 strings.
     let large_append = format!(r#"{{"type":"APPEND","value":[{}]}}"#, vec!["\"\""; 1024].join(","));
     for _ in 0..64 {
-        web.post(1, "/keys/full", &large_append).expect(204);
+        web.post(1, "/keys/full", &large_append).expect_status(204);
     }
-    assert_json_members(&web.post(1, "/keys/full", &large_append).expect(507).body, "error");
+    assert_json_members(&web.post(1, "/keys/full", &large_append).expect_status(507).body, "error");
 }
 
 #[test]
 fn admin_routes_report_node_status() {
     let (mut lab, web, leader, follower) = start_cluster_and_server();
     let names = format!("{STATUS_MEMBERS} {}", peer_members(&lab, follower));
-    let status = web.get(leader, "/admin/status").expect(200);
+    let status = web.get(leader, "/admin/status").expect_status(200);
     assert_header(&status, "Content-Type: application/json");
     assert_json_members(&status.body, &names);
-    let explained = web.get(leader, "/admin/status/explain").expect(200).body;
+    let explained = web.get(leader, "/admin/status/explain").expect_status(200).body;
     assert_json_members(&explained, &names);
     assert!(explained.contains("\"has_quorum\":{\"value\":true,\"why\":\""), "{explained}");
     lab.kill(follower);
-    let cluster = web.get(leader, "/admin/cluster").expect(200).body;
+    let cluster = web.get(leader, "/admin/cluster").expect_status(200).body;
     for (node, part) in [(leader, "\"up\":true,\"status\":{"), (follower, "\"up\":false,\"error\":\"")] {
         assert!(cluster.contains(&format!("{{\"node\":\"node_{node}\",{part}")), "{cluster}");
     }
-    web.get(follower, "/admin/status").expect(503);
+    web.get(follower, "/admin/status").expect_status(503);
 }
 
 #[test]
@@ -122,19 +122,19 @@ fn event_stream_and_admin_actions_keep_their_format() {
     assert_log_line(line.trim_start_matches("data: "));
     assert!(!line.contains('#'), "the line must not end in a checksum mark: {line}");
 
-    assert!(web.get(1, "/").expect(200).body.contains("<html"));
-    assert_json_members(&web.post(1, "/admin/append", r#"{"text":"SET 5"}"#).expect(200).body, "entry");
+    assert!(web.get(1, "/").expect_status(200).body.contains("<html"));
+    assert_json_members(&web.post(1, "/admin/append", r#"{"text":"SET 5"}"#).expect_status(200).body, "entry");
     for (path, body) in
         [("fault", r#"{"node":"node_2","fault":"delay 3 1ms"}"#), ("partition", r#"{"parts":"1,2 3"}"#), ("heal", "{}")]
     {
-        let response = web.post(1, &format!("/admin/{path}"), body).expect(200);
+        let response = web.post(1, &format!("/admin/{path}"), body).expect_status(200);
         assert_json_members(&response.body, "nodes node done why");
     }
     // Retry on 503, which means that a candidate has won. That can happen on a busy machine.
     let split = lab.wait_until("a split vote", || {
         Some(web.post(1, "/admin/split-vote", "{}")).filter(|split| split.status != 503)
     });
-    assert_json_members(&split.expect(200).body, "output");
+    assert_json_members(&split.expect_status(200).body, "output");
     // The server cannot start a node, because it does not own the node processes.
-    assert_json_members(&web.post(1, "/admin/start", r#"{"node":"node_2"}"#).expect(409).body, "error");
+    assert_json_members(&web.post(1, "/admin/start", r#"{"node":"node_2"}"#).expect_status(409).body, "error");
 }

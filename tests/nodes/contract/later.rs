@@ -12,8 +12,8 @@ use std::process::Stdio;
 use super::lines::{self, assert_log_line};
 use super::programs::{client_command, expect_exit, first_log_line, node_command, run_with_stdin, utf8};
 use super::{NODE_VERSION, assert_pattern, matches_pattern};
-use crate::common::web::Web;
-use crate::common::{CALM, Lab, TempDir, free_port, with_plain_paths};
+use crate::common::web::WebServer;
+use crate::common::{LabCluster, SLOW_TIMERS, TempDir, free_port, unescape_paths};
 
 /// Splits off a mark such as ` #12abcd`. Returns the rest of the line, and the line number in the mark.
 fn split_mark(line: &str) -> Option<(&str, u64)> {
@@ -26,10 +26,10 @@ fn split_mark(line: &str) -> Option<(&str, u64)> {
 
 #[test]
 fn log_lines_have_marks_and_disk_ids() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     lab.wait_for_leader();
     for node in 1..=3 {
-        let lines = lab.marked_lines(node);
+        let lines = lab.marked_log_lines(node);
         for (line, number) in lines.iter().zip(1..) {
             assert_eq!(split_mark(line).map(|(_, line_number)| line_number), Some(number), "{line}");
         }
@@ -72,7 +72,7 @@ fn node_upgrades_old_data_format_and_rejects_newer() {
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     let upgrade_message = format!(" DISK       {data_dir}: an earlier version wrote it; it has today's format now #");
-    assert!(lines.any(|line| with_plain_paths(&line).contains(&upgrade_message)), "{upgrade_message}");
+    assert!(lines.any(|line| unescape_paths(&line).contains(&upgrade_message)), "{upgrade_message}");
     child.kill().and_then(|()| child.wait()).unwrap();
 
     let format_file = dir.path().join("format");
@@ -88,9 +88,9 @@ fn node_upgrades_old_data_format_and_rejects_newer() {
 #[test]
 fn client_supports_resume_marks_and_html_output() {
     assert_eq!(expect_exit(0, client_command(&["node", "--version"]), ""), NODE_VERSION);
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     lab.wait_for_leader();
-    let peers = lab.peers();
+    let peers = lab.peer_list();
     let cluster_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());
 
     let mut watch = cluster_client(&["watch"]).stdout(Stdio::piped()).spawn().unwrap();
@@ -108,7 +108,7 @@ fn client_supports_resume_marks_and_html_output() {
     watch.kill().and_then(|()| watch.wait()).unwrap();
     assert!(split_mark(&line).is_some(), "{line}");
 
-    let log: String = (1..=3).flat_map(|node| lab.marked_lines(node)).map(|line| line + "\n").collect();
+    let log: String = (1..=3).flat_map(|node| lab.marked_log_lines(node)).map(|line| line + "\n").collect();
     let page = expect_exit(0, client_command(&["columns", "-", "--html", "-"]), &log);
     assert!(page.contains("<script") && !["src=\"", "href=\"http", "@import"].iter().any(|link| page.contains(link)));
     // Exit code 1 (violation) requires marked lines. Without marks the exit code is 3 (incomplete).
@@ -123,7 +123,7 @@ fn client_supports_resume_marks_and_html_output() {
 #[ignore = "needs python3"]
 #[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
 fn exam_prints_csv_table() {
-    crate::common::installed::require("python3");
+    crate::common::installed::require_program("python3");
     let dir = TempDir::new();
     fs::write(dir.path().join("node.py"), "print(1)\n").unwrap();
     let mut exam = client_command(&["exam", "--only", "starts", "--csv", "-", "node.py"]);
@@ -134,20 +134,20 @@ fn exam_prints_csv_table() {
 
 #[test]
 fn protocol_supports_marks_and_unterminated_reads() {
-    let lab = Lab::start_with(1, &CALM);
+    let lab = LabCluster::start_with(1, &SLOW_TIMERS);
     lab.wait_for_leader();
     for (request, pattern) in [("watch marks", "ok watching node_1"), ("watch past marks", "ok watching node_1 past=#")]
     {
-        let mut watcher = lab.open(1);
+        let mut watcher = lab.connect_or_fail(1);
         lines::assert_replies(&mut watcher, request, &[pattern]);
         lab.append("x");
-        assert!(split_mark(&watcher.line().unwrap()).is_some(), "{request}");
+        assert!(split_mark(&watcher.read_line().unwrap()).is_some(), "{request}");
     }
     lines::assert_reply(&lab, 1, "watch marks past", "error bad-request");
     let send_without_newline = |request: &str| {
-        let mut connection = lab.open(1);
+        let mut connection = lab.connect_or_fail(1);
         let sent = connection.send_bytes(request.as_bytes()).and_then(|()| connection.stream.shutdown(Shutdown::Write));
-        sent.and_then(|()| connection.line()).unwrap()
+        sent.and_then(|()| connection.read_line()).unwrap()
     };
     for (request, pattern) in [
         ("status", "status node=node_1"),
@@ -168,10 +168,10 @@ fn protocol_supports_marks_and_unterminated_reads() {
 
 #[test]
 fn web_server_accepts_ip_host_and_resumes_event_stream() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     lab.wait_for_leader();
-    let web = Web::start(&lab, &[]);
-    web.ask(1, "GET", "/keys", &[("Host", "192.168.7.7:8080")], "").expect(200);
+    let web = WebServer::start(&lab, &[]);
+    web.request(1, "GET", "/keys", &[("Host", "192.168.7.7:8080")], "").expect_status(200);
     let open_events = |extra_header: &str| {
         let mut stream = std::net::TcpStream::connect(web.address(1)).unwrap();
         let request = format!("GET /events HTTP/1.1\r\nHost: localhost\r\n{extra_header}\r\n");

@@ -5,14 +5,14 @@ use std::fs;
 use std::net::Shutdown;
 
 use super::{assert_pattern, matches_pattern};
-use crate::common::{CALM, Connection, Lab};
+use crate::common::{Connection, LabCluster, SLOW_TIMERS};
 
 /// Sends a request, and asserts that the reply lines match `patterns` in order. Returns the lines.
 #[track_caller]
 pub fn assert_replies(connection: &mut Connection, request: &str, patterns: &[&str]) -> Vec<String> {
     connection.send(request).unwrap_or_else(|error| panic!("{request}: {error}"));
     let read_and_check = |pattern: &&str| {
-        let line = connection.line().unwrap_or_else(|error| panic!("{request}: {error}"));
+        let line = connection.read_line().unwrap_or_else(|error| panic!("{request}: {error}"));
         assert!(matches_pattern(&line, pattern), "{request}\nexpected {pattern}\ngot      {line}");
         line
     };
@@ -21,16 +21,16 @@ pub fn assert_replies(connection: &mut Connection, request: &str, patterns: &[&s
 
 /// Sends a request on a new connection, and asserts that the first reply line matches `pattern`. Returns the line.
 #[track_caller]
-pub fn assert_reply(lab: &Lab, node: usize, request: &str, pattern: &str) -> String {
-    assert_replies(&mut lab.open(node), request, &[pattern]).remove(0)
+pub fn assert_reply(lab: &LabCluster, node: usize, request: &str, pattern: &str) -> String {
+    assert_replies(&mut lab.connect_or_fail(node), request, &[pattern]).remove(0)
 }
 
 /// Sends `bytes`, shuts down the write half of the connection, and returns all reply lines.
-fn send_and_close(lab: &Lab, node: usize, bytes: &[u8]) -> Vec<String> {
-    let mut connection = lab.open(node);
+fn send_and_close(lab: &LabCluster, node: usize, bytes: &[u8]) -> Vec<String> {
+    let mut connection = lab.connect_or_fail(node);
     let sent = connection.send_bytes(bytes).and_then(|()| connection.stream.shutdown(Shutdown::Write));
     assert!(sent.is_ok(), "{sent:?}");
-    let next_line = || connection.line().ok().filter(|next_line| !next_line.is_empty());
+    let next_line = || connection.read_line().ok().filter(|next_line| !next_line.is_empty());
     std::iter::from_fn(next_line).collect()
 }
 
@@ -52,10 +52,10 @@ pub fn assert_log_line(line: &str) {
 
 #[test]
 fn requests_keep_their_reply_formats() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
     let follower = leader % 3 + 1;
-    let connection = &mut lab.open(leader);
+    let connection = &mut lab.connect_or_fail(leader);
 
     assert_replies(connection, "append \"x\"", &["ok #@#"]);
     let session = assert_replies(connection, "session", &["session #-*"])[0]["session ".len()..].to_string();
@@ -94,25 +94,29 @@ fn requests_keep_their_reply_formats() {
     // Empty lines get no reply.
     assert_replies(connection, "\n\nsession\r", &["session #-*"]);
 
-    assert_replies(&mut lab.open(follower), "append \"x\"", &[&format!("redirect node_{leader} 127.0.0.1:#")]);
-    assert_replies(&mut lab.open(follower), "get \"k\" from=3 local", &["value \"c\"", END_OF_VALUES]);
+    assert_replies(
+        &mut lab.connect_or_fail(follower),
+        "append \"x\"",
+        &[&format!("redirect node_{leader} 127.0.0.1:#")],
+    );
+    assert_replies(&mut lab.connect_or_fail(follower), "get \"k\" from=3 local", &["value \"c\"", END_OF_VALUES]);
 
     let past = assert_reply(&lab, leader, "watch past", "ok watching node_# past=#");
     assert_pattern(&past, &format!("ok watching node_{leader}"));
-    let watcher = &mut lab.open(leader);
+    let watcher = &mut lab.connect_or_fail(leader);
     assert_replies(watcher, "watch", &[&format!("ok watching node_{leader}")]);
-    let line = watcher.line().unwrap_or_default();
+    let line = watcher.read_line().unwrap_or_default();
     assert_log_line(&line);
     assert!(!line.contains('#'), "plain watch must omit the checksum mark: {line}");
-    lab.lines(leader).iter().for_each(|line| assert_log_line(line));
+    lab.log_lines(leader).iter().for_each(|line| assert_log_line(line));
 }
 
 /// A reply may contain only part of the data. Its last line then gives the start of the next page.
 #[test]
 fn largest_requests_are_accepted_and_keys_are_paged() {
-    let lab = Lab::start_with(1, &CALM);
+    let lab = LabCluster::start_with(1, &SLOW_TIMERS);
     lab.wait_for_leader();
-    let connection = &mut lab.open(1);
+    let connection = &mut lab.connect_or_fail(1);
     // The longest string takes 384 KiB on the wire.
     assert_replies(connection, &format!("append \"{}\"", "\\u{1}".repeat(65_536)), &["ok #@#"]);
     assert_replies(connection, &format!("put \"{}\"{}", "k".repeat(256), " \"\"".repeat(1024)), &["ok #@#"]);
@@ -120,11 +124,11 @@ fn largest_requests_are_accepted_and_keys_are_paged() {
         connection.send(&format!("put \"{number:04}\"")).unwrap_or_else(|error| panic!("{error}"));
     }
     for _ in 0..1100 {
-        assert_pattern(&connection.line().unwrap_or_default(), "ok #@#");
+        assert_pattern(&connection.read_line().unwrap_or_default(), "ok #@#");
     }
     connection.send("keys").unwrap_or_else(|error| panic!("{error}"));
     let end = loop {
-        let line = connection.line().unwrap_or_default();
+        let line = connection.read_line().unwrap_or_default();
         if !matches_pattern(&line, "key * values=#") {
             break line;
         }
@@ -134,7 +138,7 @@ fn largest_requests_are_accepted_and_keys_are_paged() {
 
 #[test]
 fn only_reads_may_omit_final_newline() {
-    let lab = Lab::start_with(1, &CALM);
+    let lab = LabCluster::start_with(1, &SLOW_TIMERS);
     lab.wait_for_leader();
     assert_eq!(send_and_close(&lab, 1, b"append \"x\"\r\nput \"k\" \"a\"\n").len(), 2);
     for (request, pattern) in [
@@ -149,9 +153,9 @@ fn only_reads_may_omit_final_newline() {
         let reply = send_and_close(&lab, 1, request.as_bytes());
         assert!(reply.first().is_some_and(|first| matches_pattern(first, pattern)), "{request}: {reply:?}");
     }
-    let mut watcher = lab.open(1);
+    let mut watcher = lab.connect_or_fail(1);
     let sent = watcher.send_bytes(b"watch").and_then(|()| watcher.stream.shutdown(Shutdown::Write));
-    assert!(sent.is_ok() && watcher.line().is_ok_and(|line| line == "ok watching node_1"));
+    assert!(sent.is_ok() && watcher.read_line().is_ok_and(|line| line == "ok watching node_1"));
     for request in
         ["append \"y\"", "put \"k\"", "append-to \"k\" \"b\"", "readmit node_1", "fault crash", "log from=2 lo", "hel"]
     {
@@ -164,10 +168,10 @@ fn only_reads_may_omit_final_newline() {
 
 #[test]
 fn errors_keep_their_codes() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
     let follower = leader % 3 + 1;
-    let connection = &mut lab.open(leader);
+    let connection = &mut lab.connect_or_fail(leader);
     let session = assert_replies(connection, "session", &["session #-*"])[0]["session ".len()..].to_string();
     assert_replies(connection, &format!("append {session} 5 \"x\""), &["error session-gap expected 1"]);
     assert_replies(connection, "append 999999-0000000000000001 1 \"x\"", &["error session-expired"]);
@@ -196,24 +200,24 @@ fn errors_keep_their_codes() {
     assert_replies(connection, "append \"x\"", &["unknown #@#"]);
     assert_replies(connection, "append \"x\"", &["error no-leader"]);
 
-    let mut without_faults = Lab::prepare(1, &[("FAULTS", "off")]);
+    let mut without_faults = LabCluster::new_stopped(1, &[("FAULTS", "off")]);
     without_faults.start_node(1);
     without_faults.wait_until("the node listens", || without_faults.connect(1).ok());
     assert_reply(&without_faults, 1, "fault crash", "error faults-off");
 }
 
 /// Waits until every node is up and trusts the disks of all others. Only then can the cluster tolerate a lost disk.
-fn wait_until_all_trusted(lab: &Lab) {
+fn wait_until_all_trusted(lab: &LabCluster) {
     lab.wait_until("every node is up and trusted", || {
         let is_ready = |node| {
-            let status = lab.ask(node, "status").unwrap_or_default().concat();
+            let status = lab.request(node, "status").unwrap_or_default().concat();
             status.contains(" untrusted=none") && !status.contains(":down")
         };
         (1..=3).all(is_ready).then_some(())
     });
 }
 
-fn restart_with_empty_disks(lab: &mut Lab, nodes: &[usize]) {
+fn restart_with_empty_disks(lab: &mut LabCluster, nodes: &[usize]) {
     nodes.iter().for_each(|node| lab.kill(*node));
     for node in nodes {
         fs::remove_dir_all(lab.data_dir(*node)).unwrap_or_else(|error| panic!("{error}"));
@@ -224,19 +228,19 @@ fn restart_with_empty_disks(lab: &mut Lab, nodes: &[usize]) {
 /// `readmit` makes the cluster trust a node again after it has lost its disk.
 #[test]
 fn readmit_works_for_one_lost_disk_but_not_for_majority() {
-    let mut lab = Lab::start_with(3, &CALM);
+    let mut lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
     let (follower_a, follower_b) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     wait_until_all_trusted(&lab);
     restart_with_empty_disks(&mut lab, &[follower_a]);
     lab.wait_until("the node is readmitted", || {
-        let reply = lab.ask(leader, &format!("readmit node_{follower_a}")).ok()?;
+        let reply = lab.request(leader, &format!("readmit node_{follower_a}")).ok()?;
         matches_pattern(reply.first()?, "ok #@#").then_some(())
     });
     wait_until_all_trusted(&lab);
     restart_with_empty_disks(&mut lab, &[follower_a, follower_b]);
     lab.wait_until("the readmission is refused", || {
-        let reply = lab.ask(leader, &format!("readmit node_{follower_a}")).ok()?;
+        let reply = lab.request(leader, &format!("readmit node_{follower_a}")).ok()?;
         matches_pattern(reply.first()?, "error cannot-readmit").then_some(())
     });
 }

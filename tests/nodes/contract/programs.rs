@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 
 use super::lines::assert_log_line;
 use super::{NODE_VERSION, assert_json_members, assert_pattern, matches_pattern};
-use crate::common::{CALM, Lab, TempDir, clean_command, free_port, program, with_plain_paths};
+use crate::common::{LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, free_port, unescape_paths};
 
 pub fn utf8(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or_else(|error| panic!("{error}"))
@@ -24,13 +24,13 @@ pub fn run_with_stdin(mut command: Command, input: &str) -> Output {
 }
 
 pub fn node_command(arguments: &[&str]) -> Command {
-    let mut command = clean_command(program("node"));
+    let mut command = clean_command(binary_path("node"));
     command.args(arguments);
     command
 }
 
 pub fn client_command(arguments: &[&str]) -> Command {
-    let mut command = clean_command(program("client"));
+    let mut command = clean_command(binary_path("client"));
     command.args(arguments);
     command
 }
@@ -121,10 +121,10 @@ fn node_reads_settings_from_flags_and_variables() {
 
 #[test]
 fn client_appends_and_reads() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader().to_string();
     let follower = (lab.wait_for_leader() % 3 + 1).to_string();
-    let peers = lab.peers();
+    let peers = lab.peer_list();
     for (arguments, code, patterns) in [
         (&["append", "SET 5", "b"][..], 0, &["ok #@# \"SET 5\"", "ok #@# \"b\""][..]),
         (&["append", "--node", &leader, "-"], 0, &["ok #@# \"from\"", "ok #@# \"input\""]),
@@ -169,9 +169,9 @@ const BENCH_MEMBERS: &str = "clients size pipeline reads_percent seconds errors 
 
 #[test]
 fn bench_fault_and_log_commands_keep_their_interface() {
-    let (mut lab, dir) = (Lab::start_with(3, &CALM), TempDir::new());
+    let (mut lab, dir) = (LabCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
     lab.wait_for_leader();
-    let peers = lab.peers();
+    let peers = lab.peer_list();
     let cluster_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());
 
     let history = dir.path().join("history").display().to_string();
@@ -215,9 +215,9 @@ fn bench_fault_and_log_commands_keep_their_interface() {
     expect_exit(1, cluster_client(&["--timeout", "1", "status"]), "");
 
     let file = dir.path().join("run.log").display().to_string();
-    let log: Vec<String> = (1..=3).flat_map(|node| lab.lines(node)).map(|line| line + "\n").collect();
+    let log: Vec<String> = (1..=3).flat_map(|node| lab.log_lines(node)).map(|line| line + "\n").collect();
     fs::write(&file, log.concat()).unwrap_or_else(|error| panic!("{error}"));
-    let last_line = |stdout: String| with_plain_paths(stdout.lines().next_back().unwrap_or_default());
+    let last_line = |stdout: String| unescape_paths(stdout.lines().next_back().unwrap_or_default());
     assert_pattern(&last_line(expect_exit(0, client_command(&["verify", &file]), "")), &format!("{file}: PASS: *"));
     let without_votes: String = log.iter().filter(|line| !line.contains(" VOTE ")).cloned().collect();
     assert!(last_line(expect_exit(3, client_command(&["verify", "-"]), &without_votes)).contains(": INCOMPLETE: "));

@@ -5,7 +5,7 @@ use raft_lab::text::checksum::crc32;
 
 use super::programs::{client_command, expect_exit};
 use crate::common::web::json::Json;
-use crate::common::web::member;
+use crate::common::web::json_member;
 
 const LINKS: &str = include_str!("../../released/links.txt");
 
@@ -50,8 +50,8 @@ fn play_accepts_released_settings_and_rejects_unknown_node() {
 /// Runs `client play --json` on `link`, and returns the string `field` of each element of `array` in the result.
 fn string_fields(link: &str, array: &str, field: &str) -> Vec<String> {
     let result = Json::parse(&expect_exit(0, client_command(&["play", "--json", &format!("#{link}")]), "")).unwrap();
-    let Some(Json::Array(elements)) = member(&result, array) else { panic!("{link}: no {array} in {result}") };
-    let field_of = |element| match member(element, field) {
+    let Some(Json::Array(elements)) = json_member(&result, array) else { panic!("{link}: no {array} in {result}") };
+    let field_of = |element| match json_member(element, field) {
         Some(Json::String(text)) => text,
         _ => panic!("{link}: no {field} in {element}"),
     };

@@ -10,8 +10,8 @@ use std::thread;
 use std::time::Duration;
 
 use super::matches_pattern;
-use crate::common::played::{Played, client, command, done, failed, say, text};
-use crate::common::{CALM, Lab, PATIENT};
+use crate::common::played::{MockNode, assert_failure, assert_success, client_command, reply_line, run_client, utf8};
+use crate::common::{LabCluster, SLOW_TIMERS, VERY_SLOW_TIMERS};
 
 const OLD_STATUS: &str = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 \
     leader-commit=110 snapshot=0@0 log-len=110 log-bytes=10953 snapshot-bytes=0 keys=2 peers=node_2:up,node_3:up \
@@ -21,8 +21,8 @@ const WATCH_REPLY: &str = "ok watching node_1\n12:00:00.002 node_1 t1  LEADER   
 
 #[test]
 fn client_works_with_nodes_of_first_version() {
-    let node = Played::with(OLD_STATUS, |line| {
-        say(match line.split(' ').next().unwrap_or_default() {
+    let node = MockNode::with_status(OLD_STATUS, |line| {
+        reply_line(match line.split(' ').next().unwrap_or_default() {
             "session" => "session 5-5aa8f6fbf64e6f40",
             "append" | "put" | "append-to" => "ok 6@1",
             "log" => "2@1 \"SET 5\"\n3@1 \"b\"\nend next=6 commit=5",
@@ -31,22 +31,22 @@ fn client_works_with_nodes_of_first_version() {
             _ => "error unknown-command",
         })
     });
-    let run = |arguments: &[&str]| client(&[&node.address], arguments);
-    done(&run(&["append", "x"]), "ok 6@1 \"x\"\n");
-    done(&run(&["put", "a", "x"]), "ok 6@1 put \"a\" \"x\"\n");
-    done(&run(&["append", "--key", "a", "x"]), "ok 6@1 append-to \"a\" \"x\"\n");
-    done(&run(&["log"]), "2@1 \"SET 5\"\n3@1 \"b\"\n");
-    done(&run(&["get", "a"]), "\"cat\"\n\"dog\"\n");
-    done(&run(&["keys"]), "\"a\" values=2\n\"log\" values=2\n");
+    let run = |arguments: &[&str]| run_client(&[&node.address], arguments);
+    assert_success(&run(&["append", "x"]), "ok 6@1 \"x\"\n");
+    assert_success(&run(&["put", "a", "x"]), "ok 6@1 put \"a\" \"x\"\n");
+    assert_success(&run(&["append", "--key", "a", "x"]), "ok 6@1 append-to \"a\" \"x\"\n");
+    assert_success(&run(&["log"]), "2@1 \"SET 5\"\n3@1 \"b\"\n");
+    assert_success(&run(&["get", "a"]), "\"cat\"\n\"dog\"\n");
+    assert_success(&run(&["keys"]), "\"a\" values=2\n\"log\" values=2\n");
     let table = "node    role    term  leader  last   commit  applied  lag  peers up\n\
                  node_1  leader  1     node_1  110@1  110     110      0    2 of 2\n";
-    done(&run(&["status"]), table);
+    assert_success(&run(&["status"]), table);
     let json = run(&["status", "--json"]);
     for part in [
         r#""peers":2,"untrusted":null,"heard_seconds":0.092,"uptime_seconds":3.8,"entries_written":null,"syncs":40,"#,
         r#""messages_sent":164,"bytes_sent":null,"entries_per_second":null,"queue_most":null,"next_index":{"#,
     ] {
-        assert!(text(&json.stdout).contains(part), "{part} is not in {}", text(&json.stdout));
+        assert!(utf8(&json.stdout).contains(part), "{part} is not in {}", utf8(&json.stdout));
     }
 }
 
@@ -54,11 +54,11 @@ fn client_works_with_nodes_of_first_version() {
 #[test]
 fn watch_works_with_nodes_of_first_two_versions() {
     for supported_request in ["watch", "watch past"] {
-        let node = Played::new(move |line| match line.strip_prefix(supported_request).unwrap_or_default() {
-            "" => say(WATCH_REPLY),
-            rest => say(&format!("error bad-request watch: expected the end of the line, found {rest:?}")),
+        let node = MockNode::new(move |line| match line.strip_prefix(supported_request).unwrap_or_default() {
+            "" => reply_line(WATCH_REPLY),
+            rest => reply_line(&format!("error bad-request watch: expected the end of the line, found {rest:?}")),
         });
-        let mut watch = command(&[&node.address], &["watch"]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut watch = client_command(&[&node.address], &["watch"]).stdout(Stdio::piped()).spawn().unwrap();
         let first_line = BufReader::new(watch.stdout.take().unwrap()).lines().next();
         watch.kill().unwrap();
         watch.wait().unwrap();
@@ -70,23 +70,28 @@ fn watch_works_with_nodes_of_first_two_versions() {
 #[test]
 fn client_works_with_nodes_of_future_version() {
     let status = format!("{OLD_STATUS} untrusted=node_3:asleep weight=5");
-    let node = Played::with(&status, |line| {
-        say(if line == "log" { "2@1 \"a\" by=x\nend next=3 commit=2 of=9" } else { "error too-hot it needs a rest" })
+    let node = MockNode::with_status(&status, |line| {
+        reply_line(if line == "log" {
+            "2@1 \"a\" by=x\nend next=3 commit=2 of=9"
+        } else {
+            "error too-hot it needs a rest"
+        })
     });
-    done(&client(&[&node.address], &["log"]), "2@1 \"a\"\n");
-    failed(&client(&[&node.address], &["append", "x"]), 1, &["error too-hot it needs a rest"]);
-    let table = client(&[&node.address], &["status"]);
+    assert_success(&run_client(&[&node.address], &["log"]), "2@1 \"a\"\n");
+    assert_failure(&run_client(&[&node.address], &["append", "x"]), 1, &["error too-hot it needs a rest"]);
+    let table = run_client(&[&node.address], &["status"]);
     let expected = "\nnode_3 is marked asleep and is not trusted; help: use a client of the same version as the node\n";
-    assert!(text(&table.stdout).ends_with(expected), "{}", text(&table.stdout));
+    assert!(utf8(&table.stdout).ends_with(expected), "{}", utf8(&table.stdout));
     assert!(
-        text(&client(&[&node.address], &["status", "--json"]).stdout).contains(r#""untrusted":{"node_3":"asleep"}"#)
+        utf8(&run_client(&[&node.address], &["status", "--json"]).stdout)
+            .contains(r#""untrusted":{"node_3":"asleep"}"#)
     );
 }
 
 /// The client of commit cbf6e5b rejects a reply with an extra field, so new information needs a new request.
 #[test]
 fn replies_have_no_fields_unknown_to_released_client() {
-    let lab = Lab::start_with(3, &CALM);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
     for (request, patterns) in [
         ("append \"x\"", &["ok #@#"][..]),
@@ -99,7 +104,7 @@ fn replies_have_no_fields_unknown_to_released_client() {
         ("fault heal", &["ok fault"]),
         ("status", &[super::lines::STATUS_PATTERN]),
     ] {
-        let reply = lab.ask(leader, request).unwrap_or_default();
+        let reply = lab.request(leader, request).unwrap_or_default();
         let count_words = |line: &str| line.split(' ').count();
         let is_exact_match = |(line, pattern): (&String, &&str)| {
             matches_pattern(line, pattern) && count_words(line) == count_words(pattern)
@@ -143,7 +148,7 @@ fn serve_as_old_node(mut stream: TcpStream) -> bool {
 
 #[test]
 fn node_reports_older_peer_once_and_limits_reconnects() {
-    let mut lab = Lab::prepare(3, &PATIENT);
+    let mut lab = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
     let listener = TcpListener::bind(lab.address(3)).unwrap_or_else(|error| panic!("{error}"));
     let rejections = Arc::new(AtomicUsize::new(0));
     let counter = rejections.clone();
@@ -154,20 +159,20 @@ fn node_reports_older_peer_once_and_limits_reconnects() {
         }
     });
     [1, 2].into_iter().for_each(|node| lab.start_node(node));
-    lab.elect();
+    lab.start_first_election();
     let leader = lab.wait_for_leader();
     lab.wait_until("several connections are rejected", || (rejections.load(Ordering::Relaxed) >= 6).then_some(()));
     for node in [1, 2] {
         let expected = "node_3 runs an older version and does not understand this node; help: upgrade it";
-        lab.wait_for_lines(node, expected, 1);
-        assert_eq!(lab.lines_with(node, expected).len(), 1, "{}", lab.story());
+        lab.wait_for_log_lines(node, expected, 1);
+        assert_eq!(lab.log_lines_with(node, expected).len(), 1, "{}", lab.recent_output());
     }
-    assert_eq!(lab.ask(leader, "append \"x\"").unwrap_or_default(), ["ok 2@1"], "nodes 1 and 2 must still commit");
+    assert_eq!(lab.request(leader, "append \"x\"").unwrap_or_default(), ["ok 2@1"], "nodes 1 and 2 must still commit");
 
     // An old node reconnects whenever it receives a hello. If the new nodes did so too, they would loop without pause.
     let before = rejections.load(Ordering::Relaxed);
     for _ in 0..100 {
-        let reply = lab.ask(leader, "hello node_3 of 3 disk=6f31009f53707938").unwrap_or_default();
+        let reply = lab.request(leader, "hello node_3 of 3 disk=6f31009f53707938").unwrap_or_default();
         assert!(reply.first().is_some_and(|hello| hello.starts_with("hello node_")), "{reply:?}");
         thread::sleep(Duration::from_millis(10));
     }

@@ -13,16 +13,16 @@ use std::time::{Duration, Instant};
 use raft_lab::text::random::Random;
 
 use super::{CORRECT_NODE, Variant, apply_change, client_command, correct_variant, variant, variants};
-use crate::common::sample::{choose, is_full, seed};
-use crate::common::web::Web;
-use crate::common::{PATIENCE, TempDir, free_port};
+use crate::common::sample::{is_full_run, random_subset, test_seed};
+use crate::common::web::WebServer;
+use crate::common::{TEST_TIMEOUT, TempDir, free_port};
 
 /// The prefix of an output line that reports a rule violation.
 const VIOLATION_PREFIX: &str = "client  | ✗ ";
 
 /// A running `client cluster FILE.py`.
 pub struct StudentCluster {
-    web: Web,
+    web: WebServer,
     stdin: ChildStdin,
     output_lines: Arc<Mutex<Vec<String>>>,
     file: PathBuf,
@@ -49,7 +49,7 @@ impl StudentCluster {
         let output_lines = Arc::new(Mutex::new(Vec::new()));
         let lines = output_lines.clone();
         thread::spawn(move || stdout.lines().map_while(Result::ok).for_each(|line| lines.lock().unwrap().push(line)));
-        StudentCluster { web: Web::beside(child, port), stdin, output_lines, file, _dir: dir }
+        StudentCluster { web: WebServer::from_process(child, port), stdin, output_lines, file, _dir: dir }
     }
 
     fn send_command(&mut self, line: &str) {
@@ -58,7 +58,7 @@ impl StudentCluster {
 
     /// Appends a string as the web page's button does, and asserts that the request succeeds.
     fn append(&self, text: &str) {
-        self.web.post(1, "/admin/append", &format!(r#"{{"text":"{text}"}}"#)).expect(200);
+        self.web.post(1, "/admin/append", &format!(r#"{{"text":"{text}"}}"#)).expect_status(200);
     }
 
     fn count_lines(&self, part: &str) -> usize {
@@ -70,7 +70,7 @@ impl StudentCluster {
         let started_at = Instant::now();
         while self.count_lines(part) < count {
             assert!(
-                started_at.elapsed() < 2 * PATIENCE,
+                started_at.elapsed() < 2 * TEST_TIMEOUT,
                 "timed out waiting for {count} lines with {part:?}:\n{}",
                 self.output()
             );
@@ -105,9 +105,9 @@ fn restart_loads_latest_version_of_file() {
     fs::write(&cluster.file, fast_node().replace("runs, a follower", "is the new one, a follower")).unwrap();
     cluster.send_command("start 2");
     cluster.wait_for_lines(1, "node_2  | node 2 is the new one");
-    let updates = cluster.web.get(1, "/page/news").expect(200).body;
+    let updates = cluster.web.get(1, "/page/news").expect_status(200).body;
     assert!(updates.contains(r#"node_2 starts"#) && updates.contains(r#""words":"\"ADD 1\"""#), "{updates}");
-    assert!(cluster.web.get(1, "/keys/a").expect(409).error().contains("no keys"));
+    assert!(cluster.web.get(1, "/keys/a").expect_status(409).error().contains("no keys"));
     assert_eq!(cluster.count_lines(VIOLATION_PREFIX), 0, "{}", cluster.output());
 }
 
@@ -135,9 +135,9 @@ fn exception_is_shown_on_page_and_in_terminal() {
         let started_at = Instant::now();
         let mut updates = String::new();
         while !(updates.contains(&row) && updates.contains(message)) {
-            assert!(started_at.elapsed() < PATIENCE, "expected {exception:?} and {message:?} in {updates}");
+            assert!(started_at.elapsed() < TEST_TIMEOUT, "expected {exception:?} and {message:?} in {updates}");
             thread::sleep(Duration::from_millis(50));
-            updates = cluster.web.get(1, "/page/news").expect(200).body;
+            updates = cluster.web.get(1, "/page/news").expect_status(200).body;
         }
     }
 }
@@ -153,8 +153,8 @@ fn page_shows_long_reply() {
         "long",
     ));
     let started_at = Instant::now();
-    while !cluster.web.get(1, "/page/news").expect(200).body.contains("heartbeat('') = ['SET 5', ") {
-        assert!(started_at.elapsed() < PATIENCE, "{}", cluster.output());
+    while !cluster.web.get(1, "/page/news").expect_status(200).body.contains("heartbeat('') = ['SET 5', ") {
+        assert!(started_at.elapsed() < TEST_TIMEOUT, "{}", cluster.output());
         thread::sleep(Duration::from_millis(50));
     }
 }
@@ -174,7 +174,7 @@ fn rule_violations_are_flagged() {
                 let node = variant(name);
                 let cluster = StudentCluster::start(&node.code);
                 if needs_split_vote {
-                    cluster.web.post(1, "/admin/split-vote", "{}").expect(200);
+                    cluster.web.post(1, "/admin/split-vote", "{}").expect_status(200);
                 } else {
                     cluster.wait_for_lines(1, "now a leader");
                     // The checker examines an append only if it follows 5 s without other events.
@@ -182,7 +182,7 @@ fn rule_violations_are_flagged() {
                     cluster.append("SET 5");
                 }
                 cluster.wait_for_lines(1, message);
-                let updates = cluster.web.get(1, "/page/news").expect(200).body;
+                let updates = cluster.web.get(1, "/page/news").expect_status(200).body;
                 assert!(updates.contains(message) && updates.contains("?"), "{updates}");
             });
         }
@@ -233,13 +233,13 @@ fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(
 #[test]
 #[ignore = "long, needs python3"]
 fn correct_nodes_are_never_flagged() {
-    let seed = seed();
-    let (count, seconds) = if is_full() { (5, 150) } else { (2, 60) };
+    let seed = test_seed();
+    let (count, seconds) = if is_full_run() { (5, 150) } else { (2, 60) };
     let mut correct_nodes: Vec<Variant> = variants().into_iter().filter(|node| node.expected == "ok").collect();
     correct_nodes.push(correct_variant("good"));
     let selection = env::var("HONEST").unwrap_or_default();
     match selection.as_str() {
-        "" => correct_nodes = choose(correct_nodes, count, seed),
+        "" => correct_nodes = random_subset(correct_nodes, count, seed),
         "all" => {}
         name => correct_nodes.retain(|node| node.name == name),
     }

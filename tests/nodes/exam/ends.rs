@@ -8,7 +8,7 @@ use std::thread;
 
 use super::{CORRECT_NODE, apply_change, exam_command, run_to_completion};
 use crate::common::TempDir;
-use crate::common::played::{failed, text};
+use crate::common::played::{assert_failure, utf8};
 
 const ENDLESS_PRINTING_NODE: &str = "while True:\n    print('x' * 50)\n";
 /// A node that sends heartbeats without pausing, and whose `heartbeat()` returns `None`.
@@ -55,7 +55,7 @@ fn run_checks(dir: &TempDir, arguments: &[&str]) -> Output {
 #[track_caller]
 fn assert_exam_result(dir: &TempDir, arguments: &[&str], exit_code: i32, expected: &str) {
     let output = run_checks(dir, arguments);
-    let report = text(&output.stdout);
+    let report = utf8(&output.stdout);
     assert!(output.status.code() == Some(exit_code) && report.contains(expected), "{arguments:?}: {output:?} {report}");
 }
 
@@ -73,10 +73,10 @@ fn usage_error_prints_one_line() {
         (&["starts", "--jobs", "0", "good.py"], &["--jobs"]),
         (&["starts", "--csv", "none/grades.csv", "good.py"], &["cannot write none/grades.csv"]),
     ] {
-        failed(&run_checks(&dir, arguments), 2, expected);
+        assert_failure(&run_checks(&dir, arguments), 2, expected);
     }
     let without_python = run_to_completion(exam_command().arg(dir.path().join("good.py")).env("PATH", dir.path()));
-    failed(&without_python, 2, &["exam needs python3"]);
+    assert_failure(&without_python, 2, &["exam needs python3"]);
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn file_that_is_not_a_node_fails_with_specific_reason() {
         }
     });
     let result = run_checks(&dir, &["starts", "colon.py"]);
-    let report = text(&result.stdout);
+    let report = utf8(&result.stdout);
     assert!(report.contains("node_1 prints: SyntaxError (line 2): "), "{report}");
 }
 
@@ -146,7 +146,7 @@ mod killed {
     use std::time::{Duration, Instant};
 
     use super::*;
-    use crate::common::{PATIENCE, free_port};
+    use crate::common::{TEST_TIMEOUT, free_port};
     use crate::exam::client_command;
 
     /// Returns the command lines that contain this path, for all processes except `excluded_pid`.
@@ -160,7 +160,7 @@ mod killed {
 
     #[track_caller]
     fn wait_until(description: &str, condition: impl Fn() -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         while !condition() {
             assert!(Instant::now() < deadline, "timed out waiting until {description}");
             thread::sleep(Duration::from_millis(20));

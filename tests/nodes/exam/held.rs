@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 
 use super::{CORRECT_NODE, Variant, client_command, collect_failures, correct_variant, variants};
 use crate::common::TempDir;
-use crate::common::sample::{sample, seed};
+use crate::common::sample::{sample_unless_full, test_seed};
 
 /// Python snippets that each wait for 5 s in a different way, and then print the time. Those after `==== named` cannot
 /// run in virtual time, so the client must report them.
@@ -132,7 +132,7 @@ fn story_gives_same_run_twice() {
 #[test]
 #[ignore = "long, needs python3"]
 fn story_gives_same_run_with_many_nodes() {
-    let offset = seed() as usize % VARIANT_STEP;
+    let offset = test_seed() as usize % VARIANT_STEP;
     assert_deterministic(&variants().into_iter().skip(offset).step_by(VARIANT_STEP).collect::<Vec<_>>(), 2, false);
 }
 
@@ -142,7 +142,7 @@ fn story_gives_same_run_with_many_nodes() {
 #[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
 fn story_gives_same_run_in_macos_mode() {
     let nodes = variants_named(&["good", "second_process", "asyncio_loop", "one_by_one", "polls"]);
-    assert_deterministic(&sample(nodes, 2, seed()), 2, true);
+    assert_deterministic(&sample_unless_full(nodes, 2, test_seed()), 2, true);
 }
 
 #[test]
@@ -302,15 +302,15 @@ fn killed_client_leaves_no_python_process() {
     use raft_lab::text::random::Random;
 
     use super::exam_command;
-    use crate::common::sample::is_full;
+    use crate::common::sample::is_full_run;
 
-    let seed = seed();
+    let seed = test_seed();
     let mut rng = Random::from_seed(seed);
     let dir = TempDir::new();
     let node = &variants_named(&["second_process"])[0];
     let file = dir.path().join("node_JaneDoe.py");
     fs::write(&file, &node.code).unwrap();
-    let kills = env::var("KILLS").map_or(if is_full() { 40 } else { 10 }, |kills| kills.parse().unwrap());
+    let kills = env::var("KILLS").map_or(if is_full_run() { 40 } else { 10 }, |kills| kills.parse().unwrap());
     for kill in 0..kills {
         let mut command = client_command();
         command.arg("play").arg(&file).arg("-");

@@ -8,7 +8,7 @@ use super::{
     run_to_completion, variant,
 };
 use crate::common::TempDir;
-use crate::common::played::text;
+use crate::common::played::utf8;
 
 fn correct_variant_with(name: &'static str, change: &str) -> Variant {
     Variant { code: apply_change(CORRECT_NODE, change, name), ..correct_variant(name) }
@@ -66,6 +66,6 @@ fn exam_warns_about_third_party_import() {
     command.current_dir(dir.path()).env("PATH", bin).args(["--only", "starts", "--csv", "-", "node.py"]);
     let (result, warning) =
         (run_to_completion(&mut command), "it imports colors: the lab forbids modules that are not part of Python");
-    assert!(text(&result.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{result:?}");
-    assert!(text(&result.stdout).ends_with(&format!("node.py,ok,1,starts: {warning}\r\n")), "{result:?}");
+    assert!(utf8(&result.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{result:?}");
+    assert!(utf8(&result.stdout).ends_with(&format!("node.py,ok,1,starts: {warning}\r\n")), "{result:?}");
 }

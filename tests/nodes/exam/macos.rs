@@ -9,7 +9,7 @@ use super::cluster::StudentCluster;
 use super::held::{play_story, run_with_story};
 use super::{client_command, create_venv_with, run_to_completion};
 use crate::common::TempDir;
-use crate::common::played::text;
+use crate::common::played::utf8;
 
 /// The code that precedes each test's code. Only node_1 gets past its second line.
 const PRELUDE: &str = "import _socket, errno, os, socket, sys, time
@@ -37,7 +37,7 @@ fn assert_prints_in_both_modes(code: &str, variables: &[(&str, &Path)], line: &s
     let mut command = client_command();
     command.current_dir(dir.path()).args(["play", "node.py", "-"]).envs(variables.iter().copied());
     let result = run_with_story(&mut command, "lab 3\nrun 1s");
-    assert!(text(&result.stdout).contains(&format!("node_1 prints {line}\n")), "{result:?}");
+    assert!(utf8(&result.stdout).contains(&format!("node_1 prints {line}\n")), "{result:?}");
     StudentCluster::spawn(&code, variables).wait_for_lines(1, &format!("node_1  | {line}"));
 }
 
@@ -120,7 +120,7 @@ fn exam_modules_load_without_select_poll() {
     let mut python = Command::new("python3");
     python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/client/exam/student"));
     let result = run_to_completion(python.args(["-B", "-S", "-c", code]).env("HELD_PLAIN", "1"));
-    assert!(result.status.success(), "{}", text(&result.stderr));
+    assert!(result.status.success(), "{}", utf8(&result.stderr));
 }
 
 /// A shell on macOS has a soft limit of 256 open files.

@@ -2,7 +2,7 @@
 //! appended string in any data structure or file, and must fail if a follower has lost the string.
 
 use super::{CORRECT_NODE, Variant, apply_change, correct_variant, run_exam, variant};
-use crate::common::sample::{sample, seed};
+use crate::common::sample::{sample_unless_full, test_seed};
 
 /// Changes that make a follower drop a string: the leader no longer sends an empty heartbeat after a string, and the
 /// follower commits only when it receives an empty heartbeat.
@@ -62,7 +62,7 @@ fn follower_that_drops_string_fails() {
 #[test]
 #[ignore = "long, needs python3"]
 fn string_is_found_in_each_kind_of_log() {
-    assert_only_dropping_nodes_fail(&sample(LOG_KINDS[1..].to_vec(), 2, seed()));
+    assert_only_dropping_nodes_fail(&sample_unless_full(LOG_KINDS[1..].to_vec(), 2, test_seed()));
 }
 
 /// The node loses a string only if no heartbeat is sent between the two appends. With some of these election timeouts,

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::{CORRECT_NODE, exam_command, run_to_completion};
 use crate::common::TempDir;
-use crate::common::played::text;
+use crate::common::played::utf8;
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
@@ -24,7 +24,7 @@ fn grade(dir: &TempDir, csv_path: &str, input_path: &str) -> (String, String) {
     let result = run_to_completion(
         exam_command().current_dir(dir.path()).args(["--only", "starts", "--csv", csv_path, input_path]),
     );
-    let (stderr, stdout) = (text(&result.stderr).to_string(), text(&result.stdout).to_string());
+    let (stderr, stdout) = (utf8(&result.stderr).to_string(), utf8(&result.stdout).to_string());
     match csv_path {
         "-" => (stderr, stdout),
         _ => (stdout, fs::read_to_string(dir.path().join(csv_path)).unwrap_or_default()),

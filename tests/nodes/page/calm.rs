@@ -24,11 +24,11 @@ const FIND_MOVED_CONTROLS: &str = "return new Promise(done => setTimeout(() => {
 #[track_caller]
 fn assert_no_control_moved(browser: &Browser, situation: &str) {
     for (width, height) in [(390, 740), (853, 480), (1280, 720)] {
-        browser.size(width, height);
-        browser.wait(&format!("innerWidth === {width}"));
+        browser.set_viewport(width, height);
+        browser.wait_until(&format!("innerWidth === {width}"));
         for tab in ["do", "break"] {
-            browser.run(&format!("document.getElementById('tab-{tab}').click()"));
-            assert_eq!(browser.run(FIND_MOVED_CONTROLS), "", "controls moved in this situation: {situation}");
+            browser.run_script(&format!("document.getElementById('tab-{tab}').click()"));
+            assert_eq!(browser.run_script(FIND_MOVED_CONTROLS), "", "controls moved in this situation: {situation}");
         }
     }
 }
@@ -37,36 +37,37 @@ fn assert_no_control_moved(browser: &Browser, situation: &str) {
 #[ignore = "long, needs chromedriver"]
 fn controls_keep_their_position_when_state_changes() {
     let browser = Browser::start();
-    let mut lab = Lab::start_with(5, &CALM);
+    let mut lab = LabCluster::start_with(5, &SLOW_TIMERS);
     lab.wait_for_leader();
-    let web = Web::start(&lab, &[]);
-    let proxy = Cable::to(web.address(1));
+    let web = WebServer::start(&lab, &[]);
+    let proxy = Proxy::start(web.address(1));
     browser.open(&proxy.url("/"));
-    browser.wait("Page.fold.leader(Page.run.state()) && Page.run.state().nodes.every(n => n.known && n.up)");
+    browser.wait_until("Page.fold.leader(Page.run.state()) && Page.run.state().nodes.every(n => n.known && n.up)");
     click(&browser, "node_2: ");
     assert_no_control_moved(&browser, "initial layout");
-    assert!(browser.value("Object.keys(Page.places['1280 tab-break']).length").parse::<usize>().unwrap() > 35);
+    assert!(browser.eval("Object.keys(Page.places['1280 tab-break']).length").parse::<usize>().unwrap() > 35);
 
-    browser
-        .run("[...document.querySelectorAll('#pane-break button')].find(b => b.textContent === 'Partition').click()");
-    browser.wait("document.querySelector('#outcome').textContent.startsWith('Choose the nodes')");
+    browser.run_script(
+        "[...document.querySelectorAll('#pane-break button')].find(b => b.textContent === 'Partition').click()",
+    );
+    browser.wait_until("document.querySelector('#outcome').textContent.startsWith('Choose the nodes')");
     assert_no_control_moved(&browser, "a message is shown");
     for text in ["a", "b", "a long string that does not fit in its place, wherever that may be"] {
         submit_string(&browser, text);
     }
-    browser.wait("document.querySelectorAll('.sends .ok').length === 3");
+    browser.wait_until("document.querySelectorAll('.sends .ok').length === 3");
     assert_no_control_moved(&browser, "three strings were appended");
     click(&browser, "node_2: ");
     for node in [4, 2, 5] {
         lab.kill(node);
-        browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
+        browser.wait_until(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
         assert_no_control_moved(&browser, "a node is down");
     }
     submit_string(&browser, "waits");
-    browser.wait(&caption_contains("Only 2 of 5 nodes are up."));
+    browser.wait_until(&caption_contains("Only 2 of 5 nodes are up."));
     assert_no_control_moved(&browser, "no majority");
     proxy.cut();
-    browser.wait("!document.querySelector('#alert').hidden");
+    browser.wait_until("!document.querySelector('#alert').hidden");
     assert_no_control_moved(&browser, "connection lost");
 }
 
@@ -76,20 +77,20 @@ fn controls_keep_their_position_when_state_changes() {
 fn lines_and_entries_freeze_while_pointer_moves_over_them() {
     let (_lab, _web, browser) = open_page();
     submit_string(&browser, "before");
-    browser.wait(&is_committed_on("before", 3));
-    browser.run(
+    browser.wait_until(&is_committed_on("before", 3));
+    browser.run_script(
         "const boxes = [...document.querySelectorAll('#ladder, #logs')];
          Page.aim = setInterval(() => boxes.forEach(box => box.dispatchEvent(new Event('pointermove'))), 50);
          return new Promise(done => setTimeout(done, 200))",
     );
-    let scroll_top = browser.value("document.querySelector('#ladder').scrollTop");
+    let scroll_top = browser.eval("document.querySelector('#ladder').scrollTop");
     submit_string(&browser, "meanwhile");
-    browser.wait("document.querySelectorAll('.sends .ok').length === 2");
-    assert_eq!(browser.value(&is_committed_on("meanwhile", 0)), "true");
-    assert_eq!(browser.value("document.querySelector('#ladder').scrollTop"), scroll_top);
-    browser.run("clearInterval(Page.aim)");
-    browser.wait(&is_committed_on("meanwhile", 3));
-    browser.wait(&format!("document.querySelector('#ladder').scrollTop > {scroll_top}"));
+    browser.wait_until("document.querySelectorAll('.sends .ok').length === 2");
+    assert_eq!(browser.eval(&is_committed_on("meanwhile", 0)), "true");
+    assert_eq!(browser.eval("document.querySelector('#ladder').scrollTop"), scroll_top);
+    browser.run_script("clearInterval(Page.aim)");
+    browser.wait_until(&is_committed_on("meanwhile", 3));
+    browser.wait_until(&format!("document.querySelector('#ladder').scrollTop > {scroll_top}"));
 }
 
 /// Chromium cancels all requests when a container starts or stops (`ERR_NETWORK_CHANGED`).
@@ -99,7 +100,7 @@ fn page_reports_and_retries_failed_requests() {
     let (_lab, web, browser) = open_page();
     let loaded_file_count =
         "performance.getEntriesByType('resource').filter(file => file.initiatorType !== 'fetch').length";
-    assert_eq!(browser.value(loaded_file_count), "2");
+    assert_eq!(browser.eval(loaded_file_count), "2");
     for (blocked, path) in [
         (&["*/page.js*"][..], "/"),
         (&["*/page.css*"], "/"),
@@ -108,13 +109,14 @@ fn page_reports_and_retries_failed_requests() {
         (&["*/page/play"], "/#figure8"),
     ] {
         browser.open("about:blank");
-        browser.block(blocked);
+        browser.block_urls(blocked);
         browser.open(&web.url(1, path));
-        browser.wait("/tries again|Reconnecting/.test(document.body.innerText)");
-        browser.block(&[]);
-        browser
-            .wait("!/tries again|Reconnecting/.test(document.body.innerText) && document.querySelector('#ring .node')");
-        assert_eq!(browser.value("getComputedStyle(document.body).display"), "grid", "{blocked:?}");
+        browser.wait_until("/tries again|Reconnecting/.test(document.body.innerText)");
+        browser.block_urls(&[]);
+        browser.wait_until(
+            "!/tries again|Reconnecting/.test(document.body.innerText) && document.querySelector('#ring .node')",
+        );
+        assert_eq!(browser.eval("getComputedStyle(document.body).display"), "grid", "{blocked:?}");
     }
 }
 
@@ -131,26 +133,28 @@ const INTERCEPT_UPDATES: &str = "const real = fetch;
 #[ignore = "long, needs chromedriver"]
 fn page_reports_malformed_update_and_continues() {
     let browser = Browser::start();
-    browser.run_first(&format!("{INTERCEPT_UPDATES} globalThis.change = news => news;"));
-    let lab = Lab::start_with(3, &CALM);
+    browser.add_init_script(&format!("{INTERCEPT_UPDATES} globalThis.change = news => news;"));
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
     lab.wait_for_leader();
-    let web = Web::start(&lab, &[]);
+    let web = WebServer::start(&lab, &[]);
     browser.open(&web.url(1, "/"));
-    browser.wait("Page.fold.leader(Page.run.state()) && document.querySelector('#mode').textContent === 'live'");
+    browser.wait_until("Page.fold.leader(Page.run.state()) && document.querySelector('#mode').textContent === 'live'");
     let malformed_line =
         "{ at: Page.run.tape.head.at, node: 1, term: 1, role: 'LEADER', kind: 'append', raw: 'a line of tomorrow' }";
     for (malformed_member, expected) in [
         ("verdict: '{'".to_string(), "true"),
         (format!("lines: [{malformed_line}]"), "Page.run.tape.lines.some(l => l.text === 'a line of tomorrow')"),
     ] {
-        browser.run("document.querySelector('#alert').textContent = ''");
+        browser.run_script("document.querySelector('#alert').textContent = ''");
+        browser.run_script(&format!(
+            "change = news => {{ change = later => later; return {{ ...news, {malformed_member} }} }}"
+        ));
         browser
-            .run(&format!("change = news => {{ change = later => later; return {{ ...news, {malformed_member} }} }}"));
-        browser.wait("document.querySelector('#alert').textContent.startsWith('Part of the page may be missing')");
-        browser.wait(expected);
+            .wait_until("document.querySelector('#alert').textContent.startsWith('Part of the page may be missing')");
+        browser.wait_until(expected);
         let text = format!("after {}", &malformed_member[..5]);
         submit_string(&browser, &text);
-        browser.wait(&is_committed_on(&text, 3));
+        browser.wait_until(&is_committed_on(&text, 3));
     }
 }
 
@@ -159,7 +163,7 @@ fn page_reports_malformed_update_and_continues() {
 fn timestamp_link_opens_its_line_or_reports_it_missing() {
     let browser = Browser::start();
     // The page receives the first 100 lines at once, and the rest when the test sets `goesOn`.
-    browser.run_first(&format!(
+    browser.add_init_script(&format!(
         "{INTERCEPT_UPDATES} let rest = null;
          globalThis.change = async news => {{
              if (!rest) {{
@@ -200,11 +204,11 @@ fn timestamp_link_opens_its_line_or_reports_it_missing() {
     ] {
         browser.open("about:blank");
         browser.open(&format!("{url}#t={moment}"));
-        browser.wait(&format!("Page.run.tape.lines.length === 100 && {}", mode_is("catching up")));
-        assert_eq!(browser.value("Boolean(Page.run.view.focus || document.querySelector('.missing'))"), "false");
-        browser.wait(first_entry);
-        browser.run(&format!("{user_action}; goesOn = true"));
-        browser.wait(&format!("{} && {expected}", mode_is("replay")));
+        browser.wait_until(&format!("Page.run.tape.lines.length === 100 && {}", mode_is("catching up")));
+        assert_eq!(browser.eval("Boolean(Page.run.view.focus || document.querySelector('.missing'))"), "false");
+        browser.wait_until(first_entry);
+        browser.run_script(&format!("{user_action}; goesOn = true"));
+        browser.wait_until(&format!("{} && {expected}", mode_is("replay")));
     }
     assert_no_page_errors(&browser);
 }
@@ -213,34 +217,34 @@ fn timestamp_link_opens_its_line_or_reports_it_missing() {
 #[ignore = "long, needs chromedriver"]
 fn notices_survive_updates_and_new_run_is_shown_live() {
     let browser = Browser::start();
-    browser.run_first(&format!("{INTERCEPT_UPDATES} globalThis.change = news => news;"));
-    let mut lab = Lab::start_with(3, &CALM);
+    browser.add_init_script(&format!("{INTERCEPT_UPDATES} globalThis.change = news => news;"));
+    let mut lab = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = lab.wait_for_leader();
-    let web = Web::start(&lab, &[]);
+    let web = WebServer::start(&lab, &[]);
     browser.open(&web.url(1, "/#t=00:00:00.000"));
-    browser.wait("document.querySelector('#detail .missing')");
-    browser.run("Page.missed = document.querySelector('#detail .missing')");
-    browser.run(
+    browser.wait_until("document.querySelector('#detail .missing')");
+    browser.run_script("Page.missed = document.querySelector('#detail .missing')");
+    browser.run_script(
         "document.querySelector('.keys input').value = 'k'; document.querySelector('.keys [type=button]').click()",
     );
     let shows_read_result = "document.querySelector('#outcome').textContent.startsWith('no such key')";
-    browser.wait(shows_read_result);
+    browser.wait_until(shows_read_result);
     let follower = leader % 3 + 1;
     lab.kill(follower);
-    browser.wait(&format!("document.querySelector('.down[data-node=\"{follower}\"]')"));
-    assert_eq!(browser.value(shows_read_result), "true");
-    assert_eq!(browser.value("Page.missed.isConnected"), "true");
-    browser.run("document.querySelector('#live').click()");
-    browser.wait("!document.querySelector('#detail .missing') && document.querySelector('#live').disabled");
+    browser.wait_until(&format!("document.querySelector('.down[data-node=\"{follower}\"]')"));
+    assert_eq!(browser.eval(shows_read_result), "true");
+    assert_eq!(browser.eval("Page.missed.isConnected"), "true");
+    browser.run_script("document.querySelector('#live').click()");
+    browser.wait_until("!document.querySelector('#detail .missing') && document.querySelector('#live').disabled");
 
     // `resumed: false` signals that the server has started a new run.
-    browser.run("Page.run.step(-1)");
-    browser.wait("location.hash.startsWith('#t=')");
-    browser.run("change = news => { change = later => later; return { ...news, resumed: false }; }");
-    browser.wait("Page.run.view.pos === null && location.hash === ''");
+    browser.run_script("Page.run.step(-1)");
+    browser.wait_until("location.hash.startsWith('#t=')");
+    browser.run_script("change = news => { change = later => later; return { ...news, resumed: false }; }");
+    browser.wait_until("Page.run.view.pos === null && location.hash === ''");
     (0..5).for_each(|number| submit_string(&browser, &format!("string {number}")));
-    browser.wait("document.querySelectorAll('.sends .ok').length === 3");
-    browser.wait(
+    browser.wait_until("document.querySelectorAll('.sends .ok').length === 3");
+    browser.wait_until(
         "(box => box.scrollTop > 0 && box.scrollTop + box.clientHeight > box.scrollHeight - 24)(document.querySelector('#ladder'))",
     );
 }
@@ -250,7 +254,7 @@ fn notices_survive_updates_and_new_run_is_shown_live() {
 #[ignore = "long, needs chromedriver"]
 fn url_updates_respect_browser_rate_limit() {
     let browser = Browser::start();
-    browser.run_first(
+    browser.add_init_script(
         "globalThis.left = 100;
          for (const name of ['replaceState', 'pushState']) {
              const real = history[name];
@@ -265,19 +269,19 @@ fn url_updates_respect_browser_rate_limit() {
     fs::write(&log, include_str!("../logs/loopback.log")).unwrap();
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
-    browser.wait("Page.run.tape.rows.length > 150 && document.querySelector('#ladder tbody tr')");
-    browser.press(&LEFT.repeat(130));
-    browser.wait("Page.run.tape.rowOf(Page.run.view.pos - 1) === Page.run.tape.rows.length - 131");
-    browser.wait("location.hash.startsWith(`#t=${Page.clock(Page.run.view.focus.at)}`)");
+    browser.wait_until("Page.run.tape.rows.length > 150 && document.querySelector('#ladder tbody tr')");
+    browser.press_keys(&LEFT.repeat(130));
+    browser.wait_until("Page.run.tape.rowOf(Page.run.view.pos - 1) === Page.run.tape.rows.length - 131");
+    browser.wait_until("location.hash.startsWith(`#t=${Page.clock(Page.run.view.focus.at)}`)");
 
     // Opening a story (a scripted run) reloads the page. The old page also has three nodes, so wait for `.play`.
     browser.delay_frames();
     browser.open(&format!("{url}#lab+3"));
-    browser.wait("document.body?.matches('.play') && globalThis.Page?.run?.state().nodes.length === 3");
-    browser.run("left = 0; document.querySelector('#ring .clock').dispatchEvent(new Event('click'))");
-    browser.wait("document.querySelectorAll('.message').length === 2");
-    browser.run("left = 100");
-    browser.wait("location.hash === '#story.lab.3..timer.1'");
+    browser.wait_until("document.body?.matches('.play') && globalThis.Page?.run?.state().nodes.length === 3");
+    browser.run_script("left = 0; document.querySelector('#ring .clock').dispatchEvent(new Event('click'))");
+    browser.wait_until("document.querySelectorAll('.message').length === 2");
+    browser.run_script("left = 100");
+    browser.wait_until("location.hash === '#story.lab.3..timer.1'");
     assert_no_page_errors(&browser);
 }
 
@@ -290,27 +294,28 @@ fn log_lines_keep_rtl_string_order_and_are_not_translated() {
     let command = "put \"k\" \"אלף\" \"בית\"";
     fs::write(&log, include_str!("../logs/five-nodes.log").replace("\"x\"", command)).unwrap();
     let arguments = ["columns", log.to_str().unwrap(), "--html", html_file.to_str().unwrap()];
-    assert!(Command::new(program("client")).args(arguments).output().unwrap().status.success());
+    assert!(Command::new(binary_path("client")).args(arguments).output().unwrap().status.success());
     let html = fs::read_to_string(&html_file).unwrap();
     assert!(html.contains("put <bdi>\"k\"</bdi> <bdi>\"אלף\"</bdi> <bdi>\"בית\"</bdi>\n"));
 
     browser.open(&format!("file://{}", html_file.display()));
-    browser.wait("document.querySelector('#ladder thead th')?.textContent === 'time (UTC)'");
-    browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit' && l.words.startsWith('put')))");
+    browser.wait_until("document.querySelector('#ladder thead th')?.textContent === 'time (UTC)'");
+    browser
+        .run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit' && l.words.startsWith('put')))");
     for selector in ["#ladder .focus .text", "#detail .raw", "#detail .cause"] {
-        browser.wait(&format!("document.querySelector('{selector}')"));
+        browser.wait_until(&format!("document.querySelector('{selector}')"));
         let strings = format!("[...document.querySelectorAll('{selector}')][0].querySelectorAll('bdi')");
         let visual_order = format!(
             "[...{strings}].filter(s => s.textContent[0] === '\"').map(s => [s.getBoundingClientRect().left, s.textContent]).sort((a, b) => a[0] - b[0]).map(s => s[1]).join(' ')"
         );
-        assert_eq!(browser.value(&visual_order), "\"k\" \"אלף\" \"בית\"", "{selector}");
+        assert_eq!(browser.eval(&visual_order), "\"k\" \"אלף\" \"בית\"", "{selector}");
         assert_eq!(
             browser
-                .value(&format!("Boolean(document.querySelector('{selector}').closest('[translate=no].notranslate'))")),
+                .eval(&format!("Boolean(document.querySelector('{selector}').closest('[translate=no].notranslate'))")),
             "true"
         );
     }
     // Copying the text yields the original log line.
-    assert_eq!(browser.value("document.querySelector('#detail .raw').textContent === Page.run.view.focus.raw"), "true");
+    assert_eq!(browser.eval("document.querySelector('#detail .raw').textContent === Page.run.view.focus.raw"), "true");
     assert_no_page_errors(&browser);
 }

@@ -2,7 +2,7 @@
 //! and the viewport is small. A *stop* is a point at which a story pauses to show a text or a question.
 
 use super::*;
-use crate::common::sample::{sample, seed};
+use crate::common::sample::{sample_unless_full, test_seed};
 
 /// A JavaScript expression that lists layout problems, separated by commas. The ring of nodes, the caption, each node's
 /// log, and the story's text and buttons must be fully visible without scrolling. The ring must be at least 240 px
@@ -37,31 +37,33 @@ fn stories_fit_projector_screen_at_each_stop() {
     let browser = Browser::start();
     let (_client, url) = ClientProcess::start(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url);
-    browser.wait("document.querySelector('#menu a')");
+    browser.wait_until("document.querySelector('#menu a')");
     let stories =
-        browser.value("[...document.querySelectorAll('#menu a, .ways [href]')].map((at) => at.hash).join(' ')");
+        browser.eval("[...document.querySelectorAll('#menu a, .ways [href]')].map((at) => at.hash).join(' ')");
     assert!(stories.contains("#figure8") && stories.contains("#gone") && stories.contains("#five-nodes"));
-    let seed = seed();
+    let seed = test_seed();
     for (width, height) in [(853, 480), (1024, 576), (1280, 720)] {
-        browser.size(width, height);
-        for story in sample(stories.split(' '), 2, seed + u64::from(width)).into_iter().chain(["#levels", "#start"]) {
+        browser.set_viewport(width, height);
+        for story in
+            sample_unless_full(stories.split(' '), 2, seed + u64::from(width)).into_iter().chain(["#levels", "#start"])
+        {
             // The page replaces all its log lines when it has loaded the new story.
-            browser.run(&format!("Page.first = Page.run.tape.lines[0]; location.hash = '{story}'"));
-            browser.wait("Page.run.tape.lines[0] !== Page.first");
+            browser.run_script(&format!("Page.first = Page.run.tape.lines[0]; location.hash = '{story}'"));
+            browser.wait_until("Page.run.tape.lines[0] !== Page.first");
             for stop in 0.. {
-                assert_eq!(browser.value(LAYOUT_PROBLEMS), "", "{story}, stop {stop}, at {width} x {height}");
-                if browser.run(GO_TO_NEXT_STOP) == "false" {
+                assert_eq!(browser.eval(LAYOUT_PROBLEMS), "", "{story}, stop {stop}, at {width} x {height}");
+                if browser.run_script(GO_TO_NEXT_STOP) == "false" {
                     break;
                 }
             }
         }
     }
     // At 1280 x 720 with 200 % zoom, every node's log must still be visible. Figure 8 depends on the last, node_5's.
-    browser.size(640, 360);
-    browser.run("location.hash = '#figure8'");
-    browser.wait("Page.run.state().nodes.length === 5");
-    while browser.run(GO_TO_NEXT_STOP) == "true" {
-        assert!(!browser.value(LAYOUT_PROBLEMS).contains("node_"), "{}", browser.value(LAYOUT_PROBLEMS));
+    browser.set_viewport(640, 360);
+    browser.run_script("location.hash = '#figure8'");
+    browser.wait_until("Page.run.state().nodes.length === 5");
+    while browser.run_script(GO_TO_NEXT_STOP) == "true" {
+        assert!(!browser.eval(LAYOUT_PROBLEMS).contains("node_"), "{}", browser.eval(LAYOUT_PROBLEMS));
     }
     assert_no_page_errors(&browser);
 }

@@ -4,7 +4,7 @@
 use std::io::Write;
 
 use super::*;
-use crate::every_entry::flood;
+use crate::every_entry::append_items;
 
 const ESCAPE: &str = "\u{e00c}";
 
@@ -12,15 +12,15 @@ const ESCAPE: &str = "\u{e00c}";
 fn walkthrough_captions(browser: &Browser) -> String {
     click(browser, "See it again, slowly");
     click(browser, "Pause");
-    browser.run("while (Page.run.walkthrough.at > 0) Page.run.step(-1)");
-    let count: usize = browser.value("Page.run.walkthrough.steps.length").parse().unwrap();
+    browser.run_script("while (Page.run.walkthrough.at > 0) Page.run.step(-1)");
+    let count: usize = browser.eval("Page.run.walkthrough.steps.length").parse().unwrap();
     let mut captions = String::new();
     for step in 1..=count {
-        browser.wait(&caption_contains(&format!("{step}/{count} ")));
-        captions += &browser.value("document.querySelector('#caption .words').textContent + '\\n'");
-        browser.press(RIGHT);
+        browser.wait_until(&caption_contains(&format!("{step}/{count} ")));
+        captions += &browser.eval("document.querySelector('#caption .words').textContent + '\\n'");
+        browser.press_keys(RIGHT);
     }
-    browser.wait("!Page.run.walkthrough.isOpen && Page.run.view.pos === null");
+    browser.wait_until("!Page.run.walkthrough.isOpen && Page.run.view.pos === null");
     captions
 }
 
@@ -35,18 +35,18 @@ fn assert_contains_in_order(text: &str, parts: &[&str]) {
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn node_buttons_work_and_walkthrough_explains_election() {
-    let (mut lab, _web, browser) = open_page_for_lab(Browser::start(), Lab::start_without_ties());
+    let (mut lab, _web, browser) = open_page_for_lab(Browser::start(), LabCluster::start_without_split_votes());
     let old_leader = displayed_leader(&browser);
     click(&browser, &format!("node_{old_leader}: leader"));
     assert_readable_contrast(&browser);
     click(&browser, "Stop");
-    browser.wait(&caption_contains(&format!("The leader, node_{old_leader}, stopped. There is no leader.")));
-    browser.wait(&caption_contains("was elected leader"));
-    browser.wait("Page.fold.leader(Page.run.state()).commit > 1");
+    browser.wait_until(&caption_contains(&format!("The leader, node_{old_leader}, stopped. There is no leader.")));
+    browser.wait_until(&caption_contains("was elected leader"));
+    browser.wait_until("Page.fold.leader(Page.run.state()).commit > 1");
     let new_leader = displayed_leader(&browser);
     // The node ids add up to 6.
     let voter = 6 - old_leader - new_leader;
-    browser.wait(&caption_contains(&format!(
+    browser.wait_until(&caption_contains(&format!(
         "itself and node_{voter}. Its random election timeout expired first; node_{voter} had"
     )));
     assert_contains_in_order(
@@ -66,39 +66,42 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     // The walkthrough advances automatically and animates each message (`+` is AppendEntries). Afterwards the page
     // returns to the live view.
     submit_string(&browser, "SET 7");
-    browser.wait(&caption_contains("committed \"SET 7\" at index 3: it is on 2 of 3 nodes."));
-    browser.wait("[...document.querySelectorAll('#logs .string')].filter(at => at.innerText === 'SET 7').length === 2");
+    browser.wait_until(&caption_contains("committed \"SET 7\" at index 3: it is on 2 of 3 nodes."));
+    browser.wait_until(
+        "[...document.querySelectorAll('#logs .string')].filter(at => at.innerText === 'SET 7').length === 2",
+    );
     click(&browser, "See it again, slowly");
-    browser.wait("document.querySelector('.flight')?.textContent === '+'");
-    browser.wait(&caption_contains("committed \"SET 7\"."));
-    browser.wait(&format!("Page.run.view.pos === null && {}", caption_contains("it is on 2 of 3")));
+    browser.wait_until("document.querySelector('.flight')?.textContent === '+'");
+    browser.wait_until(&caption_contains("committed \"SET 7\"."));
+    browser.wait_until(&format!("Page.run.view.pos === null && {}", caption_contains("it is on 2 of 3")));
 
     // Enter moves the focus from a node to its buttons. Using a button or pressing Escape moves it back.
     lab.kill(old_leader);
     lab.start_node(old_leader);
-    browser.wait(&caption_contains(&format!("node_{old_leader} restarted with its log. commitIndex is volatile")));
+    browser
+        .wait_until(&caption_contains(&format!("node_{old_leader} restarted with its log. commitIndex is volatile")));
     let node_element = format!("document.querySelector('[data-node=\"{old_leader}\"]')");
-    browser.run(&format!("{node_element}.focus()"));
-    browser.press(&format!("{ENTER}{TAB}{TAB}{ENTER}"));
+    browser.run_script(&format!("{node_element}.focus()"));
+    browser.press_keys(&format!("{ENTER}{TAB}{TAB}{ENTER}"));
     let is_closed = format!("document.activeElement === {node_element} && document.querySelector('#selection').hidden");
-    browser.wait(&format!(
+    browser.wait_until(&format!(
         "{is_closed} && {}",
         caption_contains(&format!("node_{old_leader} is cut off from the others."))
     ));
-    browser.press(ENTER);
-    browser.wait(&caption_contains(&format!("node_{old_leader} is a ")));
-    browser.press(ESCAPE);
-    browser.wait(&is_closed);
+    browser.press_keys(ENTER);
+    browser.wait_until(&caption_contains(&format!("node_{old_leader} is a ")));
+    browser.press_keys(ESCAPE);
+    browser.wait_until(&is_closed);
 
     // Reconnecting one node does not reconnect another node that is cut off.
     for (node, action) in [(voter, "Cut off"), (old_leader, "Reconnect")] {
         click(&browser, &format!("node_{node}: "));
         click(&browser, action);
         let is_isolated = |node| format!("Page.run.tape.head.nodes[{node} - 1].isolated");
-        browser.wait(&format!("selection.hidden && {} === {}", is_isolated(node), action == "Cut off"));
+        browser.wait_until(&format!("selection.hidden && {} === {}", is_isolated(node), action == "Cut off"));
     }
-    browser.wait("document.querySelectorAll('#ring .link.cut').length === 2");
-    assert!(lab.ask(voter, "faults").unwrap().iter().any(|line| line.contains("cut")));
+    browser.wait_until("document.querySelectorAll('#ring .link.cut').length === 2");
+    assert!(lab.request(voter, "faults").unwrap().iter().any(|line| line.contains("cut")));
     assert_no_page_errors(&browser);
 }
 
@@ -173,14 +176,14 @@ fn replay_describes_last_event_and_its_steps() {
         ),
     ] {
         let log = dir.path().join("run.log");
-        let mut command = Command::new(program("client"));
+        let mut command = Command::new(binary_path("client"));
         let command = command.args(["play", "-"]).stdin(Stdio::piped()).stdout(fs::File::create(&log).unwrap());
         let mut child = command.spawn().unwrap();
         child.stdin.take().unwrap().write_all(story.as_bytes()).unwrap();
         assert!(child.wait().unwrap().success(), "{story}");
         let (_replay, url) = ClientProcess::replay(&log);
         browser.open(&url);
-        browser.wait(&caption_contains(expected_caption));
+        browser.wait_until(&caption_contains(expected_caption));
         assert_contains_in_order(&walkthrough_captions(&browser), expected_steps);
     }
 
@@ -189,14 +192,14 @@ fn replay_describes_last_event_and_its_steps() {
         const count = tape.lines.findIndex(line => line.kind === 'granted' && !line.pre) + 1;
         return Page.stepsOf(tape, Page.lastEvent(tape, count, tape.stateAt(count))).map(step => step.words).join();
     })(Page.run.tape)";
-    let mid_election_steps = browser.value(mid_election_steps);
+    let mid_election_steps = browser.eval(mid_election_steps);
     assert!(
         mid_election_steps.contains("node_1 became the leader of term 1")
             && !mid_election_steps.contains("no majority"),
         "{mid_election_steps}"
     );
     let redirect = "{ kind: 'other', notice: { type: 'redirected', leader: 2 } }";
-    assert!(browser.value(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader accepts"));
+    assert!(browser.eval(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader accepts"));
     // The crash fault and the process exit are logged in the same millisecond.
     let caption_after_crash = "(tape => {
         tape.add([{ at: 1, node: 1, term: 1, role: 'LEADER', kind: 'state' },
@@ -204,15 +207,15 @@ fn replay_describes_last_event_and_its_steps() {
             { at: 2, node: 0, kind: 'webLost', peer: 1, down: true }]);
         return Page.headline(tape.head, Page.lastEvent(tape, 3, tape.head), null);
     })(new Page.Tape())";
-    assert_eq!(browser.value(caption_after_crash), "The leader, node_1, stopped. No node is up.");
+    assert_eq!(browser.eval(caption_after_crash), "The leader, node_1, stopped. No node is up.");
     // Heartbeats do not split the collapsed row of a busy run.
-    browser.run(
+    browser.run_script(
         "Page.busy = new Page.Tape();
          const id = { i: 1, t: 1 };
          Page.busy.add(Array.from({ length: 5000 }, (_, at) => ({ at, node: 1, term: 1, role: 'LEADER', first: id, last: id,
              kind: at % 50 ? 'replicated' : 'beatSent', peer: 2 })))",
     );
-    assert_eq!(browser.value("Page.busy.rows.filter(row => row.a > 110).length"), "0");
+    assert_eq!(browser.eval("Page.busy.rows.filter(row => row.a > 110).length"), "0");
     assert_no_page_errors(&browser);
 }
 
@@ -222,11 +225,11 @@ fn downtime_counts_from_crash_not_from_page_load() {
     let (mut lab, web, browser) = open_page();
     (1..=3).for_each(|node| lab.kill(node));
     let downtime_seconds = "Number(/down ([\\d.]+) s/.exec(document.querySelector('[data-node=\"3\"]').ariaLabel)[1])";
-    browser.wait(&format!("{downtime_seconds} >= 4"));
+    browser.wait_until(&format!("{downtime_seconds} >= 4"));
     browser.open("about:blank");
     browser.open(&web.url(1, "/"));
-    browser.wait(&caption_contains("No node is up."));
-    assert_eq!(browser.value(&format!("{downtime_seconds} >= 3.5")), "true");
+    browser.wait_until(&caption_contains("No node is up."));
+    assert_eq!(browser.eval(&format!("{downtime_seconds} >= 3.5")), "true");
 }
 
 /// Also checks that the style sheet avoids `:has()`, which makes the browser match every element again after each
@@ -236,10 +239,10 @@ fn downtime_counts_from_crash_not_from_page_load() {
 fn idle_page_updates_only_node_timers() {
     let browser = Browser::start();
     // With this timeout there is no leader and no heartbeat, so the nodes log nothing.
-    let lab = Lab::start_with(3, &[("ELECTION_TIMEOUT_MS", "100000-200000")]);
-    let web = Web::start(&lab, &[]);
+    let lab = LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "100000-200000")]);
+    let web = WebServer::start(&lab, &[]);
     browser.open(&web.url(1, "/"));
-    browser.wait("Page.run.state().nodes.every(n => Object.values(n.peers).join() === 'connected,connected')");
+    browser.wait_until("Page.run.state().nodes.every(n => Object.values(n.peers).join() === 'connected,connected')");
     let changed_elements = "return new Promise(done => {
         const changed = [];
         new MutationObserver(all => {
@@ -247,26 +250,26 @@ fn idle_page_updates_only_node_timers() {
             if (changed.length > 60) done([...new Set(changed)].filter(name => !/^(timer|risk)$/.test(name)).join());
         }).observe(document.querySelector('#left'), { subtree: true, childList: true, attributes: true });
     })";
-    assert_eq!(browser.run(changed_elements), "");
+    assert_eq!(browser.run_script(changed_elements), "");
     assert!(!include_str!("../../../client/page/browser/page.css").contains(":has("));
 }
 
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn page_skips_lines_under_load_without_false_violation() {
-    let (mut lab, _web, browser) = open_page_with_settings(&PATIENT);
-    flood(&lab, 0..10_000);
+    let (mut lab, _web, browser) = open_page_with_settings(&VERY_SLOW_TIMERS);
+    append_items(&lab, 0..10_000);
     // Force an election among the skipped lines.
     let old_leader = lab.wait_for_leader();
     lab.kill(old_leader);
     lab.start_node(old_leader);
-    lab.elect();
-    flood(&lab, 10_000..20_000);
+    lab.start_first_election();
+    append_items(&lab, 10_000..20_000);
     lab.append("the end");
-    browser.wait(&is_committed_on("the end", 3));
-    browser.wait("Page.run.tape.rows.some(row => row.skipped > 0)");
-    assert_eq!(browser.value("Page.run.tape.lines.filter(line => line.kind === 'start').length"), "4");
-    let last_line_time = browser.value("Page.clock(Page.run.tape.head.at)");
+    browser.wait_until(&is_committed_on("the end", 3));
+    browser.wait_until("Page.run.tape.rows.some(row => row.skipped > 0)");
+    assert_eq!(browser.eval("Page.run.tape.lines.filter(line => line.kind === 'start').length"), "4");
+    let last_line_time = browser.eval("Page.clock(Page.run.tape.head.at)");
     let checked_through = "document.querySelector('#verdict.good .words').title.split('through ')[1]";
-    browser.wait(&format!("{checked_through} >= '{last_line_time}'"));
+    browser.wait_until(&format!("{checked_through} >= '{last_line_time}'"));
 }

@@ -18,7 +18,7 @@ const MENU_TEXT: &str = "document.querySelector('#menu').innerText";
 pub fn open_story(browser: &Browser, story: &str) -> ClientProcess {
     let (client, url) = ClientProcess::start(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url.replace("#start", story));
-    browser.wait("document.querySelector('#ring .node')");
+    browser.wait_until("document.querySelector('#ring .node')");
     client
 }
 
@@ -33,8 +33,9 @@ pub fn click(browser: &Browser, name: &str) {
     let element = format!(
         "[...document.querySelectorAll('button, a, [role=button]')].find(b => b.getClientRects().length && (b.ariaLabel || b.textContent).startsWith('{name}'))"
     );
-    browser.wait(&element);
-    browser.run(&format!("{element}.dispatchEvent(new MouseEvent('click', {{bubbles: true, cancelable: true}}))"));
+    browser.wait_until(&element);
+    browser
+        .run_script(&format!("{element}.dispatchEvent(new MouseEvent('click', {{bubbles: true, cancelable: true}}))"));
 }
 
 /// Presses Tab until the focus is on a control whose accessible name or text starts with `name`.
@@ -42,8 +43,8 @@ pub fn click(browser: &Browser, name: &str) {
 fn tab_to(browser: &Browser, name: &str) {
     let focused_name = "(document.activeElement.ariaLabel || document.activeElement.textContent)";
     for _ in 0..80 {
-        browser.press(TAB);
-        if browser.value(&format!("document.activeElement !== document.body && {focused_name}.startsWith('{name}')"))
+        browser.press_keys(TAB);
+        if browser.eval(&format!("document.activeElement !== document.body && {focused_name}.startsWith('{name}')"))
             == "true"
         {
             return;
@@ -55,7 +56,7 @@ fn tab_to(browser: &Browser, name: &str) {
 /// Waits until playback has stopped and the story shows `text`.
 #[track_caller]
 fn wait_for_stop_at(browser: &Browser, text: &str) {
-    browser.wait(&format!("!Page.run.player.playing && {STORY_TEXT}.includes('{text}')"));
+    browser.wait_until(&format!("!Page.run.player.playing && {STORY_TEXT}.includes('{text}')"));
 }
 
 #[test]
@@ -63,42 +64,42 @@ fn wait_for_stop_at(browser: &Browser, text: &str) {
 fn clicks_deliver_messages_and_history_undoes_them() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#start");
-    assert!(browser.value(STORY_TEXT).contains("Click Run to let time pass"));
+    assert!(browser.eval(STORY_TEXT).contains("Click Run to let time pass"));
     assert_eq!(
-        browser.value("document.querySelector('#other').hidden"),
+        browser.eval("document.querySelector('#other').hidden"),
         "true",
         "the link to the live run must be hidden"
     );
     for text in ["Figure 8", "Lost request", "Two of five", "make a node delete a log entry", "Find the bug"] {
-        assert!(browser.value(MENU_TEXT).contains(text), "{text}");
+        assert!(browser.eval(MENU_TEXT).contains(text), "{text}");
     }
     click(&browser, "Time out node_1");
-    browser.wait(&message_symbols_are("??"));
-    assert_eq!(browser.value("document.querySelector('#menu').checkVisibility()"), "false");
+    browser.wait_until(&message_symbols_are("??"));
+    assert_eq!(browser.eval("document.querySelector('#menu').checkVisibility()"), "false");
     let arrow_counts = "['waiting', 'stub'].map(kind => document.querySelectorAll(`.arrow.${kind}`).length).join()";
-    assert_eq!(browser.value(arrow_counts), "0,0");
+    assert_eq!(browser.eval(arrow_counts), "0,0");
     click(&browser, "node_1 to node_2");
-    browser.wait(&message_symbols_are("?✓"));
-    assert_eq!(browser.value("location.hash"), "#story.lab.3..timer.1..deliver.1-to-2");
+    browser.wait_until(&message_symbols_are("?✓"));
+    assert_eq!(browser.eval("location.hash"), "#story.lab.3..timer.1..deliver.1-to-2");
     click(&browser, "Deliver all");
-    browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
+    browser.wait_until("Page.fold.leader(Page.run.state())?.id === 1");
     click(&browser, "Append");
-    browser.wait(&message_symbols_are("++"));
-    assert_eq!(browser.value(arrow_counts), "2,0", "messages in flight must not be drawn as lost");
-    assert!(browser.value("location.hash").ends_with("..deliver..append.1._22SET.5_22"));
+    browser.wait_until(&message_symbols_are("++"));
+    assert_eq!(browser.eval(arrow_counts), "2,0", "messages in flight must not be drawn as lost");
+    assert!(browser.eval("location.hash").ends_with("..deliver..append.1._22SET.5_22"));
     // A link to the selected moment omits the later commands.
-    browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit'))");
+    browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit'))");
     click(&browser, "Save");
     click(&browser, "Copy a link to this moment");
-    browser.wait(
+    browser.wait_until(
         "document.querySelector('#pane-keep .outcome').textContent.endsWith('#story.lab.3..timer.1..deliver.1-to-2..deliver')",
     );
-    browser.run("history.go(-3)");
-    browser.wait(&message_symbols_are("??"));
-    browser.run("Page.old = true; location.reload()");
-    browser.wait(&format!("globalThis.Page?.run && !Page.old && {}", message_symbols_are("??")));
-    browser.run("history.forward()");
-    browser.wait(&message_symbols_are("?✓"));
+    browser.run_script("history.go(-3)");
+    browser.wait_until(&message_symbols_are("??"));
+    browser.run_script("Page.old = true; location.reload()");
+    browser.wait_until(&format!("globalThis.Page?.run && !Page.old && {}", message_symbols_are("??")));
+    browser.run_script("history.forward()");
+    browser.wait_until(&message_symbols_are("?✓"));
     assert_no_page_errors(&browser);
 }
 
@@ -109,52 +110,49 @@ fn story_is_playable_by_keyboard_and_hides_quiz_answer() {
     let story = "#%23+All+stand.;lab+3+pre-vote=off;timer+1;timer+2;timer+3;?+Who+wins%3F+|+nobody+yet+|+node_1+|+all;\
                  deliver;%23+Each+has+voted+for+itself.;timer+3;deliver";
     let _client = open_story(&browser, story);
-    browser.press(SPACE);
+    browser.press_keys(SPACE);
     wait_for_stop_at(&browser, "Who wins?");
+    assert_eq!(browser.eval("document.querySelector('#verdict').checkVisibility({visibilityProperty: true})"), "false");
+    assert_eq!(browser.eval("Page.run.tape.lines.at(-1).words"), "? Who wins?");
+    assert_eq!(browser.eval("document.querySelector('#caption').innerText"), "");
+    assert_eq!(browser.eval("document.body.innerHTML.includes('| nobody')"), "false");
     assert_eq!(
-        browser.value("document.querySelector('#verdict').checkVisibility({visibilityProperty: true})"),
-        "false"
-    );
-    assert_eq!(browser.value("Page.run.tape.lines.at(-1).words"), "? Who wins?");
-    assert_eq!(browser.value("document.querySelector('#caption').innerText"), "");
-    assert_eq!(browser.value("document.body.innerHTML.includes('| nobody')"), "false");
-    assert_eq!(
-        browser.value("[...document.querySelectorAll('#story .buttons button')].map(b => b.textContent).join()"),
+        browser.eval("[...document.querySelectorAll('#story .buttons button')].map(b => b.textContent).join()"),
         "all,nobody yet,node_1"
     );
     tab_to(&browser, "node_1");
-    browser.press(ENTER);
+    browser.press_keys(ENTER);
     wait_for_stop_at(&browser, "Each has voted for itself.");
-    assert!(browser.value(STORY_TEXT).contains("Incorrect. The answer is: nobody yet."));
+    assert!(browser.eval(STORY_TEXT).contains("Incorrect. The answer is: nobody yet."));
     assert_readable_contrast(&browser);
     let unnamed_control = browser
-        .accessible()
+        .accessibility_tree()
         .into_iter()
         .find(|(role, name)| INTERACTIVE_ROLES.contains(&&**role) && name.trim().is_empty());
     assert_eq!(unnamed_control, None);
     // The focus has moved from the answers to the Continue button.
-    assert_eq!(browser.value("document.activeElement.textContent"), "Continue");
-    browser.press(SPACE);
-    browser.wait("!Page.run.player.playing && Page.fold.leader(Page.run.state())?.id === 3");
+    assert_eq!(browser.eval("document.activeElement.textContent"), "Continue");
+    browser.press_keys(SPACE);
+    browser.wait_until("!Page.run.player.playing && Page.fold.leader(Page.run.state())?.id === 3");
 
     // The script has ended, so deliver the messages by hand. After each one, the focus moves to the next message.
     tab_to(&browser, "Heartbeat from node_3");
-    browser.press(ENTER);
-    browser.wait(&message_symbols_are("♥♥"));
+    browser.press_keys(ENTER);
+    browser.wait_until(&message_symbols_are("♥♥"));
     tab_to(&browser, "node_3 to node_1");
-    browser.press(ENTER);
-    browser.wait(&message_symbols_are("♥✓"));
-    assert_eq!(browser.value("document.activeElement.ariaLabel"), "node_3 to node_2: heartbeat, term 2");
-    browser.press(DELETE);
-    browser.wait(&message_symbols_are("✓"));
-    assert!(browser.value("location.hash").ends_with("..timer.3..deliver.3-to-1..drop.3-to-2"));
-    assert_eq!(browser.value("document.activeElement.ariaLabel"), "node_1 to node_3: acknowledgement, term 2");
+    browser.press_keys(ENTER);
+    browser.wait_until(&message_symbols_are("♥✓"));
+    assert_eq!(browser.eval("document.activeElement.ariaLabel"), "node_3 to node_2: heartbeat, term 2");
+    browser.press_keys(DELETE);
+    browser.wait_until(&message_symbols_are("✓"));
+    assert!(browser.eval("location.hash").ends_with("..timer.3..deliver.3-to-1..drop.3-to-2"));
+    assert_eq!(browser.eval("document.activeElement.ariaLabel"), "node_1 to node_3: acknowledgement, term 2");
     tab_to(&browser, "Drop, or cut");
-    browser.press(ENTER);
+    browser.press_keys(ENTER);
     tab_to(&browser, "cut the link between node_1 and node_2");
-    browser.press(ENTER);
-    browser.wait("document.querySelector('#ring .link.cut')");
-    assert_eq!(browser.value("document.activeElement.ariaLabel"), "heal the link between node_1 and node_2");
+    browser.press_keys(ENTER);
+    browser.wait_until("document.querySelector('#ring .link.cut')");
+    assert_eq!(browser.eval("document.activeElement.ariaLabel"), "heal the link between node_1 and node_2");
     assert_no_page_errors(&browser);
 }
 
@@ -163,62 +161,64 @@ fn story_is_playable_by_keyboard_and_hides_quiz_answer() {
 #[ignore = "long, needs chromedriver"]
 fn figure_8_story_fits_phone_and_can_branch() {
     let browser = Browser::start();
-    browser.size(360, 740);
+    browser.set_viewport(360, 740);
     let _client = open_story(&browser, "#figure8");
-    browser.run("document.querySelector('#speed').value = 'real'");
+    browser.run_script("document.querySelector('#speed').value = 'real'");
     assert_readable_contrast(&browser);
     let bottom = |selector: &str| format!("document.querySelector('{selector}').getBoundingClientRect().bottom");
     let mut stops = 0;
-    while browser.value(&format!("{STORY_TEXT}.includes('Next story: ')")) == "false" {
+    while browser.eval(&format!("{STORY_TEXT}.includes('Next story: ')")) == "false" {
         let is_visible =
             format!("scrollY === 0 && {} < {}", bottom("#ring"), "document.querySelector('footer').offsetTop");
-        assert_eq!(browser.value(&is_visible), "true", "stop {stops}: the text or the ring is off screen");
-        assert_eq!(browser.value("document.documentElement.scrollWidth"), "360");
+        assert_eq!(browser.eval(&is_visible), "true", "stop {stops}: the text or the ring is off screen");
+        assert_eq!(browser.eval("document.documentElement.scrollWidth"), "360");
         let ring_bottom = bottom("#ring");
         assert_eq!(
-            browser.value(&format!("(Page.ring ??= {ring_bottom}) === {ring_bottom}")),
+            browser.eval(&format!("(Page.ring ??= {ring_bottom}) === {ring_bottom}")),
             "true",
             "stop {stops}: the ring has moved"
         );
-        browser.run("Page.stop = Page.run.view.pos");
-        let has_question = browser.value("Boolean(document.querySelector('#story .buttons button'))") == "true";
+        browser.run_script("Page.stop = Page.run.view.pos");
+        let has_question = browser.eval("Boolean(document.querySelector('#story .buttons button'))") == "true";
         click(&browser, if has_question { "no, it is from an earlier term" } else { "Continue" });
-        browser.wait("!Page.run.player.playing && Page.run.view.pos > Page.stop");
+        browser.wait_until("!Page.run.player.playing && Page.run.view.pos > Page.stop");
         stops += 1;
     }
     assert_eq!(stops, 6);
-    assert_eq!(browser.value("document.querySelector('#logs .lost').title"), "2@2 no-op");
+    assert_eq!(browser.eval("document.querySelector('#logs .lost').title"), "2@2 no-op");
     // (d): the entry at index 2 has been overwritten, although a majority had stored it.
     let terms_at_index_2 = "Page.run.state().nodes.slice(1).map(n => Page.fold.cell(n, 2).t).join()";
-    assert_eq!(browser.value(terms_at_index_2), "3,3,3,3");
-    assert!(browser.value(STORY_TEXT).contains("Next story: "));
+    assert_eq!(browser.eval(terms_at_index_2), "3,3,3,3");
+    assert!(browser.eval(STORY_TEXT).contains("Next story: "));
     click(&browser, "Try it");
-    browser.wait(&format!("{STORY_TEXT}.includes('(e) ')"));
-    assert_eq!(browser.value(terms_at_index_2), "2,2,2,3");
-    browser.run("history.back()");
-    browser.wait(&format!("location.hash === '#figure8' && {terms_at_index_2} === '3,3,3,3'"));
+    browser.wait_until(&format!("{STORY_TEXT}.includes('(e) ')"));
+    assert_eq!(browser.eval(terms_at_index_2), "2,2,2,3");
+    browser.run_script("history.back()");
+    browser.wait_until(&format!("location.hash === '#figure8' && {terms_at_index_2} === '3,3,3,3'"));
     // A touch target must be at least 24 px wide.
     click(&browser, "Heartbeat from node_5");
-    browser.wait("document.querySelector('.message .touch')?.getBoundingClientRect().width >= 24");
+    browser.wait_until("document.querySelector('.message .touch')?.getBoundingClientRect().width >= 24");
 
     // Go back to (b) and time out a node by hand. This creates a modified story without the later commands.
-    browser.run("history.back()");
-    browser.wait("location.hash === '#figure8' && Page.run.view.pos === Page.run.tape.lines.length");
-    browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.words?.startsWith('# (b)')))");
+    browser.run_script("history.back()");
+    browser.wait_until("location.hash === '#figure8' && Page.run.view.pos === Page.run.tape.lines.length");
+    browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.words?.startsWith('# (b)')))");
     click(&browser, "Time out node_3");
-    browser.wait(&format!("{STORY_TEXT}.includes('(modified)') && Page.run.tape.lines.at(-1).node === 3"));
-    let hash = browser.value("location.hash");
+    browser.wait_until(&format!("{STORY_TEXT}.includes('(modified)') && Page.run.tape.lines.at(-1).node === 3"));
+    let hash = browser.eval("location.hash");
     assert!(hash.ends_with("..timer.3") && hash.contains("_28b_29") && !hash.contains("Is.it.committed"), "{hash}");
-    browser.run("history.back()");
-    browser.wait(&format!("location.hash === '#figure8' && {STORY_TEXT}.includes('(b) node_5 has crashed')"));
+    browser.run_script("history.back()");
+    browser.wait_until(&format!("location.hash === '#figure8' && {STORY_TEXT}.includes('(b) node_5 has crashed')"));
 
     // Reach (e) by hand from the question at (c). The page still shows the answer, although the log has changed since.
     let question = "Page.run.tape.lines.find(l => l.words?.startsWith('? (c)'))";
-    browser.wait(question);
-    browser.run(&format!("Page.run.lookAt({question})"));
+    browser.wait_until(question);
+    browser.run_script(&format!("Page.run.lookAt({question})"));
     click(&browser, "Deliver all");
-    browser.wait(&format!("{STORY_TEXT}.includes('Is it committed? The answer was: no, it is from an earlier term')"));
-    assert_eq!(browser.value("Page.run.state().nodes[0].commit"), "3");
+    browser.wait_until(&format!(
+        "{STORY_TEXT}.includes('Is it committed? The answer was: no, it is from an earlier term')"
+    ));
+    assert_eq!(browser.eval("Page.run.state().nodes[0].commit"), "3");
     assert_no_page_errors(&browser);
 }
 
@@ -248,31 +248,31 @@ fn course_exercises_stop_at_required_screenshots() {
         ),
     ] {
         click(&browser, story);
-        browser.wait(&format!("{STORY_TEXT}.startsWith('{story}')"));
+        browser.wait_until(&format!("{STORY_TEXT}.startsWith('{story}')"));
         for (ordinal, expected) in ["first", "second"].into_iter().zip(screenshots) {
-            while !browser.value(STORY_TEXT).contains(&format!("its {ordinal} screenshot")) {
+            while !browser.eval(STORY_TEXT).contains(&format!("its {ordinal} screenshot")) {
                 assert_eq!(
-                    browser.run(super::hall::GO_TO_NEXT_STOP),
+                    browser.run_script(super::hall::GO_TO_NEXT_STOP),
                     "true",
                     "{story} ends before its {ordinal} screenshot"
                 );
             }
-            assert_eq!(browser.value(logs), expected);
+            assert_eq!(browser.eval(logs), expected);
         }
         click(&browser, "all stories");
     }
 
     // Perform question 2 of the key/value assignment ("Lost request") by hand.
     click(&browser, "Five nodes, as in the paper");
-    browser.wait("Page.run.state().nodes.length === 5");
+    browser.wait_until("Page.run.state().nodes.length === 5");
     for name in ["Time out node_1", "Deliver all", "Append"] {
         click(&browser, name);
     }
-    browser.wait(&message_symbols_are("++++"));
+    browser.wait_until(&message_symbols_are("++++"));
     for name in ["Drop all", "node_1: leader", "Stop"] {
         click(&browser, name);
     }
-    browser.wait(&format!("{logs} === '× t1 [SET 5], F t1, F t1, F t1, F t1' && {}", message_symbols_are("")));
+    browser.wait_until(&format!("{logs} === '× t1 [SET 5], F t1, F t1, F t1, F t1' && {}", message_symbols_are("")));
     assert_no_page_errors(&browser);
 }
 
@@ -281,16 +281,13 @@ fn course_exercises_stop_at_required_screenshots() {
 fn safety_verdict_is_hidden_until_requested() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#wrong-1");
-    assert_eq!(
-        browser.value("document.querySelector('#verdict').checkVisibility({visibilityProperty: true})"),
-        "false"
-    );
-    assert_eq!(browser.value("document.querySelectorAll('#ladder .broken').length"), "0");
+    assert_eq!(browser.eval("document.querySelector('#verdict').checkVisibility({visibilityProperty: true})"), "false");
+    assert_eq!(browser.eval("document.querySelectorAll('#ladder .broken').length"), "0");
     assert_readable_contrast(&browser);
     click(&browser, "Show the safety check");
-    browser.wait("document.querySelector('#verdict.bad')?.checkVisibility({visibilityProperty: true})");
-    browser.wait("document.querySelector('#ladder tr.focus.broken')");
-    browser.wait("document.querySelector('#detail').textContent.includes('It contradicts')");
+    browser.wait_until("document.querySelector('#verdict.bad')?.checkVisibility({visibilityProperty: true})");
+    browser.wait_until("document.querySelector('#ladder tr.focus.broken')");
+    browser.wait_until("document.querySelector('#detail').textContent.includes('It contradicts')");
     assert_no_page_errors(&browser);
 }
 
@@ -301,38 +298,39 @@ fn level_counts_moves_and_remembers_result() {
     let _client = open_story(&browser, "#levels");
     let is_verdict_visible = "document.querySelector('#verdict').checkVisibility({visibilityProperty: true})";
     click(&browser, "4. Twins");
-    browser.wait(&format!("{STORY_TEXT}.includes('Goal: elect two leaders')"));
-    assert_eq!(browser.value(is_verdict_visible), "false", "a visible verdict would reveal the solution");
+    browser.wait_until(&format!("{STORY_TEXT}.includes('Goal: elect two leaders')"));
+    assert_eq!(browser.eval(is_verdict_visible), "false", "a visible verdict would reveal the solution");
     // The minimum number of moves, 6, stays hidden until the goal is reached.
-    assert_eq!(browser.value("document.querySelector('#ladder').innerText.includes('goal 6')"), "false");
+    assert_eq!(browser.eval("document.querySelector('#ladder').innerText.includes('goal 6')"), "false");
     for node in ["node_1", "node_2", "node_3"] {
         click(&browser, &format!("Time out {node}"));
     }
-    browser.wait(&format!("{STORY_TEXT}.includes('3 moves so far.')"));
+    browser.wait_until(&format!("{STORY_TEXT}.includes('3 moves so far.')"));
     let shows_lesson = format!("{STORY_TEXT}.includes('The bug: a node votes twice in one term.')");
-    assert_eq!(browser.value(&shows_lesson), "false");
-    browser.wait(&caption_contains("Several candidates in term 1"));
+    assert_eq!(browser.eval(&shows_lesson), "false");
+    browser.wait_until(&caption_contains("Several candidates in term 1"));
     click(&browser, "Deliver all");
-    browser.wait(&format!("/Solved in .* moves. The minimum is 6./.test({STORY_TEXT})"));
-    browser.wait(is_verdict_visible);
-    browser.wait(&shows_lesson);
-    browser.wait(&caption_contains(" leaders: node_"));
+    browser.wait_until(&format!("/Solved in .* moves. The minimum is 6./.test({STORY_TEXT})"));
+    browser.wait_until(is_verdict_visible);
+    browser.wait_until(&shows_lesson);
+    browser.wait_until(&caption_contains(" leaders: node_"));
     assert_readable_contrast(&browser);
     click(&browser, "Copy the link");
-    browser.wait(&format!("{STORY_TEXT}.includes('#story._23.Twins')"));
-    browser.run("history.back()");
-    browser.wait(&format!("{STORY_TEXT}.includes('3 moves so far.')"));
-    browser.wait(&format!("!{is_verdict_visible}"));
+    browser.wait_until(&format!("{STORY_TEXT}.includes('#story._23.Twins')"));
+    browser.run_script("history.back()");
+    browser.wait_until(&format!("{STORY_TEXT}.includes('3 moves so far.')"));
+    browser.wait_until(&format!("!{is_verdict_visible}"));
     click(&browser, "Undo");
-    browser.wait(&format!("{STORY_TEXT}.includes('2 moves so far.')"));
-    browser.run("Page.run.step(-1)");
+    browser.wait_until(&format!("{STORY_TEXT}.includes('2 moves so far.')"));
+    browser.run_script("Page.run.step(-1)");
     click(&browser, "Go to the end");
     click(&browser, "Start again");
-    browser.wait(&format!("!{STORY_TEXT}.includes('so far') && {STORY_TEXT}.includes('Goal: elect two leaders')"));
+    browser
+        .wait_until(&format!("!{STORY_TEXT}.includes('so far') && {STORY_TEXT}.includes('Goal: elect two leaders')"));
     click(&browser, "all levels");
-    browser.wait(&format!("/Twins ✓ \\d+ moves/.test({MENU_TEXT})"));
-    assert_eq!(browser.value(&format!("{MENU_TEXT}.match(/✓/g).length")), "1");
-    assert!(browser.value(MENU_TEXT).starts_with("Solve a level"));
+    browser.wait_until(&format!("/Twins ✓ \\d+ moves/.test({MENU_TEXT})"));
+    assert_eq!(browser.eval(&format!("{MENU_TEXT}.match(/✓/g).length")), "1");
+    assert!(browser.eval(MENU_TEXT).starts_with("Solve a level"));
     assert_readable_contrast(&browser);
     assert_no_page_errors(&browser);
 }
@@ -342,24 +340,25 @@ fn level_counts_moves_and_remembers_result() {
 fn invalid_link_is_reported_and_link_text_is_escaped() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#lab+3;timer+1;frobnicate;timer+2");
-    browser.wait(&format!("{STORY_TEXT}.includes('line 3, \"frobnicate\": unknown command')"));
+    browser.wait_until(&format!("{STORY_TEXT}.includes('line 3, \"frobnicate\": unknown command')"));
     // The commands before the invalid line have run, and the user can continue from there.
-    browser.wait(&message_symbols_are("??"));
+    browser.wait_until(&message_symbols_are("??"));
     click(&browser, "Deliver all");
-    browser.wait(&format!("Page.fold.leader(Page.run.state()) && !{STORY_TEXT}.includes('frobnicate')"));
-    assert_eq!(browser.value("location.hash"), "#story.lab.3..timer.1..deliver");
+    browser.wait_until(&format!("Page.fold.leader(Page.run.state()) && !{STORY_TEXT}.includes('frobnicate')"));
+    assert_eq!(browser.eval("location.hash"), "#story.lab.3..timer.1..deliver");
 
-    browser.run("location.hash = '#lab+3;%E0%A4%A'");
-    browser.wait(&format!("{STORY_TEXT}.includes('This link is damaged') && Page.run.state().nodes.length === 3"));
+    browser.run_script("location.hash = '#lab+3;%E0%A4%A'");
+    browser
+        .wait_until(&format!("{STORY_TEXT}.includes('This link is damaged') && Page.run.state().nodes.length === 3"));
 
     let stories = ["# IMAGE;lab 3;timer 1;deliver;append 1 \"IMAGE\"", "lab 3;? IMAGE | IMAGE | b", "lab 3;IMAGE"];
     for (number, story) in stories.iter().enumerate() {
         // Each story has a different text, so that the previous story cannot satisfy the wait below.
         let image = format!("<img src=x onerror=alert({number})>");
         let story = story.replace("IMAGE", &image);
-        browser.run(&format!("location.hash = {story:?}.split(';').map(encodeURIComponent).join(';')"));
-        browser.wait(&format!("document.querySelector('main').innerText.includes('{image}')"));
-        assert_eq!(browser.value("document.images.length"), "0", "{story}");
+        browser.run_script(&format!("location.hash = {story:?}.split(';').map(encodeURIComponent).join(';')"));
+        browser.wait_until(&format!("document.querySelector('main').innerText.includes('{image}')"));
+        assert_eq!(browser.eval("document.images.length"), "0", "{story}");
     }
     assert_no_page_errors(&browser);
 }
@@ -372,16 +371,16 @@ fn claim_shows_result_and_links_to_deciding_line() {
     let claims = "see+1:+LEADER+STATE;never+1:+LEADER+STATE";
     let _client = open_story(&browser, &format!("#lab+3;timer+1;deliver;{append}{claims};timer+1;drop+1~2"));
     let claim_symbols = "[...document.querySelectorAll('#ladder .k-claim .dot')].map(dot => dot.textContent).join('')";
-    browser.wait(&format!("{claim_symbols} === '✓✗'"));
+    browser.wait_until(&format!("{claim_symbols} === '✓✗'"));
     assert_eq!(
-        browser.value("Page.run.tape.lines.at(-1).words"),
+        browser.eval("Page.run.tape.lines.at(-1).words"),
         "drop 1->2",
         "the story must continue after a failed claim"
     );
-    assert!(browser.value(STORY_TEXT).contains("This claim does not hold: never 1: LEADER STATE"));
+    assert!(browser.eval(STORY_TEXT).contains("This claim does not hold: never 1: LEADER STATE"));
     for name in ["holds", "does not hold"] {
         assert!(
-            browser.accessible().iter().any(|(_, accessible_name)| accessible_name == name),
+            browser.accessibility_tree().iter().any(|(_, accessible_name)| accessible_name == name),
             "no element has the accessible name {name:?}"
         );
     }
@@ -392,20 +391,21 @@ fn claim_shows_result_and_links_to_deciding_line() {
         const [line, ladder] = [row, document.querySelector('#ladder')].map(one => one.getBoundingClientRect());
         return row.textContent.includes('becomes leader') && line.top > ladder.top && line.bottom < ladder.bottom;
     })";
-    browser.run("document.querySelector('#ladder .k-claim').click()");
-    browser.wait(is_deciding_line_visible);
-    browser.wait("document.querySelector('#detail').textContent.includes('This holds.')");
-    browser.press(RIGHT);
-    browser.wait("document.querySelector('#ladder tr.focus .k-claim.fails')");
-    assert_eq!(browser.value(is_deciding_line_visible), "false");
-    browser.press(ENTER);
-    browser.wait(is_deciding_line_visible);
-    browser
-        .wait("document.querySelector('#detail').textContent.includes('This does not hold: found a matching line: ')");
+    browser.run_script("document.querySelector('#ladder .k-claim').click()");
+    browser.wait_until(is_deciding_line_visible);
+    browser.wait_until("document.querySelector('#detail').textContent.includes('This holds.')");
+    browser.press_keys(RIGHT);
+    browser.wait_until("document.querySelector('#ladder tr.focus .k-claim.fails')");
+    assert_eq!(browser.eval(is_deciding_line_visible), "false");
+    browser.press_keys(ENTER);
+    browser.wait_until(is_deciding_line_visible);
+    browser.wait_until(
+        "document.querySelector('#detail').textContent.includes('This does not hold: found a matching line: ')",
+    );
 
     // The user's next command is inserted after the selected claim.
     click(&browser, "Deliver all");
-    browser.wait("location.hash.endsWith('..never.1_3A.LEADER.STATE..deliver')");
+    browser.wait_until("location.hash.endsWith('..never.1_3A.LEADER.STATE..deliver')");
     assert_no_page_errors(&browser);
 }
 
@@ -415,26 +415,26 @@ fn claim_shows_result_and_links_to_deciding_line() {
 fn presenter_remote_steps_through_story_and_stops_at_end() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#story.lab.3.._23.One..timer.1.._23.Two..deliver.1-to-2");
-    browser.run("document.querySelector('#speed').value = 'real'");
+    browser.run_script("document.querySelector('#speed').value = 'real'");
     wait_for_stop_at(&browser, "One");
-    browser.press(PAGE_DOWN);
+    browser.press_keys(PAGE_DOWN);
     wait_for_stop_at(&browser, "Two");
-    browser.press(PAGE_UP);
+    browser.press_keys(PAGE_UP);
     wait_for_stop_at(&browser, "One");
-    browser.press(PAGE_DOWN);
+    browser.press_keys(PAGE_DOWN);
     wait_for_stop_at(&browser, "Two");
     let is_at_end = "Page.run.view.pos === Page.run.tape.lines.length && !Page.run.player.playing";
-    browser.press(SPACE);
-    browser.wait(is_at_end);
+    browser.press_keys(SPACE);
+    browser.wait_until(is_at_end);
     for key in [SPACE, PAGE_DOWN] {
-        browser.press(key);
-        assert_eq!(browser.value(is_at_end), "true");
+        browser.press_keys(key);
+        assert_eq!(browser.eval(is_at_end), "true");
     }
     // On a focused `<summary>`, the space key expands the section instead of controlling playback.
-    browser.run("document.querySelector('#pane-play summary').focus()");
-    browser.press(SPACE);
-    browser.wait("document.querySelector('#pane-play details').open");
-    assert_eq!(browser.value(is_at_end), "true");
+    browser.run_script("document.querySelector('#pane-play summary').focus()");
+    browser.press_keys(SPACE);
+    browser.wait_until("document.querySelector('#pane-play details').open");
+    assert_eq!(browser.eval(is_at_end), "true");
     assert_no_page_errors(&browser);
 }
 
@@ -464,11 +464,11 @@ fn plain_percent_encoded_and_legacy_links_open_same_story() {
     for link in [link, &fully_encoded, legacy_link] {
         browser.open("about:blank");
         browser.open(&format!("{base_url}#{link}"));
-        browser.wait("globalThis.Page?.run && document.querySelector('#ring .node')");
-        browser.wait("Page.run.tape.lines.at(-1)?.kind === 'story'");
+        browser.wait_until("globalThis.Page?.run && document.querySelector('#ring .node')");
+        browser.wait_until("Page.run.tape.lines.at(-1)?.kind === 'story'");
         let commands = "Page.run.tape.lines.filter(l => l.kind === 'story').map(l => l.words).join('\\n')";
         let appended = "Page.run.tape.lines.find(l => l.kind === 'send').words";
-        let actual = format!("{}\n{}", browser.value(commands), browser.value(appended));
+        let actual = format!("{}\n{}", browser.eval(commands), browser.eval(appended));
         let expected = "lab 3 pre-vote=off\ntimer 1\ndeliver 1->2\n# node_1 leads: is *->2 a-to-b?\n\"it's 100% (mine); a~b ü%3B\"";
         assert_eq!(actual, expected, "{link}");
     }
@@ -482,14 +482,14 @@ fn user_can_switch_between_live_run_and_story() {
     let mode_is =
         |mode: &str| format!("globalThis.Page?.run && document.querySelector('#mode').textContent === '{mode}'");
     click(&browser, "Play it yourself");
-    browser.wait(&format!("globalThis.Page?.run && {STORY_TEXT}.includes('Click Run to let time pass')"));
-    browser.wait("Page.run.state().nodes.length === 3");
+    browser.wait_until(&format!("globalThis.Page?.run && {STORY_TEXT}.includes('Click Run to let time pass')"));
+    browser.wait_until("Page.run.state().nodes.length === 3");
     click(&browser, "Back to the live run");
-    browser.wait(&format!("{} && Page.fold.leader(Page.run.tape.head)", mode_is("live")));
+    browser.wait_until(&format!("{} && Page.fold.leader(Page.run.tape.head)", mode_is("live")));
     // A link to a story also works on the page of a live run.
     browser.open(&web.url(1, "/#lab+5;timer+2"));
-    browser.wait(&format!("globalThis.Page?.run && {}", message_symbols_are("????")));
+    browser.wait_until(&format!("globalThis.Page?.run && {}", message_symbols_are("????")));
     click(&browser, "Back to the live run");
-    browser.wait(&format!("{} && Page.fold.leader(Page.run.tape.head)", mode_is("live")));
+    browser.wait_until(&format!("{} && Page.fold.leader(Page.run.tape.head)", mode_is("live")));
     assert_no_page_errors(&browser);
 }

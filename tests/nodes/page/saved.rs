@@ -10,36 +10,36 @@ use super::*;
 fn saved_page_and_replay_match_live_run() {
     let (lab, web, browser) = open_page();
     submit_string(&browser, "kept </script><script>alert(1)</script>");
-    browser.wait(&is_committed_on("kept", 3));
-    browser.wait("document.querySelector('#verdict').className.includes('good')");
+    browser.wait_until(&is_committed_on("kept", 3));
+    browser.wait_until("document.querySelector('#verdict').className.includes('good')");
     let current_state = "Page.run.state().nodes.map(n => [n.id, n.role, n.term, n.commit, n.cells.map(c => c.w)])";
-    browser.run("Page.kept = Page.run.tape.lines.length; Page.run.saved().then(text => { Page.file = text; })");
-    browser.wait("Page.file");
-    let html = browser.value("Page.file");
+    browser.run_script("Page.kept = Page.run.tape.lines.length; Page.run.saved().then(text => { Page.file = text; })");
+    browser.wait_until("Page.file");
+    let html = browser.eval("Page.file");
     let state_when_saved = current_state.replace("Page.run.state()", "Page.run.tape.stateAt(Page.kept)");
-    let expected_state = browser.value(&format!("JSON.stringify({state_when_saved})"));
+    let expected_state = browser.eval(&format!("JSON.stringify({state_when_saved})"));
     assert_no_page_errors(&browser);
     let dir = TempDir::new();
     let path = dir.path().join("run.html");
     fs::write(&path, &html).unwrap();
     browser.open(&format!("file://{}", path.display()));
-    browser.wait("globalThis.Page?.run && document.querySelector('#mode').textContent === 'saved run'");
-    assert_eq!(browser.value(&format!("JSON.stringify({current_state})")), expected_state);
-    assert!(browser.value("document.querySelector('#verdict').textContent").contains("No safety violation"));
-    assert!(browser.console().is_empty());
+    browser.wait_until("globalThis.Page?.run && document.querySelector('#mode').textContent === 'saved run'");
+    assert_eq!(browser.eval(&format!("JSON.stringify({current_state})")), expected_state);
+    assert!(browser.eval("document.querySelector('#verdict').textContent").contains("No safety violation"));
+    assert!(browser.console_errors().is_empty());
 
     // Save the nodes' log output, and replay it.
     let log = dir.path().join("run.log");
-    let lines: Vec<String> = (1..=3).flat_map(|node| lab.lines(node)).collect();
+    let lines: Vec<String> = (1..=3).flat_map(|node| lab.log_lines(node)).collect();
     fs::write(&log, lines.join("\n") + "\n").unwrap();
     drop(web);
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
-    browser.wait("Page.run.tape.lines.length > 10 && document.querySelector('#mode').textContent === 'replay'");
-    browser.wait(
+    browser.wait_until("Page.run.tape.lines.length > 10 && document.querySelector('#mode').textContent === 'replay'");
+    browser.wait_until(
         "Page.run.state().nodes.length === 3 && Page.run.state().nodes.some(n => n.cells.some(c => c.w.includes('kept')))",
     );
-    browser.wait("document.querySelector('#verdict').className.includes('good')");
+    browser.wait_until("document.querySelector('#verdict').className.includes('good')");
     assert_no_page_errors(&browser);
 }
 
@@ -53,14 +53,15 @@ fn page_reports_multiple_runs_and_disabled_javascript() {
     fs::write(&log, runs.concat()).unwrap();
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
-    browser.wait("document.querySelector('#verdict .words').textContent.startsWith('2 runs; Violated: one vote')");
-    browser.run("Page.run.saved().then(text => { Page.file = text; })");
-    browser.wait("Page.file");
-    fs::write(&html_file, browser.value("Page.file")).unwrap();
-    browser.run_no_scripts();
+    browser
+        .wait_until("document.querySelector('#verdict .words').textContent.startsWith('2 runs; Violated: one vote')");
+    browser.run_script("Page.run.saved().then(text => { Page.file = text; })");
+    browser.wait_until("Page.file");
+    fs::write(&html_file, browser.eval("Page.file")).unwrap();
+    browser.disable_scripts();
     for page in [format!("file://{}", html_file.display()), url] {
         browser.open(&page);
-        let names: Vec<String> = browser.accessible().into_iter().map(|(_, name)| name).collect();
+        let names: Vec<String> = browser.accessibility_tree().into_iter().map(|(_, name)| name).collect();
         let has_text = |text: &str| names.iter().any(|name| name.starts_with(text));
         assert!(has_text("This page needs JavaScript") && !has_text("waiting for"), "{page}: {names:?}");
     }
@@ -77,22 +78,24 @@ fn page_renders_correctly_with_incomplete_data() {
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
-    browser.wait("Page.run.tape.lines.length > 10");
+    browser.wait_until("Page.run.tape.lines.length > 10");
     // Within one millisecond, the leader's commit is sorted first. The fourth line is from a follower that commits the
     // entry again after its restart.
     let commits = "Page.run.tape.lines.filter(l => l.kind === 'commit' && l.last.i === 3).map(l => l.role).join()";
-    assert_eq!(browser.value(commits), "LEADER,FOLLOWER,FOLLOWER,FOLLOWER");
+    assert_eq!(browser.eval(commits), "LEADER,FOLLOWER,FOLLOWER,FOLLOWER");
     let save = |name: &str, lines: &str| {
-        browser.run(&format!("Page.file = ''; Page.keep.saved({lines}, null).then(text => {{ Page.file = text; }})"));
-        browser.wait("Page.file");
+        browser.run_script(&format!(
+            "Page.file = ''; Page.keep.saved({lines}, null).then(text => {{ Page.file = text; }})"
+        ));
+        browser.wait_until("Page.file");
         let path = dir.path().join(name);
-        fs::write(&path, browser.value("Page.file")).unwrap();
+        fs::write(&path, browser.eval("Page.file")).unwrap();
         format!("file://{}", path.display())
     };
     let (full_page, empty_page) = (save("whole.html", "Page.run.tape.lines"), save("empty.html", "[]"));
 
     browser.open(&format!("{full_page}#t%3D07%3A51%3A51.105%26node%3D2"));
-    browser.wait("document.querySelector('#ladder tr.focus')");
+    browser.wait_until("document.querySelector('#ladder tr.focus')");
     assert_no_page_errors(&browser);
 
     browser.open(&empty_page);
@@ -105,16 +108,16 @@ fn page_renders_correctly_with_incomplete_data() {
         ),
     ] {
         let scroll = "document.querySelector('#ladder').dispatchEvent(new Event('scroll'))";
-        browser.run(&format!("Page.run.tape.add([{lines}]); {scroll}"));
-        browser.wait(&format!("document.querySelectorAll('#ring .node').length === {node_count}"));
-        assert_eq!(browser.value("document.querySelectorAll('#ladder thead .lane:not(.web)').length"), node_count);
+        browser.run_script(&format!("Page.run.tape.add([{lines}]); {scroll}"));
+        browser.wait_until(&format!("document.querySelectorAll('#ring .node').length === {node_count}"));
+        assert_eq!(browser.eval("document.querySelectorAll('#ladder thead .lane:not(.web)').length"), node_count);
         if node_count == "2" {
             // Node 2 has not logged anything, so its role and whether it is up are unknown.
-            browser.wait(&caption_contains("Waiting for the first lines"));
-            assert_eq!(browser.value("document.querySelectorAll('#logs .badge')[1].innerText"), "?");
+            browser.wait_until(&caption_contains("Waiting for the first lines"));
+            assert_eq!(browser.eval("document.querySelectorAll('#logs .badge')[1].innerText"), "?");
         }
     }
-    browser.wait("document.querySelector('.arrow')");
+    browser.wait_until("document.querySelector('.arrow')");
     assert_no_page_errors(&browser);
 }
 
@@ -132,22 +135,22 @@ fn double_vote_is_flagged_with_both_lines() {
         [find_line("VOTE       granted to node_1"), find_line("node_2 t1  CANDIDATE VOTE       received from node_3")];
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
-    browser.wait("document.querySelector('#verdict').className.includes('bad')");
-    browser.wait(&caption_contains("node_2 counted 2 of 3 votes"));
+    browser.wait_until("document.querySelector('#verdict').className.includes('bad')");
+    browser.wait_until(&caption_contains("node_2 counted 2 of 3 votes"));
     // The page selects the violating line automatically.
-    browser.wait("document.querySelector('#ladder tr.broken.focus')");
+    browser.wait_until("document.querySelector('#ladder tr.broken.focus')");
     let flagged_lines =
-        browser.value("[...document.querySelectorAll('#ladder tr.broken .label')].map(l => l.title).join('|')");
-    let verdict = browser.value("document.querySelector('#verdict').textContent");
+        browser.eval("[...document.querySelectorAll('#ladder tr.broken .label')].map(l => l.title).join('|')");
+    let verdict = browser.eval("document.querySelector('#verdict').textContent");
     for line in lines {
         assert!(flagged_lines.contains(line) && verdict.contains(&line[..19]), "{flagged_lines}\n{verdict}");
     }
     let row_bounds = "row => row.getBoundingClientRect()";
     let ladder_bounds = "document.querySelector('#ladder').getBoundingClientRect()";
-    browser.wait(&format!(
+    browser.wait_until(&format!(
         "[...document.querySelectorAll('#ladder tr.broken.focus')].map({row_bounds}).every(r => r.top > {ladder_bounds}.top && r.bottom < {ladder_bounds}.bottom)"
     ));
-    browser.wait("document.querySelector('#detail .contradiction').textContent.includes('votes for node_1')");
+    browser.wait_until("document.querySelector('#detail .contradiction').textContent.includes('votes for node_1')");
     assert_readable_contrast(&browser);
     assert_no_page_errors(&browser);
 }
@@ -161,36 +164,38 @@ fn five_node_run_fits_screen_and_shows_lines_verbatim() {
     fs::write(&log, include_str!("../logs/five-nodes.log").replace("\"x\"", "\"x  x\"")).unwrap();
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
-    browser.wait("Page.run.tape.head.nodes.length === 5 && document.querySelector('#logs .cell')");
+    browser.wait_until("Page.run.tape.head.nodes.length === 5 && document.querySelector('#logs .cell')");
     for (width, height) in [(1366, 625), (1280, 577), (1024, 650), (390, 740)] {
-        browser.size(width, height);
-        browser.wait(&format!("innerHeight === {height}"));
+        browser.set_viewport(width, height);
+        browser.wait_until(&format!("innerHeight === {height}"));
         let overflowing = "[...document.querySelectorAll('#now, #caption .middle, #logs')].filter(box => box.scrollHeight > box.clientHeight)";
-        browser.wait(&format!("{overflowing}.length === 0"));
+        browser.wait_until(&format!("{overflowing}.length === 0"));
     }
-    browser.run("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit' && l.words.includes('x  x')))");
+    browser
+        .run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit' && l.words.includes('x  x')))");
     for selector in ["#ladder .focus .text", "#detail .raw"] {
-        browser.wait(&format!("document.querySelector('{selector}').innerText.includes('x  x')"));
+        browser.wait_until(&format!("document.querySelector('{selector}').innerText.includes('x  x')"));
     }
     let denied_vote = "Page.run.tape.lines.find(l => l.kind === 'denied' && l.pre === PRE)";
     for (is_pre_vote, expected) in [("true", "thesis §9.6"), ("false", "§5.2")] {
         assert_eq!(
-            browser.value(&format!("Page.meaning.long({}).section", denied_vote.replace("PRE", is_pre_vote))),
+            browser.eval(&format!("Page.meaning.long({}).section", denied_vote.replace("PRE", is_pre_vote))),
             expected
         );
     }
     let arguments = ["columns", log.to_str().unwrap(), "--html", html_file.to_str().unwrap()];
-    assert!(Command::new(program("client")).args(arguments).output().unwrap().status.success());
+    assert!(Command::new(binary_path("client")).args(arguments).output().unwrap().status.success());
     // The page from `client columns` opens at the last line, and includes every row when it is printed.
     browser.open(&format!("file://{}", html_file.display()));
-    browser.wait("(box => box.scrollTop > 0 && box.scrollTop + box.clientHeight > box.scrollHeight - 24)(ladder)");
+    browser
+        .wait_until("(box => box.scrollTop > 0 && box.scrollTop + box.clientHeight > box.scrollHeight - 24)(ladder)");
     // This test has edited some lines, so their checksums no longer match.
-    browser.wait("document.querySelector('#verdict .words').textContent.includes('INCOMPLETE')");
-    browser.run("dispatchEvent(new Event('beforeprint'))");
+    browser.wait_until("document.querySelector('#verdict .words').textContent.includes('INCOMPLETE')");
+    browser.run_script("dispatchEvent(new Event('beforeprint'))");
     let printed_rows = "[...document.querySelectorAll('#ladder .text')].map(text => text.textContent)";
-    assert_eq!(browser.value(&format!("{printed_rows}.some(words => words.endsWith('\"x  x\"'))")), "true");
+    assert_eq!(browser.eval(&format!("{printed_rows}.some(words => words.endsWith('\"x  x\"'))")), "true");
     assert_eq!(
-        browser.value("document.querySelectorAll('#ladder tbody tr').length === Page.run.tape.rows.length"),
+        browser.eval("document.querySelectorAll('#ladder tbody tr').length === Page.run.tape.rows.length"),
         "true"
     );
     assert_no_page_errors(&browser);
@@ -209,10 +214,10 @@ fn unresolvable_node_is_shown_as_unreachable_not_down() {
     fs::write(&log, [1, 2, 3].map(start_line).concat() + offline).unwrap();
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
-    browser.wait("Page.run.tape.lines.some(line => line.peer === 3)");
-    browser.run("Page.run.lookAt(Page.run.tape.lines.find(line => line.peer === 3))");
+    browser.wait_until("Page.run.tape.lines.some(line => line.peer === 3)");
+    browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(line => line.peer === 3))");
     let node_labels = "[...document.querySelectorAll('.node')].map(node => node.textContent).join('|')";
-    browser.wait(&format!("/node_2[^|]*down 1.*node_3[^|]*unreachable/.test({node_labels})"));
-    let explanation = browser.value("Page.why.blocker(Page.run.tape.head)");
+    browser.wait_until(&format!("/node_2[^|]*down 1.*node_3[^|]*unreachable/.test({node_labels})"));
+    let explanation = browser.eval("Page.why.blocker(Page.run.tape.head)");
     assert!(explanation.starts_with("Only 1 of 3 nodes is reachable"), "{explanation}");
 }

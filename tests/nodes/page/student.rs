@@ -2,7 +2,7 @@
 
 use super::play::{STORY_TEXT, message_symbols_are};
 use super::*;
-use crate::common::installed::require;
+use crate::common::installed::require_program;
 
 /// A script that defines the `lines` and the `verdict` of a run. Only node_2 accepts the second string, and node_2
 /// votes for two candidates in one term. `line(node, text, members)` creates a line.
@@ -44,34 +44,34 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
-    browser.wait("Page.run.tape.lines.length > 10");
-    browser.run(&format!("{FAULTY_RUN} Page.keep.saved(lines, verdict).then(text => {{ Page.file = text; }})"));
-    browser.wait("Page.file");
-    fs::write(&html_file, browser.value("Page.file")).unwrap();
+    browser.wait_until("Page.run.tape.lines.length > 10");
+    browser.run_script(&format!("{FAULTY_RUN} Page.keep.saved(lines, verdict).then(text => {{ Page.file = text; }})"));
+    browser.wait_until("Page.file");
+    fs::write(&html_file, browser.eval("Page.file")).unwrap();
 
     browser.open(&format!("file://{}", html_file.display()));
-    browser.wait("document.querySelector('#ladder tr.broken.focus')");
+    browser.wait_until("document.querySelector('#ladder tr.broken.focus')");
     let rows = "[...document.querySelectorAll('#logs tr')].map(row => [...row.cells].map(cell => cell.textContent).join('|')).join('\\n')";
     // node_1 has restarted since it accepted the first string, so its cell is empty.
     let expected_table = "string|answer|node_1|node_2|node_3\n\"<b>1</b>  2\"|True||✓|leads\n\"SET 6\"|…||✓|";
-    assert_eq!(browser.value(rows), expected_table);
+    assert_eq!(browser.eval(rows), expected_table);
     let is_up_after_fault = "(state => { for (const line of Page.run.tape.lines) {
         Page.fold.apply(state, line); if (line.does === 'heal') return state.nodes[0].up; } })(Page.fold.empty(3))";
-    assert_eq!(browser.value(is_up_after_fault), "false", "healing must not show a stopped node as up");
+    assert_eq!(browser.eval(is_up_after_fault), "false", "healing must not show a stopped node as up");
     let flagged_rows = "[...document.querySelectorAll('#ladder tr.broken .text')].map(text => text.textContent).join()";
-    assert_eq!(browser.value(flagged_rows), "True,True");
-    let detail = browser.value("document.querySelector('#detail').innerText");
+    assert_eq!(browser.eval(flagged_rows), "True,True");
+    let detail = browser.eval("document.querySelector('#detail').innerText");
     assert!(detail.contains("It contradicts node_2: votes for node_1") && !detail.contains("its one vote"), "{detail}");
     for (width, height) in [(1280, 800), (1060, 600), (390, 800)] {
-        browser.size(width, height);
-        browser.wait(&format!("innerWidth === {width}"));
+        browser.set_viewport(width, height);
+        browser.wait_until(&format!("innerWidth === {width}"));
         let is_question_visible =
             "(box => { const [q, b] = [box.querySelector('.question'), box].map(at => at.getBoundingClientRect());
             return q.height > 0 && q.top >= b.top && q.bottom <= b.bottom + 1; })(document.querySelector('#verdict'))";
-        assert_eq!(browser.value(is_question_visible), "true", "the question is cut off at width {width}");
+        assert_eq!(browser.eval(is_question_visible), "true", "the question is cut off at width {width}");
     }
-    browser.run("document.querySelector('#verdict button').click()");
-    browser.wait("Page.run.view.focus?.raw.endsWith('votes for node_1')");
+    browser.run_script("document.querySelector('#verdict button').click()");
+    browser.wait_until("Page.run.view.focus?.raw.endsWith('votes for node_1')");
     assert_readable_contrast(&browser);
     assert_no_page_errors(&browser);
 }
@@ -80,7 +80,7 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
 #[test]
 #[ignore = "needs chromedriver and python3"]
 fn student_node_can_be_stepped_and_reruns_on_save() {
-    require("python3");
+    require_program("python3");
     let browser = Browser::start();
     let correct_node = include_str!("../exam/good.py");
     let dir = TempDir::new();
@@ -89,44 +89,44 @@ fn student_node_can_be_stepped_and_reruns_on_save() {
     let (_client, url) =
         ClientProcess::start(&["play", &file.display().to_string(), "--http-base", &free_port().to_string()]);
     browser.open(&url);
-    browser.wait("document.querySelector('#about').textContent === 'node_JaneDoe.py'");
+    browser.wait_until("document.querySelector('#about').textContent === 'node_JaneDoe.py'");
     let has_row = |text: &str| {
         format!("[...document.querySelectorAll('#ladder .text')].some(row => row.textContent === \"{text}\")")
     };
     click(&browser, "Time out node_1");
     // `?` is a vote request in flight, and `✓` is a positive reply.
-    browser.wait(&message_symbols_are("??"));
-    browser.wait(&has_row("request_vote(1, 1)"));
+    browser.wait_until(&message_symbols_are("??"));
+    browser.wait_until(&has_row("request_vote(1, 1)"));
     click(&browser, "node_1 to node_2");
-    browser.wait(&message_symbols_are("?✓"));
+    browser.wait_until(&message_symbols_are("?✓"));
     click(&browser, "Deliver all");
-    browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
-    assert!(browser.value("location.hash").ends_with("#story.lab.3..timer.1..deliver.1-to-2..deliver"));
-    browser.wait(&caption_contains("node_1 was elected leader of term 1"));
+    browser.wait_until("Page.fold.leader(Page.run.state())?.id === 1");
+    assert!(browser.eval("location.hash").ends_with("#story.lab.3..timer.1..deliver.1-to-2..deliver"));
+    browser.wait_until(&caption_contains("node_1 was elected leader of term 1"));
     // Saving a version that never grants a vote reruns the same story with the new code.
     let never_votes = correct_node.replace("        return granted", "        return False");
     assert_ne!(never_votes, correct_node);
     fs::write(&file, never_votes).unwrap();
-    browser.wait("!Page.fold.leader(Page.run.state())");
-    browser.wait(&has_row("False"));
+    browser.wait_until("!Page.fold.leader(Page.run.state())");
+    browser.wait_until(&has_row("False"));
     // If the saved file has a syntax error, the page reports it and keeps the last run.
     fs::write(&file, correct_node.replace("def run(self):", "def run(self:")).unwrap();
-    browser.wait(&format!("{STORY_TEXT}.includes('node_JaneDoe.py does not start: SyntaxError (line ')"));
-    browser.wait(&has_row("False"));
+    browser.wait_until(&format!("{STORY_TEXT}.includes('node_JaneDoe.py does not start: SyntaxError (line ')"));
+    browser.wait_until(&has_row("False"));
     fs::write(&file, correct_node).unwrap();
-    browser.wait("Page.fold.leader(Page.run.state())?.id === 1");
+    browser.wait_until("Page.fold.leader(Page.run.state())?.id === 1");
     // A link pasted into the command field opens its story, even if the link has another port.
-    browser.run("document.querySelector('#pane-play input[placeholder^=\"a command\"]').focus()");
-    browser.press("http://127.0.0.1:8090/#two-candidates\u{e007}");
-    browser.wait(&format!("{STORY_TEXT}.includes('when two nodes start an election in the same term')"));
-    browser.run("location.hash = 'story.lab.3..timer.1..timer.2..deliver.1-to-2'");
-    browser.wait(&caption_contains("No node acts as the leader. node_1 and node_2 requested votes in term 1."));
+    browser.run_script("document.querySelector('#pane-play input[placeholder^=\"a command\"]').focus()");
+    browser.press_keys("http://127.0.0.1:8090/#two-candidates\u{e007}");
+    browser.wait_until(&format!("{STORY_TEXT}.includes('when two nodes start an election in the same term')"));
+    browser.run_script("location.hash = 'story.lab.3..timer.1..timer.2..deliver.1-to-2'");
+    browser.wait_until(&caption_contains("No node acts as the leader. node_1 and node_2 requested votes in term 1."));
     // A story from the report of `client exam` opens at the violation.
     let always_votes = correct_node.replace("        return granted", "        return True");
     assert_ne!(always_votes, correct_node);
     fs::write(&file, always_votes).unwrap();
-    browser.run("location.hash = 'story.lab.3..vote.1.5.2..vote.1.5.3..run.3s'");
-    browser.wait("Page.run.view.focus?.raw.endsWith(' request_vote(5, 3) = True')");
+    browser.run_script("location.hash = 'story.lab.3..vote.1.5.2..vote.1.5.3..run.3s'");
+    browser.wait_until("Page.run.view.focus?.raw.endsWith(' request_vote(5, 3) = True')");
     assert_readable_contrast(&browser);
     assert_no_page_errors(&browser);
 }

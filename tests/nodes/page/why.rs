@@ -117,11 +117,11 @@ fn random_story(seed: u64) -> String {
 fn caption_matches_real_node_state() {
     let browser = Browser::start();
     let _client = super::play::open_story(&browser, "#start");
-    browser.run(include_str!("why.js"));
+    browser.run_script(include_str!("why.js"));
     for seed in 0..env::var("WHY_SEEDS").map_or(STORY_COUNT, |count| count.parse().unwrap()) {
-        assert_eq!(browser.run(&format!("return checkStory({})", random_story(seed))), "", "seed {seed}");
+        assert_eq!(browser.run_script(&format!("return checkStory({})", random_story(seed))), "", "seed {seed}");
     }
-    assert_eq!(browser.value("unusedClaims()"), "", "no story produced these statements");
+    assert_eq!(browser.eval("unusedClaims()"), "", "no story produced these statements");
     assert_no_page_errors(&browser);
 }
 
@@ -129,25 +129,25 @@ fn caption_matches_real_node_state() {
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn caption_explains_held_messages_retry_and_stale_log() {
-    let (mut lab, _web, browser) = open_page_with_settings(&PATIENT);
+    let (mut lab, _web, browser) = open_page_with_settings(&VERY_SLOW_TIMERS);
     let old_leader = lab.wait_for_leader();
     let (follower_a, follower_b) = (old_leader % 3 + 1, (old_leader + 1) % 3 + 1);
     // The input field accepts a string of the maximum length (64 KiB), and the server rejects a longer one.
     for (bytes, expected) in
         [(65_537, "outcome.textContent.includes('65537 bytes')"), (65_536, &is_committed_on("xx", 3))]
     {
-        browser.run(&format!(
+        browser.run_script(&format!(
             "const input = document.querySelector('#pane-do input');
              input.select();
              document.execCommand('insertText', false, 'x'.repeat({bytes}));
              input.form.requestSubmit()"
         ));
-        browser.wait(expected);
+        browser.wait_until(expected);
     }
 
-    lab.fault(old_leader, &format!("hold {follower_a} {follower_b}")).unwrap();
+    lab.inject_fault(old_leader, &format!("hold {follower_a} {follower_b}")).unwrap();
     submit_string(&browser, "twice");
-    browser.wait(&format!(
+    browser.wait_until(&format!(
         "{} && {}",
         caption_contains("(\"twice\") is not committed"),
         caption_contains("(messages held)")
@@ -155,28 +155,30 @@ fn caption_explains_held_messages_retry_and_stale_log() {
     for node in [follower_a, follower_b] {
         lab.kill(node);
     }
-    browser.wait(&caption_contains(&format!("Only 1 of 3 nodes is up. node_{old_leader} ")));
-    browser.wait("!Page.fold.leader(Page.run.state())");
-    lab.fault(old_leader, "heal").unwrap();
+    browser.wait_until(&caption_contains(&format!("Only 1 of 3 nodes is up. node_{old_leader} ")));
+    browser.wait_until("!Page.fold.leader(Page.run.state())");
+    lab.inject_fault(old_leader, "heal").unwrap();
     lab.start_node(follower_a);
-    browser.wait(&format!(
+    browser.wait_until(&format!(
         "{} && {}",
         caption_contains("was elected leader"),
         caption_contains("is a client's retry of entry")
     ));
-    browser
-        .wait(&format!("document.querySelectorAll('#logs .skipped').length === 2 && {}", is_committed_on("twice", 2)));
+    browser.wait_until(&format!(
+        "document.querySelectorAll('#logs .skipped').length === 2 && {}",
+        is_committed_on("twice", 2)
+    ));
 
     // Only `follower_a` and `old_leader` have the string, so `follower_b` cannot win an election.
     let new_leader = lab.wait_for_leader();
     let voter = old_leader + follower_a - new_leader;
-    lab.fault(voter, "timer off").unwrap();
+    lab.inject_fault(voter, "timer off").unwrap();
     lab.kill(new_leader);
     lab.start_node(follower_b);
-    browser.wait(&caption_contains(&format!(
+    browser.wait_until(&caption_contains(&format!(
         "node_{voter} denied node_{follower_b} its pre-vote: its own log was more up-to-date"
     )));
-    browser.wait(&caption_contains(&format!("only node_{voter} can win an election, and its timer is paused.")));
+    browser.wait_until(&caption_contains(&format!("only node_{voter} can win an election, and its timer is paused.")));
 }
 
 /// Follows task 1 of the key/value assignment in `client/docs/play.md`.
@@ -187,49 +189,52 @@ fn caption_follows_each_move_and_run_lasts_until_pause() {
     let _client = super::play::open_story(&browser, "#story.lab.5.pre-vote_3Doff..timer.1..deliver");
     let (text_input, node_select) =
         ("document.querySelector('#pane-play input')", "document.querySelector('#pane-play select')");
-    browser.run(&format!("{node_select}.value = 2; {node_select}.dispatchEvent(new Event('change'))"));
+    browser.run_script(&format!("{node_select}.value = 2; {node_select}.dispatchEvent(new Event('change'))"));
     click(&browser, "Append");
-    browser.wait(&caption_contains(
+    browser.wait_until(&caption_contains(
         "node_2 did not store \"SET 5\": it was not the leader, and redirected the client to node_1.",
     ));
-    browser.wait(&format!("{text_input}.value === 'SET 6' && {node_select}.value === '1'"));
+    browser.wait_until(&format!("{text_input}.value === 'SET 6' && {node_select}.value === '1'"));
     click(&browser, "Append");
-    browser.wait(&caption_contains("Missing on node_2, node_3, node_4 and node_5 (AppendEntries in flight)."));
+    browser.wait_until(&caption_contains("Missing on node_2, node_3, node_4 and node_5 (AppendEntries in flight)."));
 
     // The Run button adds one command and one browser history entry, regardless of how long it runs.
-    let history_length: usize = browser.value("history.length").parse().unwrap();
+    let history_length: usize = browser.eval("history.length").parse().unwrap();
     click(&browser, "Run");
-    browser.wait(&format!("/SET.6_22..run.(1500ms|[2-9].*)$/.test(location.hash) && {}", is_committed_on("SET 6", 5)));
+    browser.wait_until(&format!(
+        "/SET.6_22..run.(1500ms|[2-9].*)$/.test(location.hash) && {}",
+        is_committed_on("SET 6", 5)
+    ));
     click(&browser, "Pause");
-    browser.wait("!Page.run.story.running");
-    assert_eq!(browser.value("history.length"), (history_length + 1).to_string());
+    browser.wait_until("!Page.run.story.running");
+    assert_eq!(browser.eval("history.length"), (history_length + 1).to_string());
 
     for node in 1..=3 {
         click(&browser, &format!("node_{node}: "));
         click(&browser, "Stop");
-        browser.wait(&caption_contains("stopped."));
-        browser.wait(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
+        browser.wait_until(&caption_contains("stopped."));
+        browser.wait_until(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
     }
     // The whole circle of a node is clickable, even if it has no fill.
-    browser.wait(
+    browser.wait_until(
         "[...document.querySelectorAll('.node .disc')].every(disc => {
              const { x, y, width, height } = disc.getBoundingClientRect();
              return document.elementsFromPoint(x + width / 5, y + height / 2).includes(disc);
          })",
     );
-    assert_eq!(browser.value(&format!("{node_select}.value")), "4");
+    assert_eq!(browser.eval(&format!("{node_select}.value")), "4");
     click(&browser, "Time out node_4");
     // At the end of a story, the play button acts like the Run button.
     click(&browser, "play");
-    browser.wait(&caption_contains(
+    browser.wait_until(&caption_contains(
         "Only 2 of 5 nodes are up. node_4 has 2 votes and needs 3, so each timeout starts a new term.",
     ));
     click(&browser, "pause");
     click(&browser, "node_1: down");
-    browser.wait(&caption_contains("node_1 is down. Its disk keeps currentTerm, votedFor and the log."));
+    browser.wait_until(&caption_contains("node_1 is down. Its disk keeps currentTerm, votedFor and the log."));
 
     // If the URL changes while a request of the Run button is pending, the late response must not undo the change.
-    browser.run(
+    browser.run_script(
         "const real = fetch;
          globalThis.fetch = (...given) => {
              globalThis.fetch = real;
@@ -237,19 +242,19 @@ fn caption_follows_each_move_and_run_lasts_until_pause() {
          }",
     );
     click(&browser, "Run");
-    browser.wait("Page.finish");
-    browser.run("location.hash = '#figure8'; Page.finish()");
-    browser.wait("location.hash === '#figure8' && story.innerText.startsWith('Figure 8')");
+    browser.wait_until("Page.finish");
+    browser.run_script("location.hash = '#figure8'; Page.finish()");
+    browser.wait_until("location.hash === '#figure8' && story.innerText.startsWith('Figure 8')");
 
     // If the nodes have an injected bug, the caption states facts, but not the rule that the bug violates.
-    browser.run("location.hash = '#story.lab.3.pre-vote_3Doff.bug_3D4..crash.1'");
-    browser.wait("Page.run.state().nodes.length === 3");
+    browser.run_script("location.hash = '#story.lab.3.pre-vote_3Doff.bug_3D4..crash.1'");
+    browser.wait_until("Page.run.state().nodes.length === 3");
     click(&browser, "node_2: ");
     click(&browser, "node_1: down");
-    browser.wait("document.querySelector('#caption').innerText.trim() === 'node_1 is down.'");
+    browser.wait_until("document.querySelector('#caption').innerText.trim() === 'node_1 is down.'");
 
     // An old link may contain an earlier wording of a built-in story. The page still shows the story's title.
-    browser.run("location.hash = '#story._23.Five.nodes_3A.an.older.text..lab.5.pre-vote_3Doff'");
-    browser.wait("document.querySelector('#story .title b')?.textContent === 'Five nodes'");
+    browser.run_script("location.hash = '#story._23.Five.nodes_3A.an.older.text..lab.5.pre-vote_3Doff'");
+    browser.wait_until("document.querySelector('#story .title b')?.textContent === 'Five nodes'");
     assert_no_page_errors(&browser);
 }

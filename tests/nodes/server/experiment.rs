@@ -3,13 +3,13 @@
 //! the PySyncObj library. `client/server/status_tests.rs` tests the status fields.
 
 use crate::common::web::json::Json;
-use crate::common::web::{Web, member, number};
-use crate::common::{CALM, Lab};
+use crate::common::web::{WebServer, json_member, json_number};
+use crate::common::{LabCluster, SLOW_TIMERS};
 use raft_lab::types::Role;
 
 struct Experiment {
-    lab: Lab,
-    web: Web,
+    lab: LabCluster,
+    web: WebServer,
 }
 
 /// The state on which all running nodes agree.
@@ -24,7 +24,7 @@ impl Experiment {
     /// Waits until the running nodes have the same leader, have detected all stopped nodes, and have applied all
     /// entries.
     fn wait_until_stable(&self, description: &str) -> StableState {
-        let running = self.lab.running();
+        let running = self.lab.running_nodes();
         self.lab.wait_until(description, || {
             let statuses = running.iter().map(|node| self.lab.status(*node)).collect::<Option<Vec<_>>>()?;
             let leader = statuses.iter().find(|status| status.role == Role::Leader)?;
@@ -47,7 +47,7 @@ impl Experiment {
     /// Sends a PUT or an APPEND. Asserts that it adds one entry on all nodes without an election, and that the key then
     /// has `expected_list`.
     fn write(&self, node: usize, kind: &str, value: &str, before: StableState, expected_list: &str) -> StableState {
-        self.web.post(node, "/keys/a", &format!(r#"{{"type": "{kind}", "value": {value}}}"#)).expect(204);
+        self.web.post(node, "/keys/a", &format!(r#"{{"type": "{kind}", "value": {value}}}"#)).expect_status(204);
         let after = self.wait_until_stable("all nodes have the write");
         assert_eq!(after, StableState { commit: before.commit + 1, ..before });
         self.assert_list_on_all_nodes(expected_list);
@@ -56,16 +56,20 @@ impl Experiment {
 
     #[track_caller]
     fn assert_list_on_all_nodes(&self, expected_list: &str) {
-        for node in self.lab.running() {
-            assert_eq!(self.web.get(node, "/keys/a").expect(200).body, format!("{expected_list}\n"), "node {node}");
+        for node in self.lab.running_nodes() {
+            assert_eq!(
+                self.web.get(node, "/keys/a").expect_status(200).body,
+                format!("{expected_list}\n"),
+                "node {node}"
+            );
         }
     }
 }
 
 #[test]
 fn key_value_assignment_tasks_2_and_3() {
-    let lab = Lab::start_with(3, &CALM);
-    let web = Web::start(&lab, &["--timeout", "20"]);
+    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
+    let web = WebServer::start(&lab, &["--timeout", "20"]);
     let mut experiment = Experiment { lab, web };
 
     // Tasks 2.1 to 2.3: all nodes have the same leader, and the log contains its no-op. (In the report, `log_len`
@@ -75,7 +79,7 @@ fn key_value_assignment_tasks_2_and_3() {
     let after_put = experiment.write(old_leader, "PUT", r#"["cat", "dog"]"#, initial, r#"["cat","dog"]"#);
     let after_append = experiment.write(old_leader, "APPEND", r#"["mouse"]"#, after_put, r#"["cat","dog","mouse"]"#);
     // Task 2.4: a GET changes no state.
-    experiment.web.get(old_leader, "/keys/a?consistency=linearizable").expect(200);
+    experiment.web.get(old_leader, "/keys/a?consistency=linearizable").expect_status(200);
     assert_eq!(experiment.wait_until_stable("the cluster is stable after the read"), after_append);
 
     // Task 3.1: the cluster elects a new leader in a newer term, which begins with a no-op.
@@ -94,7 +98,7 @@ fn key_value_assignment_tasks_2_and_3() {
     experiment.assert_list_on_all_nodes(r#"["bird"]"#);
 
     // Task 3.4: stop a follower. The other two nodes are still a majority, so nothing changes.
-    let [stopped, survivor] = experiment.lab.others(after_second_put.leader)[..] else { panic!() };
+    let [stopped, survivor] = experiment.lab.other_nodes(after_second_put.leader)[..] else { panic!() };
     experiment.lab.kill(stopped);
     assert_eq!(experiment.wait_until_stable("the two remaining nodes are stable"), after_second_put);
     // Then stop the leader. The survivor has no quorum and no leader. (In the report, the last node still claims to be
@@ -102,25 +106,26 @@ fn key_value_assignment_tasks_2_and_3() {
     experiment.lab.kill(after_second_put.leader);
     let survivor_status = experiment.lab.wait_until("the survivor is a pre-candidate", || {
         // State 1 is a candidate or pre-candidate.
-        Some(experiment.web.status(survivor)).filter(|status| number(status, "state") == 1)
+        Some(experiment.web.node_status(survivor)).filter(|status| json_number(status, "state") == 1)
     });
     assert_eq!(
-        (member(&survivor_status, "leader"), member(&survivor_status, "has_quorum")),
+        (json_member(&survivor_status, "leader"), json_member(&survivor_status, "has_quorum")),
         (Some(Json::Null), Some(Json::Bool(false)))
     );
     assert_eq!(
-        (number(&survivor_status, "raft_term"), number(&survivor_status, "commit_idx")),
+        (json_number(&survivor_status, "raft_term"), json_number(&survivor_status, "commit_idx")),
         (after_second_put.term, after_second_put.commit)
     );
 
     // Task 3.5: a GET reads the survivor's committed state. PUT and APPEND fail, because there is no leader.
-    let short_timeout_web = Web::start(&experiment.lab, &["--timeout", "0.3"]);
+    let short_timeout_web = WebServer::start(&experiment.lab, &["--timeout", "0.3"]);
     for kind in ["PUT", "APPEND"] {
-        let response =
-            short_timeout_web.post(survivor, "/keys/a", &format!(r#"{{"type":"{kind}","value":["x"]}}"#)).expect(503);
-        assert_eq!(member(&response.json(), "may_still_happen"), Some(Json::Bool(false)), "{}", response.body);
+        let response = short_timeout_web
+            .post(survivor, "/keys/a", &format!(r#"{{"type":"{kind}","value":["x"]}}"#))
+            .expect_status(503);
+        assert_eq!(json_member(&response.json(), "may_still_happen"), Some(Json::Bool(false)), "{}", response.body);
     }
-    short_timeout_web.get(survivor, "/keys/a?consistency=linearizable").expect(503);
+    short_timeout_web.get(survivor, "/keys/a?consistency=linearizable").expect_status(503);
     experiment.assert_list_on_all_nodes(r#"["bird"]"#);
 
     // Task 3.6: after the restart, the nodes elect a leader in a newer term and have the same entries.

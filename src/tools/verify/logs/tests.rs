@@ -5,7 +5,7 @@
 //! valid mark.
 
 use super::*;
-use crate::effort::{cpu_time, takes_linear_time};
+use crate::effort::{assert_linear_time, cpu_time};
 use crate::event::mark::Marker;
 use crate::text::round_trip_tests::corrupt;
 use crate::tools::verify::property::Property;
@@ -109,7 +109,7 @@ fn altered_lines_prove_no_violation() {
 fn memory_is_bounded_and_time_is_linear() {
     let huge_commit = "12:00:00.000 node_1 t1  FOLLOWER  COMMIT     1@1..9007199254740991@1 9007199254740991 entries no-op … no-op sum=00000001";
     assert!(judge(&read(&[huge_commit])).holds());
-    takes_linear_time(|size| {
+    assert_linear_time(|size| {
         let count = 200 * size as u64;
         let mut lines = vec![START.to_owned()];
         let line = |index: u64| {
