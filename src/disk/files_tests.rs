@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 use super::log_text::checksum_up_to;
 use super::tests::{TempDir, entry, read_trimmed, vote};
 use super::{DiskError, Opened, Published, Received, Receiver, Sealed, SnapshotFile, Stored, Wal};
-use crate::effort::{assert_linear_time, cpu_time};
 use crate::store::Store;
 use crate::store::snapshot;
+use crate::test_util::{assert_linear_time, cpu_time};
 use crate::types::message::StoreChunk;
 use crate::types::{
     Command, Disk, DiskId, Entry, EntryId, KeyWrite, NodeId, Persistent, Record, SnapshotMeta, WriteKind,

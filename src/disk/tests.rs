@@ -14,7 +14,7 @@ use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_head
 use super::recover::{Recovered, Recovery};
 use super::wal::write_at;
 use super::{DiskError, Opened, Owner, open};
-use crate::effort::{assert_linear_time, cpu_time};
+use crate::test_util::{assert_linear_time, cpu_time};
 use crate::types::{ClientId, Command, DiskId, Entry, EntryId, NodeId, Persistent, Record, Session, SnapshotMeta};
 
 pub(super) const NODE: NodeId = NodeId(1);

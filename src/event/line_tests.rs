@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::*;
-use crate::effort::case_count;
 use crate::event::Span;
+use crate::test_util::case_count;
 use crate::text::random::Random;
 use crate::text::round_trip_tests::{assert_canonical, assert_round_trip, random_text};
 use crate::types::{Command, Entry, KeyWrite, WriteKind};

@@ -309,7 +309,7 @@ pub fn days_later(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::effort::{assert_linear_time, cpu_time};
+    use crate::test_util::{assert_linear_time, cpu_time};
 
     fn parse(lines: &str) -> Vec<Event> {
         lines.lines().map(|line| line.trim_start().parse().unwrap_or_else(|error| panic!("{error}"))).collect()

@@ -382,7 +382,7 @@ fn resolve_reference(name: &str) -> Option<char> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::effort::case_count;
+    use crate::test_util::case_count;
     use crate::text::random::Random;
 
     fn text(text: &str) -> Value {

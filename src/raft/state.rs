@@ -204,7 +204,7 @@ mod planted;
 /// Hashes the state that determines a node's behaviour, so that the tests' state-space search can detect equal states.
 #[cfg(test)]
 #[cfg(feature = "client")]
-#[path = "../../tests/search/likeness.rs"]
+#[path = "../../tests/search/state_hash.rs"]
 mod state_hash;
 
 impl Raft {

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::io::BufReader;
 
 use super::*;
-use crate::effort::case_count;
 use crate::store::Applied;
 use crate::store::limits::MAX_SESSIONS;
+use crate::test_util::case_count;
 use crate::text::random::Random;
 use crate::types::sum::chain_entry;
 use crate::types::{ClusterId, Command, DiskId, Entry, KeyWrite, Names, Session, WriteKind};

@@ -3,7 +3,7 @@
 
 use super::random::Random;
 use super::{Strings, is_hidden, quote};
-use crate::effort::case_count;
+use crate::test_util::case_count;
 
 /// Returns a random string, biased towards characters that are part of the line syntax or need escaping.
 pub fn random_text(random: &mut Random) -> String {

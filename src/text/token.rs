@@ -257,7 +257,7 @@ fn word_len(text: &str) -> usize {
 mod tests {
     use super::super::random::Random;
     use super::*;
-    use crate::effort::case_count;
+    use crate::test_util::case_count;
 
     #[test]
     fn numbers_are_strict() {

@@ -286,7 +286,7 @@ fn validate(line: &[u8]) -> Result<&str, LineError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::effort::case_count;
+    use crate::test_util::case_count;
     use crate::text::random::Random;
 
     /// Yields its bytes in chunks of random length, interleaved with interruptions and timeouts.

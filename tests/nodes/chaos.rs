@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::appender::RetryingClient;
+use crate::common::retrying_client::RetryingClient;
 use crate::common::{LabCluster, copy_dir};
 use raft_lab::text::random::Random;
 use raft_lab::types::EntryId;

@@ -1,15 +1,15 @@
 //! Backward-compatibility tests: every future version must keep the interfaces that past releases offer to programs.
-//! Most modules cover the release at commit cbf6e5b. `later` covers the additions in commit 4624594, and `stories`
-//! covers the text scripts of `client play`, which were released after that.
+//! Most modules cover the release at commit cbf6e5b. `later_additions` covers the additions in commit 4624594, and
+//! `stories` covers the text scripts of `client play`, which were released after that.
 //!
 //! The expected texts are literals, and do not come from the project's own encoders or parsers. Change one only if the
 //! released reply was wrong. Any reply may have additional fields at its end.
 
 mod compose;
 mod http;
-mod later;
+mod later_additions;
 mod library;
-mod lines;
+mod line_protocol;
 mod programs;
 mod stories;
 mod versions;

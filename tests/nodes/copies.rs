@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::Stdio;
 
-use crate::common::{LabCluster, TempDir, copy_dir, free_port, played};
+use crate::common::{LabCluster, TempDir, client_harness, copy_dir, free_port};
 use crate::missing_entry::{commit_on_all_nodes, kill_all};
 
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
@@ -47,16 +47,16 @@ fn check_restore_of_running_cluster(snapshot_log_bytes: &str) {
     lab.start_node(3);
     let conflict_error = format!("leader node_{leader} has a conflicting log");
     lab.wait_for_log_lines(3, &conflict_error, 1);
-    let status = played::run_client(&[&lab.peer_list()], &["status"]);
-    let stdout = played::utf8(&status.stdout);
+    let status = client_harness::run_client(&[&lab.peer_list()], &["status"]);
+    let stdout = client_harness::utf8(&status.stdout);
     assert!(
         stdout.contains("\nnode_3 has a log that conflicts with the leader's, and accepts no entries; "),
         "{stdout}"
     );
     // The leader is node 1 or 2. Kill the other of the two, so that a commit would need node_3.
     lab.kill(3 - leader);
-    let output = played::run_client(&[&lab.peer_list()], &["--timeout", "2", "append", "on one node"]);
-    assert_eq!(output.status.code(), Some(1), "{}\n{}", played::utf8(&output.stdout), lab.recent_output());
+    let output = client_harness::run_client(&[&lab.peer_list()], &["--timeout", "2", "append", "on one node"]);
+    assert_eq!(output.status.code(), Some(1), "{}\n{}", client_harness::utf8(&output.stdout), lab.recent_output());
     assert_eq!(lab.log_lines_with(3, "has a conflicting log").len(), 1, "{}", lab.recent_output());
     assert_eq!(lab.status(3).map(|status| status.last), Some(last_entry), "node_3 must keep its log");
 
@@ -100,8 +100,8 @@ fn newest_copy_wins_after_stale_committed_file_is_deleted() {
     [3, 1].into_iter().for_each(|node| lab.start_node(node));
     lab.wait_for_log_lines(1, " is committed", 1);
     assert_eq!(lab.leader(), None);
-    let status = played::run_client(&[&lab.peer_list()], &["status"]);
-    assert!(played::utf8(&status.stdout).contains("node_1 is missing a committed entry"), "{status:?}");
+    let status = client_harness::run_client(&[&lab.peer_list()], &["status"]);
+    assert!(client_harness::utf8(&status.stdout).contains("node_1 is missing a committed entry"), "{status:?}");
 
     lab.kill(1);
     fs::remove_file(lab.data_dir(1).join("committed")).unwrap();

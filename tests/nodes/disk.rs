@@ -11,7 +11,7 @@ use std::{process::Command, time::Instant};
 
 use crate::common::{LabCluster, binary_path, clean_command, free_port};
 #[cfg(target_os = "linux")]
-use crate::common::{TEST_TIMEOUT, appender::RetryingClient, with_resource_limit};
+use crate::common::{TEST_TIMEOUT, retrying_client::RetryingClient, with_resource_limit};
 use raft_lab::event::Fact;
 
 /// The election timeout is long enough to avoid unplanned elections.

@@ -4,12 +4,12 @@
 //! `exam/good.py` is the reference node. `exam/changes.txt` defines variants of it, both broken and correct.
 
 mod cluster;
-mod ends;
-mod held;
+mod exit_codes;
 mod hints;
 mod macos;
 mod same_log;
-mod teacher;
+mod submissions;
+mod virtual_time;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Once};
 use std::{fs, thread};
 
-use crate::common::installed::require_program;
+use crate::common::prerequisites::require_program;
 use crate::common::sample::{sample_unless_full, test_seed};
 use crate::common::{TempDir, binary_path};
 
@@ -212,7 +212,7 @@ fn check_failure_story(code: &str, failure_report: &str, seed: &str) -> Option<S
     let story = decode_story_link(link);
     let mut command = client_command();
     command.current_dir(dir.path()).args(["play", "node.py", "-"]).env("HELD_SEED", seed);
-    let output = held::run_with_story(&mut command, &story);
+    let output = virtual_time::run_with_story(&mut command, &story);
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     // The failure is visible if the client flags a violation, the story explains it in a `#` line, the node does not
     // start, or the assertion in the story's last line fails.

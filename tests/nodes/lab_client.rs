@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 
-use crate::common::installed::{PYTHON, require_program};
+use crate::common::prerequisites::{PYTHON, require_program};
 use crate::common::{Connection, LabCluster, SLOW_TIMERS};
 
 /// This constant and the next two are the exact requests that Python 3.11 sends to `http://127.0.0.1:1234`.

@@ -6,12 +6,12 @@ use std::fs;
 use std::process::Output;
 
 use crate::common::web::WebServer;
-use crate::common::{LabCluster, TempDir, copy_dir, played};
+use crate::common::{LabCluster, TempDir, client_harness, copy_dir};
 use crate::missing_entry::{commit_on_all_nodes, kill_all};
 use raft_lab::event::Fact;
 
 fn client(lab: &LabCluster, arguments: &[&str]) -> Output {
-    played::run_client(&[&lab.peer_list()], arguments)
+    client_harness::run_client(&[&lab.peer_list()], arguments)
 }
 
 /// Starts a cluster, and writes the key "a" and some strings. Returns the cluster and the expected output of `client
@@ -40,11 +40,11 @@ fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
     lab.start_node(2);
     let before = lab.wait_until("the node reports its status", || lab.status(2));
     let output = client(&lab, &["log", "--stale"]);
-    played::assert_success(&output, &log);
+    client_harness::assert_success(&output, &log);
     let applied = format!("applied through {},", before.last.index);
-    assert!(played::utf8(&output.stderr).contains(&applied), "{}", played::utf8(&output.stderr));
-    played::assert_success(&client(&lab, &["get", "a", "--node", "2"]), "\"cat\"\n");
-    played::assert_success(&client(&lab, &["keys", "--stale"]), "\"a\" values=1\n\"log\" values=21\n");
+    assert!(client_harness::utf8(&output.stderr).contains(&applied), "{}", client_harness::utf8(&output.stderr));
+    client_harness::assert_success(&client(&lab, &["get", "a", "--node", "2"]), "\"cat\"\n");
+    client_harness::assert_success(&client(&lab, &["keys", "--stale"]), "\"a\" values=1\n\"log\" values=21\n");
     assert_eq!(WebServer::start(&lab, &[]).get(2, "/keys/a").expect_status(200).body, "[\"cat\"]\n");
 
     let after = lab.wait_until("the node reports its status", || lab.status(2));
@@ -86,26 +86,30 @@ fn read_after_power_failure_reports_omitted_entries() {
     fs::write(file, &old).unwrap();
     lab.start_node(2);
     let output = client(&lab, &["log", "--node", "2"]);
-    played::assert_success(&output, &log);
+    client_harness::assert_success(&output, &log);
     let omitted = lab.status(2).unwrap().last.index - old.split('@').next().unwrap().parse::<u64>().unwrap();
-    assert!(played::utf8(&output.stderr).contains(&format!("omits {omitted} entries of the node's log")), "{output:?}");
+    assert!(
+        client_harness::utf8(&output.stderr).contains(&format!("omits {omitted} entries of the node's log")),
+        "{output:?}"
+    );
 }
 
 #[test]
 fn http_and_status_show_follower_lag() {
     let mut commit = 1000;
-    let node = played::MockNode::new(move |line| match line {
-        "status" => played::reply_line(
-            &played::swap_nodes_1_and_2(played::FOLLOWER_STATUS).replace("commit=7", &format!("commit={commit}")),
+    let node = client_harness::MockNode::new(move |line| match line {
+        "status" => client_harness::reply_line(
+            &client_harness::swap_nodes_1_and_2(client_harness::FOLLOWER_STATUS)
+                .replace("commit=7", &format!("commit={commit}")),
         ),
         "keys local" => {
             commit += 1000;
-            played::reply_line("end-of-keys applied=5 heard=0.200")
+            client_harness::reply_line("end-of-keys applied=5 heard=0.200")
         }
-        _ => played::Reply::Close,
+        _ => client_harness::Reply::Close,
     });
-    let status = played::run_client(&[&node.address], &["status", "--json"]);
-    assert!(played::utf8(&status.stdout).contains("\"lag\":995,"), "{status:?}");
+    let status = client_harness::run_client(&[&node.address], &["status", "--json"]);
+    assert!(client_harness::utf8(&status.stdout).contains("\"lag\":995,"), "{status:?}");
     let web = WebServer::start_for_cluster(&node.address, 1, &[]);
     // The second request reuses the connection to the node.
     for commit in ["1000", "2000"] {
@@ -138,15 +142,15 @@ fn node_without_valid_committed_file_needs_leader_to_read() {
         assert!(response.error().starts_with(&format!("node_1 is not ready: {reason}; ")), "{}", response.error());
     }
     for target_flags in [&["--stale"][..], &["--node", "1"]] {
-        let output = client(&lab, &[&["--timeout", played::REFUSAL_TIMEOUT, "log"], target_flags].concat());
-        played::assert_gave_up(
+        let output = client(&lab, &[&["--timeout", client_harness::REFUSAL_TIMEOUT, "log"], target_flags].concat());
+        client_harness::assert_gave_up(
             &output,
             &[&format!(": not ready: {commit_unknown}\n"), "If node_2 and node_3 are stopped, type `start 2` in"],
         );
-        assert_eq!(played::utf8(&output.stdout), "");
+        assert_eq!(client_harness::utf8(&output.stdout), "");
     }
     lab.start_node(2);
-    played::assert_success(&client(&lab, &["log", "--node", "1"]), &log);
+    client_harness::assert_success(&client(&lab, &["log", "--node", "1"]), &log);
     web.get(1, "/keys/a").expect_status(200);
 }
 
@@ -163,7 +167,7 @@ fn stale_read_skips_untrusted_node() {
             connected_peers().filter(|count| *count == peers_up)
         });
         wait_until_not_ready(lab, 1, "the cluster does not trust its disk");
-        played::assert_success(&client(lab, &["log", "--stale"]), log);
+        client_harness::assert_success(&client(lab, &["log", "--stale"]), log);
     };
     let (data_dir, old_dir) = (lab.data_dir(1), lab.data_dir(1).with_extension("old"));
     lab.kill(1);
@@ -173,7 +177,7 @@ fn stale_read_skips_untrusted_node() {
     lab.readmit(1);
     commit_on_all_nodes(&lab, "newer");
     let log = lab.wait_for_equal_logs().join("\n") + "\n";
-    played::assert_success(&client(&lab, &["log", "--node", "1"]), &log);
+    client_harness::assert_success(&client(&lab, &["log", "--node", "1"]), &log);
 
     lab.kill(1);
     fs::remove_dir_all(&data_dir).and_then(|()| fs::rename(&old_dir, &data_dir)).unwrap();
@@ -193,7 +197,7 @@ fn stale_read_skips_node_of_another_cluster() {
     copy_dir(&other_cluster.data_dir(1), &lab.data_dir(1));
     lab.start_node(1);
     wait_until_not_ready(&lab, 1, "a majority of the nodes rejects it");
-    played::assert_success(&client(&lab, &["log", "--stale"]), &log);
+    client_harness::assert_success(&client(&lab, &["log", "--stale"]), &log);
     (2..=3).for_each(|node| lab.kill(node));
     lab.wait_until("node_1 serves its own data once it is alone", || {
         lab.committed_strings(1).filter(|log| log.len() == 1)
@@ -217,10 +221,10 @@ fn conflicting_log_is_read_only_with_node_flag() {
     lab.wait_for_equal_logs();
     lab.start_node(1);
     lab.wait_for_log_lines(1, "has a conflicting log", 1);
-    played::assert_success(&client(&lab, &["log", "--node", "1"]), &new_log);
-    played::assert_success(&client(&lab, &["log", "--stale"]), &(old_log + &added));
+    client_harness::assert_success(&client(&lab, &["log", "--node", "1"]), &new_log);
+    client_harness::assert_success(&client(&lab, &["log", "--stale"]), &(old_log + &added));
     (2..=3).for_each(|node| lab.kill(node));
-    played::assert_gave_up(
+    client_harness::assert_gave_up(
         &client(&lab, &["--timeout", "2", "log", "--stale"]),
         &["conflicts with the leader's; use --node"],
     );

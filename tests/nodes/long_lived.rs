@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use raft_lab::store::limits::MAX_SESSIONS;
 
-use crate::common::played::{
+use crate::common::client_harness::{
     LEADER_STATUS, MockNode, Reply, SESSION_REPLY, assert_gave_up, assert_success, client_command, reply_line,
     run_client, utf8,
 };

@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use crate::common::{LabCluster, played};
+use crate::common::{LabCluster, client_harness};
 use raft_lab::event::Fact;
 use raft_lab::types::EntryId;
 use raft_lab::verify::property::Property;
@@ -80,8 +80,8 @@ fn status_suggests_starting_node_that_has_entry() {
     let expected = "Cannot commit: no node can get a majority, \
                     because node_1 and node_2 are missing a committed entry. \
                     Unless you have just restored a backup, type `start 3`";
-    let status = || played::run_client(&[&lab.peer_list()], &["status"]).stdout;
-    lab.wait_until(expected, || played::utf8(&status()).contains(expected).then_some(()));
+    let status = || client_harness::run_client(&[&lab.peer_list()], &["status"]).stdout;
+    lab.wait_until(expected, || client_harness::utf8(&status()).contains(expected).then_some(()));
 }
 
 /// Commits "precious" while the `lagging` nodes are down, stops all nodes, and damages that entry on node `damaged`.
@@ -119,8 +119,8 @@ fn check_committed_entry_survives(lab: &mut LabCluster, damaged: usize, lagging:
     let mut parts = vec![format!("committed entry {entry} is missing"), "delete its file `committed`".to_owned()];
     parts.extend(lab.other_nodes(damaged).iter().map(|node| format!("node_{node}")));
     assert!(parts.iter().all(|part| error.contains(part)), "{error}");
-    let status = played::run_client(&[&lab.peer_list()], &["status"]);
-    let stdout = played::utf8(&status.stdout);
+    let status = client_harness::run_client(&[&lab.peer_list()], &["status"]);
+    let stdout = client_harness::utf8(&status.stdout);
     assert!(stdout.contains(&format!("\nnode_{damaged} is missing a committed entry")), "{stdout}");
     assert!(!stdout.contains("missing-entry"), "{stdout}");
 
@@ -187,8 +187,9 @@ fn deleting_committed_file_abandons_missing_entry() {
     damage(&lab, 1, Damage::RemovedLastLine);
     [1, 2].into_iter().for_each(|node| lab.start_node(node));
     assert!(has_missing_entry(&lab, 1));
-    let output = played::run_client(&[&lab.peer_list()], &["--timeout", played::REFUSAL_TIMEOUT, "append", "x"]);
-    played::assert_gave_up(&output, &["help: node_1 is missing a committed entry", "`start 3`"]);
+    let output =
+        client_harness::run_client(&[&lab.peer_list()], &["--timeout", client_harness::REFUSAL_TIMEOUT, "append", "x"]);
+    client_harness::assert_gave_up(&output, &["help: node_1 is missing a committed entry", "`start 3`"]);
     lab.kill(1);
     fs::remove_file(lab.data_dir(1).join("committed")).unwrap();
     lab.start_node(1);

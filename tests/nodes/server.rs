@@ -9,8 +9,8 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::installed::require_program;
-use crate::common::played::REFUSAL_TIMEOUT;
+use crate::common::client_harness::REFUSAL_TIMEOUT;
+use crate::common::prerequisites::require_program;
 use crate::common::web::json::Json;
 use crate::common::web::{WebServer, json_member, web_command};
 use crate::common::{

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::process::{Output, Stdio};
 use std::thread;
 
-use crate::common::played::{assert_gave_up, assert_success, client_command, run_client, utf8};
+use crate::common::client_harness::{assert_gave_up, assert_success, client_command, run_client, utf8};
 use crate::common::web::WebServer;
 use crate::common::{LabCluster, TempDir, build_preload_library, replace_program};
 

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::thread;
 use std::time::Duration;
 
-use crate::common::played::{client_command, run_client, unused_address, utf8};
+use crate::common::client_harness::{client_command, run_client, unused_address, utf8};
 use crate::common::web::WebServer;
 use crate::common::{LabCluster, TEST_TIMEOUT};
 
@@ -85,7 +85,7 @@ fn long_strings_pass_low_bandwidth_link() {
     let lines: String = (0..3).map(|_| format!("{} \"{string}\"\n", lab.append(&string))).collect();
     thread::scope(|scope| {
         scope.spawn(|| {
-            crate::common::played::assert_success(&run_client(&[&proxy], &["--timeout", "4", "log"]), &lines)
+            crate::common::client_harness::assert_success(&run_client(&[&proxy], &["--timeout", "4", "log"]), &lines)
         });
         let output = run_client(&[&proxy], &["put", "a", &string]);
         assert!(output.status.success(), "{}", utf8(&output.stderr));

@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::Stdio;
 
-use crate::common::{LabCluster, TempDir, free_port, played};
+use crate::common::{LabCluster, TempDir, client_harness, free_port};
 
 /// These timers make unplanned elections unlikely. One test checks that the term and the leader do not change.
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
@@ -53,8 +53,8 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
         let has_help = |event_text: String| errors.iter().any(|line| line.contains(help) && line.contains(&event_text));
         wiped.iter().all(|node| has_help(format!("node_{node} connected"))).then_some(())
     });
-    let status = played::run_client(&[&lab.peer_list()], &["status"]);
-    let stdout = played::utf8(&status.stdout);
+    let status = client_harness::run_client(&[&lab.peer_list()], &["status"]);
+    let stdout = client_harness::utf8(&status.stdout);
     for node in &wiped {
         let row = format!("\nnode_{node} has a new disk, like most nodes, and is not trusted; ");
         assert!(stdout.contains(&row), "{stdout}");
@@ -80,13 +80,16 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
 fn failed_append_lists_paused_and_untrusted_nodes() {
     let mut lab = LabCluster::start_with(3, &TIMERS);
     lab.wait_until_all_trusted();
-    let append = |lab: &LabCluster| played::run_client(&[&lab.peer_list()], &["--timeout=2", "append", "x"]);
+    let append = |lab: &LabCluster| client_harness::run_client(&[&lab.peer_list()], &["--timeout=2", "append", "x"]);
     [2, 3].into_iter().for_each(|node| lab.pause(node));
-    played::assert_gave_up(&append(&lab), &["If node_2 and node_3 are paused, "]);
+    client_harness::assert_gave_up(&append(&lab), &["If node_2 and node_3 are paused, "]);
 
     [2, 3].into_iter().for_each(|node| lab.kill(node));
     fs::remove_dir_all(lab.data_dir(2)).unwrap();
     lab.start_node(2);
     lab.wait_for_log_lines(1, "node_2 connected with unknown disk", 1);
-    played::assert_gave_up(&append(&lab), &["help: node_2 is not trusted; ", "If node_3 is stopped, type `start 3`"]);
+    client_harness::assert_gave_up(
+        &append(&lab),
+        &["help: node_2 is not trusted; ", "If node_3 is stopped, type `start 3`"],
+    );
 }

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use super::marked::add_marks;
+use super::marks::add_marks;
 use super::released::format_as_old_release;
-use crate::effort::case_count;
 use crate::event::mark::Mark;
+use crate::test_util::case_count;
 use crate::text::random::Random;
 use crate::verify::logs::{Hole, LogReader, Logs, Verdict, judge};
 

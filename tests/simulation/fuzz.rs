@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::effort::case_count;
 use crate::event::PeerState;
 use crate::raft::ready::{Committed, Effect, Input, Refusal};
 use crate::raft::rules::Paper;
 use crate::raft::{Config, Raft};
+use crate::test_util::case_count;
 use crate::text::random::Random;
 use crate::types::message::{Body, Conflict, Message, StoreChunk};
 use crate::types::{

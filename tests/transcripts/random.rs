@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::iter::once;
 
-use crate::effort::case_count;
 use crate::play::state::VirtualCluster;
 use crate::play::{self, COMMANDS, Instruction, Members, story};
+use crate::test_util::case_count;
 use crate::text::random::Random;
 use crate::verify::logs::{LogReader, Verdict, judge};
 

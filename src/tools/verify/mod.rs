@@ -4,7 +4,7 @@
 //! it tracks the state of each node process, and compares that process's lines with those of the others, using the
 //! tables in `terms` and `cross_checks`. [`property`] lists the checked properties.
 //!
-//! If the output of a correct cluster is reported as a violation, add it to `tests/simulation/honest_logs.rs` before
+//! If the output of a correct cluster is reported as a violation, add it to `tests/simulation/correct_logs.rs` before
 //! changing a check.
 
 pub mod audit;

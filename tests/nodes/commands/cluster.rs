@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::{TempDir, binary_path, clean_command, free_port, free_ports, temp_dir_env};
 #[cfg(target_os = "linux")]
-use crate::common::{copy_program, installed::require_program};
+use crate::common::{copy_program, prerequisites::require_program};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::process::Stdio;
 
 use crate::common::TempDir;
-use crate::common::played::*;
+use crate::common::client_harness::*;
 
 fn columns(arguments: &[&str]) -> std::process::Output {
     run_client(&[], &[&["columns"], arguments].concat())

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::thread;
 
 use crate::common::LabCluster;
-use crate::common::played::*;
+use crate::common::client_harness::*;
 
 /// The end of a read reply: the node's applied index, and the seconds since its last contact with a leader or majority.
 const FRESHNESS: &str = "applied=7 heard=0.012";

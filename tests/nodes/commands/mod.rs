@@ -5,8 +5,9 @@ mod bench;
 mod cluster;
 mod columns;
 mod fault;
-mod first_day;
 mod keys;
+mod new_user;
+mod output_files;
 mod play;
 mod quoted;
 mod resume;
@@ -14,4 +15,3 @@ mod scenario;
 #[cfg(unix)] // pseudo-terminals
 mod terminal;
 mod verify;
-mod written;

@@ -34,7 +34,7 @@ fn host_flag_allows_only_given_host() {
 #[ignore = "needs python3"]
 #[cfg(all(feature = "exam", unix))] // students' nodes do not run on Windows
 fn story_file_with_link_like_name_is_read_as_file() {
-    use crate::common::installed::require_program;
+    use crate::common::prerequisites::require_program;
     use std::fs;
 
     require_program("python3");

@@ -7,7 +7,7 @@ use raft_lab::text::random::Random;
 use raft_lab::text::{is_hidden, unquote};
 use raft_lab::types::{MAX_TEXT_BYTES, WriteKind};
 
-use crate::common::played::{assert_failure, client_command, run_client, unused_address, utf8};
+use crate::common::client_harness::{assert_failure, client_command, run_client, unused_address, utf8};
 use crate::common::{LabCluster, sample};
 
 /// Returns random strings, many of which need escapes. The last string has the longest possible quoted form.

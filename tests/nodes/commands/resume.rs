@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Output, Stdio};
 
 use crate::common::LabCluster;
-use crate::common::played::{client_command, run_client, utf8};
+use crate::common::client_harness::{client_command, run_client, utf8};
 
 fn spawn_append(lab: &LabCluster, arguments: &[&str], input: &str) -> Child {
     let mut command = client_command(&[&lab.peer_list()], &[&["append", "-"], arguments].concat());

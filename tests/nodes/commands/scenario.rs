@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 
 use crate::common::{
-    LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, played, shorten_client_path, unescape_paths,
+    LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, client_harness, shorten_client_path, unescape_paths,
 };
 
 /// Scripts select scenarios by name or number, so neither may change.
@@ -128,8 +128,10 @@ fn scenarios_run_on_live_cluster() {
     let addresses = addresses.join(",");
     // The first scenario leaves node_1 as the leader, and the second starts with an election that node_1 must win.
     let scenarios = ["typical-run", "dead-leader"];
-    let mut command =
-        played::client_command(&[&addresses], &[&["scenario", "--live"], &scenarios[..], &TIMER_FLAGS].concat());
+    let mut command = client_harness::client_command(
+        &[&addresses],
+        &[&["scenario", "--live"], &scenarios[..], &TIMER_FLAGS].concat(),
+    );
     let output = command.output().unwrap();
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}\n{}", lab.recent_output());

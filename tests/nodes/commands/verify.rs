@@ -6,7 +6,7 @@ use std::fs;
 use std::io::Write;
 use std::process::{Output, Stdio};
 
-use crate::common::marked::add_marks;
+use crate::common::marks::add_marks;
 use crate::common::{TempDir, binary_path, clean_command};
 use raft_lab::types::EntryId;
 use raft_lab::types::sum::{Content, chain};

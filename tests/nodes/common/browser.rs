@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
-use super::installed::require_program;
+use super::prerequisites::require_program;
 use super::web::json::Json;
 use super::web::json_member;
 use super::{TEST_TIMEOUT, TempDir, free_port, temp_dir_env};

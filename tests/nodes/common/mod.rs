@@ -4,17 +4,17 @@
 //! *The log* is the replicated log, and *log lines* are a node's standard output. A *mark* is the line number and
 //! checksum at the end of a log line.
 
-pub mod appender;
 pub mod browser;
-pub mod cable;
+pub mod checker;
+pub mod client_harness;
 mod connection;
-pub mod installed;
-pub mod judge;
 #[cfg(target_os = "linux")]
 mod linux;
-pub mod marked;
-pub mod played;
+pub mod marks;
+pub mod prerequisites;
 mod programs;
+pub mod proxy;
+pub mod retrying_client;
 pub mod sample;
 #[cfg(unix)] // pseudo-terminals
 pub mod terminal;

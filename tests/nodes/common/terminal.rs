@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::installed::require_program;
+use super::prerequisites::require_program;
 use super::{TEST_TIMEOUT, binary_path};
 
 /// A Python script that opens a pseudo-terminal, runs the shell command in its first argument, and then runs the

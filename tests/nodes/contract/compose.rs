@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::common::played::{assert_failure, client_command};
+use crate::common::client_harness::{assert_failure, client_command};
 
 #[test]
 fn compose_file_keeps_services_volumes_and_variables() {

@@ -4,7 +4,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
-use super::lines::assert_log_line;
+use super::line_protocol::assert_log_line;
 use super::{assert_json_members, assert_pattern};
 use crate::common::web::{Response, WebServer};
 use crate::common::{LabCluster, SLOW_TIMERS};

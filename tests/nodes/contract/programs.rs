@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::{Command, Output, Stdio};
 
-use super::lines::assert_log_line;
+use super::line_protocol::assert_log_line;
 use super::{NODE_VERSION, assert_json_members, assert_pattern, matches_pattern};
 use crate::common::{LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, free_port, unescape_paths};
 

@@ -10,7 +10,9 @@ use std::thread;
 use std::time::Duration;
 
 use super::matches_pattern;
-use crate::common::played::{MockNode, assert_failure, assert_success, client_command, reply_line, run_client, utf8};
+use crate::common::client_harness::{
+    MockNode, assert_failure, assert_success, client_command, reply_line, run_client, utf8,
+};
 use crate::common::{LabCluster, SLOW_TIMERS, VERY_SLOW_TIMERS};
 
 const OLD_STATUS: &str = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 \
@@ -102,7 +104,7 @@ fn replies_have_no_fields_unknown_to_released_client() {
         ("get \"l\"", &["no-key \"l\" applied=# heard=*"]),
         ("keys from \"l\"", &["key \"log\" values=#", "end-of-keys applied=# heard=*"]),
         ("fault heal", &["ok fault"]),
-        ("status", &[super::lines::STATUS_PATTERN]),
+        ("status", &[super::line_protocol::STATUS_PATTERN]),
     ] {
         let reply = lab.request(leader, request).unwrap_or_default();
         let count_words = |line: &str| line.split(' ').count();

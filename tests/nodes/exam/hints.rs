@@ -8,7 +8,7 @@ use super::{
     run_to_completion, variant,
 };
 use crate::common::TempDir;
-use crate::common::played::utf8;
+use crate::common::client_harness::utf8;
 
 fn correct_variant_with(name: &'static str, change: &str) -> Variant {
     Variant { code: apply_change(CORRECT_NODE, change, name), ..correct_variant(name) }

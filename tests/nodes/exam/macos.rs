@@ -6,10 +6,10 @@ use std::path::Path;
 use std::process::Command;
 
 use super::cluster::StudentCluster;
-use super::held::{play_story, run_with_story};
+use super::virtual_time::{play_story, run_with_story};
 use super::{client_command, create_venv_with, run_to_completion};
 use crate::common::TempDir;
-use crate::common::played::utf8;
+use crate::common::client_harness::utf8;
 
 /// The code that precedes each test's code. Only node_1 gets past its second line.
 const PRELUDE: &str = "import _socket, errno, os, socket, sys, time

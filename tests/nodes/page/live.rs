@@ -4,7 +4,7 @@
 use std::io::Write;
 
 use super::*;
-use crate::every_entry::append_items;
+use crate::output_under_load::append_items;
 
 const ESCAPE: &str = "\u{e00c}";
 

@@ -252,7 +252,7 @@ fn course_exercises_stop_at_required_screenshots() {
         for (ordinal, expected) in ["first", "second"].into_iter().zip(screenshots) {
             while !browser.eval(STORY_TEXT).contains(&format!("its {ordinal} screenshot")) {
                 assert_eq!(
-                    browser.run_script(super::hall::GO_TO_NEXT_STOP),
+                    browser.run_script(super::projector::GO_TO_NEXT_STOP),
                     "true",
                     "{story} ends before its {ordinal} screenshot"
                 );

@@ -2,7 +2,7 @@
 
 use super::play::{STORY_TEXT, message_symbols_are};
 use super::*;
-use crate::common::installed::require_program;
+use crate::common::prerequisites::require_program;
 
 /// A script that defines the `lines` and the `verdict` of a run. Only node_2 accepts the second string, and node_2
 /// votes for two candidates in one term. `line(node, text, members)` creates a line.

@@ -131,7 +131,7 @@ impl LiveJudge {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::effort::case_count;
+    use crate::test_util::case_count;
     use crate::text::random::Random;
     use crate::tools::verify::logs::strip::strip;
     use crate::tools::verify::logs::{LogReader, judge};

@@ -5,8 +5,8 @@
 //! valid mark.
 
 use super::*;
-use crate::effort::{assert_linear_time, cpu_time};
 use crate::event::mark::Marker;
+use crate::test_util::{assert_linear_time, cpu_time};
 use crate::text::round_trip_tests::corrupt;
 use crate::tools::verify::property::Property;
 

@@ -29,7 +29,7 @@ fn statuses(lab: &LabCluster) -> Vec<NodeStatus> {
 #[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 fn concurrent_appends_share_syncs_and_messages() {
-    use crate::common::{TEST_TIMEOUT, appender::RetryingClient};
+    use crate::common::{TEST_TIMEOUT, retrying_client::RetryingClient};
     use std::time::Instant;
 
     const CLIENTS: usize = 64;

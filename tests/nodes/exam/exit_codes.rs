@@ -8,7 +8,7 @@ use std::thread;
 
 use super::{CORRECT_NODE, apply_change, exam_command, run_to_completion};
 use crate::common::TempDir;
-use crate::common::played::{assert_failure, utf8};
+use crate::common::client_harness::{assert_failure, utf8};
 
 const ENDLESS_PRINTING_NODE: &str = "while True:\n    print('x' * 50)\n";
 /// A node that sends heartbeats without pausing, and whose `heartbeat()` returns `None`.

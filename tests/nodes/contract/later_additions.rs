@@ -1,7 +1,7 @@
 //! Backward-compatibility tests for the interfaces that were added between the releases cbf6e5b and 4624594, such as
 //! the *mark* (the line number and checksum at the end of a log line). In the patterns, `#` matches a number and `*`
 //! matches the rest of a word. Two more additions are tested elsewhere: XML-RPC in `lab_client.rs`, and the exit codes
-//! of the autograder (`client exam`) in `exam/ends.rs`.
+//! of the autograder (`client exam`) in `exam/exit_codes.rs`.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -9,7 +9,7 @@ use std::net::Shutdown;
 use std::path::Path;
 use std::process::Stdio;
 
-use super::lines::{self, assert_log_line};
+use super::line_protocol::{self, assert_log_line};
 use super::programs::{client_command, expect_exit, first_log_line, node_command, run_with_stdin, utf8};
 use super::{NODE_VERSION, assert_pattern, matches_pattern};
 use crate::common::web::WebServer;
@@ -123,7 +123,7 @@ fn client_supports_resume_marks_and_html_output() {
 #[ignore = "needs python3"]
 #[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
 fn exam_prints_csv_table() {
-    crate::common::installed::require_program("python3");
+    crate::common::prerequisites::require_program("python3");
     let dir = TempDir::new();
     fs::write(dir.path().join("node.py"), "print(1)\n").unwrap();
     let mut exam = client_command(&["exam", "--only", "starts", "--csv", "-", "node.py"]);
@@ -139,11 +139,11 @@ fn protocol_supports_marks_and_unterminated_reads() {
     for (request, pattern) in [("watch marks", "ok watching node_1"), ("watch past marks", "ok watching node_1 past=#")]
     {
         let mut watcher = lab.connect_or_fail(1);
-        lines::assert_replies(&mut watcher, request, &[pattern]);
+        line_protocol::assert_replies(&mut watcher, request, &[pattern]);
         lab.append("x");
         assert!(split_mark(&watcher.read_line().unwrap()).is_some(), "{request}");
     }
-    lines::assert_reply(&lab, 1, "watch marks past", "error bad-request");
+    line_protocol::assert_reply(&lab, 1, "watch marks past", "error bad-request");
     let send_without_newline = |request: &str| {
         let mut connection = lab.connect_or_fail(1);
         let sent = connection.send_bytes(request.as_bytes()).and_then(|()| connection.stream.shutdown(Shutdown::Write));

@@ -13,11 +13,11 @@ use raft_lab::event::mark::Mark;
 use raft_lab::event::{EntryText, Event, Fact};
 use raft_lab::verify::logs::{LogReader, Verdict, judge};
 
-use crate::common::cable::Proxy;
+use crate::common::proxy::Proxy;
 #[cfg(unix)]
 use crate::common::terminal::Terminal;
 use crate::common::web::WebServer;
-use crate::common::{Connection, LabCluster, TEST_TIMEOUT, VERY_SLOW_TIMERS, played};
+use crate::common::{Connection, LabCluster, TEST_TIMEOUT, VERY_SLOW_TIMERS, client_harness};
 
 const NO_SNAPSHOTS: [(&str, &str); 3] =
     [("SNAPSHOT_LOG_BYTES", "1073741824"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]];
@@ -49,7 +49,7 @@ struct WatchProcess(Child);
 impl WatchProcess {
     fn start(lab: &LabCluster, output: Stdio) -> WatchProcess {
         WatchProcess(
-            played::client_command(&[&lab.peer_list()], &["watch"])
+            client_harness::client_command(&[&lab.peer_list()], &["watch"])
                 .stdout(output)
                 .stderr(Stdio::piped())
                 .spawn()
@@ -222,13 +222,16 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
     }
 
     let (peers, cause) = (lab.peer_list(), "standard output is read too slowly");
-    let run = |arguments: &[&str]| played::run_client(&[&peers], arguments);
+    let run = |arguments: &[&str]| client_harness::run_client(&[&peers], arguments);
     let status = run(&["status"]);
-    let last_line = played::utf8(&status.stdout).lines().last().unwrap();
+    let last_line = client_harness::utf8(&status.stdout).lines().last().unwrap();
     assert!(last_line.starts_with("Cannot commit: node_1 ") && last_line.contains(cause), "{status:?}");
-    assert!(played::utf8(&run(&["status", "--json"]).stdout).contains(cause));
-    played::assert_success(&run(&["--timeout=10", "keys", "--stale"]), "\"log\" values=65000\n");
-    played::assert_gave_up(&run(&["--timeout=3", "append", "x"]), &["the leader is busy, and", cause, "client status"]);
+    assert!(client_harness::utf8(&run(&["status", "--json"]).stdout).contains(cause));
+    client_harness::assert_success(&run(&["--timeout=10", "keys", "--stale"]), "\"log\" values=65000\n");
+    client_harness::assert_gave_up(
+        &run(&["--timeout=3", "append", "x"]),
+        &["the leader is busy, and", cause, "client status"],
+    );
     assert!(run(&["heal"]).status.success());
 
     assert!(run(&["--timeout=90", "append", "x"]).status.success());
@@ -302,7 +305,7 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
 fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     let mut lab = LabCluster::start(1);
     let proxy = Proxy::start(lab.address(1));
-    let mut command = played::client_command(&[&proxy.address()], &["watch", "--restarted"]);
+    let mut command = client_harness::client_command(&[&proxy.address()], &["watch", "--restarted"]);
     let mut watch = WatchProcess(command.stdout(Stdio::piped()).spawn()?);
     let mut lines = lines_of(watch.0.stdout.take().unwrap());
     // The client closes one connection after it has identified the node's process, and another when the node becomes

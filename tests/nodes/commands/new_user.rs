@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use crate::common::played::*;
+use crate::common::client_harness::*;
 use crate::common::{LabCluster, SLOW_TIMERS, TempDir, free_port};
 use raft_lab::text::quote;
 

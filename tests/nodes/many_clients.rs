@@ -13,8 +13,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    Connection, LabCluster, TEST_TIMEOUT, VERY_SLOW_TIMERS, copy_program, played, proc_status_value, replace_program,
-    with_resource_limit,
+    Connection, LabCluster, TEST_TIMEOUT, VERY_SLOW_TIMERS, client_harness, copy_program, proc_status_value,
+    replace_program, with_resource_limit,
 };
 use crate::lab_client::{SET_5_CALL, read_rpc_response};
 
@@ -100,7 +100,8 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
         thread::sleep(Duration::from_millis(mid_line_clients.len() as u64));
         let response = send_request(&mut lab.connect_or_fail(1), "status");
         if response.starts_with("error ") {
-            let output = played::run_client(&[&lab.address(1).to_string()], &["--timeout", "2", "get", "a", "--stale"]);
+            let output =
+                client_harness::run_client(&[&lab.address(1).to_string()], &["--timeout", "2", "get", "a", "--stale"]);
             if String::from_utf8_lossy(&output.stderr).contains("too many clients") {
                 break (output, response);
             }
@@ -108,7 +109,7 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
         assert!(mid_line_clients.len() < 250, "no client was refused: {response}");
     };
     // The `client` program, the raw reply and the log output must all report the cause.
-    played::assert_gave_up(&output, &["too many clients are connected"]);
+    client_harness::assert_gave_up(&output, &["too many clients are connected"]);
     assert!(refusal.starts_with("error too-many-connections "), "{refusal}");
     println!("{} clients filled a node limited to {LOW_FILE_LIMIT} files: {refusal}", mid_line_clients.len());
     lab.wait_for_log_lines(1, "connections: too many active client connections", 1);

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::{CORRECT_NODE, exam_command, run_to_completion};
 use crate::common::TempDir;
-use crate::common::played::utf8;
+use crate::common::client_harness::utf8;
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 

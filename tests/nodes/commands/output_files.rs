@@ -4,7 +4,7 @@
 use std::fs;
 
 use crate::common::TempDir;
-use crate::common::played::{assert_failure, assert_success_with_path, run_client, unused_address};
+use crate::common::client_harness::{assert_failure, assert_success_with_path, run_client, unused_address};
 
 const LOG: &str = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n";
 /// The beginnings of the HTML files that the releases at commits cbf6e5b and 4624594 write.
@@ -105,7 +105,8 @@ fn old_csv_file_is_kept_if_exam_cannot_run() {
     let old = "file,starts,typical-run,split-vote,dead-leader,dead-follower,votes,majority,honest-answers,one-follower,\
                mid-round,survives,output,old-term,alone,ok,findings\r\n";
     fs::write(&table, old).unwrap();
-    let mut exam = crate::common::played::client_command(&[], &["exam", "--csv", &table, "--save", &pages, &log]);
+    let mut exam =
+        crate::common::client_harness::client_command(&[], &["exam", "--csv", &table, "--save", &pages, &log]);
     assert_failure(&exam.env("PATH", dir.path()).output().unwrap(), 2, &["exam needs python3"]);
     assert_eq!(fs::read_to_string(&table).unwrap(), old);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "no temporary file may remain");

@@ -7,7 +7,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-use crate::common::played::*;
+use crate::common::client_harness::*;
 
 #[test]
 fn client_reaches_leader_at_configured_address() {
