@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use raft_lab::session::change::Change;
-use raft_lab::session::endpoints::Whom;
+use raft_lab::session::endpoints::Target;
 use raft_lab::session::route::PROBE_TIMEOUT;
 use raft_lab::text::quote;
 use raft_lab::wire::client::NodeStatus;
@@ -56,7 +56,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         print_line(format_args!("Nothing was appended. To append them again: {demo_command}"))?;
         return print_next_steps(options);
     }
-    let mut writer = Writer::new(options, Whom::Leader);
+    let mut writer = Writer::new(options, Target::Leader);
     let mut appended = Vec::new();
     let result = SAMPLE_STRINGS.iter().try_for_each(|text| {
         print_line(format_args!("append {}", quote(text)))?;
@@ -80,7 +80,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 
 /// Waits for a leader without printing progress messages, because a cluster normally starts without a leader.
 fn wait_for_leader(options: &Options) -> Result<NodeStatus, Failure> {
-    let mut connection = ClusterConnection::new(options, Whom::Leader);
+    let mut connection = ClusterConnection::new(options, Target::Leader);
     connection.is_quiet = true;
     connection.leader_status()
 }

@@ -3,9 +3,9 @@
 use std::thread;
 use std::time::Duration;
 
-use raft_lab::session::endpoints::Whom;
+use raft_lab::session::endpoints::Target;
 use raft_lab::session::exchange::Exchange;
-use raft_lab::session::question::Question;
+use raft_lab::session::question::IdempotentRequest;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
 
@@ -42,7 +42,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         return Err(Failure::Usage(format!("readmit expects one node, like 3 or node_3, got {count} arguments")));
     };
     let node = parse_node(options, "readmit", argument)?;
-    let leader = ClusterConnection::new(options, Whom::Leader);
+    let leader = ClusterConnection::new(options, Target::Leader);
     let mut request = ReadmitRequest { node, leader, may_be_committed: false, link: LeaderLink::Unknown };
     loop {
         // The leader logs every readmit request. To keep its output short, poll its status while waiting.
@@ -89,7 +89,7 @@ enum LeaderLink {
 impl ReadmitRequest {
     /// Sends the request to the leader, which answers `ok` or `not-refused`.
     fn send(&mut self) -> Result<Answer, Failure> {
-        let mut request = Question::new(Request::Readmit { node: self.node }, |answer| {
+        let mut request = IdempotentRequest::new(Request::Readmit { node: self.node }, |answer| {
             matches!(answer, Answer::Appended(_) | Answer::Error { code: ErrorCode::NotRefused, .. })
         });
         let answer = self.leader.run(&mut request);

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use raft_lab::session::no_answer::Why;
+use raft_lab::session::no_answer::NoAnswerKind;
 use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, majority};
 use raft_lab::wire::client::NodeStatus;
@@ -19,11 +19,11 @@ pub struct Unreachable {
 }
 
 impl Unreachable {
-    pub fn new(failures: impl IntoIterator<Item = (NodeId, Why)>) -> Unreachable {
+    pub fn new(failures: impl IntoIterator<Item = (NodeId, NoAnswerKind)>) -> Unreachable {
         let (mut stopped, mut silent) = (Vec::new(), Vec::new());
         for (node, kind) in failures {
             stopped.extend(kind.is_stopped().then_some(node));
-            silent.extend((kind == Why::Silent).then_some(node));
+            silent.extend((kind == NoAnswerKind::Silent).then_some(node));
         }
         Unreachable { stopped, silent }
     }
@@ -137,11 +137,11 @@ mod tests {
     fn help_for_silent_containers_suggests_unpause() {
         let cluster = Cluster::of_size(3).unwrap();
         let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
-        let unreachable = Unreachable::new([(NodeId(2), Why::Silent), (NodeId(3), Why::NoSuchName)]);
+        let unreachable = Unreachable::new([(NodeId(2), NoAnswerKind::Silent), (NodeId(3), NoAnswerKind::NoSuchName)]);
         let help = majority_help(&options, &unreachable, &[]);
         assert!(help.contains("start node_3`. If node_2 is paused, run `docker container unpause node_2`"), "{help}");
         assert!(!help.contains("heal"), "{help}");
-        let help = majority_help(&options, &Unreachable::new([(NodeId(2), Why::Silent)]), &[]);
+        let help = majority_help(&options, &Unreachable::new([(NodeId(2), NoAnswerKind::Silent)]), &[]);
         assert!(help.contains("unpause node_2") && help.contains("heal"), "{help}");
     }
 
@@ -150,7 +150,11 @@ mod tests {
         let help = |size, stopped: &[u64]| {
             let cluster = Cluster::of_size(size).unwrap();
             let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
-            majority_help(&options, &Unreachable::new(stopped.iter().map(|node| (NodeId(*node), Why::Refused))), &[])
+            majority_help(
+                &options,
+                &Unreachable::new(stopped.iter().map(|node| (NodeId(*node), NoAnswerKind::Refused))),
+                &[],
+            )
         };
         assert!(help(3, &[2, 3]).ends_with("node_2 and node_3 are stopped, run `docker container start node_2`"));
         assert!(

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
-use raft_lab::session::no_answer::{NoAnswer, Why};
+use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::lines::{Line, LineError, LineReader};
 
@@ -35,7 +35,7 @@ impl Connection {
         let addresses = resolve(address, timeout)?;
         let is_ipv6_name = !address.starts_with('[') && addresses.iter().all(SocketAddr::is_ipv6);
         let socket = connect(addresses, deadline).map_err(|error| match error.why {
-            Why::Refused if is_ipv6_name => NoAnswer { words: format!("{error} ({IPV6_HINT})"), ..error },
+            NoAnswerKind::Refused if is_ipv6_name => NoAnswer { words: format!("{error} ({IPV6_HINT})"), ..error },
             _ => error,
         })?;
         let lines = LineReader::new(Stream::new(socket, timeout));
@@ -60,7 +60,7 @@ impl Connection {
             match self.lines.stream().write(self.write_buf.make_contiguous()) {
                 Ok(count) => drop(self.write_buf.drain(..count)),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if classify_error(&error).why == Why::Silent => {}
+                Err(error) if classify_error(&error).why == NoAnswerKind::Silent => {}
                 Err(error) => return Err(classify_error(&error)),
             }
         }
@@ -70,7 +70,7 @@ impl Connection {
 
     /// Receives and decodes the next reply line. A timeout is an error.
     pub fn receive(&mut self, timeout: Duration) -> Result<Answer, NoAnswer> {
-        decode(self.receive_line(timeout)?.ok_or(Why::Silent)?)
+        decode(self.receive_line(timeout)?.ok_or(NoAnswerKind::Silent)?)
     }
 
     /// Receives the next line without decoding it. Returns `None` on timeout.
@@ -81,11 +81,11 @@ impl Connection {
                 self.partial_len = 0;
                 return Ok(Some(line));
             }
-            Ok(Line::End) | Err(LineError::Cut) => Why::Closed.into(),
+            Ok(Line::End) | Err(LineError::Cut) => NoAnswerKind::Closed.into(),
             Err(LineError::Io(error)) => classify_error(&error),
             Err(error) => format!("invalid answer: {error}").into(),
         };
-        if error.why == Why::Silent { Ok(None) } else { Err(error) }
+        if error.why == NoAnswerKind::Silent { Ok(None) } else { Err(error) }
     }
 
     /// Returns true if a complete line is already buffered.
@@ -126,7 +126,10 @@ fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStrea
         }
     }
     // Prefer "connection refused", the most informative error: the host is reachable, but the node is not running.
-    Err(errors.into_iter().min_by_key(|error| error.why != Why::Refused).unwrap_or(Why::NoSuchName.into()))
+    Err(errors
+        .into_iter()
+        .min_by_key(|error| error.why != NoAnswerKind::Refused)
+        .unwrap_or(NoAnswerKind::NoSuchName.into()))
 }
 
 fn encode<'a>(requests: impl IntoIterator<Item = &'a Request>) -> String {
@@ -144,10 +147,10 @@ fn decode(line: &str) -> Result<Answer, NoAnswer> {
 
 fn classify_error(error: &io::Error) -> NoAnswer {
     match error.kind() {
-        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => Why::Silent.into(),
-        io::ErrorKind::ConnectionRefused => Why::Refused.into(),
+        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => NoAnswerKind::Silent.into(),
+        io::ErrorKind::ConnectionRefused => NoAnswerKind::Refused.into(),
         io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted | io::ErrorKind::BrokenPipe => {
-            Why::Closed.into()
+            NoAnswerKind::Closed.into()
         }
         _ => error.to_string().into(),
     }
@@ -166,7 +169,10 @@ fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer
         .map_err(|failure| failure.message().to_string())?;
     // Docker forwards the lookup of a stopped container's name to the host's name server, which may not respond.
     let words = "name lookup timed out (stopped, disconnected, or a slow name server)".to_string();
-    receiver.recv_timeout(timeout).or(Err(NoAnswer { why: Why::NoSuchName, words }))?.or(Err(Why::NoSuchName.into()))
+    receiver
+        .recv_timeout(timeout)
+        .or(Err(NoAnswer { why: NoAnswerKind::NoSuchName, words }))?
+        .or(Err(NoAnswerKind::NoSuchName.into()))
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Formats the messages that explain why a request is still pending or has failed. They are derived from a [`Route`],
 //! which selects the node for a request and records the result of contacting each address (endpoint).
 
-use raft_lab::session::endpoints::{Endpoint, Whom};
-use raft_lab::session::no_answer::{NoAnswer, Why};
+use raft_lab::session::endpoints::{Endpoint, Target};
+use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::session::route::Route;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::{NodeId, majority};
@@ -20,9 +20,9 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
     let reports_leader = |endpoint: &Endpoint<C>| endpoint.status().is_some_and(|status| status.leader.is_some());
     let reason = match (route.whom, route.slow_disk()) {
         (_, Some(node)) => return format!("the disk of {node} is slow"),
-        (Whom::Anybody, _) if is_not_ready(route) => "no node is ready yet",
-        (Whom::One(_), _) if is_not_ready(route) => "the node is not ready yet",
-        (Whom::Anybody | Whom::One(_), _) => "no answer yet",
+        (Target::Anybody, _) if is_not_ready(route) => "no node is ready yet",
+        (Target::One(_), _) if is_not_ready(route) => "the node is not ready yet",
+        (Target::Anybody | Target::One(_), _) => "no answer yet",
         _ if is_leader_busy(route) => "the leader is busy",
         _ if is_unconfirmed(route) => "not confirmed yet",
         _ if stopped.is_empty() && route.endpoints().all.iter().any(reports_leader) => "no answer yet from the leader",
@@ -33,7 +33,7 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
 
 /// Returns the node id, address and error kind of each endpoint that has not replied. The node id is `None` if the
 /// user's address list is not ordered by node id.
-fn unreachable_nodes<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str, Why)> {
+fn unreachable_nodes<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str, NoAnswerKind)> {
     let members = || cluster.members().zip(&route.endpoints().all);
     let in_order = members().all(|((node, _), endpoint)| endpoint.node.is_none_or(|actual| actual == node));
     let is_connected = |endpoint: &Endpoint<C>| route.address() == Some(&endpoint.address) && !endpoint.has_failed();
@@ -53,7 +53,7 @@ pub fn rejection_error<C>(route: &Route<C>, reason: &str) -> String {
 
 /// Formats the error for a request that has timed out. It lists the problem at each address, and suggests a fix.
 pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
-    if let (Whom::One(node), false) = (route.whom, route.retries) {
+    if let (Target::One(node), false) = (route.whom, route.retries) {
         return node_down_error(route, node, options);
     }
     let (separator, help_separator) = match options.audience {
@@ -79,23 +79,23 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
     let unpause_hint =
         |node| Unreachable::new(failures().filter(|(other, _)| *other == node)).unpause_hint(options.runner());
     let (outcome, help) = match route.whom {
-        Whom::Anybody if is_not_ready(route) => ("no node was ready".to_string(), not_ready_help()),
-        Whom::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready_help()),
-        Whom::Leader | Whom::OneAsLeader(_) if is_leader_busy(route) => {
+        Target::Anybody if is_not_ready(route) => ("no node was ready".to_string(), not_ready_help()),
+        Target::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready_help()),
+        Target::Leader | Target::OneAsLeader(_) if is_leader_busy(route) => {
             ("the leader is busy, and did not accept the request".to_string(), not_ready_help())
         }
-        Whom::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority_help()),
-        Whom::Leader => ("no leader was found".to_string(), no_majority_help()),
-        Whom::Anybody => {
+        Target::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority_help()),
+        Target::Leader => ("no leader was found".to_string(), no_majority_help()),
+        Target::Anybody => {
             let hint =
                 unpause_hint(NodeId(1)).unwrap_or_else(|| format!("If all are stopped, {}", start_hint(NodeId(1))));
             ("no node answered".to_string(), format!("help: one node is enough. {hint}"))
         }
-        Whom::One(node) => {
+        Target::One(node) => {
             let hint = unpause_hint(node).map(|hint| format!(". {hint}")).unwrap_or_default();
             (format!("{node} did not answer"), format!("help: if it is stopped, {}{hint}", start_hint(node)))
         }
-        Whom::OneAsLeader(node) => (
+        Target::OneAsLeader(node) => (
             format!("the request to {node} failed"),
             format!(
                 "help: with {node_flag}, that node must be the leader and reach a majority; no other node was tried"
@@ -139,8 +139,8 @@ fn endpoint_label(node: Option<NodeId>, address: &str) -> String {
 
 fn relevant_endpoints<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
     match route.whom {
-        Whom::One(node) | Whom::OneAsLeader(node) => route.endpoints().possible_endpoints(node),
-        Whom::Leader | Whom::Anybody => route.endpoints().all.iter().collect(),
+        Target::One(node) | Target::OneAsLeader(node) => route.endpoints().possible_endpoints(node),
+        Target::Leader | Target::Anybody => route.endpoints().all.iter().collect(),
     }
 }
 
@@ -150,25 +150,27 @@ fn endpoint_problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
         route.address() == Some(&endpoint.address) && !endpoint.has_failed() && !route.is_busy_leader(endpoint);
     let problem = match &endpoint.problem {
         _ if let Some(reason) = endpoint.why_not_ready() => format!("not ready: {reason}").into(),
-        _ if route.whom == Whom::Anybody && has_conflicting_log(endpoint) => {
+        _ if route.whom == Target::Anybody && has_conflicting_log(endpoint) => {
             "has a log that conflicts with the leader's; use --node to read it".into()
         }
-        _ if is_connected && route.waits_for_leader() => Why::Unconfirmed.into(),
+        _ if is_connected && route.waits_for_leader() => NoAnswerKind::Unconfirmed.into(),
         Some(problem) if !is_connected => problem.clone(),
         None if let Some(status) = endpoint.status().filter(|_| !is_connected) => {
             format!("is {} in term {}", status.role, status.term).into()
         }
-        _ => NoAnswer::from(Why::Silent),
+        _ => NoAnswer::from(NoAnswerKind::Silent),
     };
     let Some(slow_node) = route.slow_disk() else { return problem };
-    let message = if problem.why == Why::Unconfirmed {
+    let message = if problem.why == NoAnswerKind::Unconfirmed {
         "is the leader, but has not confirmed the request"
     } else {
         &problem.words
     };
     let message = match endpoint.longest_sync.as_secs_f64() {
         seconds if route.is_slow(endpoint) => format!("{message}; slow disk: a sync took at least {seconds:.1} s"),
-        _ if problem.why == Why::Unconfirmed => format!("{message}; it may be waiting for the disk of {slow_node}"),
+        _ if problem.why == NoAnswerKind::Unconfirmed => {
+            format!("{message}; it may be waiting for the disk of {slow_node}")
+        }
         _ => message.to_string(),
     };
     NoAnswer { words: message, ..problem }
@@ -176,7 +178,7 @@ fn endpoint_problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
 
 /// Returns true if a node is running, but could not serve the read from its local copy.
 fn is_not_ready<C>(route: &Route<C>) -> bool {
-    let is_skipped = |endpoint| route.whom == Whom::Anybody && has_conflicting_log(endpoint);
+    let is_skipped = |endpoint| route.whom == Target::Anybody && has_conflicting_log(endpoint);
     relevant_endpoints(route).into_iter().any(|endpoint| endpoint.why_not_ready().is_some() || is_skipped(endpoint))
 }
 
@@ -190,6 +192,6 @@ fn has_conflicting_log<C>(endpoint: &Endpoint<C>) -> bool {
 
 /// Returns true if a leader has left the request unanswered.
 fn is_unconfirmed<C>(route: &Route<C>) -> bool {
-    let is_unconfirmed = |endpoint: &Endpoint<C>| endpoint_problem(route, endpoint).why == Why::Unconfirmed;
+    let is_unconfirmed = |endpoint: &Endpoint<C>| endpoint_problem(route, endpoint).why == NoAnswerKind::Unconfirmed;
     route.waits_for_leader() || route.endpoints().all.iter().any(is_unconfirmed)
 }

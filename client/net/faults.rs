@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::thread::JoinHandle;
 
-use raft_lab::session::no_answer::{NoAnswer, Why};
+use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
-use raft_lab::wire::fault::{Fault, Way};
+use raft_lab::wire::fault::{CutDirection, Fault};
 
 use crate::net::status::{PolledNode, find_node};
 use crate::net::thread::start_thread;
@@ -54,7 +54,7 @@ pub fn partition_faults(groups: &[Vec<NodeId>]) -> Vec<(NodeId, Vec<Fault>)> {
     for group in groups {
         let mut peers: Vec<NodeId> = groups.iter().filter(|other| *other != group).flatten().copied().collect();
         peers.sort();
-        let faults = [Fault::Heal, Fault::Cut { way: Way::Both, peers }];
+        let faults = [Fault::Heal, Fault::Cut { way: CutDirection::Both, peers }];
         faults_by_node.extend(group.iter().map(|node| (*node, faults.to_vec())));
     }
     faults_by_node.sort_by_key(|(node, _)| *node);
@@ -80,7 +80,7 @@ pub fn send_faults(options: &Options, faults: &[(NodeId, Vec<Fault>)]) -> FaultR
 /// Sends the faults one at a time, and waits for the node to confirm each.
 fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
     let PolledNode { status, connection, .. } = find_node(options, node)?;
-    let mut connection = status.and(connection.ok_or(Why::Closed.into()))?;
+    let mut connection = status.and(connection.ok_or(NoAnswerKind::Closed.into()))?;
     // Use the full timeout: the node applies a fault only after its current disk sync.
     faults.into_iter().try_for_each(|fault| match connection.request(&Request::Fault(fault), options.timeout)? {
         Answer::Faulted => Ok(()),

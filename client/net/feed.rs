@@ -12,7 +12,7 @@ use raft_lab::event::Event;
 use raft_lab::event::mark::Mark;
 use raft_lab::event::{order, paint};
 use raft_lab::session::endpoints::next_attempt_timeout;
-use raft_lab::session::no_answer::{NoAnswer, Why};
+use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::text::plain;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
@@ -157,7 +157,7 @@ impl Watcher {
             lines.push(
                 connection
                     .receive_line(self.idle_timeout.max(connection.request_timeout))?
-                    .ok_or(NoAnswer::from(Why::Silent))?
+                    .ok_or(NoAnswer::from(NoAnswerKind::Silent))?
                     .to_string(),
             );
         }

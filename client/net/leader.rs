@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use raft_lab::session::endpoints::{Probe, Probed, Whom};
+use raft_lab::session::endpoints::{Probe, Probed, Target};
 use raft_lab::session::exchange::Exchange;
-use raft_lab::session::no_answer::{NoAnswer, Why};
-use raft_lab::session::question::Question;
+use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
+use raft_lab::session::question::IdempotentRequest;
 use raft_lab::session::route::{Route, Step};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
 
@@ -54,7 +54,7 @@ pub struct ClusterConnection {
 }
 
 impl ClusterConnection {
-    pub fn new(options: &Options, target: Whom) -> ClusterConnection {
+    pub fn new(options: &Options, target: Target) -> ClusterConnection {
         let route = Route::new(&options.cluster, target, options.timeout, Duration::ZERO);
         let (options, created_at, is_quiet) = (options.clone(), Instant::now(), options.audience != Audience::Terminal);
         let (printed_messages, wait_reason) = Default::default();
@@ -95,7 +95,7 @@ impl ClusterConnection {
     /// on a closed connection, the client could not tell whether the node had received the request.
     pub fn begin_request(&mut self) {
         if self.route.connection().is_some_and(|connection| !connection.is_idle()) {
-            self.disconnect(Why::Closed.into());
+            self.disconnect(NoAnswerKind::Closed.into());
         }
         self.restart_timeout();
     }
@@ -208,7 +208,7 @@ impl ClusterConnection {
     /// Waits until a node reports that it is the leader, and returns its status.
     pub fn leader_status(&mut self) -> Result<NodeStatus, Failure> {
         let is_leader = |answer: &Answer| matches!(answer, Answer::Status(status) if status.leads());
-        match self.run(&mut Question::new(Request::Status, is_leader))?.end {
+        match self.run(&mut IdempotentRequest::new(Request::Status, is_leader))?.end {
             Answer::Status(status) => Ok(*status),
             other => Err(Failure::Failed(format!("expected a status, got {other}"))),
         }
@@ -229,7 +229,7 @@ fn run_probe(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
     }
     match probed.connection.request(&Request::Disk, probe.timeout()) {
         Ok(Answer::Disk { syncing }) => Ok(Probed { syncing: Some(syncing), ..probed }),
-        Err(error) if error.why == Why::Silent => Err(error),
+        Err(error) if error.why == NoAnswerKind::Silent => Err(error),
         // An older node does not support the `disk` request and closes the connection, so reconnect.
         _ => open(),
     }

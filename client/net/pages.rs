@@ -7,13 +7,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raft_lab::session::endpoints::Whom;
+use raft_lab::session::endpoints::Target;
 use raft_lab::session::exchange::Exchange;
 use raft_lab::session::no_answer::NoAnswer;
-use raft_lab::session::question::{self, Question, string};
+use raft_lab::session::question::{self, IdempotentRequest, string};
 use raft_lab::text::quote;
 use raft_lab::types::{Index, LOG_KEY, NodeId, Role};
-use raft_lab::wire::client::{Answer, NodeStatus, Request, Seen};
+use raft_lab::wire::client::{Answer, Freshness, NodeStatus, Request};
 
 use crate::net::connection::Connection;
 use crate::net::leader::ClusterConnection;
@@ -108,15 +108,15 @@ impl PageReader {
     /// Creates a reader that reads from the leader, unless the arguments contain `--stale` or `--node`.
     pub fn new(options: &Options, arguments: &Arguments) -> Result<PageReader, Failure> {
         let target = match options.selected_node(arguments)? {
-            Some(node) => Whom::One(node),
-            None if arguments.has("--stale") => Whom::Anybody,
-            None => Whom::Leader,
+            Some(node) => Target::One(node),
+            None if arguments.has("--stale") => Target::Anybody,
+            None => Target::Leader,
         };
         Ok(PageReader::with_target(options, target))
     }
 
-    pub fn with_target(options: &Options, target: Whom) -> PageReader {
-        let (local, is_http) = (target != Whom::Leader, options.audience == Audience::Http);
+    pub fn with_target(options: &Options, target: Target) -> PageReader {
+        let (local, is_http) = (target != Target::Leader, options.audience == Audience::Http);
         let mut source = ClusterConnection::new(options, target);
         // Do not retry a local read over HTTP, so that the HTTP client gets the error immediately.
         source.route.retries = !(local && is_http);
@@ -130,14 +130,15 @@ impl PageReader {
 
     /// Switches to the node with the most recent local copy, unless the user has selected a node.
     pub fn prefer_newest_copy(&mut self) {
-        if self.target() == Whom::Anybody {
+        if self.target() == Target::Anybody {
             self.source.route.prefer_freshest();
         }
     }
 
     /// Requests the current status of the connected node.
     pub fn request_status(&mut self) -> Result<NodeStatus, Failure> {
-        match self.run(&mut Question::new(Request::Status, |answer| matches!(answer, Answer::Status(_))))?.end {
+        match self.run(&mut IdempotentRequest::new(Request::Status, |answer| matches!(answer, Answer::Status(_))))?.end
+        {
             Answer::Status(status) => Ok(*status),
             other => Err(Failure::Failed(format!("expected a status, got {other}"))),
         }
@@ -153,7 +154,7 @@ impl PageReader {
         Ok((status.node, status.leader.is_some() && !is_cut_off))
     }
 
-    pub fn target(&self) -> Whom {
+    pub fn target(&self) -> Target {
         self.source.route.whom
     }
 
@@ -164,7 +165,8 @@ impl PageReader {
 
     /// Reads one page, retrying until it succeeds or times out.
     pub fn read_page(&mut self, request: &Request) -> Result<Page, Failure> {
-        let new_request = if self.source.route.retries { Question::page } else { Question::page_or_not_ready };
+        let new_request =
+            if self.source.route.retries { IdempotentRequest::page } else { IdempotentRequest::page_or_not_ready };
         let page = self.run(&mut new_request(request.clone()))?;
         Ok(self.report_source(page))
     }
@@ -174,8 +176,8 @@ impl PageReader {
         let outcome = self.source.run(exchange).map_err(|failure| self.add_stale_hint(failure))?;
         self.source.restart_timeout();
         // All pages of a local read must come from the same node: another node's copy may be older.
-        if let (Whom::Anybody, Some(status), false) = (self.target(), self.status(), self.is_following) {
-            self.source.route.whom = Whom::One(status.node);
+        if let (Target::Anybody, Some(status), false) = (self.target(), self.status(), self.is_following) {
+            self.source.route.whom = Target::One(status.node);
         }
         Ok(outcome)
     }
@@ -261,17 +263,17 @@ impl PageReader {
 
 /// Returns the freshness of the page that ends with `end`. If `end` lacks a value, as for a page of the log, the value
 /// is taken from the node's status.
-fn page_freshness(end: &Answer, status: &NodeStatus) -> Seen {
+fn page_freshness(end: &Answer, status: &NodeStatus) -> Freshness {
     match end {
         Answer::EndOfValues { seen, .. } | Answer::EndOfKeys { seen, .. } | Answer::NoKey { seen, .. } => *seen,
-        Answer::End { commit, .. } => Seen { applied: *commit, heard: status.heard },
-        _ => Seen { applied: status.applied, heard: status.heard },
+        Answer::End { commit, .. } => Freshness { applied: *commit, heard: status.heard },
+        _ => Freshness { applied: status.applied, heard: status.heard },
     }
 }
 
 /// Describes a local copy, for example:
 /// `node_2's local copy (follower of node_1, term 3): applied through 17, heard from its leader just now`.
-fn describe_copy(status: &NodeStatus, Seen { applied, heard: since_contact }: Seen) -> String {
+fn describe_copy(status: &NodeStatus, Freshness { applied, heard: since_contact }: Freshness) -> String {
     let is_leader = status.role == Role::Leader;
     let contact = match since_contact {
         Some(elapsed) => {

@@ -7,7 +7,7 @@ use std::sync::mpsc::SyncSender;
 
 use raft_lab::program::again;
 use raft_lab::settings::cluster::Cluster;
-use raft_lab::settings::{self, Settings, Wanted};
+use raft_lab::settings::{self, CliAction, Settings};
 use raft_lab::types::NodeId;
 use raft_lab::wire::MAX_LINE_BYTES;
 
@@ -33,8 +33,8 @@ pub fn node_arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, settings
 /// Parses `arguments` with the node's settings parser. `command` is the client's subcommand, for the error message.
 pub fn parse_node_settings(command: &str, arguments: &[String]) -> Result<Settings, Failure> {
     match settings::read(arguments, |_| None).map_err(Failure::Usage)? {
-        Wanted::Run(settings) => Ok(*settings),
-        Wanted::Print(_) => Err(Failure::Usage(format!("{command}: a setting of the nodes has no value"))),
+        CliAction::Run(settings) => Ok(*settings),
+        CliAction::Print(_) => Err(Failure::Usage(format!("{command}: a setting of the nodes has no value"))),
     }
 }
 

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use raft_lab::session::endpoints::{PROBE_TIMEOUT, next_attempt_timeout};
-use raft_lab::session::no_answer::{NoAnswer, Why};
+use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::text::Word;
 use raft_lab::types::{Distrust, EntryId, MAX_CLUSTER_SIZE, MAX_NUMBER, NodeId};
@@ -168,8 +168,8 @@ fn poll_until(
         let target = address.clone();
         // The thread is detached, so a late reply does not delay the caller.
         let spawned = start_thread("status", move || _ = sender.send((node, connect_with_status(&target, timeout))));
-        let error =
-            spawned.map_or_else(|error| format!("not asked: {}", error.message()).into(), |_| Why::Silent.into());
+        let error = spawned
+            .map_or_else(|error| format!("not asked: {}", error.message()).into(), |_| NoAnswerKind::Silent.into());
         polled.push(PolledNode { node, address, status: Err(error), connection: None, finished_in_time: false });
     }
     drop(sender);
@@ -221,7 +221,7 @@ pub fn connect_with_status(address: &str, timeout: Duration) -> Result<(Connecti
 }
 
 /// Returns the id and error kind of each node that has not replied.
-pub fn node_failures(nodes: &[PolledNode]) -> impl Iterator<Item = (NodeId, Why)> {
+pub fn node_failures(nodes: &[PolledNode]) -> impl Iterator<Item = (NodeId, NoAnswerKind)> {
     nodes.iter().filter_map(|node| Some((node.node, node.status.as_ref().err()?.why)))
 }
 
@@ -277,7 +277,8 @@ pub fn discover_cluster(
     let deadline = Instant::now() + timeout;
     loop {
         let polled = poll_until(&guessed_cluster, DISCOVERY_TIMEOUT, |_, _| true);
-        let is_unresolved = |entry: &PolledNode| matches!(&entry.status, Err(error) if error.why == Why::NoSuchName);
+        let is_unresolved =
+            |entry: &PolledNode| matches!(&entry.status, Err(error) if error.why == NoAnswerKind::NoSuchName);
         if !is_container && polled.iter().all(is_unresolved) {
             return discover_local(FIRST_LOCAL_PORT, DISCOVERY_TIMEOUT.max(timeout / 10));
         }

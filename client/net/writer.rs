@@ -6,9 +6,9 @@ use std::fmt;
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::{Changes, CommittedChange, Outcome};
-use raft_lab::session::endpoints::Whom;
+use raft_lab::session::endpoints::Target;
 use raft_lab::session::exchange::Exchange;
-use raft_lab::session::question::Question;
+use raft_lab::session::question::IdempotentRequest;
 use raft_lab::text::{MAX_NUMBER, cut, number, plain, quote};
 use raft_lab::types::field::client_id;
 use raft_lab::types::{ClientId, EntryId, Index, LOG_KEY, Session};
@@ -74,7 +74,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    pub fn new(options: &Options, target: Whom) -> Writer {
+    pub fn new(options: &Options, target: Target) -> Writer {
         Writer {
             leader: ClusterConnection::new(options, target),
             changes: Changes::default(),
@@ -84,7 +84,7 @@ impl Writer {
     }
 
     /// Creates a writer for changes that do not depend on each other, so that losing one does not block the others.
-    pub fn for_independent_changes(options: &Options, target: Whom) -> Writer {
+    pub fn for_independent_changes(options: &Options, target: Target) -> Writer {
         Writer { changes: Changes::independent(), ..Writer::new(options, target) }
     }
 
@@ -99,7 +99,7 @@ impl Writer {
     pub fn resume(&mut self, token: ResumeToken) -> Result<(u64, u64), Failure> {
         // Send a sequence number that is far too high. The store rejects it, and its reply contains the expected one.
         let session = Some(Session { client: token.session, seq: MAX_NUMBER });
-        let mut request = Question::new(Change::Append("".into()).request(session), |answer| {
+        let mut request = IdempotentRequest::new(Change::Append("".into()).request(session), |answer| {
             matches!(answer, Answer::Error { code: ErrorCode::SessionGap { .. } | ErrorCode::SessionExpired, .. })
         });
         match self.leader.run(&mut request)?.end {
@@ -122,11 +122,11 @@ impl Writer {
 
     /// Creates a writer that sends to the leader, or only to node N if the arguments contain `--node N`.
     pub fn from_arguments(options: &Options, arguments: &Arguments) -> Result<Writer, Failure> {
-        Ok(Writer::new(options, options.selected_node(arguments)?.map_or(Whom::Leader, Whom::OneAsLeader)))
+        Ok(Writer::new(options, options.selected_node(arguments)?.map_or(Target::Leader, Target::OneAsLeader)))
     }
 
     /// Returns true if this writer has the given target and the timeout in `options`.
-    pub fn is_configured_for(&self, options: &Options, target: Whom) -> bool {
+    pub fn is_configured_for(&self, options: &Options, target: Target) -> bool {
         self.leader.route.whom == target && self.leader.options.timeout == options.timeout
     }
 

@@ -102,7 +102,7 @@ fn all_claims_in_built_in_stories_hold() {
         for text in [text.to_string(), text.replacen(lab_line, &without_pre_vote, 1)] {
             let run = play::story(&text);
             assert_eq!((&run.wrong, run.failed_claims()), (&None, Vec::new()), "{name}");
-            claims += run.lines.iter().filter(|line| matches!(line.said, Said::Claim { .. })).count();
+            claims += run.lines.iter().filter(|line| matches!(line.said, LineContent::Claim { .. })).count();
         }
     }
     assert!(claims > 200, "{claims}");

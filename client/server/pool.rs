@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use raft_lab::session::change::Change;
-use raft_lab::session::endpoints::Whom;
+use raft_lab::session::endpoints::Target;
 use raft_lab::text::unpoisoned;
 use raft_lab::types::EntryId;
 
@@ -47,7 +47,7 @@ impl<T> Pool<T> {
 impl WriterPool {
     /// Writes the change through an idle session, or a new one. Returns the id of its log entry, or `None` if the store
     /// no longer has that id. The `bool` in an error is true if the change may still be committed.
-    pub fn write(&self, options: &Options, target: Whom, change: Change) -> Result<Option<EntryId>, (Failure, bool)> {
+    pub fn write(&self, options: &Options, target: Target, change: Change) -> Result<Option<EntryId>, (Failure, bool)> {
         let idle = self.take(|writer| writer.is_configured_for(options, target));
         let mut writer = idle.unwrap_or_else(|| Writer::for_independent_changes(options, target));
         // A session is discarded after a failure, because its next write would have to wait for the failed one.

@@ -3,21 +3,21 @@
 
 use std::{io::Read, net::TcpStream, sync::Arc, time::Duration};
 
-use crate::disk::{DiskError, LogEnd, Made, Sealed, SnapshotFile, Stored, Wal};
-use crate::event::{StartSettings, mark::Life, mark::Mark, repeats::Complaints};
+use crate::disk::{DiskError, LogEnd, ReceivedSnapshot, SnapshotFile, SnapshotJob, Wal, WrittenSnapshot};
+use crate::event::{StartSettings, mark::Mark, mark::RunId, repeats::ErrorLimiter};
 use crate::http::{Head, HttpError};
 use crate::policy::{Flow, LogFiles, Window};
 use crate::raft::{Raft, log::Log, ready::Effect, ready::Ready, ready::Unsynced};
-use crate::requests::{Asked, Requests, Response};
+use crate::requests::{Requests, Response, Routing};
 use crate::settings::{Settings, cluster::Cluster};
 use crate::store::{LogStrings, Store};
 use crate::text::Tokens;
-use crate::trust::{DiskEntries, Readmission, Standing, Trust};
+use crate::trust::{DiskEntries, Readmission, SenderTrust, Trust};
 use crate::types::message::Message;
 use crate::types::{Command, Disk, DiskId, Entry, EntryId, Hello, Identity, Index, NodeId, Record, Term, Token};
 use crate::wire::{client::Request, lines::LineReader, slots::Slot, slots::Slots};
 
-impl Stored {
+impl ReceivedSnapshot {
     /// Returns the cluster id and the nodes' disk ids in the snapshot.
     #[doc(hidden)]
     pub fn identity(&self) -> &Identity {
@@ -50,7 +50,7 @@ macro_rules! renamed {
 renamed! {
     Cluster::no_member => not_a_member_error(&Self, node: NodeId) -> String;
     Command::words => display_text(&Self) -> String;
-    Complaints::say => report(&mut Self, now: Duration, key: &str, text: &str) -> Option<String>;
+    ErrorLimiter::say => report(&mut Self, now: Duration, key: &str, text: &str) -> Option<String>;
     Flow::broke => shrink_batch_limit(&mut Self);
     Flow::carried => grow_batch_limit(&mut Self);
     Flow::forget => clear_in_flight(&mut Self) -> bool;
@@ -71,7 +71,7 @@ renamed! {
     LogFiles::are_long => is_snapshot_due(&Self, bytes: u64, committed: u64, entries: u64, is_sending: bool) -> bool;
     LogStrings::place_of => position_of(&Self, index: Index) -> usize;
     LogStrings::since => iter_from(&Self, position: usize) -> impl Iterator<Item = &(EntryId, Arc<str>)>;
-    Mark::life => run_id(Self, line: &str) -> Life;
+    Mark::life => run_id(Self, line: &str) -> RunId;
     Message::shown_term => proven_log_term(&Self) -> Term;
     Raft::answers_are_for => last_trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
     Raft::heard => time_since_contact(&Self) -> Option<Duration>;
@@ -81,9 +81,9 @@ renamed! {
     Ready::begin => split_at_sync(Self) -> (Vec<(NodeId, Message)>, Unsynced);
     Request::is_read => is_linearizable_read(&Self) -> bool;
     Requests<C>::confirmed => take_confirmed_read(&mut Self, token: Token) -> Option<(Request, C)>;
-    Requests<C>::take => submit(&mut Self, request: Request, client: C, now: Duration) -> Asked<C>;
+    Requests<C>::take => submit(&mut Self, request: Request, client: C, now: Duration) -> Routing<C>;
     Requests<C>::timed_out => pop_timed_out(&mut Self, now: Duration) -> Option<Response<C>>;
-    Sealed::make => write_temp_file(Self) -> Result<Made, DiskError>;
+    SnapshotJob::make => write_temp_file(Self) -> Result<WrittenSnapshot, DiskError>;
     Settings::shown => summary(&Self) -> StartSettings;
     Slot::busy => mark_busy(&Self) -> bool;
     Slot::idle => mark_idle(&Self);
@@ -99,14 +99,14 @@ renamed! {
     Trust::answers_are_for => last_trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
     Trust::committed => identity_after_commit(&Self, first: Index, last: Index, log: &DiskEntries) -> Option<Identity>;
     Trust::forget => clear_distrust(&mut Self, peer: NodeId);
-    Trust::hear => check_sender(&mut Self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing;
+    Trust::hear => check_sender(&mut Self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> SenderTrust;
     Trust::met => trusted_disk_of(&Self, peer: NodeId) -> Option<DiskId>;
     Trust::names => disks_to_register(&Self, log: &DiskEntries) -> Option<Command>;
     Trust::readmission => decide_readmission(&Self, node: NodeId, is_leader: bool, log: &DiskEntries) -> Readmission;
     Trust::refused => on_refusal(&mut Self, by: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)>;
     Unsynced::synced => after_sync(Self) -> impl Iterator<Item = Effect>;
     Wal::note_committed => save_commit(&mut Self, end: LogEnd);
-    Wal::seal => rotate(&mut Self, opening: &[Record], store: Store) -> Result<Sealed, DiskError>;
+    Wal::seal => rotate(&mut Self, opening: &[Record], store: Store) -> Result<SnapshotJob, DiskError>;
 }
 
 #[cfg(feature = "client")]
@@ -117,7 +117,7 @@ mod tools {
     use crate::tools::play::{Claim, Direction, Entries, Finding, Line, Members, PlayedStory, Sought};
     use crate::tools::session::endpoints::{Endpoint, Endpoints, Probe, Probed};
     use crate::tools::session::{change::Change, changes::Changes, no_answer::NoAnswer, route::Route};
-    use crate::tools::verify::logs::{FilePlace, LiveJudge, LogReader, Logs};
+    use crate::tools::verify::logs::{FilePlace, LiveChecker, LogReader, Logs};
     use crate::tools::verify::{audit::Audit, property::Property};
     use crate::types::{Command, EntryId, NodeId};
 
@@ -134,7 +134,7 @@ mod tools {
         Entries::has => event_matches(&Self, event: &Event, query: &Sought) -> bool;
         Entries::seek => query_for(&Self, string: &str) -> Sought<'_>;
         Line<C>::wrong => error_message(&Self, why: &str) -> String;
-        LiveJudge::take => observe(&mut Self, text: &str, event: &Arc<Event>);
+        LiveChecker::take => observe(&mut Self, text: &str, event: &Arc<Event>);
         LogReader::event => add_event(&mut Self, text: &str, event: &Event);
         Logs::place => format_place(&Self, place: FilePlace) -> String;
         Members::apart => partition_links(Self, text: &str) -> Result<Vec<Direction>, String>;

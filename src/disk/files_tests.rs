@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use super::log_text::checksum_up_to;
 use super::tests::{TempDir, entry, read_trimmed, vote};
-use super::{DiskError, Opened, Published, Received, Receiver, Sealed, SnapshotFile, Stored, Wal};
+use super::{DiskError, Opened, Published, Received, ReceivedSnapshot, Receiver, SnapshotFile, SnapshotJob, Wal};
 use crate::store::Store;
 use crate::store::snapshot;
 use crate::test_util::{assert_linear_time, cpu_time};
@@ -70,7 +70,7 @@ impl History {
     }
 
     /// Rotates the log, with the entry at `index` as the new base. Returns the job that writes the snapshot.
-    pub(super) fn rotate(&self, wal: &mut Wal, index: u64) -> Result<Sealed, DiskError> {
+    pub(super) fn rotate(&self, wal: &mut Wal, index: u64) -> Result<SnapshotJob, DiskError> {
         wal.rotate(&self.opening_records(index), self.store(index))
     }
 
@@ -164,8 +164,8 @@ pub(super) fn chunks(meta: SnapshotMeta, text: &str, max_bytes: usize) -> Vec<St
     chunks
 }
 
-/// Passes a snapshot to `receiver` in small chunks, and returns the complete, verified file (`Stored`).
-pub(super) fn receive(receiver: &mut Receiver, (meta, text): (SnapshotMeta, String)) -> Stored {
+/// Passes a snapshot to `receiver` in small chunks, and returns the complete, verified file (`ReceivedSnapshot`).
+pub(super) fn receive(receiver: &mut Receiver, (meta, text): (SnapshotMeta, String)) -> ReceivedSnapshot {
     for chunk in chunks(meta, &text, 50) {
         match receiver.store(&chunk).unwrap() {
             Received::Through(received_bytes) => assert!(received_bytes < meta.bytes && received_bytes > chunk.offset),

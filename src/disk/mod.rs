@@ -18,9 +18,9 @@
 //! # Log compaction
 //!
 //! 1. The Raft loop rotates the WAL ([`Wal::rotate`]): it writes `wal.N+1` with its opening batch, then syncs the file
-//!    and the directory. The result is a snapshot job, a [`Sealed`].
-//! 2. Another thread runs the job ([`Sealed::write_temp_file`]). It writes a copy of the state machine, as of the new
-//!    base, to `snapshot.N+1.tmp`. It then syncs the file and reads it back.
+//!    and the directory. The result is a snapshot job, a [`SnapshotJob`].
+//! 2. Another thread runs the job ([`SnapshotJob::write_temp_file`]). It writes a copy of the state machine, as of the
+//!    new base, to `snapshot.N+1.tmp`. It then syncs the file and reads it back.
 //! 3. The loop renames the file to `snapshot.N+1` and syncs the directory ([`Wal::publish`]).
 //! 4. A background thread deletes the files with lower numbers.
 //!
@@ -92,5 +92,9 @@ pub use open::{Opened, open};
 pub(crate) use ownership::CheckError;
 pub use record::Owner;
 pub use recover::Recovered;
-pub use snapshots::{Made, Received, Receiver, Sealed, SnapshotFile, Stored};
+pub use snapshots::{Received, ReceivedSnapshot, Receiver, SnapshotFile, SnapshotJob, WrittenSnapshot};
 pub use wal::{Published, Wal};
+
+// The names in earlier releases.
+#[doc(hidden)]
+pub use self::{ReceivedSnapshot as Stored, SnapshotJob as Sealed, WrittenSnapshot as Made};

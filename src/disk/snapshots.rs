@@ -1,7 +1,7 @@
 //! Snapshot files: writing a local snapshot, receiving one from the leader, and reading one in chunks for a follower.
 //!
-//! - Local: [`Sealed`] is the job that writes a snapshot, and [`Made`] is the finished file.
-//! - From the leader: [`Receiver`] writes the chunks, and [`Stored`] is the finished file.
+//! - Local: [`SnapshotJob`] is the job that writes a snapshot, and [`WrittenSnapshot`] is the finished file.
+//! - From the leader: [`Receiver`] writes the chunks, and [`ReceivedSnapshot`] is the finished file.
 //!
 //! Both kinds have a temporary name until the Raft loop makes them the current [`SnapshotFile`].
 
@@ -162,7 +162,7 @@ impl TempSnapshot {
 /// A job that writes a snapshot outside the Raft loop. [`Wal::rotate`](super::Wal::rotate) creates it when it closes
 /// ("seals") a log file. The snapshot will replace that file and all earlier ones.
 #[derive(Debug)]
-pub struct Sealed {
+pub struct SnapshotJob {
     pub(super) dir: DataDir,
     /// The `N` of the future `snapshot.N`.
     pub(super) number: u64,
@@ -175,26 +175,26 @@ pub struct Sealed {
 
 /// A locally written snapshot, ready for [`Wal::publish`](super::Wal::publish). Dropping it removes its file.
 #[derive(Debug)]
-pub struct Made {
+pub struct WrittenSnapshot {
     pub(super) number: u64,
     pub(super) snapshot: TempSnapshot,
 }
 
-impl Made {
+impl WrittenSnapshot {
     pub fn meta(&self) -> SnapshotMeta {
         self.snapshot.meta
     }
 }
 
-impl Sealed {
+impl SnapshotJob {
     /// Writes the snapshot to `snapshot.N.tmp` and syncs it. Then reads it back to verify it, because the log files
     /// that it replaces will be deleted. This is slow for a large snapshot.
     ///
     /// # Errors
     /// Fails if the file cannot be written, synced or verified. If the disk is full, the node can continue with a
     /// longer log. After any other error it must exit.
-    pub fn write_temp_file(self) -> Result<Made, DiskError> {
-        let Sealed { dir, number, base, store } = self;
+    pub fn write_temp_file(self) -> Result<WrittenSnapshot, DiskError> {
+        let SnapshotJob { dir, number, base, store } = self;
         let (temp, mut file) = TempFile::create(&dir, &format!("{}.tmp", snapshot_name(number)))?;
         let path = &temp.path;
         let mut out = BufWriter::new(&mut file);
@@ -205,7 +205,7 @@ impl Sealed {
             let reason = "the content read back differs from what was written";
             return Err(DiskError::corrupt_snapshot(path, reason));
         }
-        Ok(Made { number, snapshot: TempSnapshot { meta, file, temp } })
+        Ok(WrittenSnapshot { number, snapshot: TempSnapshot { meta, file, temp } })
     }
 }
 
@@ -257,7 +257,7 @@ pub enum Received {
     /// The snapshot is still incomplete. Holds the number of bytes stored so far.
     Through(u64),
     /// The snapshot is complete and verified.
-    Whole(Box<Stored>),
+    Whole(Box<ReceivedSnapshot>),
     /// The transfer was aborted and its file removed, because the chunk was out of order, the disk is full or
     /// inaccessible, or the snapshot is invalid or does not match its metadata. Holds the reason.
     Broken(String),
@@ -266,12 +266,12 @@ pub enum Received {
 /// A complete, synced and verified snapshot from the leader, ready for [`Wal::install`](super::Wal::install). Dropping
 /// it removes its file.
 #[derive(Debug)]
-pub struct Stored {
+pub struct ReceivedSnapshot {
     pub(super) snapshot: TempSnapshot,
     pub(super) store: Store,
 }
 
-impl Stored {
+impl ReceivedSnapshot {
     pub fn meta(&self) -> SnapshotMeta {
         self.snapshot.meta
     }
@@ -363,7 +363,7 @@ impl Transfer {
             let summary = format!("it ends at {} and has {} bytes, crc={:08x}", actual.last, actual.bytes, actual.crc);
             return Ok(Received::Broken(format!("{summary}, which differs from what the leader announced")));
         }
-        Ok(Received::Whole(Box::new(Stored { snapshot: TempSnapshot { meta, file, temp }, store })))
+        Ok(Received::Whole(Box::new(ReceivedSnapshot { snapshot: TempSnapshot { meta, file, temp }, store })))
     }
 }
 

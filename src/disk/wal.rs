@@ -9,7 +9,7 @@
 //!
 //! 1. [`Wal::rotate`] starts a new file. Its *opening* batch names the *base*, the last entry that the snapshot will
 //!    cover, and repeats the term, the vote and all later entries.
-//! 2. The caller runs the job that `rotate` returns ([`Sealed`]) on another thread. It writes the snapshot.
+//! 2. The caller runs the job that `rotate` returns ([`SnapshotJob`]) on another thread. It writes the snapshot.
 //! 3. [`Wal::publish`] gives the snapshot its final name, and deletes the files that it replaces.
 
 use std::fs::File;
@@ -25,7 +25,7 @@ use super::error::{DiskError, IoContext, is_out_of_space};
 use super::log_text::{self, LogEnd, OPENING_BATCH, wal_name};
 use super::ownership::CheckError;
 use super::record::Owner;
-use super::snapshots::{Made, Receiver, Sealed, SnapshotFile, Stored, TempSnapshot};
+use super::snapshots::{ReceivedSnapshot, Receiver, SnapshotFile, SnapshotJob, TempSnapshot, WrittenSnapshot};
 use crate::files::retry;
 use crate::store::Store;
 use crate::types::Record;
@@ -43,7 +43,7 @@ pub enum Published {
     InPlace(Arc<SnapshotFile>),
     /// A newer snapshot was installed in the meantime. The caller must drop this one, which deletes its file and can be
     /// slow.
-    Outdated(Made),
+    Outdated(WrittenSnapshot),
 }
 
 /// The write-ahead log of a running node. Holds the lock on the data directory until it is dropped.
@@ -175,8 +175,9 @@ impl Wal {
     /// Seals the active file, and starts a new one with the records in `opening` (see
     /// [`crate::raft::Raft::opening_records`]). The new file is durable when this returns.
     ///
-    /// `store` is the state machine as of the base of `opening`. The returned [`Sealed`] is a job that writes it as a
-    /// snapshot, and can run on another thread. No file is deleted until that snapshot is passed to [`Wal::publish`].
+    /// `store` is the state machine as of the base of `opening`. The returned [`SnapshotJob`] is a job that writes it
+    /// as a snapshot, and can run on another thread. No file is deleted until that snapshot is passed to
+    /// [`Wal::publish`].
     ///
     /// After a restart the node may have applied fewer entries than before, so the new base can be lower than the old
     /// one.
@@ -184,9 +185,9 @@ impl Wal {
     /// # Errors
     /// Fails if the new file cannot be created, written or synced, or if an earlier operation has failed. The node must
     /// then exit.
-    pub fn rotate(&mut self, opening: &[Record], store: Store) -> Result<Sealed, DiskError> {
+    pub fn rotate(&mut self, opening: &[Record], store: Store) -> Result<SnapshotJob, DiskError> {
         self.guarded(|wal| wal.start_next_file(opening))?;
-        Ok(Sealed { dir: self.dir.clone(), number: self.active.number, base: base_of(opening), store })
+        Ok(SnapshotJob { dir: self.dir.clone(), number: self.active.number, base: base_of(opening), store })
     }
 
     /// Makes `made`, a snapshot that this node has written, the current one, unless it is outdated. The files that it
@@ -194,7 +195,7 @@ impl Wal {
     ///
     /// # Errors
     /// Fails if the rename or the directory sync fails, or if an earlier operation has failed. The node must then exit.
-    pub fn publish(&mut self, made: Made) -> Result<Published, DiskError> {
+    pub fn publish(&mut self, made: WrittenSnapshot) -> Result<Published, DiskError> {
         self.guarded(|wal| match &wal.snapshot {
             Some(file) if file.number >= made.number => Ok(Published::Outdated(made)),
             _ => wal.activate_snapshot(made.snapshot, made.number).map(Published::InPlace),
@@ -207,7 +208,11 @@ impl Wal {
     ///
     /// # Errors
     /// Fails on any I/O error, or if an earlier operation has failed. The node must then exit.
-    pub fn install(&mut self, records: &[Record], stored: Stored) -> Result<(Arc<SnapshotFile>, Store), DiskError> {
+    pub fn install(
+        &mut self,
+        records: &[Record],
+        stored: ReceivedSnapshot,
+    ) -> Result<(Arc<SnapshotFile>, Store), DiskError> {
         let meta = stored.meta();
         assert_eq!(
             base_of(records),

@@ -1,9 +1,9 @@
 //! Formats and parses log lines: `TIME NODE TERM ROLE TOPIC text`. The parser is strict, and accepts only lines that
 //! the formatter can produce.
 //!
-//! The *topic* is the event type, such as VOTE. A [`Fact`] is the payload of a line, and determines its topic and its
-//! text. The `facts!` table defines both, in the template syntax that template.rs describes. See [`Fact`] for the
-//! meaning of the fields, such as `why` (the reason) and `sum` (a checksum). A *disk* is a node's data directory.
+//! The *topic* is the event type, such as VOTE. A [`EventKind`] is the payload of a line, and determines its topic and
+//! its text. The `facts!` table defines both, in the template syntax that template.rs describes. See [`EventKind`] for
+//! the meaning of the fields, such as `why` (the reason) and `sum` (a checksum). A *disk* is a node's data directory.
 
 use std::fmt::{self, Write};
 use std::str::FromStr;
@@ -11,7 +11,7 @@ use std::str::FromStr;
 use super::template::{
     TemplateField, consume_literal, consume_one_of, consume_value, parse_template, template_fields, write_template,
 };
-use crate::event::{Event, Fact, PeerState, Reason, Source};
+use crate::event::{Event, EventKind, PeerState, Reason, Source};
 use crate::text::{Strings, TextError, TimeOfDay, hex, shorten};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
@@ -29,24 +29,24 @@ struct Columns {
     role: Role,
 }
 
-/// Generates the formatter and the parser from a table. Each row has a topic, a variant of [`Fact`], and the template
-/// of its text. START has no row, because it has optional parts.
+/// Generates the formatter and the parser from a table. Each row has a topic, a variant of [`EventKind`], and the
+/// template of its text. START has no row, because it has optional parts.
 macro_rules! facts {
     ($($topic:literal $fact:ident $fields:tt = [$($element:tt)+];)+) => {
-        impl Fact {
+        impl EventKind {
             /// Returns the event type, as printed in the TOPIC column.
             pub fn topic(&self) -> &'static str {
                 #[allow(unreachable_patterns, reason = "some facts have several texts")]
                 match self {
-                    Fact::Start { .. } => "START",
-                    $(Fact::$fact { .. } => $topic,)+
+                    EventKind::Start { .. } => "START",
+                    $(EventKind::$fact { .. } => $topic,)+
                 }
             }
 
             fn write_to(&self, columns: Columns, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
-                    Fact::Start { .. } => self.write_start(columns, f)?,
-                    $(Fact::$fact $fields => {
+                    EventKind::Start { .. } => self.write_start(columns, f)?,
+                    $(EventKind::$fact $fields => {
                         write_template!(f columns: $($element)+);
                     })+
                 }
@@ -54,16 +54,16 @@ macro_rules! facts {
             }
 
             /// Parses a fact, using the first row that matches. Also returns the row number, where START is row 0.
-            fn parse(topic: &str, text: &str, columns: Columns) -> Option<(usize, Fact)> {
+            fn parse(topic: &str, text: &str, columns: Columns) -> Option<(usize, EventKind)> {
                 if topic == "START" {
-                    return Some((0, Fact::parse_start(columns, &mut &*text)?));
+                    return Some((0, EventKind::parse_start(columns, &mut &*text)?));
                 }
                 let row = 0;
                 $(
                     let row = row + 1;
                     let parse_row = |text: &mut &str| {
                         parse_template!(text columns: $($element)+);
-                        text.is_empty().then_some(Fact::$fact $fields)
+                        text.is_empty().then_some(EventKind::$fact $fields)
                     };
                     if topic == $topic && let Some(fact) = parse_row(&mut &*text) {
                         return Some((row, fact));
@@ -187,10 +187,10 @@ impl TemplateField for (Reason, Option<DiskId>) {
     }
 }
 
-impl Fact {
+impl EventKind {
     /// Formats the text of START: the settings, then the contents of the data directory. Absent parts are omitted.
     fn write_start(&self, columns: Columns, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Fact::Start { size, settings, new_disk, snapshot, last, sum, disk } = self else { return Ok(()) };
+        let EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk } = self else { return Ok(()) };
         write_template!(f columns: [node] " of " size ", ");
         settings.to_string().write_to(f)?;
         match disk {
@@ -208,7 +208,7 @@ impl Fact {
         disk.filter(|_| !new_disk).map_or(Ok(()), |disk| write!(f, ", disk {disk}"))
     }
 
-    fn parse_start(columns: Columns, text: &mut &str) -> Option<Fact> {
+    fn parse_start(columns: Columns, text: &mut &str) -> Option<EventKind> {
         parse_template!(text columns: [node] " of " size ", ");
         let (mut new_disk, mut disk) = (false, None);
         let (mut snapshot, mut last) = (EntryId::ZERO, EntryId::ZERO);
@@ -233,13 +233,13 @@ impl Fact {
         }
         let settings = String::parse_from(text)?.into();
         let is_valid = (1..=MAX_CLUSTER_SIZE).contains(&size) && snapshot <= last;
-        is_valid.then_some(Fact::Start { size, settings, new_disk, snapshot, last, sum, disk })
+        is_valid.then_some(EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk })
     }
 
     /// Returns `false` for a truncated SNAPSHOT line. A complete `made …` or `installed …` line parses as its own
     /// variant. If such a line was parsed as free text instead, part of it must be missing.
     fn is_complete(&self) -> bool {
-        !matches!(self, Fact::Snapshot { text } if text.starts_with("made ") || text.starts_with("installed "))
+        !matches!(self, EventKind::Snapshot { text } if text.starts_with("made ") || text.starts_with("installed "))
     }
 }
 
@@ -320,7 +320,8 @@ fn parse_event(mut line: &str) -> Option<Event> {
     let role = consume_column(&mut line, ROLE_WIDTH)?;
     let role = Role::ALL.into_iter().find(|candidate| candidate.column() == role)?;
     let topic = consume_column(&mut line, TOPIC_WIDTH)?;
-    let (_, fact) = Fact::parse(topic, line, Columns { node, term, role }).filter(|(_, fact)| fact.is_complete())?;
+    let (_, fact) =
+        EventKind::parse(topic, line, Columns { node, term, role }).filter(|(_, fact)| fact.is_complete())?;
     Some(Event { at: time.0, node, term, role, fact })
 }
 

@@ -1,6 +1,6 @@
 //! Tests for formatting and parsing log lines.
 //!
-//! A `Fact` is the payload of a log line, and its `topic` is the event type, such as VOTE. A `Span` is a range of
+//! A `EventKind` is the payload of a log line, and its `topic` is the event type, such as VOTE. A `Span` is a range of
 //! entries as a line shows it.
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -83,7 +83,7 @@ fn lines_round_trip_and_are_canonical() {
     assert_round_trip(&other_lines, reencode);
     assert_canonical(&lines, reencode);
     let line = "00:00:00.000 node_2 t3  FOLLOWER  ERROR      two\\nlines";
-    assert_eq!(line.parse::<Event>().map(|event| event.fact), Ok(Fact::Error { text: "two\nlines".to_string() }));
+    assert_eq!(line.parse::<Event>().map(|event| event.fact), Ok(EventKind::Error { text: "two\nlines".to_string() }));
     // These lines look plausible, but a correct node never prints them.
     let prefix = "12:00:12.003 node_1 t1  LEADER    ";
     for bad in [
@@ -112,7 +112,7 @@ fn every_table_row_is_reachable() {
     let row_of = |line: &str| {
         let event: Event = line.parse().unwrap();
         let Event { node, term, role, ref fact, .. } = event;
-        Fact::parse(fact.topic(), &event.text().to_string(), Columns { node, term, role }).unwrap().0
+        EventKind::parse(fact.topic(), &event.text().to_string(), Columns { node, term, role }).unwrap().0
     };
     let reached: BTreeSet<usize> = SAMPLE.lines().skip(1).map(row_of).collect();
     let unreached: Vec<_> =
@@ -150,13 +150,13 @@ fn events_with_random_strings_round_trip() {
     let event_with = |fact| Event { at: Duration::ZERO, node: NodeId(1), term: 1, role: Role::Leader, fact };
     let mut random = Random::from_seed(21);
     for _ in 0..case_count(2_000) {
-        let error = event_with(Fact::Error { text: random_text(&mut random) });
+        let error = event_with(EventKind::Error { text: random_text(&mut random) });
         assert_eq!(error.to_string().parse(), Ok(error));
         let entry = |index| Entry { id: EntryId::new(index, 1), command: random_command(&mut random) };
         let entries = [5, 6].map(entry);
         for last in &entries {
             let span = Span::of(&entries[0], last, 7);
-            for fact in [Fact::Commit { span: span.clone() }, Fact::Append { span, source: Source::Client }] {
+            for fact in [EventKind::Commit { span: span.clone() }, EventKind::Append { span, source: Source::Client }] {
                 let event = event_with(fact);
                 assert_eq!(event.to_string().parse(), Ok(event));
             }
@@ -183,7 +183,7 @@ fn long_strings_show_a_prefix_and_a_checksum() {
 
 #[test]
 fn times_are_shown_modulo_a_day() {
-    let (at, fact) = (Duration::from_millis(25 * 3_600_000 + 61_001), Fact::Fault { text: "heal".to_owned() });
+    let (at, fact) = (Duration::from_millis(25 * 3_600_000 + 61_001), EventKind::Fault { text: "heal".to_owned() });
     let event = Event { at, node: NodeId(1), term: 1, role: Role::Leader, fact };
     assert_eq!(event.to_string(), "01:01:01.001 node_1 t1  LEADER    FAULT      heal");
 }

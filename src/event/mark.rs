@@ -9,7 +9,7 @@
 //!
 //! The letters of the first line (START) encode only its own checksum. To verify a line, subtract its checksum from its
 //! letters. For an intact line, this leaves the checksum of the START line, which serves as the id of the process
-//! ([`Life`]).
+//! ([`RunId`]).
 //!
 //! Whitespace is normalized outside of quoted strings, because web pages and email may collapse it.
 
@@ -27,7 +27,7 @@ const MODULUS: u32 = (ALPHABET.len() as u32).pow(LETTER_COUNT);
 
 /// The id of one run of a node process, from startup to exit. It is the checksum of that run's START line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Life(u32);
+pub struct RunId(u32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
@@ -41,7 +41,7 @@ pub struct Mark {
 #[derive(Debug, Default)]
 pub struct Marker {
     /// The id of this run. It is zero until the first line is marked.
-    run_id: Life,
+    run_id: RunId,
     line_count: u64,
 }
 
@@ -52,7 +52,7 @@ impl Marker {
         let line_checksum = checksum(self.line_count, line);
         let letters = (line_checksum + self.run_id.0) % MODULUS;
         if self.line_count == 1 {
-            self.run_id = Life(line_checksum);
+            self.run_id = RunId(line_checksum);
         }
         Mark { number: self.line_count, letters }
     }
@@ -90,11 +90,11 @@ impl Mark {
     }
 
     /// Returns the id of the run that printed the line. The result is meaningful only if the line is intact.
-    pub fn run_id(self, line: &str) -> Life {
+    pub fn run_id(self, line: &str) -> RunId {
         let line_checksum = checksum(self.number, line);
         match (self.letters + MODULUS - line_checksum) % MODULUS {
-            0 if self.number == 1 => Life(line_checksum),
-            start_checksum => Life(start_checksum),
+            0 if self.number == 1 => RunId(line_checksum),
+            start_checksum => RunId(start_checksum),
         }
     }
 
@@ -154,6 +154,10 @@ fn split_at_string(text: &str) -> (&str, &str, &str) {
         None => (text, "", ""),
     }
 }
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use RunId as Life;
 
 #[cfg(test)]
 mod tests {

@@ -43,7 +43,7 @@ pub struct Event {
     pub term: Term,
     pub role: Role,
     /// The event's type and details.
-    pub fact: Fact,
+    pub fact: EventKind,
 }
 
 /// The origin of appended entries.
@@ -74,7 +74,7 @@ str_enum! {
 /// - `why`: the reason for the event
 /// - `span`: a range of consecutive entries, with the text of the first and the last
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fact {
+pub enum EventKind {
     /// START `node_1 of 3, election timeout 6-10 s, heartbeat every 2 s`, followed by these optional parts:
     ///
     /// - `, new disk 9f3a01c2d4e5f607`: the disk was just created
@@ -142,9 +142,13 @@ pub enum Fact {
     Error { text: String },
 }
 
-impl Fact {
+impl EventKind {
     /// Returns whether this is a heartbeat. Heartbeats are frequent and carry little information.
     pub fn is_heartbeat(&self) -> bool {
-        matches!(self, Fact::HeartbeatSent { .. } | Fact::HeartbeatReceived { .. })
+        matches!(self, EventKind::HeartbeatSent { .. } | EventKind::HeartbeatReceived { .. })
     }
 }
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use EventKind as Fact;

@@ -1,7 +1,7 @@
 //! Merges the log lines of several processes by time, keeping each cause before its effects. For example, a vote is
 //! granted before it is received, even if the clocks of the two nodes disagree.
 //!
-//! Each line is an [`Event`], and a [`Fact`] is its payload. [`shows`] returns the cause that a line reports, and
+//! Each line is an [`Event`], and a [`EventKind`] is its payload. [`shows`] returns the cause that a line reports, and
 //! [`needs`] returns the causes that must precede it. A *stream* is the sequence of one node's lines.
 
 use std::cmp::Reverse;
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::event::{Event, Fact, Reason, Source, Span};
+use crate::event::{Event, EventKind, Reason, Source, Span};
 use crate::types::{EntryId, Index, NodeId, Role, Term};
 
 pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -55,27 +55,27 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
     let mut entries = None;
     let mut set_entries = |first: Index, last: Index| entries = Some(first..=last);
     let cause = match &event.fact {
-        Fact::State { .. } if event.role == Role::PreCandidate => Cause::Asks(node, next_term),
-        Fact::AskedAgain { .. } => Cause::Asks(node, next_term),
-        Fact::State { .. } if event.role == Role::Leader => Cause::Leads(node, term),
-        Fact::VotedForItself { .. } | Fact::Term { .. } => Cause::IsAt(node, term),
-        Fact::Granted { pre, to, term } => Cause::Granted { pre: *pre, by: node, to: *to, term: *term },
-        Fact::Denied { to, .. } => Cause::Denied { by: node, to: *to },
-        Fact::Received { pre, .. } => Cause::Elects(node, if *pre { next_term } else { term }, *pre),
-        Fact::HeartbeatSent { .. } => Cause::Beat(node),
-        Fact::Append { span, .. } => {
+        EventKind::State { .. } if event.role == Role::PreCandidate => Cause::Asks(node, next_term),
+        EventKind::AskedAgain { .. } => Cause::Asks(node, next_term),
+        EventKind::State { .. } if event.role == Role::Leader => Cause::Leads(node, term),
+        EventKind::VotedForItself { .. } | EventKind::Term { .. } => Cause::IsAt(node, term),
+        EventKind::Granted { pre, to, term } => Cause::Granted { pre: *pre, by: node, to: *to, term: *term },
+        EventKind::Denied { to, .. } => Cause::Denied { by: node, to: *to },
+        EventKind::Received { pre, .. } => Cause::Elects(node, if *pre { next_term } else { term }, *pre),
+        EventKind::HeartbeatSent { .. } => Cause::Beat(node),
+        EventKind::Append { span, .. } => {
             set_entries(span.first.index, span.last.index);
             Cause::Has(node, span.last.term)
         }
-        Fact::Installed { last, .. } => {
+        EventKind::Installed { last, .. } => {
             set_entries(0, last.index);
             Cause::Has(node, last.term)
         }
-        Fact::Replicated { first, last, .. } => {
+        EventKind::Replicated { first, last, .. } => {
             set_entries(first.index, last.index);
             Cause::Copied(node, last.term)
         }
-        Fact::Commit { span } if event.role == Role::Leader => {
+        EventKind::Commit { span } if event.role == Role::Leader => {
             set_entries(span.first.index, span.last.index);
             Cause::Commits(term)
         }
@@ -90,7 +90,7 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
     let to_ref = |cause| CauseRef { cause, entries: None };
     let for_entry = |cause, last: &EntryId| CauseRef { cause, entries: Some(last.index..=last.index) };
     match &event.fact {
-        Fact::State { why, .. } | Fact::Term { why, .. } | Fact::Truncate { why, .. } => {
+        EventKind::State { why, .. } | EventKind::Term { why, .. } | EventKind::Truncate { why, .. } => {
             vec![to_ref(match why {
                 Reason::IsAt { node, term, .. } => Cause::IsAt(*node, *term),
                 Reason::Leads { leader, term } => Cause::Leads(*leader, *term),
@@ -100,25 +100,27 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
                 _ => return Vec::new(),
             })]
         }
-        Fact::Granted { pre: true, to, term } => vec![to_ref(Cause::Asks(*to, *term))],
-        Fact::Granted { to, .. } | Fact::Denied { pre: false, to, .. } => vec![to_ref(Cause::IsAt(*to, term))],
-        Fact::Received { pre, from, .. } => {
+        EventKind::Granted { pre: true, to, term } => vec![to_ref(Cause::Asks(*to, *term))],
+        EventKind::Granted { to, .. } | EventKind::Denied { pre: false, to, .. } => {
+            vec![to_ref(Cause::IsAt(*to, term))]
+        }
+        EventKind::Received { pre, from, .. } => {
             let term = term.saturating_add(u64::from(*pre));
             vec![to_ref(Cause::Granted { pre: *pre, by: *from, to: node, term })]
         }
-        Fact::Refused { by, .. } => vec![to_ref(Cause::Denied { by: *by, to: node })],
-        Fact::HeartbeatReceived { from } => {
+        EventKind::Refused { by, .. } => vec![to_ref(Cause::Denied { by: *by, to: node })],
+        EventKind::HeartbeatReceived { from } => {
             vec![to_ref(Cause::Leads(*from, term)), to_ref(Cause::Beat(*from))]
         }
-        Fact::Append { span: Span { last, .. }, source: Source::Leader(leader) } => {
+        EventKind::Append { span: Span { last, .. }, source: Source::Leader(leader) } => {
             vec![to_ref(Cause::Leads(*leader, term)), for_entry(Cause::Has(*leader, last.term), last)]
         }
-        Fact::Installed { from, .. } => vec![to_ref(Cause::Leads(*from, term))],
-        Fact::Replicated { last, on, .. } => vec![for_entry(Cause::Has(*on, last.term), last)],
-        Fact::Commit { span: Span { last, .. } } if event.role == Role::Leader => {
+        EventKind::Installed { from, .. } => vec![to_ref(Cause::Leads(*from, term))],
+        EventKind::Replicated { last, on, .. } => vec![for_entry(Cause::Has(*on, last.term), last)],
+        EventKind::Commit { span: Span { last, .. } } if event.role == Role::Leader => {
             vec![for_entry(Cause::Has(node, last.term), last), for_entry(Cause::Copied(node, last.term), last)]
         }
-        Fact::Commit { span } => vec![for_entry(Cause::Commits(term), &span.last)],
+        EventKind::Commit { span } => vec![for_entry(Cause::Commits(term), &span.last)],
         _ => Vec::new(),
     }
 }
@@ -255,7 +257,7 @@ fn build_streams<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
         let (mut latest, mut correction) = (at, at);
         let time = |event: &&Event| {
             // Add whole days, so that the time keeps growing after midnight.
-            at = on_its_day(event.at, at, matches!(event.fact, Fact::Start { .. }));
+            at = on_its_day(event.at, at, matches!(event.fact, EventKind::Start { .. }));
             // If the clock was set back, shift the following times so that they never decrease.
             latest = latest.max(at + correction);
             correction = latest - at;

@@ -1,13 +1,13 @@
 //! Terminal colours for log output. Important lines are bright, and heartbeats are dim.
 //!
-//! A [`Fact`] is the payload of a log line, and a [`Mark`] is the checksum tag at its end.
+//! A [`EventKind`] is the payload of a log line, and a [`Mark`] is the checksum tag at its end.
 
 use std::env;
 use std::fmt::Write;
 use std::io::IsTerminal;
 
 use crate::event::mark::Mark;
-use crate::event::{Event, Fact};
+use crate::event::{Event, EventKind};
 use crate::types::Role;
 
 /// Resets all colours and styles.
@@ -37,12 +37,12 @@ pub fn of_role(role: Role) -> &'static str {
 }
 
 /// Returns the colour code for lines with this payload, or `None` for the default style.
-pub fn of_fact(fact: &Fact) -> Option<&'static str> {
+pub fn of_fact(fact: &EventKind) -> Option<&'static str> {
     match fact {
-        Fact::Error { .. } => Some("\x1b[1;31m"),
-        Fact::State { .. } => Some("\x1b[1m"),
+        EventKind::Error { .. } => Some("\x1b[1;31m"),
+        EventKind::State { .. } => Some("\x1b[1m"),
         fact if fact.is_heartbeat() => Some(DIM),
-        Fact::Truncate { .. } | Fact::Fault { .. } => Some("\x1b[31m"),
+        EventKind::Truncate { .. } | EventKind::Fault { .. } => Some("\x1b[31m"),
         _ => None,
     }
 }

@@ -43,11 +43,11 @@ impl ErrorState {
 
 /// A rate limiter for error messages. The caller gives each error a key, and errors with the same key count as repeats.
 #[derive(Clone, Debug, Default)]
-pub struct Complaints {
+pub struct ErrorLimiter {
     tracked: BTreeMap<String, ErrorState>,
 }
 
-impl Complaints {
+impl ErrorLimiter {
     /// Records an occurrence of the error `key`. Returns the message to log, or `None` if it is suppressed.
     pub fn report(&mut self, now: Duration, key: &str, text: &str) -> Option<String> {
         if self.tracked.len() >= MAX_TRACKED_ERRORS && !self.tracked.contains_key(key) {
@@ -77,6 +77,10 @@ impl Complaints {
     }
 }
 
+// The name in earlier releases.
+#[doc(hidden)]
+pub use ErrorLimiter as Complaints;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -99,7 +103,7 @@ mod tests {
 
     #[test]
     fn errors_are_limited_separately_and_old_ones_are_evicted() {
-        let mut complaints = Complaints::default();
+        let mut complaints = ErrorLimiter::default();
         let mut report = |seconds, key: &str| complaints.report(Duration::from_secs(seconds), key, "x");
         assert_eq!(report(0, "a").as_deref(), Some("x"));
         assert_eq!(report(9, "a"), None);
@@ -114,7 +118,7 @@ mod tests {
 
     #[test]
     fn suppressed_errors_are_reported_later() {
-        let mut complaints = Complaints::default();
+        let mut complaints = ErrorLimiter::default();
         for (seconds, text, logged) in [(0, "x 1", true), (1, "x 2", false), (2, "x 3", false)] {
             assert_eq!(complaints.report(Duration::from_secs(seconds), "x", text).is_some(), logged);
         }

@@ -3,7 +3,7 @@
 //! The log's *base* is the last entry that the snapshot covers.
 
 use super::state::{Raft, State};
-use crate::event::Fact;
+use crate::event::EventKind;
 use crate::policy::LogFiles;
 use crate::types::{Identity, Index, Record, SnapshotMeta};
 
@@ -59,6 +59,6 @@ impl Raft {
             leader.progress.values_mut().for_each(|progress| progress.on_compaction(meta.last.index));
         }
         let SnapshotMeta { last, sum: checksum, bytes, .. } = meta;
-        self.report(Fact::Compacted { last, sum: checksum, bytes, entries: last.index - old_base });
+        self.report(EventKind::Compacted { last, sum: checksum, bytes, entries: last.index - old_base });
     }
 }

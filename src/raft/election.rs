@@ -4,12 +4,12 @@
 //! its conditions (`self.config.rules`) are in `rules.rs`. "Extension" marks what is not in the paper.
 //!
 //! Nothing here does I/O. `send` queues a message, which leaves only after the new state is on disk. The `report…`
-//! methods queue a line of output: a `Fact` is the event to print, and a `Reason` is its explanation.
+//! methods queue a line of output: a `EventKind` is the event to print, and a `Reason` is its explanation.
 
 use super::leader::Leader;
 use super::ready::HeartbeatTimer;
 use super::state::{Raft, State, Tally};
-use crate::event::{Fact, Reason, Source};
+use crate::event::{EventKind, Reason, Source};
 use crate::types::message::{Body, Message};
 use crate::types::{Command, DiskId, EntryId, MAX_NUMBER, NodeId, Role, Term};
 
@@ -33,10 +33,10 @@ impl Raft {
         };
         let granted = vote.is_ok();
         if let Err(why) = vote {
-            self.report(Fact::Denied { pre: false, to: candidate, why });
+            self.report(EventKind::Denied { pre: false, to: candidate, why });
         } else if self.voted_for().is_none() {
             self.set_term_and_vote(term, Some(candidate));
-            self.report(Fact::Granted { pre: false, to: candidate, term });
+            self.report(EventKind::Granted { pre: false, to: candidate, term });
             self.reset_election_timer();
         }
         self.send(candidate, Body::RequestVoteReply { granted });
@@ -63,7 +63,7 @@ impl Raft {
             self.report_appended();
             self.set_term_and_vote(message.term, None);
             self.become_follower(None, why.clone());
-            self.report(Fact::Term { from: old_term, why });
+            self.report(EventKind::Term { from: old_term, why });
         }
         // Step 1 of both RPCs: "Reply false if term < currentTerm." A stale leader gets the message `TermIsOver`, and a
         // stale reply is dropped.
@@ -115,7 +115,7 @@ impl Raft {
         // "Increment currentTerm." "Vote for self."
         self.set_term_and_vote(term + 1, Some(self.config.id));
         self.change_role(State::Candidate(Tally::new(self.config.id, self.now)), why);
-        self.report(Fact::VotedForItself { votes: 1, size: self.config.size });
+        self.report(EventKind::VotedForItself { votes: 1, size: self.config.size });
         // "Reset election timer."
         self.reset_election_timer();
         // "Send RequestVote RPCs to all other servers." `voter` is the receiver's disk id, if it was readmitted.

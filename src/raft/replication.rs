@@ -4,12 +4,12 @@
 //! `state.rs`, and its conditions (`self.config.rules`) in `rules.rs`. "Extension" marks what is not in the paper.
 //!
 //! Nothing here does I/O. `send` queues a message, which leaves only after the new state is on disk. The `report…`
-//! methods queue a line of output: a `Fact` is the event to print, and a `Reason` is its explanation.
+//! methods queue a line of output: a `EventKind` is the event to print, and a `Reason` is its explanation.
 
 use super::progress::SendOptions;
 use super::ready::{AppendEntries, Committed, Refusal};
 use super::state::{Raft, State};
-use crate::event::{Fact, Source};
+use crate::event::{EventKind, Source};
 use crate::types::message::{Body, Conflict, Message};
 use crate::types::{Command, Entry, EntryId, Index, NodeId, Token};
 
@@ -71,7 +71,7 @@ impl Raft {
     fn append_entry(&mut self, entry: Entry, source: Source) {
         let index = entry.id.index;
         self.ready.records.push(self.log.append(entry));
-        self.report(Fact::Append { span: self.span(index, index), source });
+        self.report(EventKind::Append { span: self.span(index, index), source });
     }
 }
 
@@ -165,7 +165,7 @@ impl Raft {
             }
         }
         if !heartbeat_sent_to.is_empty() {
-            self.report(Fact::HeartbeatSent { to: heartbeat_sent_to });
+            self.report(EventKind::HeartbeatSent { to: heartbeat_sent_to });
         }
     }
 

@@ -1,19 +1,19 @@
 //! Builds the lines that the algorithm prints. Nothing in this file affects a decision.
 //!
-//! An `Event` is one line. A `Fact` is its content, a `Reason` is an explanation in it, and a `Span` is a range of
+//! An `Event` is one line. A `EventKind` is its content, a `Reason` is an explanation in it, and a `Span` is a range of
 //! entries as a line shows it. A field `pre` is true for a pre-vote. "The log" is always the replicated log.
 
 use std::time::Duration;
 
 use super::ready::Ready;
 use super::state::{Raft, State};
-use crate::event::{Event, Fact, Reason, Source, Span};
+use crate::event::{Event, EventKind, Reason, Source, Span};
 use crate::types::message::{Body, Message};
 use crate::types::{EntryId, Index, NodeId, Role};
 
 impl Raft {
     /// Adds a line to the output of this step.
-    pub(super) fn report(&mut self, fact: Fact) {
+    pub(super) fn report(&mut self, fact: EventKind) {
         let (term, role) = (self.current_term(), self.role());
         self.ready.events.push(Event { at: self.now, node: self.config.id, term, role, fact });
     }
@@ -24,7 +24,7 @@ impl Raft {
     }
 
     pub(super) fn report_error(&mut self, text: String) {
-        self.report(Fact::Error { text });
+        self.report(EventKind::Error { text });
     }
 
     /// Reports an error the first time, and then at growing intervals with a count.
@@ -57,7 +57,7 @@ impl Raft {
         if let Body::PreVote { .. } | Body::RequestVote { .. } = message.body {
             let is_pre_vote = matches!(message.body, Body::PreVote { .. });
             let reason = Reason::TermIsOver { asked: message.term, current: self.current_term() };
-            self.report(Fact::Denied { pre: is_pre_vote, to: from, why: reason });
+            self.report(EventKind::Denied { pre: is_pre_vote, to: from, why: reason });
         }
     }
 
@@ -65,14 +65,14 @@ impl Raft {
         let (State::PreCandidate(tally) | State::Candidate(tally)) = &self.state else { return };
         let (is_pre_vote, votes, size) = (self.role() == Role::PreCandidate, tally.votes(), self.config.size);
         self.report(match granted {
-            true => Fact::Received { pre: is_pre_vote, from: voter, votes, size },
-            false => Fact::Refused { pre: is_pre_vote, by: voter, votes, size },
+            true => EventKind::Received { pre: is_pre_vote, from: voter, votes, size },
+            false => EventKind::Refused { pre: is_pre_vote, by: voter, votes, size },
         });
     }
 
     /// Reports that the leader's `entry` replaces `first` and all entries after it. Call it before the truncation.
     pub(super) fn report_truncated(&mut self, first: EntryId, leader: NodeId, entry: EntryId) {
-        self.report(Fact::Truncate { first, last: self.log.last(), why: Reason::LeaderHas { leader, entry } });
+        self.report(EventKind::Truncate { first, last: self.log.last(), why: Reason::LeaderHas { leader, entry } });
     }
 
     /// Reports the entries that a follower has newly acknowledged, if any.
@@ -83,7 +83,7 @@ impl Raft {
             let followers = leader.progress.values().filter(|progress| progress.match_index >= index).count();
             let copies = followers + usize::from(self.log.durable() >= index);
             self.report_appended();
-            self.report(Fact::Replicated { first, last, on: follower, copies, size: self.config.size });
+            self.report(EventKind::Replicated { first, last, on: follower, copies, size: self.config.size });
         }
     }
 
@@ -95,7 +95,10 @@ impl Raft {
     /// Reports the deferred APPEND lines. Call it before reporting anything that depends on those entries.
     pub(super) fn report_appended(&mut self) {
         if let Some(first) = self.reporting.first_unreported_append.take() {
-            self.report_entries(first, self.log.last().index, |span| Fact::Append { span, source: Source::Client });
+            self.report_entries(first, self.log.last().index, |span| EventKind::Append {
+                span,
+                source: Source::Client,
+            });
         }
     }
 
@@ -106,14 +109,14 @@ impl Raft {
         let last_recovered = self.log.recovered().min(self.commit_index());
         if first <= last_recovered {
             let span = self.span(first, last_recovered);
-            self.report(Fact::Commit { span });
+            self.report(EventKind::Commit { span });
         }
-        self.report_entries(first.max(last_recovered + 1), last, |span| Fact::Commit { span });
+        self.report_entries(first.max(last_recovered + 1), last, |span| EventKind::Commit { span });
         self.reporting.reported_commit = self.reporting.reported_commit.max(last_recovered).max(last);
     }
 
     /// Reports one line for each entry from `first` to `last`.
-    fn report_entries(&mut self, first: Index, last: Index, make_fact: impl Fn(Span) -> Fact) {
+    fn report_entries(&mut self, first: Index, last: Index, make_fact: impl Fn(Span) -> EventKind) {
         for index in first..=last {
             self.report(make_fact(self.span(index, index)));
         }
@@ -125,8 +128,8 @@ impl Raft {
         ready.events().dedup_by(|next, event| {
             let same_term_and_role = (event.term, event.role) == (next.term, next.role);
             let (range, next) = match (&mut event.fact, &next.fact) {
-                (Fact::Commit { span }, Fact::Commit { span: next }) => (span, next),
-                (Fact::Append { span, source }, Fact::Append { span: next, source: next_source })
+                (EventKind::Commit { span }, EventKind::Commit { span: next }) => (span, next),
+                (EventKind::Append { span, source }, EventKind::Append { span: next, source: next_source })
                     if source == next_source =>
                 {
                     (span, next)

@@ -4,13 +4,14 @@
 //! chunks, and stores the follower's. The leader sends one chunk at a time. The follower replies with the number of
 //! bytes that it has stored, and the leader continues from there. A lost chunk is resent with a heartbeat.
 //!
-//! The log's *base* is the last entry in this node's snapshot. A `Fact` is the content of a line that the node prints.
+//! The log's *base* is the last entry in this node's snapshot. A `EventKind` is the content of a line that the node
+//! prints.
 
 use std::sync::Arc;
 
 use super::ready::AppendEntries;
 use super::state::{IncomingSnapshot, Raft, State};
-use crate::event::Fact;
+use crate::event::EventKind;
 use crate::types::message::{Body, SendChunk, StoreChunk};
 use crate::types::sum::chain_entry;
 use crate::types::{Entry, EntryId, Identity, NodeId, SnapshotMeta};
@@ -64,7 +65,7 @@ impl Raft {
         let is_known = self.incoming_snapshot.as_ref().is_some_and(|incoming| incoming.meta == meta);
         if !is_known && offset == 0 && !data.is_empty() {
             let text = format!("receiving through {} from leader {from}: {} bytes", meta.last, meta.bytes);
-            self.report(Fact::Snapshot { text });
+            self.report(EventKind::Snapshot { text });
             self.incoming_snapshot = Some(IncomingSnapshot { meta, stored_bytes: 0, pending_chunk_end: None });
         }
         let stored_bytes = match &mut self.incoming_snapshot {
@@ -163,7 +164,7 @@ impl Raft {
         (self.last_applied, self.reporting.reported_commit) = (last.index, last.index);
         self.snapshot = Some(meta);
         self.ready.installed = Some(meta);
-        self.report(Fact::Installed { last, sum: checksum, bytes, from });
+        self.report(EventKind::Installed { last, sum: checksum, bytes, from });
         self.update_identity(self.config.rules.installed_identity(self.identity(), identity));
         self.send_matched(from, last.index, 0);
     }

@@ -1,7 +1,7 @@
 //! The state of a node (Figure 2), and the only methods that change its term, vote, commit index and role.
 //!
-//! A *step* is one call of `Raft::step`. The log's *base* is the last entry that the snapshot covers. A `Fact` is an
-//! event for the log output.
+//! A *step* is one call of `Raft::step`. The log's *base* is the last entry that the snapshot covers. A `EventKind` is
+//! an event for the log output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,8 +11,8 @@ use super::log::Log;
 use super::progress::Progress;
 use super::ready::{ElectionTimer, HeartbeatTimer, Ready, Refusal, StepOutput};
 use super::rules::Rules;
-use crate::event::repeats::Complaints;
-use crate::event::{Fact, PeerState, Reason, StartSettings};
+use crate::event::repeats::ErrorLimiter;
+use crate::event::{EventKind, PeerState, Reason, StartSettings};
 use crate::policy::{BURST_APPENDS, BurstDetector, COMMIT_DELAY, Window};
 use crate::trust::Trust;
 use crate::types::message::{Body, Message};
@@ -83,7 +83,7 @@ pub struct ReportState {
     /// When the election timer will fire. A node that is asked for its vote prints how much time it had left.
     pub election_deadline: Option<Duration>,
     /// The rate limiter for errors that repeat.
-    pub repeated_errors: Complaints,
+    pub repeated_errors: ErrorLimiter,
 }
 
 /// The fixed configuration of a node.
@@ -248,7 +248,15 @@ impl Raft {
         let checksum = raft.log.checksum(last.index);
         let Config { size, new_disk, disk, .. } = raft.config;
         let settings = raft.config.settings.clone();
-        raft.report(Fact::Start { size, settings, new_disk, snapshot: base, last, sum: checksum, disk: Some(disk) });
+        raft.report(EventKind::Start {
+            size,
+            settings,
+            new_disk,
+            snapshot: base,
+            last,
+            sum: checksum,
+            disk: Some(disk),
+        });
         raft.reset_election_timer();
         let ready = std::mem::take(&mut raft.ready).into_ready(&mut raft.log);
         (raft, ready)
@@ -327,7 +335,7 @@ impl Raft {
             self.reset_election_timer();
         }
         if old_role != Role::Follower {
-            self.report(Fact::State { from: old_role, why: reason });
+            self.report(EventKind::State { from: old_role, why: reason });
         }
     }
 
@@ -337,9 +345,9 @@ impl Raft {
         self.state = state;
         let is_retry = old_role == Role::PreCandidate && self.role() == old_role;
         self.report(if is_retry {
-            Fact::AskedAgain { why: reason }
+            EventKind::AskedAgain { why: reason }
         } else {
-            Fact::State { from: old_role, why: reason }
+            EventKind::State { from: old_role, why: reason }
         });
     }
 

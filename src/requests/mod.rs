@@ -47,7 +47,7 @@ struct Pending<C> {
 }
 
 /// The routing decision for a submitted request, returned by [`Requests::submit`].
-pub enum Asked<C> {
+pub enum Routing<C> {
     /// The algorithm must process the request: pass it this input. The request is now pending.
     Algorithm(Input),
     /// The node can answer the request directly from its own state.
@@ -93,7 +93,7 @@ impl<C> Requests<C> {
     }
 
     /// Routes a request, and records it as pending if the algorithm must process it.
-    pub fn submit(&mut self, request: Request, client: C, now: Duration) -> Asked<C> {
+    pub fn submit(&mut self, request: Request, client: C, now: Duration) -> Routing<C> {
         let token = self.last_token + 1;
         let input = match &request {
             Request::Append { session, text } => {
@@ -104,11 +104,11 @@ impl<C> Requests<C> {
             }
             Request::Readmit { node } => Input::Readmit { token, node: *node },
             request if request.is_linearizable_read() => Input::Read { token },
-            _ => return Asked::Node(request, client),
+            _ => return Routing::Node(request, client),
         };
         self.last_token = token;
         self.pending.insert(token, Pending { client, request, submitted_at: now });
-        Asked::Algorithm(input)
+        Routing::Algorithm(input)
     }
 
     /// Removes the oldest request if it has been pending for [`ANSWER_TIMEOUT`], and returns its error response.
@@ -210,3 +210,7 @@ fn describe(request: &Request) -> String {
         Request::Faults => "faults".to_string(),
     }
 }
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use Routing as Asked;

@@ -9,7 +9,9 @@ use crate::raft::Raft;
 use crate::store::Store;
 use crate::store::pages::{KeysPage, ListPage};
 use crate::types::{ClientId, Distrust, Index, NodeId};
-use crate::wire::client::{Answer, ErrorCode, GET_PAGE, KEYS_PAGE, LOG_PAGE, NodeStatus, PAGE_BYTES, Request, Seen};
+use crate::wire::client::{
+    Answer, ErrorCode, Freshness, GET_PAGE, KEYS_PAGE, LOG_PAGE, NodeStatus, PAGE_BYTES, Request,
+};
 use crate::wire::status::MISSING_ENTRY;
 
 /// The lines of a response. They are generated lazily, because a fully encoded page would use several times the memory.
@@ -89,7 +91,7 @@ pub fn session(applied: Index, nonce: u64) -> Answer {
 /// on a leader, with a majority.
 pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -> Lines {
     // Tells the client how up to date the result is.
-    let seen = Seen { applied: store.last_applied(), heard: since_contact };
+    let seen = Freshness { applied: store.last_applied(), heard: since_contact };
     // Each `*_PAGE` constant is the maximum number of items in a page.
     match request {
         Request::Log { from, .. } => {

@@ -91,7 +91,7 @@ impl Default for ExtraSettings {
 /// The action that the command line requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[doc(hidden)]
-pub enum Wanted {
+pub enum CliAction {
     /// Run a node with these settings.
     Run(Box<Settings>),
     /// Print this text and exit with code 0 (`--help`, `--version`).
@@ -163,7 +163,7 @@ const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 ///
 /// An error is a one-line message. The caller prints it, and exits with code 2.
 #[doc(hidden)]
-pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Result<Wanted, String> {
+pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Result<CliAction, String> {
     read_all(args, environment).map(|(action, _)| action)
 }
 
@@ -171,8 +171,8 @@ pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Re
 pub(crate) fn read_all(
     args: &[String],
     environment: impl Fn(&str) -> Option<String>,
-) -> Result<(Wanted, ExtraSettings), String> {
-    let print = |text| Ok((Wanted::Print(text), ExtraSettings::default()));
+) -> Result<(CliAction, ExtraSettings), String> {
+    let print = |text| Ok((CliAction::Print(text), ExtraSettings::default()));
     let mut raw_values = BTreeMap::new();
     let mut stop_with_stdin = false;
     let mut rest = args.iter().peekable();
@@ -213,7 +213,7 @@ pub(crate) fn read_all(
     let values = RawValues(raw_values);
     // `paint::unwanted` is true if the environment disables colours.
     let settings = validate(&values, paint::unwanted(environment), stop_with_stdin)?;
-    Ok((Wanted::Run(Box::new(settings)), ExtraSettings { marks: values.parse("--marks", parse_on_off)? }))
+    Ok((CliAction::Run(Box::new(settings)), ExtraSettings { marks: values.parse("--marks", parse_on_off)? }))
 }
 
 fn unknown_argument_error(name: &str) -> String {
@@ -386,6 +386,10 @@ Exit codes: 1 fatal error, 2 invalid setting.
 "
     )
 }
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use CliAction as Wanted;
 
 #[cfg(test)]
 #[path = "tests.rs"]

@@ -1,15 +1,15 @@
 //! Tests for parsing a node's command line and environment.
 use super::*;
 
-/// Returns the requested action (`Wanted`): run a node, or print a text.
-fn parse(args: &[&str], environment: &[(&str, &str)]) -> Result<Wanted, String> {
+/// Returns the requested action (`CliAction`): run a node, or print a text.
+fn parse(args: &[&str], environment: &[(&str, &str)]) -> Result<CliAction, String> {
     let args: Vec<String> = args.iter().map(|arg| arg.to_string()).collect();
     read(&args, |name| environment.iter().find(|(key, _)| *key == name).map(|(_, value)| value.to_string()))
 }
 
 fn parse_settings(args: &[&str], environment: &[(&str, &str)]) -> Settings {
     match parse(args, environment) {
-        Ok(Wanted::Run(settings)) => *settings,
+        Ok(CliAction::Run(settings)) => *settings,
         other => panic!("{other:?}"),
     }
 }
@@ -84,7 +84,7 @@ fn inconsistent_settings_are_rejected() {
 
 #[test]
 fn help_fits_a_terminal() {
-    let Ok(Wanted::Print(help)) = parse(&["--help"], &[]) else { panic!() };
+    let Ok(CliAction::Print(help)) = parse(&["--help"], &[]) else { panic!() };
     for line in help.lines() {
         assert!(line.chars().count() <= 80, "{line}");
     }

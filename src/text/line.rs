@@ -8,7 +8,7 @@
 //!
 //! A row starts with the line's keywords, followed by the enum variant. The brackets list the fields, each preceded by
 //! its label in the line (`""` for none). A field is encoded according to its type. To override that, replace the label
-//! with a constant of type [`Form`], a custom codec. `PAST` above is such a constant.
+//! with a constant of type [`FieldCodec`], a custom codec. `PAST` above is such a constant.
 
 use super::error::TextError;
 use super::fields::Fields;
@@ -39,7 +39,7 @@ impl<T: Word> Field for T {
 }
 
 /// A custom codec for one field.
-pub struct Form<T> {
+pub struct FieldCodec<T> {
     /// Appends a space and the field.
     pub push: fn(&T, &mut String),
     /// Consumes and parses the field.

@@ -28,7 +28,7 @@ mod value;
 pub use error::TextError;
 pub use fields::Fields;
 pub(crate) use line::line_codec;
-pub use line::{Field, Form};
+pub use line::{Field, FieldCodec};
 #[doc(hidden)]
 pub use list::join_with_and;
 pub use lock::unpoisoned;
@@ -43,3 +43,7 @@ pub use time::{TimeOfDay, lasting};
 pub use token::{MAX_NUMBER, Tokens, hex, number, one_of, push_hex, push_number};
 pub use value::Word;
 pub(crate) use value::impl_word;
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use FieldCodec as Form;

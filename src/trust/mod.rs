@@ -53,7 +53,7 @@ pub struct Trust {
 
 /// The result of [`Trust::check_sender`]: whether the sender of a message is trusted.
 #[derive(Debug)]
-pub enum Standing {
+pub enum SenderTrust {
     /// The sender is trusted.
     Trusted,
     /// The sender is trusted, and replaces an earlier process of that node. Replies to the earlier one must be dropped.
@@ -107,7 +107,7 @@ impl Trust {
 
     /// Checks whether the sender of a message is trusted, and records its hello. `message` is `None` if only the hello
     /// has arrived, or if the message is still incomplete.
-    pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> Standing {
+    pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> SenderTrust {
         let node = from.node;
         let Some(reason) = self.distrust_reason(from, message.map_or(0, Message::proven_log_term), log) else {
             self.untrusted.remove(&node);
@@ -117,18 +117,18 @@ impl Trust {
             let newer = prev.filter(|prev| prev.disk.id == from.disk.id && prev.disk.since > from.disk.since);
             self.last_hello.insert(node, newer.unwrap_or(*from));
             if prev.is_none_or(|prev| prev.disk.id == from.disk.id) {
-                return Standing::Trusted;
+                return SenderTrust::Trusted;
             }
             self.refused_by.remove(&node);
-            return Standing::Replaced;
+            return SenderTrust::Replaced;
         };
         self.untrusted.insert(node, *from);
         if reason == Distrust::BeingReadmitted {
-            return Standing::Untrusted { complaint: None, refuse: None };
+            return SenderTrust::Untrusted { complaint: None, refuse: None };
         }
         let should_refuse = !matches!(message, Some(Message { body: Body::Refused { .. }, .. }));
         let refuse = self.registered_disk(node, log).filter(|_| should_refuse);
-        Standing::Untrusted { complaint: Some(self.untrusted_error(from, reason, log)), refuse }
+        SenderTrust::Untrusted { complaint: Some(self.untrusted_error(from, reason, log)), refuse }
     }
 
     /// Forgets that the peer is untrusted or has refused this node. Called when a connection to or from the peer
@@ -386,6 +386,10 @@ impl Trust {
         (!self.identity.disks.contains_key(&node)).then_some(Distrust::NotNamed)
     }
 }
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use SenderTrust as Standing;
 
 #[cfg(test)]
 mod tests {

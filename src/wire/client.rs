@@ -39,7 +39,7 @@ use super::lines::LineError;
 pub use super::status::NodeStatus;
 use super::status::STATUS;
 use crate::settings::cluster::check_address;
-use crate::text::{Field, Fields, Form, TextError, Tokens, line_codec, one_of, plain, shorten, unplain};
+use crate::text::{Field, FieldCodec, Fields, TextError, Tokens, line_codec, one_of, plain, shorten, unplain};
 use crate::types::field::{push_id, read_real_id, real_id};
 use crate::types::{ClientId, Command, EntryId, Index, KeyWrite, NodeId, Session, WriteKind};
 
@@ -129,7 +129,7 @@ impl Request {
 }
 
 // Generates the encoder and the parser. Each row has the keywords, the variant, and its fields. Each field is preceded
-// by its label on the wire, or by its `Form`: a pair of an encoder (`push`) and a parser (`take`).
+// by its label on the wire, or by its `FieldCodec`: a pair of an encoder (`push`) and a parser (`take`).
 line_codec! { Request:
     "append" Append { session, text } = [SESSION session TEXT text];
     "put" Write { session, write } if (write.kind == WriteKind::Put) = [SESSION session PUT write];
@@ -151,7 +151,7 @@ line_codec! { Request:
 }
 
 /// The start position of a page, such as `from=5`. The default, 1, is omitted.
-const FROM: Form<u64> = Form {
+const FROM: FieldCodec<u64> = FieldCodec {
     push: |from, out| {
         if *from != 1 {
             from.push_field("from=", out);
@@ -164,7 +164,7 @@ const FROM: Form<u64> = Form {
     },
 };
 /// The optional `local` flag at the end of a line.
-const LOCAL: Form<bool> = Form {
+const LOCAL: FieldCodec<bool> = FieldCodec {
     push: |local, out| out.push_str(if *local { " local" } else { "" }),
     take: |tokens| if tokens.is_empty() { Ok(false) } else { tokens.literal("local").map(|()| true) },
 };
@@ -229,7 +229,7 @@ line_codec! { ErrorCode:
 }
 
 /// An error code. Nothing is written for [`ErrorCode::Other`], because the error text starts with the unknown code.
-const CODE: Form<ErrorCode> = Form {
+const CODE: FieldCodec<ErrorCode> = FieldCodec {
     push: |code, out| {
         if *code != ErrorCode::Other {
             out.extend([" ", code.keywords()]);
@@ -243,14 +243,14 @@ const CODE: Form<ErrorCode> = Form {
     },
 };
 
-const EXPECTED: Form<u64> = Form {
+const EXPECTED: FieldCodec<u64> = FieldCodec {
     push: |number, out| _ = write!(out, " expected {number}"),
     take: |tokens| tokens.literal("expected").and_then(|()| tokens.value("the expected number")),
 };
 
 /// The freshness of a read: how up to date the responding node was.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct Freshness {
     /// The last index that the responding node has applied.
     pub applied: Index,
     /// The time since the node last heard from a leader or, if it is the leader, from a majority. `None` if that has
@@ -258,13 +258,13 @@ pub struct Seen {
     pub heard: Option<Duration>,
 }
 
-const SEEN: Form<Seen> = Form {
+const SEEN: FieldCodec<Freshness> = FieldCodec {
     push: |seen, out| {
         seen.applied.push_field("applied=", out);
         seen.heard.push_field("heard=", out);
     },
     take: |tokens| {
-        Ok(Seen { applied: Field::take_field(tokens, "applied=")?, heard: Field::take_field(tokens, "heard=")? })
+        Ok(Freshness { applied: Field::take_field(tokens, "applied=")?, heard: Field::take_field(tokens, "heard=")? })
     },
 };
 
@@ -289,13 +289,13 @@ pub enum Answer {
     Value(Arc<str>),
     /// Ends a page of `get`. The next page starts at `next`, which is `total + 1` after the last page. `changed` is the
     /// last entry that modified the list.
-    EndOfValues { next: u64, total: u64, changed: EntryId, seen: Seen },
+    EndOfValues { next: u64, total: u64, changed: EntryId, seen: Freshness },
     /// The key of a `get` does not exist.
-    NoKey { key: Arc<str>, seen: Seen },
+    NoKey { key: Arc<str>, seen: Freshness },
     /// One key in a page of `keys`, with the length of its list.
     Key { key: Arc<str>, values: u64 },
     /// Ends a page of `keys`. The next page starts at `next`, which is `None` after the last page.
-    EndOfKeys { next: Option<Arc<str>>, seen: Seen },
+    EndOfKeys { next: Option<Arc<str>>, seen: Freshness },
     /// The state of the node.
     Status(Box<NodeStatus>),
     /// The duration of the sync in progress, to a tenth of a second, or zero if there is none.
@@ -417,11 +417,11 @@ line_codec! { Answer:
 }
 
 /// An entry id. `read_real_id` rejects an index or term of 0.
-const ID: Form<EntryId> = Form { push: |id, out| id.push_field("", out), take: read_real_id };
+const ID: FieldCodec<EntryId> = FieldCodec { push: |id, out| id.push_field("", out), take: read_real_id };
 /// An entry id at the start of a line, without a leading space.
-const LEADING_ID: Form<EntryId> = Form { push: |id, out| push_id(out, *id), take: read_real_id };
+const LEADING_ID: FieldCodec<EntryId> = FieldCodec { push: |id, out| push_id(out, *id), take: read_real_id };
 /// The field `past=5`, which is omitted if it is 0.
-const PAST: Form<u64> = Form {
+const PAST: FieldCodec<u64> = FieldCodec {
     push: |past, out| {
         if *past != 0 {
             past.push_field("past=", out);
@@ -430,7 +430,7 @@ const PAST: Form<u64> = Form {
     take: |tokens| Ok(Fields::new(tokens).find("past=")?.unwrap_or(0)),
 };
 /// An address in the form `host:port`. The host is not resolved.
-const ADDRESS: Form<String> = Form {
+const ADDRESS: FieldCodec<String> = FieldCodec {
     push: |address, out| out.extend([" ", address]),
     take: |tokens| {
         let address = |word: &str| check_address(word).is_ok().then(|| word.to_string());
@@ -438,9 +438,10 @@ const ADDRESS: Form<String> = Form {
     },
 };
 
-const STRING: Form<Arc<str>> = Form { push: push_string, take: |tokens| Ok(Arc::from(&*tokens.string("the string")?)) };
+const STRING: FieldCodec<Arc<str>> =
+    FieldCodec { push: push_string, take: |tokens| Ok(Arc::from(&*tokens.string("the string")?)) };
 /// Optional free text at the end of a line. It is not quoted: `plain` escapes it, and `unplain` unescapes it.
-const FREE_TEXT: Form<String> = Form {
+const FREE_TEXT: FieldCodec<String> = FieldCodec {
     push: |text, out| {
         if !text.is_empty() {
             out.extend([" ", &plain(text)]);
@@ -452,7 +453,12 @@ const FREE_TEXT: Form<String> = Form {
         Some(text) => unplain(text).map(|text| text.into_owned()).map_err(|error| tokens.error(error)),
     },
 };
-const FAULT: Form<Fault> = Form { push: |fault, out| out.extend([" ", &fault.to_string()]), take: read_fault };
+const FAULT: FieldCodec<Fault> =
+    FieldCodec { push: |fault, out| out.extend([" ", &fault.to_string()]), take: read_fault };
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use Freshness as Seen;
 
 #[cfg(test)]
 #[path = "client_tests.rs"]

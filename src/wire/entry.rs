@@ -17,14 +17,14 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
 
-use crate::text::{Field, Form, TextError, Tokens, hex, is_plainly_quoted, line_codec, push_quoted};
+use crate::text::{Field, FieldCodec, TextError, Tokens, hex, is_plainly_quoted, line_codec, push_quoted};
 use crate::types::field::{client_id, node_id, push_id, read_real_id};
 use crate::types::{
     Command, DiskId, Entry, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES, Names, Session, WriteKind,
 };
 
 // Generates the encoder and the parser. Each row has the keyword, the variant, and its fields in order. Each field is
-// preceded by its label on the wire, or by a `Form` constant: a custom encoder (`push`) and parser (`take`).
+// preceded by its label on the wire, or by a `FieldCodec` constant: a custom encoder (`push`) and parser (`take`).
 line_codec! { Command:
     "no-op" Names(names) = [DISK_REGISTRATION names];
     "no-op" Noop {} = [];
@@ -34,13 +34,14 @@ line_codec! { Command:
     "readmit" Readmit { node, disk } = ["" node "disk=" disk];
 }
 
-const DISK_REGISTRATION: Form<Arc<Names>> = Form { push: push_registration, take: read_registration };
-pub const SESSION: Form<Option<Session>> = Form { push: push_session, take: read_session };
-pub const TEXT: Form<Arc<str>> = Form { push: push_string, take: read_text };
-pub const KEY: Form<Arc<str>> = Form { push: push_string, take: read_key };
-pub const PUT: Form<Arc<KeyWrite>> = Form { push: push_write, take: |tokens| read_write(tokens, WriteKind::Put) };
-pub const APPEND_TO: Form<Arc<KeyWrite>> =
-    Form { push: push_write, take: |tokens| read_write(tokens, WriteKind::Append) };
+const DISK_REGISTRATION: FieldCodec<Arc<Names>> = FieldCodec { push: push_registration, take: read_registration };
+pub const SESSION: FieldCodec<Option<Session>> = FieldCodec { push: push_session, take: read_session };
+pub const TEXT: FieldCodec<Arc<str>> = FieldCodec { push: push_string, take: read_text };
+pub const KEY: FieldCodec<Arc<str>> = FieldCodec { push: push_string, take: read_key };
+pub const PUT: FieldCodec<Arc<KeyWrite>> =
+    FieldCodec { push: push_write, take: |tokens| read_write(tokens, WriteKind::Put) };
+pub const APPEND_TO: FieldCodec<Arc<KeyWrite>> =
+    FieldCodec { push: push_write, take: |tokens| read_write(tokens, WriteKind::Append) };
 
 /// Appends the encoded entry to `out`.
 pub fn push_entry(out: &mut String, entry: &Entry) {

@@ -30,14 +30,14 @@ use std::iter;
 use std::sync::Arc;
 
 use super::entry::{push_entry, read_entry};
-use crate::text::{Field, Form, TextError, Tokens, Word, impl_word, line_codec, push_quoted};
+use crate::text::{Field, FieldCodec, TextError, Tokens, Word, impl_word, line_codec, push_quoted};
 use crate::types::field::{any_id, push_id};
 use crate::types::message::MAX_APPEND_ENTRIES;
 use crate::types::message::{Body, Conflict, Message};
 use crate::types::{Disk, DiskId, Entry, EntryId, Hello, MAX_CLUSTER_SIZE, NodeId, SnapshotMeta, Term};
 
 // Generates the encoder and the parser for everything but `term=`. Each row has the keyword, the variant, and its
-// fields. Each field is preceded by its label on the wire, or by a `Form`: a custom encoder and parser.
+// fields. Each field is preceded by its label on the wire, or by a `FieldCodec`: a custom encoder and parser.
 line_codec! { Body:
     "append-entries" AppendEntries { prev, commit, heartbeat, round, entries, sum } =
         [PREV prev "commit=" commit "heartbeat=" heartbeat "round=" round "entries=" entries "sum=" sum];
@@ -196,7 +196,7 @@ macro_rules! optional_trailing_fields {
 optional_trailing_fields!(DiskId, u32);
 
 /// The field `prev=5@2`, or `prev=5@0` if the leader has no entry at index 5.
-const PREV: Form<EntryId> = Form {
+const PREV: FieldCodec<EntryId> = FieldCodec {
     push: |prev, out| {
         out.push_str(" prev=");
         push_id(out, *prev);

@@ -5,7 +5,7 @@
 use std::str::Split;
 use std::time::Duration;
 
-use crate::text::{Field, Fields, Form, Word, impl_word, number};
+use crate::text::{Field, FieldCodec, Fields, Word, impl_word, number};
 use crate::types::field::node_id;
 use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
@@ -25,7 +25,7 @@ macro_rules! status {
         }
 
         /// The encoder (`push`) and the parser (`take`) of the fields.
-        pub(super) const STATUS: Form<Box<NodeStatus>> = Form {
+        pub(super) const STATUS: FieldCodec<Box<NodeStatus>> = FieldCodec {
             push: |status, out| {
                 $(status.$field.push_field($name, out);)+
                 $(status.$opt_field.iter().for_each(|value| value.push_field($opt_name, out));)+

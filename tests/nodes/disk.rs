@@ -12,7 +12,7 @@ use std::{process::Command, time::Instant};
 use crate::common::{LabCluster, binary_path, clean_command, free_port};
 #[cfg(target_os = "linux")]
 use crate::common::{TEST_TIMEOUT, retrying_client::RetryingClient, with_resource_limit};
-use raft_lab::event::Fact;
+use raft_lab::event::EventKind;
 
 /// The election timeout is long enough to avoid unplanned elections.
 const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1500-2500"), ("HEARTBEAT_INTERVAL_MS", "150")];
@@ -141,7 +141,7 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
     assert_eq!(lab.log_lines_with(2, " ERROR ").len(), 3, "{}", lab.recent_output());
     lab.append("without it");
     assert_eq!(lab.wait_for_equal_logs().len(), 11);
-    assert_eq!(lab.count_events(1, |event| matches!(event.fact, Fact::Disk { .. })), 1, "{}", lab.recent_output());
+    assert_eq!(lab.count_events(1, |event| matches!(event.fact, EventKind::Disk { .. })), 1, "{}", lab.recent_output());
     lab.assert_no_violations();
 }
 

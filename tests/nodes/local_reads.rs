@@ -8,7 +8,7 @@ use std::process::Output;
 use crate::common::web::WebServer;
 use crate::common::{LabCluster, TempDir, client_harness, copy_dir};
 use crate::missing_entry::{commit_on_all_nodes, kill_all};
-use raft_lab::event::Fact;
+use raft_lab::event::EventKind;
 
 fn client(lab: &LabCluster, arguments: &[&str]) -> Output {
     client_harness::run_client(&[&lab.peer_list()], arguments)
@@ -55,7 +55,7 @@ fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
     );
     assert_eq!(after.snapshot, before.snapshot);
     assert!(
-        !lab.events(2)[old_event_count..].iter().any(|event| matches!(event.fact, Fact::Commit { .. })),
+        !lab.events(2)[old_event_count..].iter().any(|event| matches!(event.fact, EventKind::Commit { .. })),
         "{}",
         lab.recent_output()
     );

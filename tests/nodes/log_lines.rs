@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use raft_lab::event::{Event, Fact, Reason};
+use raft_lab::event::{Event, EventKind, Reason};
 
 use crate::common::{LabCluster, VERY_SLOW_TIMERS};
 
@@ -71,7 +71,7 @@ fn voter_logs_remaining_time_of_its_election_timer() {
     for voter in lab.other_nodes(leader) {
         lab.wait_for_log_lines(voter, " TERM ", 1);
         let events = lab.events(voter);
-        let is_term = |event: &&Event| matches!(event.fact, Fact::Term { .. });
+        let is_term = |event: &&Event| matches!(event.fact, EventKind::Term { .. });
         let (start_event, term_event) = (&events[0], events.iter().find(is_term).unwrap());
         let text = term_event.text().to_string();
         let remaining = text.strip_prefix(&format!("t0 -> t1: node_{leader} is at t1; my own timer had "));
@@ -111,7 +111,7 @@ fn logged_time_without_heartbeat_matches_timestamps() {
     lab.kill(leader);
     lab.wait_for_log_lines(follower, " lost: ", 1);
     lab.inject_fault(follower, "timeout").unwrap();
-    let is_timeout = |event: &Event| matches!(event.fact, Fact::State { why: Reason::NoHeartbeat { .. }, .. });
+    let is_timeout = |event: &Event| matches!(event.fact, EventKind::State { why: Reason::NoHeartbeat { .. }, .. });
     let events = lab.wait_until("the timeout is logged", || {
         let events = lab.events(follower);
         let timeout = events.iter().rposition(|event| is_timeout(event) && event.term > 0)?;

@@ -5,7 +5,7 @@
 use std::fs;
 
 use crate::common::{LabCluster, client_harness};
-use raft_lab::event::Fact;
+use raft_lab::event::EventKind;
 use raft_lab::types::EntryId;
 use raft_lab::verify::property::Property;
 
@@ -110,8 +110,8 @@ fn check_committed_entry_survives(lab: &mut LabCluster, damaged: usize, lagging:
     let mut errors = Vec::new();
     for event in lab.events(damaged).split_off(old_event_count) {
         match event.fact {
-            Fact::State { .. } => lab.fail(&format!("the damaged node changed its role: {event}")),
-            Fact::Error { text } => errors.push(text),
+            EventKind::State { .. } => lab.fail(&format!("the damaged node changed its role: {event}")),
+            EventKind::Error { text } => errors.push(text),
             _ => {}
         }
     }

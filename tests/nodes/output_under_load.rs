@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use raft_lab::event::mark::Mark;
-use raft_lab::event::{EntryText, Event, Fact};
+use raft_lab::event::{EntryText, Event, EventKind};
 use raft_lab::verify::logs::{LogReader, Verdict, judge};
 
 use crate::common::proxy::Proxy;
@@ -76,7 +76,7 @@ impl Drop for WatchProcess {
 fn items_with_own_line(events: &[Event]) -> [Vec<usize>; 2] {
     ["APPEND", "COMMIT"].map(|topic| {
         let number = |event: &Event| match &event.fact {
-            Fact::Append { span, .. } | Fact::Commit { span } if span.count() == 1 => match &span.closing {
+            EventKind::Append { span, .. } | EventKind::Commit { span } if span.count() == 1 => match &span.closing {
                 EntryText::Text(text) => text.strip_prefix("item")?.parse().ok(),
                 _ => None,
             },
@@ -192,7 +192,7 @@ fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
     let [before, lagging, after] = parts[..] else { panic!("{} lines about standard output", parts.len() - 1) };
     let [appended, committed] = items_with_own_line(before);
     assert!(committed.len() >= 50_000 && appended.iter().copied().eq(0..appended.len()), "{}", appended.len());
-    assert!(lagging.iter().any(|event| matches!(&event.fact, Fact::Append { span, .. } if span.count() > 1)));
+    assert!(lagging.iter().any(|event| matches!(&event.fact, EventKind::Append { span, .. } if span.count() > 1)));
     assert!(items_with_own_line(after).iter().all(|items| items.iter().copied().eq(STRINGS..STRINGS + 500)));
     let mut logs = LogReader::new();
     logs.read("the pipe", text.as_bytes()).unwrap();

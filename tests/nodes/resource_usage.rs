@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt};
 use crate::common::LabCluster;
 #[cfg(target_os = "linux")]
 use crate::common::proc_status_value;
-use raft_lab::event::{Event, Fact};
+use raft_lab::event::{Event, EventKind};
 use raft_lab::wire::client::NodeStatus;
 
 /// The election timeout is long enough to avoid unplanned elections.
@@ -92,7 +92,7 @@ fn snapshot_write_amplification_is_bounded() {
     }
     let snapshot_sizes = |lab: &LabCluster| -> Vec<u64> {
         let events = lab.events(1).into_iter();
-        let bytes = events.map(|event| if let Fact::Compacted { bytes, .. } = event.fact { bytes } else { 0 });
+        let bytes = events.map(|event| if let EventKind::Compacted { bytes, .. } = event.fact { bytes } else { 0 });
         bytes.filter(|bytes| *bytes > 0).collect()
     };
     let sizes =
@@ -220,8 +220,8 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
         let leader = lab.wait_for_leader();
         lab.wait_for_equal_logs();
         let elections = lab.leaders_by_term().len();
-        let is_sent = |event: &Event| matches!(event.fact, Fact::HeartbeatSent { .. });
-        let is_received = |event: &Event| matches!(event.fact, Fact::HeartbeatReceived { .. });
+        let is_sent = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
+        let is_received = |event: &Event| matches!(event.fact, EventKind::HeartbeatReceived { .. });
         let logged_heartbeats =
             |lab: &LabCluster, node| lab.count_events(node, if node == leader { is_sent } else { is_received });
 
@@ -269,8 +269,9 @@ fn follower_restarts_cost_leader_few_messages_and_no_syncs() {
     let follower = leader % 3 + 1;
     let syncs = status(&lab, leader).syncs;
     for _ in 0..ROUNDS {
-        let heartbeats =
-            |lab: &LabCluster| lab.count_events(follower, |event| matches!(event.fact, Fact::HeartbeatReceived { .. }));
+        let heartbeats = |lab: &LabCluster| {
+            lab.count_events(follower, |event| matches!(event.fact, EventKind::HeartbeatReceived { .. }))
+        };
         let before = heartbeats(&lab);
         lab.kill(follower);
         lab.start_node(follower);
@@ -279,7 +280,8 @@ fn follower_restarts_cost_leader_few_messages_and_no_syncs() {
     // Each restart costs at most one extra heartbeat, plus the messages that find the end of the follower's log. The
     // leader also sends its regular heartbeats to both peers.
     let after = status(&lab, leader);
-    let logged_heartbeats = lab.count_events(leader, |event| matches!(event.fact, Fact::HeartbeatSent { .. })) as u64;
+    let logged_heartbeats =
+        lab.count_events(leader, |event| matches!(event.fact, EventKind::HeartbeatSent { .. })) as u64;
     println!("{} messages, {logged_heartbeats} heartbeats, {ROUNDS} reconnects", after.sent);
     assert!(
         after.sent <= 2 * (logged_heartbeats + 1) + 6 * ROUNDS + 20,

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::common::{LabCluster, TEST_TIMEOUT};
-use raft_lab::event::Fact;
+use raft_lab::event::EventKind;
 use raft_lab::types::{NodeId, Role};
 use raft_lab::verify::logs::LogReader;
 
@@ -151,7 +151,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     for node in 1..=3 {
         let lines = logs.lines.iter().filter(|line| line.event.node == NodeId(node));
         let commit_index = lines.fold(0, |commit_index, line| match &line.event.fact {
-            Fact::Commit { span } => {
+            EventKind::Commit { span } => {
                 assert_eq!(span.first.index, commit_index + 1, "node_{node}, leader {leader}: {}", line.event);
                 span.last.index
             }

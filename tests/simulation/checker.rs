@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
-use crate::event::{Event, Fact, Span};
+use crate::event::{Event, EventKind, Span};
 use crate::raft::Raft;
 use crate::store::{Applied, Store};
 use crate::text::hex;
@@ -121,13 +121,13 @@ impl Checker {
 
     /// Checks a line of a node's log output.
     pub fn check_event(&mut self, event: &Event) -> CheckResult {
-        if let Fact::Replicated { last, on, .. } = &event.fact
+        if let EventKind::Replicated { last, on, .. } = &event.fact
             && self.white_box
             && self.acknowledged.get(&(*on, event.term)).is_none_or(|index| *index < last.index)
         {
             return fail("acks truthful", format!("{} counts {last} on {on}, which never acknowledged it", event.node));
         }
-        if let Fact::Error { text } = &event.fact
+        if let EventKind::Error { text } = &event.fact
             && self.is_false_alarm(text)
             && !self.damages.iter().any(|damage| damage.excuses_error(event.node, text))
         {

@@ -15,7 +15,7 @@ use super::run::{Outcome, RunOptions, run_seeds, run_with_liveness_check};
 use super::trace::Trace;
 use super::world::World;
 use crate::disk::{LogEnd, committed};
-use crate::event::{Event, Fact};
+use crate::event::{Event, EventKind};
 use crate::text::random::Random;
 use crate::types::{DiskId, EntryId, Index, NodeId, Persistent, Term};
 use crate::verify::property::{Property, Violation};
@@ -46,10 +46,10 @@ impl Damage {
     pub fn excuses(&self, Violation { property, event, .. }: &Violation) -> bool {
         let Event { node, term, fact, .. } = &**event;
         match (property, fact) {
-            (Property::KeptOnDisk, Fact::Start { disk, last, .. }) => {
+            (Property::KeptOnDisk, EventKind::Start { disk, last, .. }) => {
                 (*node, *disk, *term, *last) == (self.node, Some(self.disk), self.term, self.last_entry)
             }
-            (Property::CommitByMajority, Fact::Replicated { on, last, .. }) => {
+            (Property::CommitByMajority, EventKind::Replicated { on, last, .. }) => {
                 *on == self.node && *term <= self.term && self.lost.contains(&last.index)
             }
             _ => false,

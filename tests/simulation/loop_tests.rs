@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::profile::{ELECTION_TIMEOUT, MS, Micros, Profile, between};
 use super::trace::Trace;
 use super::world::World;
-use crate::event::Fact;
+use crate::event::EventKind;
 use crate::node::inbox::Incoming;
 use crate::node::limits::{GROUP_COMMIT_DELAY, GROUP_COMMIT_THRESHOLD};
 use crate::session::change::Change;
@@ -89,7 +89,7 @@ fn appends_that_arrive_during_a_group_commit_share_one_step() {
         (0..7).for_each(|_| append(&mut world, leader, delay * 3 / 10));
         run_for(&mut world, delay);
         let lines = world.trace.events().filter_map(|event| match &event.fact {
-            Fact::Append { span, .. } => Some((event.at, span.count())),
+            EventKind::Append { span, .. } => Some((event.at, span.count())),
             _ => None,
         });
         let lines: Vec<_> = lines.collect();
@@ -114,7 +114,7 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
         .iter()
         .position(|event| event.to_string().contains("redirected"))
         .expect("the follower logged no redirect");
-    let appends = lines[..redirect].iter().filter(|event| matches!(event.fact, Fact::Append { .. }));
+    let appends = lines[..redirect].iter().filter(|event| matches!(event.fact, EventKind::Append { .. }));
     // The lines of one step, and so of one sync, have the same time.
     assert_eq!(appends.map(|event| event.at).collect::<BTreeSet<_>>().len(), 2);
 }

@@ -12,10 +12,10 @@ use crate::requests::questions;
 use crate::requests::slow_disk::SYNC_PATIENCE;
 use crate::session::change::Change;
 use crate::session::changes::{Changes, Outcome};
-use crate::session::endpoints::{Probe, Probed, Whom};
+use crate::session::endpoints::{Probe, Probed, Target};
 use crate::session::exchange::Exchange;
-use crate::session::no_answer::{NoAnswer, Why};
-use crate::session::question::Question;
+use crate::session::no_answer::{NoAnswer, NoAnswerKind};
+use crate::session::question::IdempotentRequest;
 use crate::session::route::{Route, Step};
 use crate::settings::cluster::Cluster;
 use crate::types::{Command, Term};
@@ -76,7 +76,7 @@ pub enum ClientEvent {
     /// A connection is closed, or a probe has timed out.
     Failed {
         socket: Socket,
-        kind: Why,
+        kind: NoAnswerKind,
     },
 }
 
@@ -90,7 +90,7 @@ pub struct RealClient {
     changes: Changes,
     /// The writes in `changes` that have no reply yet, in the form that the checker needs.
     ops: VecDeque<Op>,
-    read: Option<(Question, PendingRead)>,
+    read: Option<(IdempotentRequest, PendingRead)>,
     /// The probes in progress by socket id, each with the status that it has received so far.
     probes: BTreeMap<u64, (Probe, Option<NodeStatus>)>,
     wakeup_id: u64,
@@ -162,7 +162,7 @@ impl World {
         }
         let cluster = Cluster::parse(&addresses.join(",")).unwrap_or_else(|error| panic!("{error}"));
         RealClient {
-            route: Route::new(&cluster, Whom::Leader, TIMEOUT, to_lab_time(self.now)),
+            route: Route::new(&cluster, Target::Leader, TIMEOUT, to_lab_time(self.now)),
             has_all_addresses: cluster.size() == size,
             program: None,
             changes: Changes::default(),
@@ -222,7 +222,7 @@ impl World {
                 }
                 let is_current_connection =
                     |connection: &mut Connection| connection.socket == socket && !connection.is_broken;
-                if kind != Why::Closed || !client.route.connection().is_some_and(is_current_connection) {
+                if kind != NoAnswerKind::Closed || !client.route.connection().is_some_and(is_current_connection) {
                     return Ok(());
                 }
                 client.route.disconnect(to_lab_time(self.now), kind.into());
@@ -243,7 +243,7 @@ impl World {
         client.begin_request(self.now);
         if chance_per_mille(&mut self.rng, 300) {
             let read = self.workload.reads.begin_read(&mut self.rng);
-            client.read = Some((Question::page(read.request()), read));
+            client.read = Some((IdempotentRequest::page(read.request()), read));
             return;
         }
         for _ in 0..if chance_per_mille(&mut self.rng, 300) { 8 } else { 1 } {
@@ -279,7 +279,7 @@ impl World {
             if self.mutant == Some(Mutant::ResendsAfterSilence)
                 && to_lab_time(now - client.last_reply_at) >= MUTANT_RESEND_TIMEOUT
             {
-                client.route.disconnect(to_lab_time(now), Why::Silent.into());
+                client.route.disconnect(to_lab_time(now), NoAnswerKind::Silent.into());
                 client.last_reply_at = now;
             }
             let action = match (&mut client.program, &mut client.read) {
@@ -339,7 +339,7 @@ impl World {
         );
         self.schedule(
             from_lab_time(probe.timeout()),
-            SimEvent::RealClient(ClientEvent::Failed { socket, kind: Why::Silent }),
+            SimEvent::RealClient(ClientEvent::Failed { socket, kind: NoAnswerKind::Silent }),
         );
         self.real_clients[client_index].probes.insert(socket.id, (probe, None));
     }
@@ -362,7 +362,10 @@ impl World {
     fn on_real_client_request(&mut self, socket: Socket, number: u64, request: Request) -> CheckResult {
         let (node, now) = (&mut self.nodes[socket.node], to_lab_time(self.now));
         if !node.is_up() || node.incarnation != socket.incarnation {
-            self.schedule(socket.delay, SimEvent::RealClient(ClientEvent::Failed { socket, kind: Why::Closed }));
+            self.schedule(
+                socket.delay,
+                SimEvent::RealClient(ClientEvent::Failed { socket, kind: NoAnswerKind::Closed }),
+            );
             return Ok(());
         }
         let to = ReplyTo::RealClient(socket, number);
@@ -406,7 +409,10 @@ impl World {
     pub fn close_client_connections(&mut self, node: usize) {
         let sockets: Vec<Socket> = self.real_clients.iter_mut().filter_map(RealClient::socket).collect();
         for socket in sockets.into_iter().filter(|socket| socket.node == node) {
-            self.schedule(socket.delay, SimEvent::RealClient(ClientEvent::Failed { socket, kind: Why::Closed }));
+            self.schedule(
+                socket.delay,
+                SimEvent::RealClient(ClientEvent::Failed { socket, kind: NoAnswerKind::Closed }),
+            );
         }
     }
 

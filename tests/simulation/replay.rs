@@ -9,7 +9,7 @@ use super::profile::{chance_per_mille, to_lab_time};
 use super::workload::is_refusal;
 use super::world::{NodeTask, World};
 use crate::disk::LogEnd;
-use crate::event::{Event, Fact};
+use crate::event::{Event, EventKind};
 use crate::node::raft_loop::replica::Replica;
 use crate::types::Record;
 
@@ -90,13 +90,13 @@ impl World {
         let (node, is_copy, mut result) = (&mut self.nodes[node_index], self.disks[node_index].is_copy, Ok(()));
         match (&event.fact, node.replica()) {
             // A node prints an entry's COMMIT line before it applies the entry and replies to the client.
-            (Fact::Commit { span }, Some(Replica { raft, store, .. })) => {
+            (EventKind::Commit { span }, Some(Replica { raft, store, .. })) => {
                 if !is_copy {
                     result = self.checker.check_logged_commit(raft, span, &self.disks);
                 }
                 node.applied = span.last.index.min(store.last_applied());
             }
-            (Fact::Installed { last, .. }, _) => (node.applied, node.is_store_checked) = (last.index, false),
+            (EventKind::Installed { last, .. }, _) => (node.applied, node.is_store_checked) = (last.index, false),
             _ => {}
         }
         let result = result.and(if is_copy {

@@ -7,7 +7,7 @@ use std::fmt::Write;
 use std::fs;
 
 use crate::event::mark::Marker;
-use crate::event::{EntryText, Event, Fact, PeerState, Source, Span};
+use crate::event::{EntryText, Event, EventKind, PeerState, Source, Span};
 use crate::types::{DiskId, EntryId, NodeId, Role};
 use crate::verify::logs::{LogReader, Verdict, judge};
 use crate::verify::property::Property;
@@ -95,14 +95,14 @@ fn violated_properties(events: &[Event]) -> Vec<Property> {
     let mut text = String::new();
     let mut print = |line: &Event| {
         let marker = markers.entry(line.node).or_default();
-        if matches!(line.fact, Fact::Start { .. }) {
+        if matches!(line.fact, EventKind::Start { .. }) {
             *marker = Marker::default();
         }
         let _ = writeln!(text, "{line} {}", marker.next(&line.to_string()));
     };
     for event in events {
         print(event);
-        let start_disk = if let Fact::Start { disk: Some(disk), .. } = event.fact { Some(disk) } else { None };
+        let start_disk = if let EventKind::Start { disk: Some(disk), .. } = event.fact { Some(disk) } else { None };
         let disk = start_disk.unwrap_or_else(|| disks[&event.node].1);
         disks.insert(event.node, (event.clone(), disk));
         for (other, other_disk) in disks.values().filter(|(other, _)| start_disk.is_some() && other.node != event.node)
@@ -110,7 +110,7 @@ fn violated_properties(events: &[Event]) -> Vec<Property> {
             for (line, peer, disk) in [(event, other.node, *other_disk), (other, event.node, disk)] {
                 let reason = "simulated".to_owned().into();
                 print(&Event {
-                    fact: Fact::Peer { peer, state: PeerState::Connected, why: reason, disk: Some(disk) },
+                    fact: EventKind::Peer { peer, state: PeerState::Connected, why: reason, disk: Some(disk) },
                     ..line.clone()
                 });
             }
@@ -130,10 +130,12 @@ fn node_kind(events: &[Event], index: usize) -> &'static str {
     match events[index].role {
         Role::Leader => "leader",
         Role::Candidate | Role::PreCandidate => "candidate",
-        Role::Follower if earlier_events().any(|event| matches!(event.fact, Fact::Installed { .. })) => {
+        Role::Follower if earlier_events().any(|event| matches!(event.fact, EventKind::Installed { .. })) => {
             "installed a snapshot"
         }
-        Role::Follower if earlier_events().filter(|event| matches!(event.fact, Fact::Start { .. })).count() > 1 => {
+        Role::Follower
+            if earlier_events().filter(|event| matches!(event.fact, EventKind::Start { .. })).count() > 1 =>
+        {
             "restarted"
         }
         Role::Follower => "follower",
@@ -142,7 +144,7 @@ fn node_kind(events: &[Event], index: usize) -> &'static str {
 
 /// Returns copies of the event with one field changed, each with the name of the change.
 fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
-    let with_fact = |fact: Fact| Event { fact, ..event.clone() };
+    let with_fact = |fact: EventKind| Event { fact, ..event.clone() };
     let other_nodes = |node: NodeId| (1..=3).map(NodeId).filter(move |other| *other != node);
     let next_id = |id: EntryId| EntryId::new(id.index + 1, id.term);
     let mut variants = vec![("term + 1", Event { term: event.term + 1, ..event.clone() })];
@@ -150,60 +152,64 @@ fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
         variants.push(("term - 1", Event { term: event.term - 1, ..event.clone() }));
     }
     match event.fact.clone() {
-        Fact::Start { size, settings, new_disk, snapshot, last, sum, disk } if last.index > snapshot.index => {
+        EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk } if last.index > snapshot.index => {
             let start = |snapshot, last, sum| {
-                with_fact(Fact::Start { size, settings: settings.clone(), new_disk, snapshot, last, sum, disk })
+                with_fact(EventKind::Start { size, settings: settings.clone(), new_disk, snapshot, last, sum, disk })
             };
             variants.push(("last", start(snapshot, EntryId::new(last.index - 1, last.term), sum)));
             variants.push(("sum", start(snapshot, last, !sum)));
             variants.push(("snapshot", start(EntryId::new(snapshot.index + 1, last.term), last, sum)));
         }
-        Fact::Granted { pre: false, to, term } => {
-            variants
-                .extend(other_nodes(to).map(|to| ("granted to", with_fact(Fact::Granted { pre: false, to, term }))));
+        EventKind::Granted { pre: false, to, term } => {
+            variants.extend(
+                other_nodes(to).map(|to| ("granted to", with_fact(EventKind::Granted { pre: false, to, term }))),
+            );
         }
-        Fact::Received { pre: false, from, votes, size } => {
-            let line = |from| ("received from", with_fact(Fact::Received { pre: false, from, votes, size }));
+        EventKind::Received { pre: false, from, votes, size } => {
+            let line = |from| ("received from", with_fact(EventKind::Received { pre: false, from, votes, size }));
             variants.extend(other_nodes(from).map(line));
         }
-        Fact::HeartbeatSent { to } => {
-            variants.push(("sent to", with_fact(Fact::HeartbeatSent { to: to[1..].to_vec() })))
+        EventKind::HeartbeatSent { to } => {
+            variants.push(("sent to", with_fact(EventKind::HeartbeatSent { to: to[1..].to_vec() })))
         }
-        Fact::HeartbeatReceived { from } => {
-            variants
-                .extend(other_nodes(from).map(|from| ("received from", with_fact(Fact::HeartbeatReceived { from }))));
-        }
-        Fact::Append { span, source } => {
+        EventKind::HeartbeatReceived { from } => {
             variants.extend(
-                falsified_spans(&span).into_iter().map(|(name, span)| (name, with_fact(Fact::Append { span, source }))),
+                other_nodes(from).map(|from| ("received from", with_fact(EventKind::HeartbeatReceived { from }))),
+            );
+        }
+        EventKind::Append { span, source } => {
+            variants.extend(
+                falsified_spans(&span)
+                    .into_iter()
+                    .map(|(name, span)| (name, with_fact(EventKind::Append { span, source }))),
             );
             if let Source::Leader(leader) = source {
-                let line = |leader| with_fact(Fact::Append { span: span.clone(), source: Source::Leader(leader) });
+                let line = |leader| with_fact(EventKind::Append { span: span.clone(), source: Source::Leader(leader) });
                 variants.extend(other_nodes(leader).map(|leader| ("from", line(leader))));
             }
         }
-        Fact::Replicated { first, last, on, copies, size } => {
-            let line = |first, last, on| with_fact(Fact::Replicated { first, last, on, copies, size });
+        EventKind::Replicated { first, last, on, copies, size } => {
+            let line = |first, last, on| with_fact(EventKind::Replicated { first, last, on, copies, size });
             variants.extend(other_nodes(on).map(|on| ("on", line(first, last, on))));
             variants.push(("entry", line(next_id(first), next_id(last), on)));
         }
-        Fact::Commit { span } => {
+        EventKind::Commit { span } => {
             variants.extend(
-                falsified_spans(&span).into_iter().map(|(name, span)| (name, with_fact(Fact::Commit { span }))),
+                falsified_spans(&span).into_iter().map(|(name, span)| (name, with_fact(EventKind::Commit { span }))),
             );
         }
-        Fact::Truncate { first, last, why: reason } => {
+        EventKind::Truncate { first, last, why: reason } => {
             variants.push((
                 "first",
-                with_fact(Fact::Truncate { first: next_id(first), last: next_id(last), why: reason.clone() }),
+                with_fact(EventKind::Truncate { first: next_id(first), last: next_id(last), why: reason.clone() }),
             ));
-            variants.push(("last", with_fact(Fact::Truncate { first, last: next_id(last), why: reason })));
+            variants.push(("last", with_fact(EventKind::Truncate { first, last: next_id(last), why: reason })));
         }
-        Fact::Compacted { last, sum, bytes, entries } => {
-            variants.push(("sum", with_fact(Fact::Compacted { last, sum: !sum, bytes, entries })));
+        EventKind::Compacted { last, sum, bytes, entries } => {
+            variants.push(("sum", with_fact(EventKind::Compacted { last, sum: !sum, bytes, entries })));
         }
-        Fact::Installed { last, sum, bytes, from } => {
-            let line = |last, sum, from| with_fact(Fact::Installed { last, sum, bytes, from });
+        EventKind::Installed { last, sum, bytes, from } => {
+            let line = |last, sum, from| with_fact(EventKind::Installed { last, sum, bytes, from });
             variants.push(("sum", line(last, !sum, from)));
             variants.extend(other_nodes(from).map(|from| ("from", line(last, sum, from))));
             variants.push(("index", line(next_id(last), sum, from)));
@@ -279,7 +285,7 @@ fn error_texts() -> Vec<String> {
 /// Returns the last entry of an APPEND or COMMIT line.
 fn last_entry(event: &Event) -> Option<EntryId> {
     match &event.fact {
-        Fact::Append { span, .. } | Fact::Commit { span } => Some(span.last),
+        EventKind::Append { span, .. } | EventKind::Commit { span } => Some(span.last),
         _ => None,
     }
 }
@@ -311,7 +317,7 @@ fn check_falsified_lines(
                 let _ = writeln!(failures, "{name}\n  {}\n  {event}", story[index]);
             }
             if tried == 0 {
-                let error = |text: &String| Event { fact: Fact::Error { text: text.clone() }, ..event.clone() };
+                let error = |text: &String| Event { fact: EventKind::Error { text: text.clone() }, ..event.clone() };
                 lines.splice(index + 1..index + 1, errors.iter().map(error));
                 assert_eq!(violated_properties(&lines), violations, "{event}, with all ERROR lines after it");
             }

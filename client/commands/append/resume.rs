@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::CommittedChange;
-use raft_lab::session::question::{Page, Question, string};
+use raft_lab::session::question::{IdempotentRequest, Page, string};
 use raft_lab::text::{quote, shorten};
 use raft_lab::types::{EntryId, Index, LOG_KEY, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
@@ -191,7 +191,7 @@ impl ResumeCheck {
 
     fn read(&mut self, request: Request) -> Result<Page, Failure> {
         self.leader.begin_request();
-        self.leader.run(&mut Question::page(request))
+        self.leader.run(&mut IdempotentRequest::page(request))
     }
 }
 

@@ -3,9 +3,9 @@
 
 use std::time::{Duration, Instant};
 
-use raft_lab::session::endpoints::Whom;
-use raft_lab::session::no_answer::{NoAnswer, Why};
-use raft_lab::session::question::Question;
+use raft_lab::session::endpoints::Target;
+use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
+use raft_lab::session::question::IdempotentRequest;
 use raft_lab::types::MAX_NUMBER;
 use raft_lab::wire::client::Request;
 
@@ -33,15 +33,17 @@ impl LeaderSearch {
         if let Some((_, result)) = self.last.as_ref().filter(|(ended_at, _)| Some(*ended_at) > failed_at) {
             return result.clone();
         }
-        let mut leader = ClusterConnection::new(&Options { timeout, ..options.clone() }, Whom::Leader);
+        let mut leader = ClusterConnection::new(&Options { timeout, ..options.clone() }, Target::Leader);
         leader.is_quiet = true;
         // Only a leader with a majority answers this empty read, and a follower redirects it.
-        let result = leader.run(&mut Question::page(Request::Log { from: MAX_NUMBER, local: false }));
+        let result = leader.run(&mut IdempotentRequest::page(Request::Log { from: MAX_NUMBER, local: false }));
         self.full_error = result.err().map(|failure| failure.message().to_string());
         let mut problems = leader.route.endpoints().all.iter().filter_map(|endpoint| endpoint.problem.clone());
         let result = match &self.full_error {
             None => Ok(leader.route.address().unwrap_or_default().to_string()),
-            Some(_) if let Some(overload) = problems.find(|problem| problem.why == Why::Crowded) => Err(overload),
+            Some(_) if let Some(overload) = problems.find(|problem| problem.why == NoAnswerKind::Crowded) => {
+                Err(overload)
+            }
             // Omit the duration and the details, so that the report can group equal errors.
             Some(error) => Err(error.split(" within ").next().unwrap_or_default().into()),
         };

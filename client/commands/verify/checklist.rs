@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use raft_lab::event::{Fact, Source, StartSettings};
+use raft_lab::event::{EventKind, Source, StartSettings};
 use raft_lab::types::{Index, NodeId, Role, Term};
 use raft_lab::verify::logs::{LogLine, Logs};
 
@@ -36,7 +36,7 @@ impl ProcessSpan {
     fn has_rejoined(&self, lines: &[LogLine]) -> bool {
         let mut own_lines = lines[self.first..=self.last].iter().filter(|line| line.event.node == self.node);
         own_lines.any(|line| match line.event.fact {
-            Fact::HeartbeatReceived { .. } | Fact::Installed { .. } | Fact::Append { .. } => true,
+            EventKind::HeartbeatReceived { .. } | EventKind::Installed { .. } | EventKind::Append { .. } => true,
             _ => line.event.role == Role::Leader,
         })
     }
@@ -81,14 +81,14 @@ fn process_spans(lines: &[LogLine]) -> Vec<ProcessSpan> {
 }
 
 fn is_election(line: &LogLine) -> bool {
-    line.event.role == Role::Leader && matches!(line.event.fact, Fact::State { .. })
+    line.event.role == Role::Leader && matches!(line.event.fact, EventKind::State { .. })
 }
 
 /// Looks for an election, followed by a client's entry that is appended and committed.
 fn typical_run(lines: &[LogLine]) -> Observation {
     let Some(first) = lines.iter().position(is_election) else { return not_seen("no line shows a leader's election") };
     let append = (first..lines.len()).find_map(|i| match &lines[i].event.fact {
-        Fact::Append { span, source: Source::Client } => Some((i, span.first.index)),
+        EventKind::Append { span, source: Source::Client } => Some((i, span.first.index)),
         _ => None,
     });
     let commit = append.and_then(|(i, index)| (i..lines.len()).find(|i| commit_index(&lines[*i]) >= Some(index)));
@@ -140,9 +140,9 @@ fn dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
 /// Returns the node's commit index, if the line shows it.
 fn commit_index(line: &LogLine) -> Option<Index> {
     match &line.event.fact {
-        Fact::Commit { span } => Some(span.last.index),
-        Fact::Installed { last, .. } => Some(last.index),
-        Fact::Start { snapshot, .. } => Some(snapshot.index),
+        EventKind::Commit { span } => Some(span.last.index),
+        EventKind::Installed { last, .. } => Some(last.index),
+        EventKind::Start { snapshot, .. } => Some(snapshot.index),
         _ => None,
     }
 }
@@ -214,7 +214,7 @@ fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
     // `client scenario --live` simulates a stopped node by restarting it in isolation, and later crashes it again for
     // the real restart. The isolated process does not count as a restart.
     let is_isolated = |process: &ProcessSpan| {
-        let has_crashed = process.next.is_some() && matches!(lines[process.last].event.fact, Fact::Fault { .. });
+        let has_crashed = process.next.is_some() && matches!(lines[process.last].event.fact, EventKind::Fault { .. });
         has_crashed && !process.has_rejoined(lines)
     };
     processes.iter().filter(|process| process.is_restart && !is_isolated(process)).map(restart).collect()
@@ -225,7 +225,8 @@ fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
 /// timeout before the end of the log output.
 fn was_stopped_early(lines: &[LogLine], process: &ProcessSpan) -> bool {
     let (first, last) = (&lines[process.first].event, &lines[process.last].event);
-    let Fact::Start { settings: StartSettings::Known { election_timeout: (_, max_timeout), .. }, .. } = &first.fact
+    let EventKind::Start { settings: StartSettings::Known { election_timeout: (_, max_timeout), .. }, .. } =
+        &first.fact
     else {
         return false;
     };
@@ -235,7 +236,7 @@ fn was_stopped_early(lines: &[LogLine], process: &ProcessSpan) -> bool {
         .iter()
         .find(|line| line.event.role == Role::Leader && line.event.node != process.node);
     let time_with_leader = leader.map_or(Duration::ZERO, |leader| last.at.saturating_sub(leader.event.at));
-    ended && time_with_leader < *max_timeout && !matches!(last.fact, Fact::Error { .. })
+    ended && time_with_leader < *max_timeout && !matches!(last.fact, EventKind::Error { .. })
 }
 
 /// Returns a message for each restarted node whose last process never rejoined the cluster, although it had time to.
@@ -297,7 +298,7 @@ fn split_vote(lines: &[LogLine]) -> Observation {
     let mut first_candidacy: BTreeMap<Term, usize> = BTreeMap::new();
     let split = lines.iter().enumerate().find_map(|(position, line)| {
         let event = &line.event;
-        let becomes_candidate = event.role == Role::Candidate && matches!(event.fact, Fact::State { .. });
+        let becomes_candidate = event.role == Role::Candidate && matches!(event.fact, EventKind::State { .. });
         let first = *first_candidacy.entry(event.term).or_insert(becomes_candidate.then_some(position)?);
         let split = lines[first].event.node != event.node && !won_terms.contains(&event.term);
         split.then_some((first, position))

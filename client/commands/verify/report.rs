@@ -3,10 +3,10 @@
 
 use std::fmt::Write;
 
-use raft_lab::event::{Event, Fact};
+use raft_lab::event::{Event, EventKind};
 use raft_lab::text::TimeOfDay;
 use raft_lab::types::{NodeId, Role};
-use raft_lab::verify::logs::{Broken, Judgement, Logs, Verdict};
+use raft_lab::verify::logs::{Broken, Logs, Verdict, Verdicts};
 use raft_lab::verify::property::Property;
 
 use super::checklist::Observation;
@@ -49,7 +49,7 @@ impl Report {
 }
 
 /// Formats the header, the holes, the result for each Raft property, and the checklist.
-pub fn format_report(logs: &Logs, results: &Judgement, checklist: &[(&str, Observation)], colors: bool) -> String {
+pub fn format_report(logs: &Logs, results: &Verdicts, checklist: &[(&str, Observation)], colors: bool) -> String {
     let mut report = Report { text: String::new(), colors };
     report.push_line(&format_header(logs));
     write_holes(&mut report, logs);
@@ -82,8 +82,8 @@ pub fn format_report(logs: &Logs, results: &Judgement, checklist: &[(&str, Obser
 /// Formats the first line, which summarises the input: its nodes, time range, starts and elections.
 fn format_header(logs: &Logs) -> String {
     let count = |predicate: fn(&Event) -> bool| logs.lines.iter().filter(|line| predicate(&line.event)).count();
-    let starts = count(|event| matches!(event.fact, Fact::Start { .. }));
-    let elections = count(|event| event.role == Role::Leader && matches!(event.fact, Fact::State { .. }));
+    let starts = count(|event| matches!(event.fact, EventKind::Start { .. }));
+    let elections = count(|event| event.role == Role::Leader && matches!(event.fact, EventKind::State { .. }));
     let nodes: Vec<String> = logs.nodes().iter().map(NodeId::to_string).collect();
     let mut text = match (logs.lines.first(), logs.lines.last()) {
         (Some(first), Some(last)) => {

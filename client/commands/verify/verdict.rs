@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft_lab::verify::logs::{Judgement, Logs, Verdict};
+use raft_lab::verify::logs::{Logs, Verdict, Verdicts};
 use raft_lab::verify::property::Property;
 
 use super::{checklist, holes};
@@ -24,7 +24,7 @@ pub fn file_names(logs: &Logs) -> String {
 }
 
 /// Returns the verdict's message and the exit code: 0 for PASS, 1 for FAIL, or 3 for INCOMPLETE.
-pub fn verdict(logs: &Logs, results: &Judgement) -> (String, u8) {
+pub fn verdict(logs: &Logs, results: &Verdicts) -> (String, u8) {
     let violated = results.verdicts.values().filter(|verdict| matches!(verdict, Verdict::Broken(_))).count();
     match violated {
         0 => {}
@@ -70,7 +70,7 @@ pub fn overall_verdict(file_names: &[String], codes: &[u8]) -> String {
 }
 
 /// Returns the reasons why the log output is incomplete, if any.
-fn missing_evidence(logs: &Logs, results: &Judgement) -> Vec<String> {
+fn missing_evidence(logs: &Logs, results: &Verdicts) -> Vec<String> {
     let mut missing = Vec::new();
     missing.extend(holes::silent_nodes(logs).map(|nodes| format!("there is no log output from {nodes}")));
     for (property, reason) in REQUIRED_PROPERTIES {

@@ -1,6 +1,6 @@
 //! Finds the start of the most recent election in the log lines that the nodes have buffered.
 
-use raft_lab::event::{Event, Fact};
+use raft_lab::event::{Event, EventKind};
 use raft_lab::types::Role;
 
 use crate::net::feed::WatchedLine;
@@ -16,7 +16,7 @@ pub fn last_election(lines: &[WatchedLine]) -> usize {
         return lines.len();
     };
     // The election started after the last reset of that voter's election timer.
-    let resets_timer = |event: &Event| event.fact.is_heartbeat() || matches!(event.fact, Fact::Start { .. });
+    let resets_timer = |event: &Event| event.fact.is_heartbeat() || matches!(event.fact, EventKind::Start { .. });
     let last_reset = events().rfind(|(i, event)| *i < vote_index && event.node == vote.node && resets_timer(event));
     let (reset_index, term) = last_reset.map_or((0, 0), |(i, event)| (i, event.term));
     // Skip late votes from the previous election. A pre-vote is for the term after the one shown in its line.
@@ -28,17 +28,17 @@ pub fn last_election(lines: &[WatchedLine]) -> usize {
 }
 
 fn is_pre_vote(event: &Event) -> bool {
-    event.role == Role::PreCandidate || matches!(event.fact, Fact::Granted { pre: true, .. })
+    event.role == Role::PreCandidate || matches!(event.fact, EventKind::Granted { pre: true, .. })
 }
 
 fn is_vote(event: &Event) -> bool {
-    matches!(event.fact, Fact::VotedForItself { .. } | Fact::Granted { pre: false, .. })
+    matches!(event.fact, EventKind::VotedForItself { .. } | EventKind::Granted { pre: false, .. })
 }
 
 fn is_election_event(event: &Event) -> bool {
     match &event.fact {
-        Fact::State { .. } => event.role != Role::Follower,
-        Fact::Term { why: reason, .. } => reason.timer_left().is_some(),
+        EventKind::State { .. } => event.role != Role::Follower,
+        EventKind::Term { why: reason, .. } => reason.timer_left().is_some(),
         fact => fact.topic() == "VOTE",
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! None of the escape sequences changes a terminal mode, so the terminal stays usable even if the program is killed.
 
-use raft_lab::event::{Event, Fact, Source, paint};
+use raft_lab::event::{Event, EventKind, Source, paint};
 use raft_lab::text::{TimeOfDay, lasting};
 use raft_lab::types::NodeId;
 
@@ -129,10 +129,10 @@ fn row_text(nodes: &[NodeId], event: &Event) -> String {
     let row_text = format!("{} {}", join_nodes(nodes), event.in_short());
     match event.fact {
         // A follower gets all its entries from the leader, so the row omits the source.
-        Fact::Append { source: Source::Leader(leader), .. } => {
+        EventKind::Append { source: Source::Leader(leader), .. } => {
             row_text.strip_suffix(&format!(" from leader {leader}")).unwrap_or(&row_text).to_string()
         }
-        Fact::Term { from, .. } => row_text.replacen(&format!("t{from} -> t{}: ", event.term), "", 1),
+        EventKind::Term { from, .. } => row_text.replacen(&format!("t{from} -> t{}: ", event.term), "", 1),
         _ => row_text,
     }
 }

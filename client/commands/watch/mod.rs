@@ -16,7 +16,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use raft_lab::event::{Fact, order};
+use raft_lab::event::{EventKind, order};
 use raft_lab::types::NodeId;
 
 use crate::net::feed::{self, FeedItem, WatchedLine, receive_batch};
@@ -193,7 +193,7 @@ fn connection_notice(
 }
 
 fn is_start_of(line: &WatchedLine, node: NodeId) -> bool {
-    line.event().is_some_and(|event| event.node == node && matches!(event.fact, Fact::Start { .. }))
+    line.event().is_some_and(|event| event.node == node && matches!(event.fact, EventKind::Start { .. }))
 }
 
 #[cfg(test)]

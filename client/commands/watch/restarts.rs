@@ -11,8 +11,8 @@ use std::sync::mpsc::SyncSender;
 use std::thread;
 use std::time::Duration;
 
-use raft_lab::event::Fact;
-use raft_lab::event::mark::{Life, Mark};
+use raft_lab::event::EventKind;
+use raft_lab::event::mark::{Mark, RunId};
 use raft_lab::event::notice::Notice;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::NodeId;
@@ -30,7 +30,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The process in which a node is running.
 struct Process {
     node: NodeId,
-    run_id: Life,
+    run_id: RunId,
     /// Whether `fault crash --for` started it. The container kept running in that case, so Compose still shows it.
     is_self_restart: bool,
 }
@@ -86,7 +86,7 @@ fn connect(address: &str) -> Option<(Connection, Process)> {
     let (text, mark) = Mark::split(lines.first()?.text())?;
     let mut facts = lines.iter().filter_map(|line| Some(&line.event()?.fact));
     let ends_crash = |text: &str| matches!(Notice::parse(text), Some((Notice::CrashEnded { .. }, _)));
-    let is_self_restart = facts.any(|fact| matches!(fact, Fact::Fault { text } if ends_crash(text)));
+    let is_self_restart = facts.any(|fact| matches!(fact, EventKind::Fault { text } if ends_crash(text)));
     Some((idle_connection, Process { node, run_id: mark.run_id(text), is_self_restart }))
 }
 

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use raft_lab::event::order::on_its_day;
-use raft_lab::event::{Event, Fact, PeerState, Reason, Source, Span, StartSettings};
+use raft_lab::event::{Event, EventKind, PeerState, Reason, Source, Span, StartSettings};
 use raft_lab::types::NodeId;
 
 use super::story_faults::{StoppedTimers, StoryFaults};
@@ -79,8 +79,8 @@ impl RowBuilder {
         self.observe(event);
         self.rows.extend(self.faults.take_if(|faults| faults.has_ended_before(event)).map(WatchRow::Faults));
         let leader = match &event.fact {
-            Fact::HeartbeatSent { .. } => event.node,
-            Fact::HeartbeatReceived { from } => *from,
+            EventKind::HeartbeatSent { .. } => event.node,
+            EventKind::HeartbeatReceived { from } => *from,
             fact if is_shown_elsewhere(fact) => return,
             _ => {
                 self.finish_heartbeats();
@@ -144,13 +144,15 @@ impl RowBuilder {
             return;
         }
         match &event.fact {
-            Fact::Fault { .. } if let Some(faults) = StoryFaults::start(event, &self.stopped_timers) => {
+            EventKind::Fault { .. } if let Some(faults) = StoryFaults::start(event, &self.stopped_timers) => {
                 self.faults = Some(faults)
             }
-            Fact::Truncate { first, last, why: reason } if let Some(entries) = self.uncommitted.span(*first, *last) => {
+            EventKind::Truncate { first, last, why: reason }
+                if let Some(entries) = self.uncommitted.span(*first, *last) =>
+            {
                 self.rows.push(WatchRow::Truncate { event: event.clone(), entries, reason: reason.clone() });
             }
-            Fact::Term { .. } => self.push_term_change(event),
+            EventKind::Term { .. } => self.push_term_change(event),
             _ => self.push_or_merge(event),
         }
     }
@@ -162,7 +164,9 @@ impl RowBuilder {
             |row: &&WatchRow| matches!(row, WatchRow::Event { nodes, .. } if !nodes.contains(&event.node));
         let is_term_change = |row: &WatchRow| match row {
             WatchRow::Event { event: other, .. } => {
-                matches!(other.fact, Fact::Term { .. }) && other.term == event.term && within_merge_window(other, event)
+                matches!(other.fact, EventKind::Term { .. })
+                    && other.term == event.term
+                    && within_merge_window(other, event)
             }
             _ => false,
         };
@@ -200,11 +204,11 @@ impl RowBuilder {
 /// - A new term is visible in the node's next row. The event is kept only if it reports the node's remaining election
 ///   timeout.
 /// - A new connection to a peer is implied by that peer's later rows.
-fn is_shown_elsewhere(fact: &Fact) -> bool {
+fn is_shown_elsewhere(fact: &EventKind) -> bool {
     match fact {
-        Fact::VotedForItself { .. } | Fact::Received { .. } | Fact::Refused { .. } => true,
-        Fact::Term { why: reason, .. } => reason.timer_left().is_none(),
-        Fact::Peer { state, .. } => *state == PeerState::Connected,
+        EventKind::VotedForItself { .. } | EventKind::Received { .. } | EventKind::Refused { .. } => true,
+        EventKind::Term { why: reason, .. } => reason.timer_left().is_none(),
+        EventKind::Peer { state, .. } => *state == PeerState::Connected,
         _ => false,
     }
 }
@@ -212,7 +216,7 @@ fn is_shown_elsewhere(fact: &Fact) -> bool {
 fn can_share_row(first: &Event, other: &Event) -> bool {
     let key = |event: &Event| (event.term, event.role);
     // A START row contains the name of its node, so it cannot be shared.
-    let is_mergeable = !matches!(other.fact, Fact::Start { .. });
+    let is_mergeable = !matches!(other.fact, EventKind::Start { .. });
     is_mergeable && key(first) == key(other) && first.fact == other.fact && within_merge_window(first, other)
 }
 
@@ -222,7 +226,7 @@ fn within_merge_window(first: &Event, other: &Event) -> bool {
 
 /// Merges two COMMIT or two APPEND events for consecutive entries. Appends from a client are not merged, because each
 /// introduces a new string.
-fn merge_consecutive(first: &Event, next: &Event) -> Option<Fact> {
+fn merge_consecutive(first: &Event, next: &Event) -> Option<EventKind> {
     let merged = |first: &Span, next: &Span| {
         let (opening, closing) = (first.opening.clone(), next.closing.clone());
         let span = Span { first: first.first, last: next.last, opening, closing, sum: None };
@@ -232,13 +236,13 @@ fn merge_consecutive(first: &Event, next: &Event) -> Option<Fact> {
         return None;
     }
     match (&first.fact, &next.fact) {
-        (Fact::Commit { span: first }, Fact::Commit { span: next }) => {
-            Some(Fact::Commit { span: merged(first, next)? })
+        (EventKind::Commit { span: first }, EventKind::Commit { span: next }) => {
+            Some(EventKind::Commit { span: merged(first, next)? })
         }
-        (Fact::Append { span: first, source }, Fact::Append { span: next, source: next_source })
+        (EventKind::Append { span: first, source }, EventKind::Append { span: next, source: next_source })
             if source == next_source && *source != Source::Client =>
         {
-            Some(Fact::Append { span: merged(first, next)?, source: *source })
+            Some(EventKind::Append { span: merged(first, next)?, source: *source })
         }
         _ => None,
     }
@@ -247,7 +251,7 @@ fn merge_consecutive(first: &Event, next: &Event) -> Option<Fact> {
 /// Removes the settings and the disk ID from a START event, because they are the same at every start.
 fn abbreviate_start(event: &Event) -> Event {
     let mut event = event.clone();
-    if let Fact::Start { settings, disk, .. } = &mut event.fact {
+    if let EventKind::Start { settings, disk, .. } = &mut event.fact {
         (*settings, *disk) = (StartSettings::Other("…".to_string()), None);
     }
     event

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use raft_lab::event::order::on_its_day;
-use raft_lab::event::{Event, Fact};
+use raft_lab::event::{Event, EventKind};
 use raft_lab::types::NodeId;
 use raft_lab::wire::fault::Fault;
 
@@ -28,7 +28,9 @@ impl StoppedTimers {
     pub fn observe(&mut self, event: &Event) {
         match (&event.fact, fault_of(event)) {
             (_, Some(Fault::Timer { runs: false })) => _ = self.0.insert(event.node),
-            (Fact::Start { .. }, _) | (_, Some(Fault::Timer { .. } | Fault::Heal)) => _ = self.0.remove(&event.node),
+            (EventKind::Start { .. }, _) | (_, Some(Fault::Timer { .. } | Fault::Heal)) => {
+                _ = self.0.remove(&event.node)
+            }
             _ => {}
         }
     }
@@ -64,6 +66,6 @@ impl StoryFaults {
 
 /// Parses the fault from a FAULT event, whose text has the form `hold 2 3: description`.
 pub fn fault_of(event: &Event) -> Option<Fault> {
-    let Fact::Fault { text } = &event.fact else { return None };
+    let EventKind::Fault { text } = &event.fact else { return None };
     Fault::from_log_text(text)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use raft_lab::event::{EntryText, Event, Fact, Span};
+use raft_lab::event::{EntryText, Event, EventKind, Span};
 use raft_lab::types::{EntryId, NodeId};
 
 /// The maximum number of APPEND events that are tracked per node.
@@ -16,8 +16,8 @@ impl UncommittedEntries {
     pub fn observe(&mut self, event: &Event) {
         let spans = self.0.entry(event.node).or_default();
         match &event.fact {
-            Fact::Append { span, .. } if spans.len() < MAX_SPANS => spans.push_back(span.clone()),
-            Fact::Commit { span: Span { last, .. } } | Fact::Installed { last, .. } => {
+            EventKind::Append { span, .. } if spans.len() < MAX_SPANS => spans.push_back(span.clone()),
+            EventKind::Commit { span: Span { last, .. } } | EventKind::Installed { last, .. } => {
                 spans.retain(|span| span.last.index > last.index);
             }
             _ => {}

@@ -9,7 +9,7 @@ use raft_lab::http::xml_rpc::Value;
 use raft_lab::session::no_answer::NoAnswer;
 use raft_lab::text::unpoisoned;
 use raft_lab::types::{EntryId, NodeId};
-use raft_lab::wire::fault::{Fault, Way};
+use raft_lab::wire::fault::{CutDirection, Fault};
 
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{History, LinkFault, RunEvent};
@@ -52,8 +52,12 @@ impl StudentNodes {
         match fault {
             Fault::Cut { way, peers } => {
                 let links = &mut self.record_fault(node, fault).link_faults;
-                links.extend(peers.iter().filter(|_| *way != Way::From).map(|peer| ((node, *peer), LinkFault::Cut)));
-                links.extend(peers.iter().filter(|_| *way != Way::To).map(|peer| ((*peer, node), LinkFault::Cut)));
+                links.extend(
+                    peers.iter().filter(|_| *way != CutDirection::From).map(|peer| ((node, *peer), LinkFault::Cut)),
+                );
+                links.extend(
+                    peers.iter().filter(|_| *way != CutDirection::To).map(|peer| ((*peer, node), LinkFault::Cut)),
+                );
             }
             Fault::Delay { peer, by } => {
                 _ = self.record_fault(node, fault).link_faults.insert((node, *peer), LinkFault::Delay(*by))

@@ -8,7 +8,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
-use raft_lab::play::Manner;
+use raft_lab::play::StubBehaviour;
 use raft_lab::text::{cut, plain};
 use raft_lab::types::NodeId;
 use raft_lab::wire::fault::Fault;
@@ -53,7 +53,7 @@ pub enum NodeState {
     /// The node listens only on localhost, so other containers could not reach it.
     LocalhostOnly,
     /// The story has replaced the node with a stub that sends fixed replies.
-    Stub(Manner),
+    Stub(StubBehaviour),
 }
 
 /// A network fault on one direction of a link.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use raft_lab::event::{Event, Fact};
+use raft_lab::event::{Event, EventKind};
 use raft_lab::types::{NodeId, Term};
 use raft_lab::wire::client::NodeStatus;
 use raft_lab::wire::fault::Fault;
@@ -252,7 +252,7 @@ impl Harness {
     /// Restarts killed nodes with their existing data, and waits until they are running.
     pub fn start(&mut self, nodes: &[NodeId]) -> PlayResult {
         nodes.iter().try_for_each(|node| self.cluster_nodes.start(*node))?;
-        let is_start_event = |event: &Event| matches!(event.fact, Fact::Start { .. });
+        let is_start_event = |event: &Event| matches!(event.fact, EventKind::Start { .. });
         self.wait_for("the restarted nodes to answer", &|harness| {
             harness.statuses(nodes)?;
             nodes.iter().try_for_each(|node| {

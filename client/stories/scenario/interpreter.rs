@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use raft_lab::event::{Event, Fact};
+use raft_lab::event::{Event, EventKind};
 use raft_lab::play::{Claim, Direction, Entries, Finding, Instruction, Line, Members};
 use raft_lab::session::no_answer::NoAnswer;
 use raft_lab::text::quote;
@@ -407,7 +407,7 @@ impl Interpreter<'_> {
     fn has_activity_since(&self, since: LineIndex) -> bool {
         self.harness
             .lines_since(since)
-            .any(|(_, event, _)| event.is_none_or(|event| !matches!(event.fact, Fact::Fault { .. })))
+            .any(|(_, event, _)| event.is_none_or(|event| !matches!(event.fact, EventKind::Fault { .. })))
     }
 
     /// Waits until every pair of running nodes is connected, unless a link between them is cut.
@@ -430,7 +430,7 @@ impl Interpreter<'_> {
             self.set_timers_enabled(&[node], true)?;
             // A leader with no connected peer sends no heartbeat, so this wait needs a deadline.
             let (is_heartbeat, deadline) = (
-                |event: &Event| matches!(event.fact, Fact::HeartbeatSent { .. }),
+                |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. }),
                 Instant::now() + self.harness.heartbeat_interval * 2,
             );
             while self.harness.find_event(node, since, is_heartbeat).is_none() && Instant::now() < deadline {
@@ -441,7 +441,8 @@ impl Interpreter<'_> {
         // Voters deny a pre-vote for two heartbeat intervals after a message from a leader (Ongaro's thesis, §9.6).
         self.harness.wait_for_leader_silence(self.harness.heartbeat_interval * 2)?;
         self.send_faults(&[node], |_| vec![Fault::Timeout])?;
-        let is_campaigning = |event: &Event| event.role != Role::Follower && !matches!(event.fact, Fact::Fault { .. });
+        let is_campaigning =
+            |event: &Event| event.role != Role::Follower && !matches!(event.fact, EventKind::Fault { .. });
         self.harness
             .wait_for("the node to start an election", &|harness| harness.find_event(node, since, is_campaigning))
             .map(drop)
@@ -454,7 +455,7 @@ impl Interpreter<'_> {
     fn write(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> PlayResult {
         let since = self.harness.checkpoint()?;
         self.send_request(node, instruction, request)?;
-        let is_append = |event: &Event| event.node == node && matches!(event.fact, Fact::Append { .. });
+        let is_append = |event: &Event| event.node == node && matches!(event.fact, EventKind::Append { .. });
         self.harness.wait_for("the node to receive the request", &|harness| {
             harness.lines_since(since).any(|(_, event, _)| event.is_none_or(is_append)).then_some(())
         })

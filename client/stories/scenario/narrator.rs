@@ -4,7 +4,7 @@
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use raft_lab::event::Fact;
+use raft_lab::event::EventKind;
 use raft_lab::text::cut;
 
 use crate::net::feed::WatchedLine;
@@ -150,7 +150,7 @@ pub fn truncate_line(line: &WatchedLine) -> String {
 
 /// Returns true for the kinds of line that all nodes log with nearly the same text.
 fn is_repetitive(line: &WatchedLine) -> bool {
-    matches!(line.event().map(|event| &event.fact), Some(Fact::Commit { .. } | Fact::Fault { .. }))
+    matches!(line.event().map(|event| &event.fact), Some(EventKind::Commit { .. } | EventKind::Fault { .. }))
 }
 
 /// Wraps the text to `width` columns, including the `indent` at the start of each line.

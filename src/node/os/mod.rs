@@ -15,7 +15,7 @@ use super::raft_loop::io::{Disk, Io, LogSize, Network, Output, Replies, Snapshot
 use super::replies::reply::Reply;
 use super::replies::{ReplyWriter, write_all};
 use super::shared::Shared;
-use crate::disk::{CheckError, DiskError, LogEnd, Made, Published, SnapshotFile, Stored, Wal};
+use crate::disk::{CheckError, DiskError, LogEnd, Published, ReceivedSnapshot, SnapshotFile, Wal, WrittenSnapshot};
 use crate::event::Event;
 use crate::raft::ready::{HeartbeatTimer, Input};
 use crate::requests::questions::Metrics;
@@ -177,14 +177,14 @@ impl Disk for Os {
 }
 
 impl Snapshots for Os {
-    type Written = Made;
-    type Received = Stored;
+    type Written = WrittenSnapshot;
+    type Received = ReceivedSnapshot;
 
     fn start_snapshot(&mut self, opening: &[Record], store: Store) -> Result<(), DiskError> {
         self.wal.rotate(opening, store).map(|job| self.jobs.force_push(Job::Write(job)))
     }
 
-    fn publish(&mut self, snapshot: Made) -> Result<Option<SnapshotMeta>, DiskError> {
+    fn publish(&mut self, snapshot: WrittenSnapshot) -> Result<Option<SnapshotMeta>, DiskError> {
         let meta = snapshot.meta();
         match self.wal.publish(snapshot)? {
             Published::InPlace(file) => {
@@ -218,11 +218,11 @@ impl Snapshots for Os {
         }
     }
 
-    fn state_of(snapshot: &Stored) -> &Store {
+    fn state_of(snapshot: &ReceivedSnapshot) -> &Store {
         snapshot.store()
     }
 
-    fn install(&mut self, records: &[Record], snapshot: Stored) -> Result<Store, DiskError> {
+    fn install(&mut self, records: &[Record], snapshot: ReceivedSnapshot) -> Result<Store, DiskError> {
         let (file, store) = self.wal.install(records, snapshot)?;
         self.replace_snapshot(file);
         Ok(store)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::Os;
 use crate::disk::DiskError;
-use crate::event::Fact;
+use crate::event::EventKind;
 use crate::node::faults;
 use crate::node::inbox::ReplyTo;
 use crate::node::raft_loop::RaftLoop;
@@ -18,7 +18,7 @@ use crate::wire::fault::Fault;
 
 impl RaftLoop<Os> {
     /// Runs until the process exits. The arguments are those of [`RaftLoop::start`].
-    pub fn run(mut self, first_ready: Ready, startup_lines: Vec<Fact>) {
+    pub fn run(mut self, first_ready: Ready, startup_lines: Vec<EventKind>) {
         let Err(error) = self.start(first_ready, startup_lines).and_then(|()| self.run_until_error());
         self.replica.report_disk_error(&error);
         self.replica.io.node.event_log.flush(Duration::from_secs(1));
@@ -48,7 +48,7 @@ impl RaftLoop<Os> {
             self.replica.io.reply(reply_to, Answer::error(code, &reason).into());
             return Ok(());
         }
-        faults::announcement(&node, fault).into_iter().for_each(|text| self.replica.report(Fact::Fault { text }));
+        faults::announcement(&node, fault).into_iter().for_each(|text| self.replica.report(EventKind::Fault { text }));
         match fault {
             Fault::Timeout => self.step(vec![Input::ElectionTimeout])?,
             Fault::Timer { runs: false } => self.timers.stop(node.clock.now()),
@@ -60,7 +60,7 @@ impl RaftLoop<Os> {
         node.timers_running.store(self.timers.is_running(), Relaxed);
         // A fault that blocks this thread, such as a pause, returns the line to log when it is over.
         let end_text = faults::inject(&node, fault, |reply| self.replica.io.reply(reply_to, reply));
-        end_text.into_iter().for_each(|text| self.replica.report(Fact::Fault { text }));
+        end_text.into_iter().for_each(|text| self.replica.report(EventKind::Fault { text }));
         // Some faults change the limits on the size and number of messages in flight.
         self.replica.raft.set_window(faults::window(&node));
         Ok(())

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::disk::{Received, Receiver, Sealed, SnapshotFile};
+use crate::disk::{Received, Receiver, SnapshotFile, SnapshotJob};
 use crate::node::inbox::{Inbox, Incoming, SnapshotResult};
 use crate::node::limits::{LARGE_STACK, MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES};
 use crate::node::queue::Queue;
@@ -12,9 +12,9 @@ use crate::raft::ready::Input;
 use crate::types::message::StoreChunk;
 
 pub enum Job {
-    /// Writes a snapshot of this node's state. `Sealed` holds a copy of the state machine. At most one such job is
+    /// Writes a snapshot of this node's state. `SnapshotJob` holds a copy of the state machine. At most one such job is
     /// queued at a time.
-    Write(Sealed),
+    Write(SnapshotJob),
     /// Stores a chunk of a leader's snapshot.
     Store(StoreChunk),
     /// Checks a snapshot file for corruption. At most one such job is queued at a time.

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use crate::event::repeats::Complaints;
+use crate::event::repeats::ErrorLimiter;
 use crate::node::limits::CLIENT_EVENTS_PER_SECOND;
 
 pub struct ClientLineLimiter {
     /// Suppresses and counts repeats of the same line.
-    repeats: Complaints,
+    repeats: ErrorLimiter,
     /// Start of the current one-second window.
     window_start: Duration,
     /// Number of lines in that window, including those over the limit.
@@ -17,7 +17,7 @@ pub struct ClientLineLimiter {
 
 impl ClientLineLimiter {
     pub fn new(now: Duration) -> ClientLineLimiter {
-        ClientLineLimiter { repeats: Complaints::default(), window_start: now, count: 0 }
+        ClientLineLimiter { repeats: ErrorLimiter::default(), window_start: now, count: 0 }
     }
 
     /// Returns the text to log, or `None` if the line is suppressed. Lines with the same `dedup_key` count as repeats.

@@ -3,14 +3,14 @@
 //!
 //! To *rotate* is to continue the write-ahead log in a new file.
 //!
-//! A `Store` is the state machine, and a `Fact` is the content of a line that the node prints.
+//! A `Store` is the state machine, and a `EventKind` is the content of a line that the node prints.
 
 use std::time::Duration;
 
 use super::io::Io;
 use super::replica::Replica;
 use crate::disk::DiskError;
-use crate::event::Fact;
+use crate::event::EventKind;
 use crate::node::inbox::SnapshotResult;
 use crate::policy::{LogFiles, frees_enough};
 use crate::raft::ready::Input;
@@ -120,7 +120,7 @@ impl<I: Io> Compaction<I> {
         self.is_writing = false;
         let DiskError { path, what: description, no_room: true, .. } = error else { return Err(error) };
         let help = "help: free some disk space. The node keeps running, and retries later";
-        replica.report(Fact::Error { text: format!("{}: {description}; {help}", path.display()) });
+        replica.report(EventKind::Error { text: format!("{}: {description}; {help}", path.display()) });
         Ok(())
     }
 
@@ -144,7 +144,7 @@ impl<I: Io> Compaction<I> {
                 "the snapshot on this node's disk is damaged: {reason}; writing a new one from memory. Do not trust \
                  this disk"
             );
-            replica.report(Fact::Error { text });
+            replica.report(EventKind::Error { text });
         }
     }
 

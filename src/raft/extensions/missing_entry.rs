@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 
 use crate::event::notice::Notice;
-use crate::event::{Fact, Reason};
+use crate::event::{EventKind, Reason};
 use crate::raft::state::{MissingEntry, Raft, SavedCommit, State};
 use crate::types::message::{Body, Kind};
 use crate::types::{EntryId, NodeId, Term};
@@ -100,7 +100,7 @@ impl Raft {
     /// Ends the wait, records that the log is committed up to `committed`, and prints `notice` as a DISK line.
     fn stop_waiting(&mut self, committed: EntryId, notice: Notice) {
         self.saved_commit = SavedCommit::UpTo(committed.index);
-        self.report(Fact::Disk { text: notice.to_string() });
+        self.report(EventKind::Disk { text: notice.to_string() });
     }
 
     fn give_up(&mut self, id: EntryId, reason: &str) {
@@ -127,7 +127,7 @@ impl Raft {
             let reason = Reason::Other(format!("entry {id} is committed"));
             self.set_term_and_vote(id.term, None);
             self.become_follower(None, reason.clone());
-            self.report(Fact::Term { from: old_term, why: reason });
+            self.report(EventKind::Term { from: old_term, why: reason });
         }
     }
 }

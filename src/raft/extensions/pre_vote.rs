@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::event::{Fact, Reason};
+use crate::event::{EventKind, Reason};
 use crate::raft::ready::ElectionTimer;
 use crate::raft::state::{Raft, State, Tally};
 use crate::types::message::Body;
@@ -38,8 +38,8 @@ impl Raft {
         self.send(candidate, Body::PreVoteReply { granted: vote.is_ok() });
         // Log the decision.
         self.report(match vote {
-            Ok(()) => Fact::Granted { pre: true, to: candidate, term },
-            Err(why) => Fact::Denied { pre: true, to: candidate, why },
+            Ok(()) => EventKind::Granted { pre: true, to: candidate, term },
+            Err(why) => EventKind::Denied { pre: true, to: candidate, why },
         });
     }
 

@@ -8,10 +8,10 @@
 //! ignored otherwise. An operator can *readmit* it, which registers its new disk. [`crate::trust`] decides whom to
 //! trust, and this file applies those decisions to the algorithm.
 
-use crate::event::{Fact, Reason, Source};
+use crate::event::{EventKind, Reason, Source};
 use crate::raft::ready::Refusal;
 use crate::raft::state::{Raft, State};
-use crate::trust::{Readmission, Standing};
+use crate::trust::{Readmission, SenderTrust};
 use crate::types::message::{Body, Kind, Message};
 use crate::types::{Command, Disk, DiskId, EntryId, Hello, Identity, Index, NodeId, Record, Role, Term, Token};
 
@@ -38,14 +38,14 @@ impl Raft {
     pub(in crate::raft) fn check_sender(&mut self, from: &Hello, message: Option<&Message>) -> bool {
         let node = from.node;
         match self.trust.check_sender(from, message, self.log.registrations()) {
-            Standing::Trusted => true,
-            Standing::Replaced => {
+            SenderTrust::Trusted => true,
+            SenderTrust::Replaced => {
                 // The peer has returned with another disk. Drop the queued replies to it, because a vote for the old
                 // process must not elect the new one.
                 self.ready.messages.retain(|(to, message)| *to != node || message.body.kind() != Kind::Answer);
                 true
             }
-            Standing::Untrusted { complaint: error, refuse: registered_disk } => {
+            SenderTrust::Untrusted { complaint: error, refuse: registered_disk } => {
                 error.iter().for_each(|error| self.report_repeated_error(error));
                 registered_disk.into_iter().for_each(|disk| self.send(node, Body::Refused { disk }));
                 false
@@ -171,7 +171,7 @@ impl Raft {
         let Some(readmitted) = self.trust.update_identity(identity, self.log.registrations()) else { return };
         self.ready.records.push(Record::Identity(self.identity().clone()));
         for (peer, Disk { id: disk, since: entry }) in readmitted {
-            self.report(Fact::Readmitted { peer, by: entry, disk });
+            self.report(EventKind::Readmitted { peer, by: entry, disk });
             self.reset_progress(peer);
         }
         self.step_down_if_ineligible();

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::event::line::tests::SAMPLE;
-use crate::tools::play::{Said, story};
+use crate::tools::play::{LineContent, story};
 
 const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 
@@ -139,7 +139,7 @@ fn a_string_is_found_inside_a_range_of_entries() {
     let evidence = |claim: &str| {
         // `said` is the kind of a line. For a claim, `finding` refers to the log lines that decide it.
         let indexes = run.lines.iter().find_map(|line| match &line.said {
-            Said::Claim { words, finding, .. } if words == claim => Some(finding.lines().collect::<Vec<_>>()),
+            LineContent::Claim { words, finding, .. } if words == claim => Some(finding.lines().collect::<Vec<_>>()),
             _ => None,
         });
         run.lines[indexes.unwrap()[0]].text.clone()

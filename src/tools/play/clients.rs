@@ -6,7 +6,7 @@
 use super::state::{ClientAnswer, TraceItem, VirtualCluster};
 use crate::event::notice::NotLeader;
 use crate::raft::ready::{Committed, Refusal};
-use crate::requests::{Asked, Response};
+use crate::requests::{Response, Routing};
 use crate::store::{Applied, Store};
 use crate::types::field::node_id;
 use crate::types::{Command, EntryId, LOG_KEY, NodeId, Token};
@@ -36,9 +36,9 @@ impl VirtualCluster {
             self.trace.extend([TraceItem::Move, TraceItem::Client { at: now, request: label.clone(), answer: None }]);
             // The request is routed either to the Raft algorithm or to the node itself.
             match self.node(id).requests.submit(request, label, now) {
-                Asked::Algorithm(input) => inputs.push(input),
+                Routing::Algorithm(input) => inputs.push(input),
                 // A real node answers these requests without the algorithm. The simulation does not support them.
-                Asked::Node(_, label) => return Err(format!("{label}: a story can only write, read and readmit")),
+                Routing::Node(_, label) => return Err(format!("{label}: a story can only write, read and readmit")),
             }
         }
         self.handle_inputs(id, inputs)

@@ -1,14 +1,15 @@
 //! Finds the Raft entries that hold the strings written by a *story*, a script that drives a cluster. Assertions such
 //! as `see COMMIT "SET 5"` need this mapping.
 //!
-//! The entry ids come from the nodes' log output. A [`Fact`] is the payload of a log line, and a [`Span`] is a range of
-//! entries in it. A line shows only the first and the last entry of a range. The ids in between can be derived from the
-//! terms: all entries of a term come from its leader, and they follow the last entry that the leader had when elected.
+//! The entry ids come from the nodes' log output. A [`EventKind`] is the payload of a log line, and a [`Span`] is a
+//! range of entries in it. A line shows only the first and the last entry of a range. The ids in between can be derived
+//! from the terms: all entries of a term come from its leader, and they follow the last entry that the leader had when
+//! elected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::event::{EntryText, Event, Fact, Source, Span};
+use crate::event::{EntryText, Event, EventKind, Source, Span};
 use crate::types::{Command, EntryId, Index, NodeId, Term};
 
 /// Tracks the entries that a story's writes have created.
@@ -51,7 +52,7 @@ impl Entries {
     /// Updates the known entries from a logged event.
     pub fn learn(&mut self, event: &Event) {
         match &event.fact {
-            Fact::Append { span, source } => {
+            EventKind::Append { span, source } => {
                 let last = self.last_entries.insert(event.node, span.last).unwrap_or(EntryId::ZERO);
                 match source {
                     // The line reports a new leader's no-op entry, the first entry of its term.
@@ -65,7 +66,9 @@ impl Entries {
                     Source::NamesDisks | Source::Leader(_) => {}
                 }
             }
-            Fact::Start { last, .. } | Fact::Installed { last, .. } => _ = self.last_entries.insert(event.node, *last),
+            EventKind::Start { last, .. } | EventKind::Installed { last, .. } => {
+                _ = self.last_entries.insert(event.node, *last)
+            }
             _ => {}
         }
     }
@@ -94,7 +97,7 @@ impl Entries {
 
     /// Returns whether `event` covers one of the entries in `query`.
     pub fn event_matches(&self, event: &Event, query: &Sought) -> bool {
-        if let Fact::Append { span, .. } | Fact::Commit { span } = &event.fact
+        if let EventKind::Append { span, .. } | EventKind::Commit { span } = &event.fact
             && let Span { first, last, closing: text @ (EntryText::Text(_) | EntryText::Words(_)), .. } = span
             && first == last
         {
@@ -107,9 +110,9 @@ impl Entries {
     /// Returns whether `event` covers the entry `id`.
     pub fn is_about(&self, event: &Event, id: EntryId) -> bool {
         let (first, last) = match &event.fact {
-            Fact::Append { span, .. } | Fact::Commit { span } => (span.first.index, span.last),
-            Fact::Replicated { first, last, .. } | Fact::Truncate { first, last, .. } => (first.index, *last),
-            Fact::Compacted { last, .. } | Fact::Installed { last, .. } => (1, *last),
+            EventKind::Append { span, .. } | EventKind::Commit { span } => (span.first.index, span.last),
+            EventKind::Replicated { first, last, .. } | EventKind::Truncate { first, last, .. } => (first.index, *last),
+            EventKind::Compacted { last, .. } | EventKind::Installed { last, .. } => (1, *last),
             _ => return false,
         };
         (first..=last.index).contains(&id.index) && self.id_at(id.index, last) == id

@@ -55,12 +55,12 @@ pub enum Instruction<C = Claim> {
     /// Sends a vote request. The fields are the voter, the term and the candidate.
     Vote(NodeId, u64, NodeId),
     /// Replaces this node with a stub that has the given behaviour.
-    Play(NodeId, Manner),
+    Play(NodeId, StubBehaviour),
 }
 
 /// The behaviour of a stub node (see [`Instruction::Play`]). A stub replies to every heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
+pub enum StubBehaviour {
     /// Grants its vote.
     Votes,
     /// Denies its vote.
@@ -173,9 +173,9 @@ fn parse_student_command<C>(command: &str, words: &[&str], members: Members) -> 
             let term = number(term).ok_or_else(|| format!("expected a term, got {term:?}"))?;
             Ok(Instruction::Vote(members.node(node)?, term, members.node(candidate)?))
         }
-        [node, "votes"] if command == "play" => Ok(Instruction::Play(members.node(node)?, Manner::Votes)),
-        [node, "refuses"] if command == "play" => Ok(Instruction::Play(members.node(node)?, Manner::Refuses)),
-        [node, "full"] if command == "play" => Ok(Instruction::Play(members.node(node)?, Manner::Full)),
+        [node, "votes"] if command == "play" => Ok(Instruction::Play(members.node(node)?, StubBehaviour::Votes)),
+        [node, "refuses"] if command == "play" => Ok(Instruction::Play(members.node(node)?, StubBehaviour::Refuses)),
+        [node, "full"] if command == "play" => Ok(Instruction::Play(members.node(node)?, StubBehaviour::Full)),
         _ if command == "vote" => Err("expected a node, a term and a candidate: vote 1 5 2".to_string()),
         _ => Err("expected a node and its behaviour: play 2 votes, play 2 refuses, play 2 full".to_string()),
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::bugs::Bug;
 use super::members::Direction;
 use super::state::{Snapshot, TraceItem, VirtualCluster, VirtualNode};
-use crate::event::{Event, Fact, PeerState, Reason, StartSettings};
+use crate::event::{Event, EventKind, PeerState, Reason, StartSettings};
 use crate::policy::Window;
 use crate::raft::ready::{Input, Unsynced};
 use crate::raft::rules::Paper;
@@ -171,7 +171,7 @@ impl VirtualCluster {
     /// Makes the node print a log line for an injected fault. Does nothing unless the cluster is in `story_mode`.
     pub fn log_fault(&mut self, id: NodeId, fault: &Fault) {
         if let Some(raft) = self.raft(id).filter(|_| self.story_mode) {
-            let fact = Fact::Fault { text: fault.log_text(&fault.meaning()) };
+            let fact = EventKind::Fault { text: fault.log_text(&fault.meaning()) };
             let event = Event { at: self.now, node: id, term: raft.current_term(), role: raft.role(), fact };
             self.log(event);
         }

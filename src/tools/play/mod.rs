@@ -56,13 +56,13 @@ pub use entries::Entries;
 pub(crate) use entries::Sought;
 pub use goal::Score;
 pub use help::{COMMANDS, CommandHelp, NEVER, Support};
-pub use instruction::{Instruction, Manner};
+pub use instruction::{Instruction, StubBehaviour};
 pub use members::{Direction, Members, Messages, ReadClaim};
 pub use network::InFlight;
 pub use state::ClientAnswer;
 
 use crate::event::mark::Marker;
-use crate::event::{Event, Fact};
+use crate::event::{Event, EventKind};
 use crate::raft::Raft;
 use crate::text::checksum::crc32;
 use crate::text::{TimeOfDay, shorten};
@@ -115,14 +115,14 @@ pub struct RunLine {
     pub moves: usize,
     pub at: Duration,
     /// The source and content of the line.
-    pub said: Said,
+    pub said: LineContent,
     /// The formatted line: `TIME node_1 …` for a node, `TIME web …` for a client, or `TIME story …`.
     pub text: String,
 }
 
 /// The source and content of a [`RunLine`].
 #[derive(Debug)]
-pub enum Said {
+pub enum LineContent {
     /// A node logged this event. The line's `text` ends with its [mark](crate::event::mark), a checksum tag.
     Node(Event),
     /// A client sent a request (`answer` is `None`), or received the reply.
@@ -213,11 +213,11 @@ pub fn story(text: &str) -> PlayedStory {
                     setup_moves = moves;
                 }
                 goals.push(Goal { claim: claim.clone(), line_index: run.lines.len(), min_moves: *min_moves });
-                Said::Goal(
+                LineContent::Goal(
                     line.words.split_once("see ").map_or(String::new(), |(_, claim)| format!("goal see {claim}")),
                 )
             }
-            _ => Said::Story(line.words.clone()),
+            _ => LineContent::Story(line.words.clone()),
         };
         if let Instruction::Write(node, command) = &line.says {
             entries.record_write(*node, command, line.says.strings());
@@ -227,8 +227,8 @@ pub fn story(text: &str) -> PlayedStory {
             break;
         }
         let verdict = match &content {
-            Said::Claim { why: None, .. } => ": holds",
-            Said::Claim { why: Some(_), .. } => ": does not hold",
+            LineContent::Claim { why: None, .. } => ": holds",
+            LineContent::Claim { why: Some(_), .. } => ": does not hold",
             _ => "",
         };
         let text = format!("{} story {}{verdict}", TimeOfDay(started_at), line.words);
@@ -269,23 +269,23 @@ impl Inspector {
 impl PlayedStory {
     /// Returns an error message, with line and reason, for each claim that does not hold.
     pub fn failed_claims(&self) -> Vec<String> {
-        let failure = |line: &RunLine| if let Said::Claim { why, .. } = &line.said { why.clone() } else { None };
+        let failure = |line: &RunLine| if let LineContent::Claim { why, .. } = &line.said { why.clone() } else { None };
         self.lines.iter().filter_map(failure).collect()
     }
 
     /// Returns the index, event and text of each line in the range that a claim can match.
     fn claimable_lines(&self, lines: Range<usize>) -> impl Iterator<Item = (usize, Option<&Event>, &str)> + Clone {
         lines.filter_map(|index| match &self.lines[index] {
-            RunLine { said: Said::Node(event), text, .. } => Some((index, Some(event), &**text)),
-            RunLine { said: Said::Client { answer: Some(_), .. }, text, .. } => Some((index, None, &**text)),
+            RunLine { said: LineContent::Node(event), text, .. } => Some((index, Some(event), &**text)),
+            RunLine { said: LineContent::Client { answer: Some(_), .. }, text, .. } => Some((index, None, &**text)),
             _ => None,
         })
     }
 
-    fn check_claim(&self, claim: &Claim, line: &Line, entries: &Entries) -> Said {
+    fn check_claim(&self, claim: &Claim, line: &Line, entries: &Entries) -> LineContent {
         let finding = claim.check(self.claimable_lines(0..self.lines.len()), entries);
         let why = finding.why(|index| &self.lines[index].text).map(|reason| line.error_message(&reason));
-        Said::Claim { words: line.words.clone(), finding, why }
+        LineContent::Claim { words: line.words.clone(), finding, why }
     }
 }
 
@@ -297,16 +297,20 @@ fn run_line(item: TraceItem, markers: &mut BTreeMap<NodeId, Marker>) -> Option<R
         TraceItem::Move => None,
         TraceItem::Logged(event, message) => {
             let marker = markers.entry(event.node).or_default();
-            if matches!(event.fact, Fact::Start { .. }) {
+            if matches!(event.fact, EventKind::Start { .. }) {
                 *marker = Marker::default();
             }
             let mark = marker.next(&message);
-            new_line(event.at, format!("{message} {mark}"), Said::Node(event))
+            new_line(event.at, format!("{message} {mark}"), LineContent::Node(event))
         }
         TraceItem::Client { at, request, answer } => {
             let message = answer.as_ref().map_or("asked", |answer| &answer.words);
             let text = format!("{} web {request}: {message}", TimeOfDay(at));
-            new_line(at, text, Said::Client { request, answer })
+            new_line(at, text, LineContent::Client { request, answer })
         }
     }
 }
+
+// The names in earlier releases.
+#[doc(hidden)]
+pub use self::{LineContent as Said, StubBehaviour as Manner};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::members::Direction;
 use crate::types::NodeId;
-use crate::wire::fault::{Fault, Way};
+use crate::wire::fault::{CutDirection, Fault};
 
 /// A message in flight: sent, but neither delivered nor dropped.
 pub trait Pending {
@@ -49,7 +49,7 @@ impl Cuts {
         for (from, to) in links {
             peers.entry(*from).or_default().push(*to);
         }
-        peers.into_iter().map(|(node, peers)| (node, Fault::Cut { way: Way::To, peers })).collect()
+        peers.into_iter().map(|(node, peers)| (node, Fault::Cut { way: CutDirection::To, peers })).collect()
     }
 
     /// Heals `links`. [`Fault::Heal`] clears all cuts of a node. If some of the node's links stay cut, the result
@@ -113,7 +113,7 @@ mod tests {
     fn healing_one_link_logs_the_other_cuts_of_its_sender_again() {
         let mut cuts = Cuts::default();
         assert_eq!(cuts.cut(&[link(2, 1), link(1, 2), link(1, 3)]).len(), 2, "one fault for each sender");
-        let still_cut = Fault::Cut { way: Way::To, peers: vec![NodeId(3)] };
+        let still_cut = Fault::Cut { way: CutDirection::To, peers: vec![NodeId(3)] };
         assert_eq!(cuts.heal(&[link(1, 2), link(3, 1)]), [(NodeId(1), Fault::Heal), (NodeId(1), still_cut)]);
         assert_eq!([link(1, 2), link(1, 3), link(2, 1)].map(|link| cuts.contains(&link)), [false, true, true]);
         assert_eq!(cuts.heal(&[link(1, 2)]), []);

@@ -12,8 +12,8 @@
 use std::collections::VecDeque;
 
 use super::change::Change;
-use super::exchange::{Exchange, Heard, is_rejection};
-use super::question::{Page, Question, string};
+use super::exchange::{Exchange, ReplyProgress, is_rejection};
+use super::question::{IdempotentRequest, Page, string};
 use crate::types::{ClientId, EntryId, LOG_KEY, MAX_NUMBER, Session};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
@@ -38,7 +38,7 @@ pub struct Changes {
     /// The last committed change and its entry id. Not tracked if the changes are independent.
     last_committed: Option<(EntryId, Change)>,
     /// A read request that checks whether the cluster still has `last_committed`. No change is sent until it completes.
-    loss_check: Option<Question>,
+    loss_check: Option<IdempotentRequest>,
     has_lost_writes: bool,
 }
 
@@ -114,24 +114,24 @@ impl Changes {
         self.pending.iter().filter(|pending| pending.copies > 0).count()
     }
 
-    /// Removes the oldest pending change after its final reply, and returns its outcome as `Heard::Done`.
-    fn complete_first(&mut self, outcome: impl FnOnce(Change) -> Outcome) -> Heard<Outcome> {
+    /// Removes the oldest pending change after its final reply, and returns its outcome as `ReplyProgress::Done`.
+    fn complete_first(&mut self, outcome: impl FnOnce(Change) -> Outcome) -> ReplyProgress<Outcome> {
         self.session.iter_mut().for_each(|session| session.seq += 1);
         self.in_flight -= 1;
-        self.pending.pop_front().map_or(Heard::More, |first| Heard::Done(outcome(first.change)))
+        self.pending.pop_front().map_or(ReplyProgress::More, |first| ReplyProgress::Done(outcome(first.change)))
     }
 
     /// Fails `first` because the cluster has lost a committed change that precedes it.
-    fn report_loss(&mut self, first: Change) -> Heard<Outcome> {
+    fn report_loss(&mut self, first: Change) -> ReplyProgress<Outcome> {
         self.has_lost_writes = true;
         let detail = self.last_committed.as_ref().map(|(id, _)| format!(", including entry {id}")).unwrap_or_default();
-        Heard::Done(Outcome::SessionExpired(first, format!("the cluster has lost committed writes{detail}")))
+        ReplyProgress::Done(Outcome::SessionExpired(first, format!("the cluster has lost committed writes{detail}")))
     }
 }
 
 /// Builds the linearizable read that checks whether the cluster still has this change.
-fn loss_check_for((id, change): &(EntryId, Change)) -> Question {
-    Question::page(match change {
+fn loss_check_for((id, change): &(EntryId, Change)) -> IdempotentRequest {
+    IdempotentRequest::page(match change {
         Change::Write(write) if &*write.key != LOG_KEY => {
             // Read past the end of the list, because only the id of its last modification is needed.
             Request::Get { key: write.key.clone(), from: MAX_NUMBER, local: false }
@@ -188,29 +188,29 @@ impl Exchange for Changes {
     }
 
     /// Handles one line of a reply. The result says whether to finish, read more, or retry.
-    fn heard(&mut self, answer: Answer) -> Heard<Outcome> {
+    fn heard(&mut self, answer: Answer) -> ReplyProgress<Outcome> {
         let Some(first) = self.pending.front_mut().filter(|_| self.in_flight > 0 || self.loss_check.is_some()) else {
-            return Heard::Retry("sent more answers than expected".to_string());
+            return ReplyProgress::Retry("sent more answers than expected".to_string());
         };
         let (change, copies) = (first.change.clone(), first.copies);
         if let Some((loss_check, last)) = self.loss_check.as_mut().zip(self.last_committed.clone()) {
             return loss_check.heard(answer).and_then(|page| match contains_change(&last, &page) {
                 false => self.report_loss(change),
                 true if self.session.is_none() && copies > 0 => {
-                    Heard::Done(Outcome::SessionExpired(change, EXPIRED.into()))
+                    ReplyProgress::Done(Outcome::SessionExpired(change, EXPIRED.into()))
                 }
                 true => {
                     self.loss_check = None;
-                    Heard::More
+                    ReplyProgress::More
                 }
             });
         }
         match answer {
             Answer::Session(client) if self.session.is_none() => {
                 (self.session, self.in_flight) = (Some(Session { client, seq: 1 }), 0);
-                Heard::Done(Outcome::SessionOpened(client))
+                ReplyProgress::Done(Outcome::SessionOpened(client))
             }
-            other if self.session.is_none() => Heard::Unexpected(other),
+            other if self.session.is_none() => ReplyProgress::Unexpected(other),
             Answer::Appended(id) => {
                 self.last_committed = (!self.are_independent).then_some((id, change));
                 self.complete_first(|change| Outcome::Committed(CommittedChange { id: Some(id), change }))
@@ -234,16 +234,16 @@ impl Exchange for Changes {
                     // lagging node can reject a new one.)
                     self.pending.iter_mut().for_each(|pending| pending.copies = 0);
                 } else if self.last_committed.is_none() {
-                    return Heard::Done(Outcome::SessionExpired(change, text));
+                    return ReplyProgress::Done(Outcome::SessionExpired(change, text));
                 }
                 // Retry without a session. The next connection first checks that the cluster still has
                 // `last_committed`, so that a loss is reported to the user.
                 (self.session, self.first_unsent_seq) = (None, 0);
-                Heard::Retry(EXPIRED.to_string())
+                ReplyProgress::Retry(EXPIRED.to_string())
             }
             other => {
                 first.copies -= u32::from(is_rejection(&other));
-                Heard::Unexpected(other)
+                ReplyProgress::Unexpected(other)
             }
         }
     }

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::no_answer::{NoAnswer, Why};
+use super::no_answer::{NoAnswer, NoAnswerKind};
 use crate::settings::cluster::Cluster;
 use crate::types::{MAX_CLUSTER_SIZE, NodeId, Term};
 use crate::wire::client::NodeStatus;
@@ -25,7 +25,7 @@ pub fn next_attempt_timeout(latency: Duration) -> Duration {
 
 /// The target of a request: which nodes may serve it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Whom {
+pub enum Target {
     Leader,
     /// The first listed node that can serve a local read, and whose log does not conflict with the leader's.
     Anybody,
@@ -159,7 +159,7 @@ pub struct Endpoints<C> {
     /// The cluster size that the nodes report.
     size: u64,
     last_probe_id: u64,
-    /// If set, [`Whom::Anybody`] selects the node that has applied the most entries.
+    /// If set, [`Target::Anybody`] selects the node that has applied the most entries.
     pub(super) prefers_freshest: bool,
 }
 
@@ -254,7 +254,7 @@ impl<C> Endpoints<C> {
 
     /// Selects the endpoint that can serve the requests, and takes its connection. If `must_choose` is set, does not
     /// wait for probes that might find a better one.
-    pub(super) fn select(&mut self, target: Whom, must_choose: bool) -> Option<(usize, Probed<C>)> {
+    pub(super) fn select(&mut self, target: Target, must_choose: bool) -> Option<(usize, Probed<C>)> {
         // Nodes that replied "not ready" rank last. The oldest such reply comes first, so they are tried in turn.
         let rank = |i: &usize| (self.all[*i].not_ready.as_ref().map(|(when, _)| *when), self.all[*i].was_slow);
         let best = |pred: &dyn Fn(&Endpoint<C>) -> bool| {
@@ -262,19 +262,19 @@ impl<C> Endpoints<C> {
         };
         let with_status = |pred: &dyn Fn(&NodeStatus) -> bool| best(&|endpoint| endpoint.status().is_some_and(pred));
         let index = match target {
-            Whom::Leader => self.leader(must_choose),
-            Whom::Anybody if self.prefers_freshest => self
+            Target::Leader => self.leader(must_choose),
+            Target::Anybody if self.prefers_freshest => self
                 .statuses()
                 .filter(|(_, status)| !status.has_conflicting_log() && (must_choose || self.all_probed()))
                 .min_by_key(|(index, status)| (rank(index), Reverse(status.applied), status.leader.is_none()))
                 .map(|(index, _)| index),
-            Whom::Anybody if must_choose => with_status(&|status| !status.has_conflicting_log()),
-            Whom::Anybody => best(&|endpoint| {
+            Target::Anybody if must_choose => with_status(&|status| !status.has_conflicting_log()),
+            Target::Anybody => best(&|endpoint| {
                 !endpoint.has_failed() && !endpoint.status().is_some_and(NodeStatus::has_conflicting_log)
             }),
-            Whom::One(node) => with_status(&|status| status.node == node),
+            Target::One(node) => with_status(&|status| status.node == node),
             // If another node is the leader, this node replies with a redirect, and the request fails.
-            Whom::OneAsLeader(node) => with_status(&|status| status.node == node && status.leader.is_some()),
+            Target::OneAsLeader(node) => with_status(&|status| status.node == node && status.leader.is_some()),
         }?;
         let ProbeResult::Succeeded(probed) = std::mem::replace(&mut self.all[index].result, ProbeResult::Unknown)
         else {
@@ -334,8 +334,13 @@ impl<C> Endpoints<C> {
     /// Returns false if the latest probes show that at least half of the nodes are down.
     pub(super) fn majority_is_up(&self) -> bool {
         // A node at its connection limit (`Crowded`) fails the probe, but is up.
-        let is_full = |endpoint: &Endpoint<C>| endpoint.problem.as_ref().is_some_and(|err| err.why == Why::Crowded);
+        let is_full =
+            |endpoint: &Endpoint<C>| endpoint.problem.as_ref().is_some_and(|err| err.why == NoAnswerKind::Crowded);
         let down = self.all[..self.listed_count].iter().filter(|endpoint| endpoint.has_failed() && !is_full(endpoint));
         self.size.saturating_sub(down.count() as u64) > self.size / 2
     }
 }
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use Target as Whom;

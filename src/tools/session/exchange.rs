@@ -14,14 +14,14 @@ pub trait Exchange {
     fn unsent(&mut self) -> Vec<Request>;
 
     /// Handles one line of a reply.
-    fn heard(&mut self, answer: Answer) -> Heard<Self::Outcome>;
+    fn heard(&mut self, answer: Answer) -> ReplyProgress<Self::Outcome>;
 
     /// Returns whether a write that was already sent may still be committed, even if the client exits now.
     fn may_be_committed(&self) -> bool;
 }
 
 /// The result of [`Exchange::heard`]: the state of the operation after one line of a reply.
-pub enum Heard<T> {
+pub enum ReplyProgress<T> {
     /// The reply is complete, with this outcome.
     Done(T),
     /// There is no outcome yet. More reply lines are needed.
@@ -32,14 +32,14 @@ pub enum Heard<T> {
     Unexpected(Answer),
 }
 
-impl<T> Heard<T> {
+impl<T> ReplyProgress<T> {
     /// Calls `next` with the outcome if the reply is complete, and passes the other variants through.
-    pub(crate) fn and_then<U>(self, next: impl FnOnce(T) -> Heard<U>) -> Heard<U> {
+    pub(crate) fn and_then<U>(self, next: impl FnOnce(T) -> ReplyProgress<U>) -> ReplyProgress<U> {
         match self {
-            Heard::Done(outcome) => next(outcome),
-            Heard::More => Heard::More,
-            Heard::Retry(reason) => Heard::Retry(reason),
-            Heard::Unexpected(answer) => Heard::Unexpected(answer),
+            ReplyProgress::Done(outcome) => next(outcome),
+            ReplyProgress::More => ReplyProgress::More,
+            ReplyProgress::Retry(reason) => ReplyProgress::Retry(reason),
+            ReplyProgress::Unexpected(answer) => ReplyProgress::Unexpected(answer),
         }
     }
 }
@@ -55,3 +55,7 @@ pub(super) fn is_rejection(answer: &Answer) -> bool {
         _ => false,
     }
 }
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use ReplyProgress as Heard;

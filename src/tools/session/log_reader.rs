@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use super::exchange::{Exchange, Heard};
-use super::question::{Page, Question};
+use super::exchange::{Exchange, ReplyProgress};
+use super::question::{IdempotentRequest, Page};
 use crate::types::{EntryId, Index};
 use crate::wire::client::{Answer, Request};
 
@@ -21,7 +21,7 @@ pub struct LogReader {
     /// The index at which the next page starts, or `None` until the connected node has confirmed `last`.
     next: Option<Index>,
     /// The page request in flight, which also collects the lines of its reply.
-    request: Option<Question>,
+    request: Option<IdempotentRequest>,
 }
 
 /// The result of one request.
@@ -72,15 +72,15 @@ impl Exchange for LogReader {
     /// Returns the page request if it has not been sent yet, and marks it as sent.
     fn unsent(&mut self) -> Vec<Request> {
         let from = self.next.or(self.last.as_ref().map(|(id, _)| id.index)).unwrap_or(self.from);
-        self.request.get_or_insert_with(|| Question::page(Request::Log { from, local: self.local })).unsent()
+        self.request.get_or_insert_with(|| IdempotentRequest::page(Request::Log { from, local: self.local })).unsent()
     }
 
     /// Handles one line of the reply.
-    fn heard(&mut self, answer: Answer) -> Heard<ReadOutcome> {
-        let Some(request) = &mut self.request else { return Heard::Unexpected(answer) };
+    fn heard(&mut self, answer: Answer) -> ReplyProgress<ReadOutcome> {
+        let Some(request) = &mut self.request else { return ReplyProgress::Unexpected(answer) };
         request.heard(answer).and_then(|page| {
             self.request = None;
-            Heard::Done(self.accept_page(page))
+            ReplyProgress::Done(self.accept_page(page))
         })
     }
 

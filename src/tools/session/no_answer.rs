@@ -1,4 +1,4 @@
-//! The error type for a request that a node did not serve: [`NoAnswer`], and its error kind [`Why`].
+//! The error type for a request that a node did not serve: [`NoAnswer`], and its error kind [`NoAnswerKind`].
 
 use std::fmt;
 use std::ops::Deref;
@@ -9,14 +9,14 @@ use crate::wire::client::{Answer, ErrorCode};
 #[derive(Clone, Debug)]
 pub struct NoAnswer {
     /// The kind of error.
-    pub why: Why,
+    pub why: NoAnswerKind,
     /// The message for the user.
     pub words: String,
 }
 
 /// The kind of a [`NoAnswer`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Why {
+pub enum NoAnswerKind {
     /// The host name does not resolve, for example because the container is stopped or disconnected.
     NoSuchName,
     /// The connection was refused.
@@ -37,21 +37,21 @@ pub enum Why {
     Other,
 }
 
-impl Why {
+impl NoAnswerKind {
     fn message(self) -> &'static str {
         match self {
-            Why::NoSuchName => "name does not resolve (stopped or disconnected)",
-            Why::Refused => "connection refused",
-            Why::Silent => "timed out",
-            Why::Closed => "closed the connection",
-            Why::Unconfirmed => "is the leader, but has not confirmed the request; it may lack a majority",
-            Why::Crowded | Why::Declined | Why::Ended | Why::Other => "no answer",
+            NoAnswerKind::NoSuchName => "name does not resolve (stopped or disconnected)",
+            NoAnswerKind::Refused => "connection refused",
+            NoAnswerKind::Silent => "timed out",
+            NoAnswerKind::Closed => "closed the connection",
+            NoAnswerKind::Unconfirmed => "is the leader, but has not confirmed the request; it may lack a majority",
+            NoAnswerKind::Crowded | NoAnswerKind::Declined | NoAnswerKind::Ended | NoAnswerKind::Other => "no answer",
         }
     }
 
     /// Returns whether the node is probably stopped. A container that is disconnected from the network looks the same.
     pub fn is_stopped(self) -> bool {
-        matches!(self, Why::NoSuchName | Why::Refused)
+        matches!(self, NoAnswerKind::NoSuchName | NoAnswerKind::Refused)
     }
 
     /// Returns a hint for the user. Returns `None` if the caller should give its default advice, which is to start the
@@ -59,19 +59,19 @@ impl Why {
     pub fn help(self) -> Option<&'static str> {
         let help =
             "help: too many clients are connected. Close some, or raise the nodes' limit of open files (ulimit -n)";
-        (self == Why::Crowded).then_some(help)
+        (self == NoAnswerKind::Crowded).then_some(help)
     }
 }
 
-impl From<Why> for NoAnswer {
-    fn from(why: Why) -> NoAnswer {
+impl From<NoAnswerKind> for NoAnswer {
+    fn from(why: NoAnswerKind) -> NoAnswer {
         NoAnswer { why, words: why.message().to_string() }
     }
 }
 
 impl From<String> for NoAnswer {
     fn from(message: String) -> NoAnswer {
-        NoAnswer { why: Why::Other, words: message }
+        NoAnswer { why: NoAnswerKind::Other, words: message }
     }
 }
 
@@ -85,8 +85,8 @@ impl From<&str> for NoAnswer {
 impl From<&Answer> for NoAnswer {
     fn from(answer: &Answer) -> NoAnswer {
         let why = match answer {
-            Answer::Error { code: ErrorCode::TooManyConnections, .. } => Why::Crowded,
-            _ => Why::Other,
+            Answer::Error { code: ErrorCode::TooManyConnections, .. } => NoAnswerKind::Crowded,
+            _ => NoAnswerKind::Other,
         };
         NoAnswer { why, words: answer.to_string() }
     }
@@ -95,7 +95,7 @@ impl From<&Answer> for NoAnswer {
 impl NoAnswer {
     /// Creates the error for a node that rejected a fault injection command.
     pub fn declined(reason: &str) -> NoAnswer {
-        NoAnswer { why: Why::Declined, words: format!("refused: {reason}") }
+        NoAnswer { why: NoAnswerKind::Declined, words: format!("refused: {reason}") }
     }
 
     /// Prefixes the message with `address`.
@@ -122,3 +122,7 @@ impl fmt::Display for NoAnswer {
         f.write_str(&self.words)
     }
 }
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use NoAnswerKind as Why;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::exchange::{Exchange, Heard, is_rejection};
+use super::exchange::{Exchange, ReplyProgress, is_rejection};
 use crate::wire::client::{Answer, Request};
 
 /// A client operation that consists of one idempotent request.
-pub struct Question {
+pub struct IdempotentRequest {
     request: Request,
     /// Recognizes the last line of the expected reply.
     is_end: fn(&Answer) -> bool,
@@ -31,21 +31,21 @@ pub fn string(line: &Answer) -> Option<&Arc<str>> {
     }
 }
 
-impl Question {
-    pub fn new(request: Request, is_end: fn(&Answer) -> bool) -> Question {
-        Question { request, is_end, is_sent: false, unanswered_copies: 0, items: Vec::new() }
+impl IdempotentRequest {
+    pub fn new(request: Request, is_end: fn(&Answer) -> bool) -> IdempotentRequest {
+        IdempotentRequest { request, is_end, is_sent: false, unanswered_copies: 0, items: Vec::new() }
     }
 
     /// Creates a question for a paged request: `log`, `get` or `keys`.
-    pub fn page(request: Request) -> Question {
-        Question::new(request, is_end_of_page)
+    pub fn page(request: Request) -> IdempotentRequest {
+        IdempotentRequest::new(request, is_end_of_page)
     }
 
-    /// Like [`Question::page`], but a "not ready" error also counts as a complete reply. Use it to report that error
-    /// instead of retrying until the node is ready.
+    /// Like [`IdempotentRequest::page`], but a "not ready" error also counts as a complete reply. Use it to report that
+    /// error instead of retrying until the node is ready.
     #[doc(hidden)]
-    pub fn page_or_not_ready(request: Request) -> Question {
-        Question::new(request, |line| is_end_of_page(line) || line.why_not_ready().is_some())
+    pub fn page_or_not_ready(request: Request) -> IdempotentRequest {
+        IdempotentRequest::new(request, |line| is_end_of_page(line) || line.why_not_ready().is_some())
     }
 }
 
@@ -53,7 +53,7 @@ fn is_end_of_page(line: &Answer) -> bool {
     matches!(line, Answer::End { .. } | Answer::EndOfValues { .. } | Answer::EndOfKeys { .. } | Answer::NoKey { .. })
 }
 
-impl Exchange for Question {
+impl Exchange for IdempotentRequest {
     type Outcome = Page;
 
     fn reconnected(&mut self) {
@@ -71,16 +71,16 @@ impl Exchange for Question {
     }
 
     /// Handles one line of the reply, and returns the page once it is complete.
-    fn heard(&mut self, answer: Answer) -> Heard<Page> {
+    fn heard(&mut self, answer: Answer) -> ReplyProgress<Page> {
         if string(&answer).is_some() {
             self.items.push(answer);
-            return Heard::More;
+            return ReplyProgress::More;
         }
         let is_end = (self.is_end)(&answer);
         self.unanswered_copies = self.unanswered_copies.saturating_sub(u32::from(is_end || is_rejection(&answer)));
         match is_end {
-            true => Heard::Done(Page { items: std::mem::take(&mut self.items), end: answer }),
-            false => Heard::Unexpected(answer),
+            true => ReplyProgress::Done(Page { items: std::mem::take(&mut self.items), end: answer }),
+            false => ReplyProgress::Unexpected(answer),
         }
     }
 
@@ -89,3 +89,7 @@ impl Exchange for Question {
         matches!(self.request, Request::Readmit { .. }) && self.unanswered_copies > 0
     }
 }
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use IdempotentRequest as Question;

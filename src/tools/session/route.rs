@@ -22,9 +22,9 @@
 use std::time::Duration;
 
 pub use super::endpoints::PROBE_TIMEOUT;
-use super::endpoints::{Endpoint, Endpoints, Probe, Probed, Whom};
-use super::exchange::{Exchange, Heard};
-use super::no_answer::{NoAnswer, Why};
+use super::endpoints::{Endpoint, Endpoints, Probe, Probed, Target};
+use super::exchange::{Exchange, ReplyProgress};
+use super::no_answer::{NoAnswer, NoAnswerKind};
 use crate::settings::cluster::Cluster;
 use crate::types::{Index, NodeId};
 use crate::wire::client::{Answer, ErrorCode, NodeStatus, Request, SLOW_SYNC};
@@ -70,7 +70,7 @@ pub enum Step<'a, C> {
 /// Finds a node that can serve the requests, and manages the connection to it. Dropping a connection `C` closes it.
 pub struct Route<C> {
     /// The target of the requests: which nodes may serve them.
-    pub whom: Whom,
+    pub whom: Target,
     /// Whether to keep searching until the timeout. If false, the client gives up once it has probed all addresses
     /// without finding the node. After a slow probe it may search longer (see `Endpoints::is_search_exhausted`).
     pub retries: bool,
@@ -120,7 +120,7 @@ impl<C> Link<C> {
 }
 
 impl<C> Route<C> {
-    pub fn new(cluster: &Cluster, whom: Whom, timeout: Duration, now: Duration) -> Route<C> {
+    pub fn new(cluster: &Cluster, whom: Target, timeout: Duration, now: Duration) -> Route<C> {
         let endpoints = Endpoints::new(cluster);
         let (started_at, quiet_since, last_tick) = (now, now, now);
         Route {
@@ -240,7 +240,7 @@ impl<C> Route<C> {
         };
         let NodeStatus { leader, term, .. } = probed.status;
         if let Some(leader) = leader.filter(|leader| *leader != link.status.node)
-            && self.whom == Whom::Leader
+            && self.whom == Target::Leader
             && term > link.status.term
         {
             self.endpoints.all[link.endpoint].deposed_in = Some(link.status.term);
@@ -254,17 +254,17 @@ impl<C> Route<C> {
             let limit = PROBE_LIMIT_CAP.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
             return link
                 .check_broken(probed, (2 * self.peak_probes).min(limit))
-                // `Why` is the error kind of a `NoAnswer`.
-                .then(|| if waits_for_leader { Why::Unconfirmed } else { Why::Silent }.into());
+                // `NoAnswerKind` is the error kind of a `NoAnswer`.
+                .then(|| if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent }.into());
         }
         let can_serve = match self.whom {
-            Whom::Anybody => !probed.status.has_conflicting_log(),
-            Whom::Leader => !waits_for_leader && leader.is_some() && term >= link.status.term,
-            Whom::One(_) | Whom::OneAsLeader(_) => false,
+            Target::Anybody => !probed.status.has_conflicting_log(),
+            Target::Leader => !waits_for_leader && leader.is_some() && term >= link.status.term,
+            Target::One(_) | Target::OneAsLeader(_) => false,
         };
         if can_serve && !endpoint.was_slow && probed.syncing.is_none_or(|syncing| syncing.is_zero()) {
             self.endpoints.all[link.endpoint].was_slow = true;
-            return Some(Why::Silent.into());
+            return Some(NoAnswerKind::Silent.into());
         }
         None
     }
@@ -293,21 +293,21 @@ impl<C> Route<C> {
         if let (Some(link), Some(reason)) = (&self.link, answer.why_not_ready()) {
             let endpoint = &mut self.endpoints.all[link.endpoint];
             match self.whom {
-                Whom::Anybody | Whom::One(_) => endpoint.not_ready = Some((now, reason.to_owned())),
+                Target::Anybody | Target::One(_) => endpoint.not_ready = Some((now, reason.to_owned())),
                 // If this is a busy follower, ask another one for the leader's address.
-                Whom::Leader | Whom::OneAsLeader(_) => endpoint.was_slow = true,
+                Target::Leader | Target::OneAsLeader(_) => endpoint.was_slow = true,
             }
         }
-        // The exchange consumes the line, and returns its new state as a `Heard`.
+        // The exchange consumes the line, and returns its new state as a `ReplyProgress`.
         let reason = match exchange.heard(answer) {
-            Heard::Done(outcome) => {
+            ReplyProgress::Done(outcome) => {
                 self.link.iter_mut().for_each(|link| link.is_receiving = false);
                 self.peak_probes = if exchange.may_be_committed() { self.peak_probes } else { 0 };
                 return Ok(Some(outcome));
             }
-            Heard::More => return Ok(None),
-            Heard::Retry(reason) => reason.into(),
-            Heard::Unexpected(answer) => self.reason_to_retry(&answer)?,
+            ReplyProgress::More => return Ok(None),
+            ReplyProgress::Retry(reason) => reason.into(),
+            ReplyProgress::Unexpected(answer) => self.reason_to_retry(&answer)?,
         };
         self.disconnect(now, reason);
         Ok(None)
@@ -316,7 +316,7 @@ impl<C> Route<C> {
     fn reason_to_retry(&mut self, answer: &Answer) -> Result<NoAnswer, String> {
         use ErrorCode::{Busy, NoLeader, TooManyConnections, Unconfirmed};
         match answer {
-            Answer::Redirect { leader, .. } if self.whom != Whom::Leader => {
+            Answer::Redirect { leader, .. } if self.whom != Target::Leader => {
                 Err(format!("is not the leader ({leader} is); no other node was tried"))
             }
             Answer::Redirect { leader, address } => {
@@ -363,7 +363,7 @@ impl<C> Route<C> {
 
     /// Returns whether the client is connected to a leader, with a request that no other node could serve.
     pub fn waits_for_leader(&self) -> bool {
-        self.status().is_some_and(NodeStatus::leads) && matches!(self.whom, Whom::Leader | Whom::OneAsLeader(_))
+        self.status().is_some_and(NodeStatus::leads) && matches!(self.whom, Target::Leader | Target::OneAsLeader(_))
     }
 
     /// Returns whether the client is connected, and the node has been silent for less than two probe intervals.
@@ -383,9 +383,9 @@ impl<C> Route<C> {
     pub fn slow_disk(&self) -> Option<NodeId> {
         let connected = self.link.as_ref().map(|link| link.endpoint);
         let is_relevant = |index: &usize| match self.whom {
-            Whom::Leader => self.endpoints.majority_is_up(),
-            Whom::OneAsLeader(_) => self.endpoints.majority_is_up() && connected.is_some(),
-            Whom::Anybody | Whom::One(_) => connected == Some(*index),
+            Target::Leader => self.endpoints.majority_is_up(),
+            Target::OneAsLeader(_) => self.endpoints.majority_is_up() && connected.is_some(),
+            Target::Anybody | Target::One(_) => connected == Some(*index),
         };
         let slow_nodes =
             self.endpoints.all.iter().enumerate().filter(|(i, endpoint)| is_relevant(i) && self.is_slow(endpoint));

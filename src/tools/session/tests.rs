@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use super::endpoints::{Probe, Probed, Whom};
-use super::no_answer::Why;
-use super::question::Question;
+use super::endpoints::{Probe, Probed, Target};
+use super::no_answer::NoAnswerKind;
+use super::question::IdempotentRequest;
 use super::route::{PROBE_TIMEOUT, Route, Step};
 use crate::settings::cluster::Cluster;
 use crate::types::{NodeId, Term};
@@ -45,7 +45,7 @@ struct Client {
     /// Selects the node for the request, and decides when to resend.
     route: Route<String>,
     /// The client's single request, which may be a read or a write.
-    operation: Question,
+    operation: IdempotentRequest,
     nodes: Vec<Node>,
     now: Duration,
     /// The probes of frozen nodes, with their start times.
@@ -53,11 +53,11 @@ struct Client {
 }
 
 impl Client {
-    fn new(list: &str, whom: Whom, request: Request, nodes: impl Into<Vec<Node>>) -> Client {
+    fn new(list: &str, whom: Target, request: Request, nodes: impl Into<Vec<Node>>) -> Client {
         let route = Route::new(&Cluster::parse(list).unwrap(), whom, Duration::from_secs(30), Duration::ZERO);
         Client {
             route,
-            operation: Question::page(request),
+            operation: IdempotentRequest::page(request),
             nodes: nodes.into(),
             now: Duration::ZERO,
             hung_probes: Vec::new(),
@@ -65,7 +65,7 @@ impl Client {
     }
 
     fn for_write(nodes: [Node; 3]) -> Client {
-        Client::new("a:1,a:2,a:3", Whom::Leader, Request::Append { session: None, text: "x".into() }, nodes)
+        Client::new("a:1,a:2,a:3", Target::Leader, Request::Append { session: None, text: "x".into() }, nodes)
     }
 
     /// Runs until the client sends the request or gives up. Returns the target address and the elapsed milliseconds.
@@ -76,7 +76,7 @@ impl Client {
                 self.hung_probes.extract_if(.., |(since, probe)| *since + probe.timeout() <= self.now).collect();
             timed_out
                 .iter()
-                .for_each(|(_, probe)| self.route.on_probe_result(self.now, probe, Err(Why::Silent.into())));
+                .for_each(|(_, probe)| self.route.on_probe_result(self.now, probe, Err(NoAnswerKind::Silent.into())));
             let waited = (self.now - started_at).as_millis();
             match self.route.next(self.now, &mut self.operation) {
                 Step::Probe(probe) => self.probe(probe),
@@ -96,7 +96,7 @@ impl Client {
                 Ok(Probed { connection: probe.address.clone(), status: *status, syncing })
             }
             Node::Frozen => return self.hung_probes.push((self.now, probe)),
-            Node::Down => Err(Why::Refused.into()),
+            Node::Down => Err(NoAnswerKind::Refused.into()),
         };
         self.route.on_probe_result(self.now, &probe, result);
     }
@@ -142,9 +142,10 @@ fn the_request_is_resent_as_soon_as_a_probe_finds_a_newer_leader() {
 #[test]
 fn an_idle_leader_that_does_not_answer_gets_a_new_connection() {
     let nodes = [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)];
-    for (mut client, after_ms) in
-        [(Client::for_write(nodes.clone()), 3000), (Client::new("a:1,a:2,a:3", Whom::Leader, read(false), nodes), 7000)]
-    {
+    for (mut client, after_ms) in [
+        (Client::for_write(nodes.clone()), 3000),
+        (Client::new("a:1,a:2,a:3", Target::Leader, read(false), nodes), 7000),
+    ] {
         client.run_until_sent();
         assert_eq!(client.run_until_sent(), sent_to("a:1", after_ms));
     }
@@ -162,13 +163,13 @@ fn the_resend_timeout_doubles_at_each_attempt() {
 
 #[test]
 fn the_probe_timeout_is_twice_the_duration_of_the_previous_probe() {
-    let mut client = Client::new("a:1", Whom::Leader, read(false), [Node::Frozen]);
+    let mut client = Client::new("a:1", Target::Leader, read(false), [Node::Frozen]);
     let mut limits = Vec::new();
     for seconds in [3, 6, 5, 0, 0] {
         client.now += Duration::from_millis(200);
         let Step::Probe(probe) = client.route.next(client.now, &mut client.operation) else { panic!("{limits:?}") };
         client.now += Duration::from_secs(seconds);
-        client.route.on_probe_result(client.now, &probe, Err(Why::NoSuchName.into()));
+        client.route.on_probe_result(client.now, &probe, Err(NoAnswerKind::NoSuchName.into()));
         limits.push(probe.timeout().as_secs());
     }
     assert_eq!(limits, [3, 6, 12, 10, 3]);
@@ -176,7 +177,7 @@ fn the_probe_timeout_is_twice_the_duration_of_the_previous_probe() {
 
 #[test]
 fn a_slow_probe_does_not_delay_the_next_one() {
-    let mut client = Client::new("a:1", Whom::Leader, read(false), [Node::Frozen]);
+    let mut client = Client::new("a:1", Target::Leader, read(false), [Node::Frozen]);
     assert_eq!(client.run_until_sent(), (None, 30_000));
     client.route.begin(client.now);
     let Step::Probe(probe) = client.route.next(client.now + PROBE_TIMEOUT, &mut client.operation) else { panic!() };
@@ -204,7 +205,7 @@ fn a_leader_that_was_elected_again_keeps_its_connection() {
 
 #[test]
 fn a_redirect_is_followed_at_once() {
-    let mut client = Client::new("a:2,a:3", Whom::Leader, read(false), [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    let mut client = Client::new("a:2,a:3", Target::Leader, read(false), [node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
     client.run_until_sent();
     assert_eq!(client.receive("redirect node_1 a:1"), Ok(()));
     assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
@@ -213,19 +214,19 @@ fn a_redirect_is_followed_at_once() {
 #[test]
 fn the_client_switches_from_a_slow_follower_to_another() {
     let mut client =
-        Client::new("a:2,a:3", Whom::Leader, read(false), [Node::Down, slow(node(2, 1, 1)), node(3, 1, 1)]);
+        Client::new("a:2,a:3", Target::Leader, read(false), [Node::Down, slow(node(2, 1, 1)), node(3, 1, 1)]);
     assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
     assert_eq!(client.run_until_sent(), sent_to("a:3", 500));
 }
 
 #[test]
 fn a_follower_gets_the_request_only_if_the_leader_address_may_be_unknown() {
-    let mut client = Client::new("a:2", Whom::Leader, read(false), [node(1, 1, 1), node(2, 1, 1)]);
+    let mut client = Client::new("a:2", Target::Leader, read(false), [node(1, 1, 1), node(2, 1, 1)]);
     assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
     assert_eq!(client.receive("redirect node_1 b:1"), Ok(()));
     assert_eq!(client.run_until_sent(), sent_to("b:1", 0));
 
-    let mut client = Client::new("a:2", Whom::Leader, read(false), [Node::Down, node(2, 1, 1)]);
+    let mut client = Client::new("a:2", Target::Leader, read(false), [Node::Down, node(2, 1, 1)]);
     client.run_until_sent();
     assert_eq!(client.receive("redirect node_1 b:1"), Ok(()));
     assert_eq!(client.run_until_sent(), (None, 30_000), "no second request: the follower logs each one");
@@ -245,11 +246,11 @@ fn a_follower_gets_the_request_only_if_the_leader_address_may_be_unknown() {
 #[test]
 fn a_named_node_is_found_at_any_address_and_no_other_is_asked() {
     let nodes = [node(3, 1, 1), node(1, 1, 1), Node::Down];
-    let mut client = Client::new("a:1,a:2,a:3", Whom::OneAsLeader(NodeId(3)), read(false), nodes.clone());
+    let mut client = Client::new("a:1,a:2,a:3", Target::OneAsLeader(NodeId(3)), read(false), nodes.clone());
     assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
     assert!(client.receive("redirect node_1 a:2").is_err());
 
-    let mut client = Client::new("a:1,a:2,a:3", Whom::One(NodeId(2)), read(true), nodes);
+    let mut client = Client::new("a:1,a:2,a:3", Target::One(NodeId(2)), read(true), nodes);
     client.route.retries = false;
     assert_eq!(client.run_until_sent(), (None, 0));
     assert_eq!(client.route.endpoints().possible_endpoints(NodeId(2))[0].address, "a:3");
@@ -262,7 +263,7 @@ fn a_local_read_switches_from_a_slow_or_frozen_node_unless_all_are_slow() {
         (Node::Frozen, node(3, 3, 1), sent_to("a:3", 500)),
         (slow(node(2, 3, 1)), slow(node(3, 3, 1)), (None, 30_000)),
     ] {
-        let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, read(true), [Node::Down, node(2, 3, 1), third]);
+        let mut client = Client::new("a:1,a:2,a:3", Target::Anybody, read(true), [Node::Down, node(2, 3, 1), third]);
         assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
         client.nodes[1] = second;
         assert_eq!(client.run_until_sent(), expected);
@@ -271,7 +272,8 @@ fn a_local_read_switches_from_a_slow_or_frozen_node_unless_all_are_slow() {
 
 #[test]
 fn a_local_read_asks_nodes_that_are_not_ready_in_turn() {
-    let mut client = Client::new("a:1,a:2,a:3", Whom::Anybody, read(true), [node(1, 3, 1), Node::Down, node(3, 3, 1)]);
+    let mut client =
+        Client::new("a:1,a:2,a:3", Target::Anybody, read(true), [node(1, 3, 1), Node::Down, node(3, 3, 1)]);
     for address in ["a:1", "a:3", "a:1", "a:3"] {
         assert_eq!(client.run_until_sent().0.as_deref(), Some(address));
         assert_eq!(client.receive("error no-leader not ready: so it is"), Ok(()));
@@ -280,7 +282,7 @@ fn a_local_read_asks_nodes_that_are_not_ready_in_turn() {
 
 #[test]
 fn the_disk_of_another_node_is_not_blamed_for_a_node_that_is_down() {
-    for whom in [Whom::One(NodeId(1)), Whom::OneAsLeader(NodeId(1))] {
+    for whom in [Target::One(NodeId(1)), Target::OneAsLeader(NodeId(1))] {
         let mut client = Client::new("a:1,a:2,a:3", whom, read(true), [Node::Down, node(2, 2, 1), slow(node(3, 2, 1))]);
         assert_eq!((client.run_until_sent().0, client.route.slow_disk()), (None, None));
     }

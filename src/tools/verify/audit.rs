@@ -6,9 +6,9 @@
 //! evidence. After a violation or a gap in the lines, the audit discards most of its state for that process and
 //! rebuilds it from the following lines.
 //!
-//! A `Fact` is the payload of a log line, and a `Span` is the range of entries that a line shows. In a `Fact`, `pre`
-//! means pre-vote, `why` is the reason, and `sum` is the checksum of the replicated log. A disk is a node's data
-//! directory: it has a random ID, and outlives the process.
+//! A `EventKind` is the payload of a log line, and a `Span` is the range of entries that a line shows. In a
+//! `EventKind`, `pre` means pre-vote, `why` is the reason, and `sum` is the checksum of the replicated log. A disk is a
+//! node's data directory: it has a random ID, and outlives the process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use super::leader::{ConnectedPeers, LeaderState};
 use super::property::{Property, SharedEvent, Violation};
 use super::roles;
 use super::terms::{Terms, contradiction};
-use crate::event::{Event, Fact, PeerState, Reason, Source, Span};
+use crate::event::{Event, EventKind, PeerState, Reason, Source, Span};
 use crate::types::{DiskId, EntryId, Index, NodeId, Role, majority};
 
 /// The state of a process, reconstructed from its lines so far. `None` means unknown.
@@ -90,7 +90,7 @@ impl ProcessState {
     /// that disk.
     fn disk_of(&self, peer: NodeId) -> Option<PeerDisk> {
         match self.start_line.as_ref().map(|line| &line.fact) {
-            Some(Fact::Start { disk: None, .. }) => Some(PeerDisk::Unspecified),
+            Some(EventKind::Start { disk: None, .. }) => Some(PeerDisk::Unspecified),
             _ => self.connected.get(&peer).copied().flatten().map(PeerDisk::Named),
         }
     }
@@ -125,7 +125,7 @@ impl Audit {
 
     /// Checks the next line and returns the violations it reveals. Each process's lines must be passed in order.
     pub fn observe(&mut self, line: &SharedEvent) -> Vec<Violation> {
-        if line.term == 0 && matches!(line.fact, Fact::Error { .. }) {
+        if line.term == 0 && matches!(line.fact, EventKind::Error { .. }) {
             // A node that cannot read its disk exits without knowing its term.
             return Vec::new();
         }
@@ -177,7 +177,7 @@ impl Audit {
 
     /// Updates the process's term and role from `line`. A START line begins a new process.
     fn advance_process(&mut self, line: &SharedEvent) -> Option<Violation> {
-        if let Fact::Start { size, new_disk, snapshot, last, disk, .. } = line.fact {
+        if let EventKind::Start { size, new_disk, snapshot, last, disk, .. } = line.fact {
             self.size = Some(size);
             let prev_disk =
                 self.processes.get(&line.node).map(|process| process.disk).filter(|_| !new_disk && disk.is_none());
@@ -234,21 +234,21 @@ impl Audit {
     /// Records the vote that `line` casts, mentions or counts, and checks it against the other votes of the term.
     fn check_vote(&mut self, line: &SharedEvent, process: &mut ProcessState) -> Option<Violation> {
         match &line.fact {
-            Fact::VotedForItself { size, .. } => {
+            EventKind::VotedForItself { size, .. } => {
                 self.size = Some(*size);
                 process.voters.insert(line.node);
                 self.cross_checks.record_vote(line, process.disk, line.node, None, process.log_end)
             }
-            Fact::Granted { pre: false, to, .. } => {
+            EventKind::Granted { pre: false, to, .. } => {
                 let candidate_disk = process.peer_disks.get(to).copied();
                 self.cross_checks.record_vote(line, process.disk, *to, candidate_disk, process.log_end)
             }
-            Fact::Denied {
+            EventKind::Denied {
                 pre: false,
                 why: Reason::Voted { candidate: to } | Reason::VotedForItself { node: to },
                 ..
             } => self.cross_checks.record_vote(line, process.disk, *to, None, None),
-            Fact::Received { pre: false, from, .. } => {
+            EventKind::Received { pre: false, from, .. } => {
                 process.voters.insert(*from);
                 self.cross_checks.record_received_vote(line, *from, process.disk_of(*from)?);
                 None
@@ -259,24 +259,24 @@ impl Audit {
 
     /// Checks that a leader was elected by a majority (§5.2), then checks its actions as the leader.
     fn check_leader(&mut self, line: &SharedEvent, process: &mut ProcessState) -> Option<Violation> {
-        if let Fact::Peer { peer, state, disk, .. } = line.fact {
+        if let EventKind::Peer { peer, state, disk, .. } = line.fact {
             process.peer_disks.extend(disk.map(|disk| (peer, disk)));
             process.connected.remove(&peer);
             process.connected.extend((state == PeerState::Connected).then_some((peer, disk)));
         }
         let size = self.size.filter(|_| line.role == Role::Leader)?;
-        let disk = if let Fact::Replicated { on: peer, .. } = &line.fact { process.disk_of(*peer) } else { None };
+        let disk = if let EventKind::Replicated { on: peer, .. } = &line.fact { process.disk_of(*peer) } else { None };
         if let Some(leader_state) = &mut process.leader_state {
             match &line.fact {
-                Fact::Replicated { last, on: peer, .. } => {
+                EventKind::Replicated { last, on: peer, .. } => {
                     disk.into_iter().for_each(|disk| self.cross_checks.record_received_ack(line, *peer, disk, *last));
                 }
-                Fact::Commit { .. } => self.count_check(Property::CommitByMajority),
+                EventKind::Commit { .. } => self.count_check(Property::CommitByMajority),
                 _ => {}
             }
             return leader_state.observe(line, size, &process.connected, process.snapshot_index);
         }
-        let Fact::State { why: cause, .. } = &line.fact else {
+        let EventKind::State { why: cause, .. } = &line.fact else {
             let reason = format!("{} leads t{}, but no line shows its election", line.node, line.term);
             return process.has_all_term_lines.then(|| violation(Property::ElectedByMajority, line, reason));
         };
@@ -298,31 +298,31 @@ impl Audit {
     /// Checks the entries in `line` against the node's own log and the logs of all other nodes.
     fn check_entries(&mut self, line: &SharedEvent, process: &mut ProcessState) -> Vec<Violation> {
         let violations = match &line.fact {
-            Fact::Start { snapshot, last, sum, .. } => {
+            EventKind::Start { snapshot, last, sum, .. } => {
                 let snapshot = Some(*snapshot).filter(|snapshot| snapshot.index > 0);
                 let mismatch = if last.index > 0 { self.terms.record_checksum(line, *last, *sum) } else { None };
                 [mismatch, snapshot.and_then(|snapshot| self.terms.record_commit(line, snapshot)), None]
             }
-            Fact::Append { span, source } => [
+            EventKind::Append { span, source } => [
                 self.check_append(line, process, span, *source),
                 self.terms.record_span(line, span, Property::LogMatching),
                 None,
             ],
-            Fact::Truncate { first, last, .. } => [self.check_truncate(line, process, *first, *last), None, None],
-            Fact::Commit { span } => {
+            EventKind::Truncate { first, last, .. } => [self.check_truncate(line, process, *first, *last), None, None],
+            EventKind::Commit { span } => {
                 let text_violation = self.terms.record_span(line, span, Property::StateMachineSafety);
                 let commit_violation =
                     self.terms.record_commit(line, span.first).or_else(|| self.terms.record_commit(line, span.last));
                 [check_commit(line, process, span), text_violation, commit_violation]
             }
-            Fact::Compacted { last, sum, .. } => {
+            EventKind::Compacted { last, sum, .. } => {
                 process.snapshot_index = Some(last.index);
                 let is_uncommitted = process.commit_index.is_some_and(|committed| committed < last.index);
                 let reason = format!("{} takes a snapshot through {last}, which it has not committed", line.node);
                 let too_early = is_uncommitted.then(|| violation(Property::StateMachineSafety, line, reason));
                 [too_early, self.terms.record_checksum(line, *last, *sum), self.terms.record_commit(line, *last)]
             }
-            Fact::Installed { last, sum, .. } => {
+            EventKind::Installed { last, sum, .. } => {
                 // Entries after the snapshot are kept only if the log contains the snapshot's last entry (§7).
                 process.log_end = process.log_end.and_then(|end| match end.index > last.index {
                     true => self.terms.log_contains(end, *last).map(|is_kept| if is_kept { end } else { *last }),
@@ -384,13 +384,13 @@ impl Audit {
     fn count_checks(&mut self, line: &Event) {
         let is_leader = line.role == Role::Leader;
         let properties: &[Property] = match &line.fact {
-            Fact::VotedForItself { .. } => &[Property::OneVote],
-            Fact::Granted { pre: false, .. } => &[Property::OneVote, Property::UpToDateVote],
-            Fact::State { .. } if is_leader => &[Property::ElectionSafety, Property::LeaderCompleteness],
-            Fact::Append { .. } if is_leader => &[Property::LogMatching, Property::LeaderAppendOnly],
-            Fact::Append { .. } => &[Property::LogMatching],
-            Fact::Commit { .. } => &[Property::CommitGrows, Property::StateMachineSafety],
-            Fact::HeartbeatSent { .. } => &[Property::Heartbeats],
+            EventKind::VotedForItself { .. } => &[Property::OneVote],
+            EventKind::Granted { pre: false, .. } => &[Property::OneVote, Property::UpToDateVote],
+            EventKind::State { .. } if is_leader => &[Property::ElectionSafety, Property::LeaderCompleteness],
+            EventKind::Append { .. } if is_leader => &[Property::LogMatching, Property::LeaderAppendOnly],
+            EventKind::Append { .. } => &[Property::LogMatching],
+            EventKind::Commit { .. } => &[Property::CommitGrows, Property::StateMachineSafety],
+            EventKind::HeartbeatSent { .. } => &[Property::Heartbeats],
             _ => &[],
         };
         [Property::TermsGrow, Property::LineAgrees]
@@ -421,7 +421,7 @@ fn check_commit(line: &SharedEvent, process: &mut ProcessState, span: &Span) -> 
 fn check_restart(first: &ProcessState, second: &ProcessState) -> Option<Violation> {
     let check_order = |before: &ProcessState, after: &ProcessState| {
         let start = after.start_line.as_ref()?;
-        let Fact::Start { last, .. } = start.fact else { return None };
+        let EventKind::Start { last, .. } = start.fact else { return None };
         let report = |line, reason| Some(contradiction(line, Property::KeptOnDisk, start, reason));
         if start.term < before.last_line.term {
             return report(

@@ -1,13 +1,13 @@
 //! Checks a leader's own log output: it must send heartbeats (§5.2), and commit only entries that a majority has stored
 //! (§5.3, §5.4.2).
 //!
-//! A `Fact` is the payload of a log line, and a `Span` is the range of entries that a line shows.
+//! A `EventKind` is the payload of a log line, and a `Span` is the range of entries that a line shows.
 
 use std::collections::BTreeMap;
 
 use super::property::{Property, SharedEvent, Violation};
 use super::terms::contradiction;
-use crate::event::{Fact, Span};
+use crate::event::{EventKind, Span};
 use crate::types::{DiskId, Index, NodeId, majority};
 
 /// Maps each connected peer to the id of the peer's data directory, if the PEER line shows one.
@@ -44,22 +44,22 @@ impl LeaderState {
         let violation = |property, reason| Some(contradiction(&self.evidence, property, line, reason));
         match &line.fact {
             // The last connection was lost, so no heartbeat can be sent.
-            Fact::Peer { .. } if connected.is_empty() => self.owes_heartbeat = false,
-            Fact::HeartbeatSent { to } => {
+            EventKind::Peer { .. } if connected.is_empty() => self.owes_heartbeat = false,
+            EventKind::HeartbeatSent { to } => {
                 self.owes_heartbeat = false;
                 let omitted_peer = connected.keys().find(|peer| !to.contains(peer))?;
                 let reason = format!("{} sends no heartbeat to {omitted_peer}, although they are connected", line.node);
                 return violation(Property::Heartbeats, reason);
             }
-            Fact::Replicated { .. } | Fact::Commit { .. } if self.owes_heartbeat => {
+            EventKind::Replicated { .. } | EventKind::Commit { .. } if self.owes_heartbeat => {
                 self.owes_heartbeat = false;
                 let reason = format!("{} leads t{}, and has sent no heartbeat yet", line.node, line.term);
                 return violation(Property::Heartbeats, reason);
             }
-            Fact::Append { span, .. } if span.last.term == line.term => {
+            EventKind::Append { span, .. } if span.last.term == line.term => {
                 self.term_start.get_or_insert(span.last.index);
             }
-            Fact::Replicated { first, last, on, .. } => {
+            EventKind::Replicated { first, last, on, .. } => {
                 // `on` is the follower that has stored the entries.
                 let match_index = self.match_indexes.entry(*on).or_default();
                 let next_index = snapshot_index.map(|snapshot_index| snapshot_index.max(*match_index) + 1);
@@ -70,7 +70,7 @@ impl LeaderState {
                     format!("{} counts {first} on {on}, but no line shows entry {missing_index} there", line.node);
                 return Some(contradiction(&earlier, Property::CommitByMajority, line, reason));
             }
-            Fact::Commit { span } => return self.check_commit(line, span, size),
+            EventKind::Commit { span } => return self.check_commit(line, span, size),
             _ => {}
         }
         None

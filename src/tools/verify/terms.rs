@@ -4,14 +4,14 @@
 //! the same index and after the same entry in every log. A log's last entry ID therefore determines its contents, and a
 //! term's committed entries form a range.
 //!
-//! A `Fact` is the payload of a log line. A `Span` is the range of entries that a line shows, and its `sum` is the
+//! A `EventKind` is the payload of a log line. A `Span` is the range of entries that a line shows, and its `sum` is the
 //! checksum of the log up to its last entry.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use super::property::{Property, SharedEvent, Violation};
-use crate::event::{EntryText, Event, Fact, Span};
+use crate::event::{EntryText, Event, EventKind, Span};
 use crate::types::sum::{Content, chain};
 use crate::types::{EntryId, Index, NodeId, Term};
 
@@ -191,8 +191,8 @@ impl Terms {
 fn entry_text(line: &Event, id: EntryId) -> Option<&EntryText> {
     // `opening` and `closing` are the texts of the span's first and last entry.
     match &line.fact {
-        Fact::Append { span, .. } | Fact::Commit { span } if span.last == id => Some(&span.closing),
-        Fact::Append { span, .. } | Fact::Commit { span } => Some(&span.opening),
+        EventKind::Append { span, .. } | EventKind::Commit { span } if span.last == id => Some(&span.closing),
+        EventKind::Append { span, .. } | EventKind::Commit { span } => Some(&span.opening),
         _ => None,
     }
 }

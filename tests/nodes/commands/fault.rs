@@ -3,7 +3,7 @@
 use std::process::{Output, Stdio};
 
 use crate::common::{LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, shorten_client_path};
-use raft_lab::event::Fact;
+use raft_lab::event::EventKind;
 use raft_lab::types::Role;
 
 fn run_client(lab: &LabCluster, arguments: &[&str]) -> Output {
@@ -227,7 +227,11 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
         stdout.lines().find_map(|line| line.strip_prefix("Split vote in term ")?.split_once(':')?.0.parse().ok());
     let Some(term) = term else { lab.fail(&format!("no split vote: {stdout}")) };
     let events: Vec<_> = lab.all_events().into_iter().filter(|event| event.term == term).collect();
-    assert_eq!(events.iter().filter(|event| matches!(event.fact, Fact::VotedForItself { .. })).count(), 2, "{stdout}");
+    assert_eq!(
+        events.iter().filter(|event| matches!(event.fact, EventKind::VotedForItself { .. })).count(),
+        2,
+        "{stdout}"
+    );
     assert!(events.iter().all(|event| event.role != Role::Leader), "{stdout}");
     lab.wait_for_log_lines(1, "heal: ", 1);
     assert!(lab.log_lines_with(1, "heal: ").len() == 1, "expected exactly one heal: {stdout}");

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_lab::event::{Event, Fact};
+use raft_lab::event::{Event, EventKind};
 use raft_lab::types::{NodeId, Role, Term};
 use raft_lab::verify::audit::Audit;
 use raft_lab::verify::property::Violation;
@@ -91,12 +91,12 @@ impl LabCluster {
 
 /// Returns true for a CLIENT line that is impossible in the node's role. [`Audit`] checks this for all other lines.
 fn contradicts_its_role(event: &Event) -> bool {
-    let Fact::Client { text } = &event.fact else { return false };
+    let EventKind::Client { text } = &event.fact else { return false };
     (text.contains(" redirected to node_") && event.role != Role::Follower)
         || (text.contains(" refused: no leader is known") && event.role == Role::Leader)
 }
 
 /// Returns true if the event is a node's transition to leader.
 pub fn is_election_win(event: &Event) -> bool {
-    event.role == Role::Leader && matches!(event.fact, Fact::State { .. })
+    event.role == Role::Leader && matches!(event.fact, EventKind::State { .. })
 }

@@ -6,7 +6,7 @@
 //! connection_id`, and the callee's end `2 * connection_id + 1`.
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
-use raft_lab::play::{Direction, Manner};
+use raft_lab::play::{Direction, StubBehaviour};
 use raft_lab::types::NodeId;
 
 use super::connections::{DatagramPorts, HeldConnection, HeldMessage, LAB_PORT, MessageKind};
@@ -271,12 +271,12 @@ impl World {
         Ok(())
     }
 
-    fn send_stub_response(&mut self, message: &HeldMessage, behaviour: Manner) -> Result<(), StoryError> {
+    fn send_stub_response(&mut self, message: &HeldMessage, behaviour: StubBehaviour) -> Result<(), StoryError> {
         let Some(exchange) = self.history.call_mut(message.call) else { return Ok(()) };
         let value = match exchange.request.method.as_str() {
-            "request_vote" => behaviour != Manner::Refuses,
+            "request_vote" => behaviour != StubBehaviour::Refuses,
             "is_leader" => false,
-            _ => behaviour != Manner::Full || !exchange.any_text(&|text| !text.is_empty()),
+            _ => behaviour != StubBehaviour::Full || !exchange.any_text(&|text| !text.is_empty()),
         };
         let response = MethodResponse::Value(Value::Bool(value));
         let reply = HttpMessage::new("HTTP/1.0 200 OK", &response.encode());

@@ -3,7 +3,7 @@
 
 use std::{fs, io};
 
-use raft_lab::play::Manner;
+use raft_lab::play::StubBehaviour;
 use raft_lab::types::NodeId;
 
 use super::connections::rounds_to_seconds;
@@ -83,7 +83,7 @@ impl World {
     }
 
     /// Stops the node, and replaces it with a stub that sends fixed replies.
-    pub fn replace_with_stub(&mut self, id: NodeId, behaviour: Manner) {
+    pub fn replace_with_stub(&mut self, id: NodeId, behaviour: StubBehaviour) {
         self.stop(id);
         self.record_disruption(id, RunEvent::Started(id));
         self.history.nodes.insert(id, NodeState::Stub(behaviour));

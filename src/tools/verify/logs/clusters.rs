@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::processes::{MIN_LINES_WITHOUT_START, ProcessLines};
-use crate::event::{Event, Fact};
+use crate::event::{Event, EventKind};
 use crate::types::{DiskId, NodeId};
 
 /// A process's membership in a cluster and a run.
@@ -60,7 +60,7 @@ impl Clusters {
 
     /// Links `process` to the disk mentioned in `line`, if any.
     pub fn observe(&mut self, process: usize, line: &Event) {
-        if let Fact::Start { disk: Some(disk), .. } | Fact::Peer { disk: Some(disk), .. } = line.fact {
+        if let EventKind::Start { disk: Some(disk), .. } | EventKind::Peer { disk: Some(disk), .. } = line.fact {
             let set = *self.disks.entry(disk).or_insert_with(|| self.sets.add());
             self.sets.union(process, set);
         }
@@ -105,12 +105,12 @@ struct Evidence {
 
 impl Evidence {
     fn observe(&mut self, process: &ProcessLines) {
-        let is_late = !process.lines.first().is_some_and(|line| matches!(line.event.fact, Fact::Start { .. }));
+        let is_late = !process.lines.first().is_some_and(|line| matches!(line.event.fact, EventKind::Start { .. }));
         self.late.extend(is_late.then_some(process.node));
         self.is_unmarked |= !process.is_marked && (!is_late || process.lines.len() >= MIN_LINES_WITHOUT_START);
         self.disks.extend(process.disk().map(|_| process.node));
         for line in process.lines.iter().filter(|line| line.is_sure) {
-            if let Fact::Peer { peer, disk: Some(_), .. } = line.event.fact {
+            if let EventKind::Peer { peer, disk: Some(_), .. } = line.event.fact {
                 self.disks.insert(peer);
                 self.has_peer = true;
             }
@@ -173,7 +173,7 @@ fn group_unmarked(processes: &[ProcessLines], sets: &mut UnionFind) {
     let mut disk_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut disk_numbers = Vec::new();
     for (i, process) in processes.iter().enumerate().filter(|(_, process)| !process.is_marked) {
-        let has_new_disk = |event: &Event| matches!(event.fact, Fact::Start { new_disk: true, .. });
+        let has_new_disk = |event: &Event| matches!(event.fact, EventKind::Start { new_disk: true, .. });
         let count = disk_counts.entry(process.node).or_default();
         *count += usize::from(process.lines.first().is_some_and(|line| has_new_disk(&line.event)));
         disk_numbers.push((i, *count));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::merged::Logs;
 use super::ordering::LogLine;
-use crate::event::{Event, Fact};
+use crate::event::{Event, EventKind};
 use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::{Property, Violation};
 
@@ -39,11 +39,11 @@ pub struct Broken {
 
 /// The verdicts on all properties.
 #[derive(Debug)]
-pub struct Judgement {
+pub struct Verdicts {
     pub verdicts: BTreeMap<Property, Verdict>,
 }
 
-impl Judgement {
+impl Verdicts {
     /// Returns whether no property is proven to be violated ([`Verdict::Broken`]).
     pub fn holds(&self) -> bool {
         !self.verdicts.values().any(|verdict| matches!(verdict, Verdict::Broken(_)))
@@ -68,7 +68,7 @@ struct Findings {
 
 /// Checks all properties. Only verified lines can prove a violation. A violation that depends on an unverified line is
 /// reported as [`Verdict::Unjudged`].
-pub fn judge(logs: &Logs) -> Judgement {
+pub fn judge(logs: &Logs) -> Verdicts {
     // `is_sure` is true for a verified line.
     let all_verified = logs.lines.iter().all(|line| line.is_sure);
     let verified_findings = audit(logs.lines.iter().filter(|line| line.is_sure));
@@ -91,7 +91,7 @@ pub fn judge(logs: &Logs) -> Judgement {
         }
         check_counts.get(property).filter(|count| **count > 0).map_or(Verdict::NotSeen, |count| Verdict::Holds(*count))
     };
-    Judgement { verdicts: Property::ALL.iter().map(|property| (*property, verdict(property))).collect() }
+    Verdicts { verdicts: Property::ALL.iter().map(|property| (*property, verdict(property))).collect() }
 }
 
 /// Audits each cluster separately, since only lines from the same cluster can contradict each other.
@@ -105,7 +105,7 @@ fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Findings {
     };
     for line in lines {
         let audit = audits.entry(line.cluster).or_default();
-        if line.is_first && !matches!(line.event.fact, Fact::Start { .. }) {
+        if line.is_first && !matches!(line.event.fact, EventKind::Start { .. }) {
             audit.end_process(line.event.node);
         } else if line.after_hole {
             audit.record_gap(line.event.node);

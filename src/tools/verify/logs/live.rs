@@ -1,18 +1,18 @@
 //! Checks the log output of a running cluster incrementally, processing each line once as it arrives.
 //!
-//! Each line ends with a mark: a checksum tag that encodes a sequence number and the *run ID* ([`Life`]) of the
-//! process. A `Fact` is the payload of a line. An `Audit` finds the violations, and a `Judgement` holds the verdict on
-//! each property.
+//! Each line ends with a mark: a checksum tag that encodes a sequence number and the *run ID* ([`RunId`]) of the
+//! process. A `EventKind` is the payload of a line. An `Audit` finds the violations, and a `Verdicts` holds the verdict
+//! on each property.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::clusters::Clusters;
-use super::judge::{Judgement, Verdict};
+use super::judge::{Verdict, Verdicts};
 use super::parsed::MarkInfo;
 use super::processes::MIN_LINES_WITHOUT_START;
-use crate::event::mark::{Life, Mark};
-use crate::event::{Event, Fact};
+use crate::event::mark::{Mark, RunId};
+use crate::event::{Event, EventKind};
 use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::Property;
 use crate::types::NodeId;
@@ -20,7 +20,7 @@ use crate::types::NodeId;
 /// An incremental checker for live log output. It can only confirm that all properties hold. After a violation or an
 /// unexpected line, the caller must run the full check, [`judge`](super::judge()), on the complete output.
 #[derive(Debug, Default)]
-pub struct LiveJudge {
+pub struct LiveChecker {
     audit: Audit,
     /// The number of lines that `audit` has observed.
     line_count: usize,
@@ -33,14 +33,14 @@ pub struct LiveJudge {
     /// The current process of each node.
     running: BTreeMap<NodeId, RunningProcess>,
     /// The processes that have exited, as (node, run ID).
-    exited: BTreeSet<(NodeId, Life)>,
+    exited: BTreeSet<(NodeId, RunId)>,
     needs_full_check: bool,
 }
 
 #[derive(Debug)]
 struct RunningProcess {
     /// The run ID in the marks of this process's lines.
-    run_id: Life,
+    run_id: RunId,
     /// The process's index in [`Clusters`].
     index: usize,
     /// The sequence number of the last line.
@@ -52,9 +52,9 @@ struct RunningProcess {
     is_confirmed: bool,
 }
 
-impl LiveJudge {
-    pub fn new(window: usize) -> LiveJudge {
-        LiveJudge { window, ..LiveJudge::default() }
+impl LiveChecker {
+    pub fn new(window: usize) -> LiveChecker {
+        LiveChecker { window, ..LiveChecker::default() }
     }
 
     /// Returns the number of lines that the verdict covers.
@@ -101,7 +101,7 @@ impl LiveJudge {
             return false;
         }
         for audit in [&mut self.audit, &mut self.next_audit] {
-            if is_new && !matches!(event.fact, Fact::Start { .. }) {
+            if is_new && !matches!(event.fact, EventKind::Start { .. }) {
                 audit.end_process(node);
             } else if mark.number > running.last_seq + 1 {
                 audit.record_gap(node);
@@ -115,7 +115,7 @@ impl LiveJudge {
     }
 
     /// Returns the verdicts so far if all properties hold, or `None` if the complete output must be checked.
-    pub fn judgement(&mut self) -> Option<Judgement> {
+    pub fn judgement(&mut self) -> Option<Verdicts> {
         let is_conclusive = !self.needs_full_check && self.running.values().all(|running| running.is_confirmed);
         if !is_conclusive || !self.clusters.is_single_cluster() || !self.audit.finish().is_empty() {
             return None;
@@ -124,7 +124,7 @@ impl LiveJudge {
             0 => Verdict::NotSeen,
             count => Verdict::Holds(count),
         };
-        Some(Judgement { verdicts: Property::ALL.map(|property| (property, verdict(property))).into() })
+        Some(Verdicts { verdicts: Property::ALL.map(|property| (property, verdict(property))).into() })
     }
 }
 
@@ -179,7 +179,7 @@ mod tests {
             let lines = if is_delayed { delay_one_node(&log, random) } else { log };
             let first = if is_from_start { 0 } else { random.below(lines.len() as u64) as usize };
             let end = first + 1 + random.below((lines.len() - first) as u64) as usize;
-            let (mut live, mut full) = (LiveJudge::new(usize::MAX / 2), LogReader::new());
+            let (mut live, mut full) = (LiveChecker::new(usize::MAX / 2), LogReader::new());
             lines[first..end].iter().for_each(|(text, event)| live.observe(text, event));
             let text: String = lines[first..end].iter().map(|(text, _)| format!("{text}\n")).collect();
             full.read("log", text.as_bytes()).unwrap();
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn memory_is_bounded_in_long_runs() {
         for log in CORRECT_LOGS {
-            let mut live = LiveJudge::new(50);
+            let mut live = LiveChecker::new(50);
             for (text, event) in read(log) {
                 live.observe(&text, &event);
                 assert!(live.lines() < 100 && !live.needs_full_check, "{text}");

@@ -8,7 +8,7 @@ use super::clusters::Belongs;
 use super::ordering::{LogLine, concat_processes, resolve_midnight};
 use super::parsed::{FilePlace, Hole};
 use super::processes::ProcessLines;
-use crate::event::{Fact, order};
+use crate::event::{EventKind, order};
 use crate::types::NodeId;
 
 /// The merged contents of the input files.
@@ -90,10 +90,10 @@ impl Logs {
     /// Returns the cluster size, if any line shows it.
     pub fn size(&self) -> Option<u64> {
         self.lines.iter().find_map(|line| match line.event.fact {
-            Fact::Start { size, .. }
-            | Fact::VotedForItself { size, .. }
-            | Fact::Received { size, .. }
-            | Fact::Replicated { size, .. } => Some(size),
+            EventKind::Start { size, .. }
+            | EventKind::VotedForItself { size, .. }
+            | EventKind::Received { size, .. }
+            | EventKind::Replicated { size, .. } => Some(size),
             _ => None,
         })
     }

@@ -7,8 +7,8 @@
 //! output from other programs are counted and skipped.
 //!
 //! [`LogReader`] parses files into [`Logs`], and notes each [`Hole`], a gap of missing or damaged lines. [`judge()`]
-//! checks the logs, and returns a [`Judgement`] with one [`Verdict`] per property. [`Broken`] describes a violation.
-//! [`LiveJudge`] checks lines as they arrive.
+//! checks the logs, and returns a [`Verdicts`] with one [`Verdict`] per property. [`Broken`] describes a violation.
+//! [`LiveChecker`] checks lines as they arrive.
 
 mod clusters;
 mod encoding;
@@ -23,9 +23,13 @@ mod strip;
 #[cfg(test)]
 mod tests;
 
-pub use judge::{Broken, Judgement, Verdict, judge};
-pub use live::LiveJudge;
+pub use judge::{Broken, Verdict, Verdicts, judge};
+pub use live::LiveChecker;
 pub use merged::Logs;
 pub use ordering::LogLine;
 pub use parsed::{FilePlace, Hole};
 pub use reader::{LogReader, MAX_LINES, Unreadable};
+
+// The names in earlier releases.
+#[doc(hidden)]
+pub use self::{LiveChecker as LiveJudge, Verdicts as Judgement};

@@ -3,7 +3,7 @@
 //! A line normally ends with a mark: a checksum tag that also encodes the line's process and sequence number.
 
 use crate::event::Event;
-use crate::event::mark::{Life, Mark};
+use crate::event::mark::{Mark, RunId};
 use crate::types::NodeId;
 
 /// The position of a log line in the input files.
@@ -31,8 +31,8 @@ pub struct ParsedLine {
 /// The process and sequence number decoded from a line's mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkInfo {
-    /// The run id of the process that printed the line. A `Life` is one run, from startup to exit.
-    pub run_id: Life,
+    /// The run id of the process that printed the line. A `RunId` is one run, from startup to exit.
+    pub run_id: RunId,
     /// The line's sequence number in that process, starting at 1.
     pub number: u64,
     /// Whether this is the intact first line of a process.

@@ -4,13 +4,13 @@
 //! the order of the lines and any gaps. A line without a valid mark is unverified: it keeps its position in the file
 //! and cannot prove a violation.
 //!
-//! A `Fact` is the payload of a line. START is a process's first line.
+//! A `EventKind` is the payload of a line. START is a process's first line.
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::parsed::{FilePlace, Hole, MarkInfo, ParsedLine};
-use crate::event::mark::Life;
-use crate::event::{Event, Fact};
+use crate::event::mark::RunId;
+use crate::event::{Event, EventKind};
 use crate::types::{DiskId, NodeId, Term};
 
 /// The number of lines needed to accept a process whose START line is missing. The mark of an altered line decodes to a
@@ -41,7 +41,7 @@ impl ProcessLines {
     /// Returns the ID of the node's data directory (its disk), if the START line shows one.
     pub fn disk(&self) -> Option<DiskId> {
         match self.lines.first()?.event.fact {
-            Fact::Start { disk, .. } => disk,
+            EventKind::Start { disk, .. } => disk,
             _ => None,
         }
     }
@@ -93,8 +93,8 @@ pub fn group(items: Vec<ParsedLine>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
 /// Places each line with a valid mark and drops its duplicates, leaving all other lines unverified. Also returns the
 /// number of processes and the number of duplicates.
 fn place_verified(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
-    // A `Life` is the process ID in a mark.
-    let mut by_process: HashMap<(NodeId, Life), Vec<(MarkInfo, usize)>> = HashMap::new();
+    // A `RunId` is the process ID in a mark.
+    let mut by_process: HashMap<(NodeId, RunId), Vec<(MarkInfo, usize)>> = HashMap::new();
     for (index, item) in items.iter().enumerate() {
         if let Some(mark) = item.mark.filter(|_| item.event.is_some()) {
             by_process.entry((item.node, mark.run_id)).or_default().push((mark, index));
@@ -157,8 +157,8 @@ fn place_unverified(items: &[ParsedLine], placements: &mut [Placement], marked_c
         let prev = last_by_node
             .get(&item.node)
             .filter(|(prev_file, position)| *prev_file == file || position.process >= marked_count);
-        let is_start =
-            item.mark.is_none() && item.event.as_ref().is_some_and(|event| matches!(event.fact, Fact::Start { .. }));
+        let is_start = item.mark.is_none()
+            && item.event.as_ref().is_some_and(|event| matches!(event.fact, EventKind::Start { .. }));
         let position = match (*placement, prev) {
             (Placement::Dropped, _) => continue,
             (Placement::Placed(position), _) => position,
@@ -198,7 +198,7 @@ fn build_process(mut lines: Vec<(Position, ParsedLine)>, is_marked: bool, holes:
         } else if is_marked || event.is_none() {
             holes.push(Hole::Changed { node, place });
             unverified_count += 1;
-        } else if process.lines.is_empty() && !matches!(event, Some(Event { fact: Fact::Start { .. }, .. })) {
+        } else if process.lines.is_empty() && !matches!(event, Some(Event { fact: EventKind::Start { .. }, .. })) {
             holes.push(Hole::StartsLate { node, place });
             after_hole = true;
         }

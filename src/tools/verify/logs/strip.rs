@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use crate::event::mark::Mark;
 use crate::event::paint::without_colors;
-use crate::event::{Event, Fact};
+use crate::event::{Event, EventKind};
 use crate::text::Strings;
 use crate::types::NodeId;
 use crate::types::field::node_id;
@@ -89,7 +89,7 @@ pub fn find_embedded_start(text: &str) -> Option<usize> {
     }
     // Older releases wrote no marks, so the match could be text that another line quotes. Reject the match if the whole
     // text is a valid line, or if a quote character directly precedes it.
-    let is_start = Event::read(&text[offset..]).is_some_and(|event| matches!(event.fact, Fact::Start { .. }));
+    let is_start = Event::read(&text[offset..]).is_some_and(|event| matches!(event.fact, EventKind::Start { .. }));
     (is_start && Event::read(text).is_none() && !text[..offset].ends_with('"')).then_some(offset)
 }
 
