@@ -164,7 +164,7 @@ pub(super) fn chunks(meta: SnapshotMeta, text: &str, max_bytes: usize) -> Vec<St
     chunks
 }
 
-/// Passes a snapshot to `receiver` in small chunks, and returns the complete, verified file (`ReceivedSnapshot`).
+/// Passes a snapshot to `receiver` in small chunks, and returns the complete, verified file.
 pub(super) fn receive(receiver: &mut Receiver, (meta, text): (SnapshotMeta, String)) -> ReceivedSnapshot {
     for chunk in chunks(meta, &text, 50) {
         match receiver.store(&chunk).unwrap() {

@@ -18,7 +18,7 @@
 //! # Log compaction
 //!
 //! 1. The Raft loop rotates the WAL ([`Wal::rotate`]): it writes `wal.N+1` with its opening batch, then syncs the file
-//!    and the directory. The result is a snapshot job, a [`SnapshotJob`].
+//!    and the directory. The result is a [`SnapshotJob`].
 //! 2. Another thread runs the job ([`SnapshotJob::write_temp_file`]). It writes a copy of the state machine, as of the
 //!    new base, to `snapshot.N+1.tmp`. It then syncs the file and reads it back.
 //! 3. The loop renames the file to `snapshot.N+1` and syncs the directory ([`Wal::publish`]).

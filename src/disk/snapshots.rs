@@ -1,7 +1,7 @@
 //! Snapshot files: writing a local snapshot, receiving one from the leader, and reading one in chunks for a follower.
 //!
-//! - Local: [`SnapshotJob`] is the job that writes a snapshot, and [`WrittenSnapshot`] is the finished file.
-//! - From the leader: [`Receiver`] writes the chunks, and [`ReceivedSnapshot`] is the finished file.
+//! - Local: a [`SnapshotJob`] produces a [`WrittenSnapshot`].
+//! - From the leader: a [`Receiver`] writes the chunks, and produces a [`ReceivedSnapshot`].
 //!
 //! Both kinds have a temporary name until the Raft loop makes them the current [`SnapshotFile`].
 

@@ -9,7 +9,7 @@
 //!
 //! 1. [`Wal::rotate`] starts a new file. Its *opening* batch names the *base*, the last entry that the snapshot will
 //!    cover, and repeats the term, the vote and all later entries.
-//! 2. The caller runs the job that `rotate` returns ([`SnapshotJob`]) on another thread. It writes the snapshot.
+//! 2. The caller runs the [`SnapshotJob`] that `rotate` returns on another thread. It writes the snapshot.
 //! 3. [`Wal::publish`] gives the snapshot its final name, and deletes the files that it replaces.
 
 use std::fs::File;
@@ -175,7 +175,7 @@ impl Wal {
     /// Seals the active file, and starts a new one with the records in `opening` (see
     /// [`crate::raft::Raft::opening_records`]). The new file is durable when this returns.
     ///
-    /// `store` is the state machine as of the base of `opening`. The returned [`SnapshotJob`] is a job that writes it
+    /// `store` is the state machine as of the base of `opening`. The returned [`SnapshotJob`] writes it
     /// as a snapshot, and can run on another thread. No file is deleted until that snapshot is passed to
     /// [`Wal::publish`].
     ///

@@ -1,9 +1,9 @@
 //! Formats and parses log lines: `TIME NODE TERM ROLE TOPIC text`. The parser is strict, and accepts only lines that
 //! the formatter can produce.
 //!
-//! The *topic* is the event type, such as VOTE. A [`EventKind`] is the payload of a line, and determines its topic and
-//! its text. The `facts!` table defines both, in the template syntax that template.rs describes. See [`EventKind`] for
-//! the meaning of the fields, such as `why` (the reason) and `sum` (a checksum). A *disk* is a node's data directory.
+//! The *topic* is the event type, such as VOTE. A line's [`EventKind`] determines its topic and its text. The `facts!`
+//! table defines both, in the template syntax that template.rs describes. See [`EventKind`] for the meaning of the
+//! fields, such as `why` (the reason) and `sum` (a checksum). A *disk* is a node's data directory.
 
 use std::fmt::{self, Write};
 use std::str::FromStr;

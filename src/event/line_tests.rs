@@ -1,6 +1,6 @@
 //! Tests for formatting and parsing log lines.
 //!
-//! A `EventKind` is the payload of a log line, and its `topic` is the event type, such as VOTE. A `Span` is a range of
+//! A line's `topic` is its event type, such as VOTE. A `Span` is a range of
 //! entries as a line shows it.
 use std::collections::BTreeSet;
 use std::time::Duration;

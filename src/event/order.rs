@@ -1,7 +1,7 @@
 //! Merges the log lines of several processes by time, keeping each cause before its effects. For example, a vote is
 //! granted before it is received, even if the clocks of the two nodes disagree.
 //!
-//! Each line is an [`Event`], and a [`EventKind`] is its payload. [`shows`] returns the cause that a line reports, and
+//! Each line is an [`Event`]. [`shows`] returns the cause that a line reports, and
 //! [`needs`] returns the causes that must precede it. A *stream* is the sequence of one node's lines.
 
 use std::cmp::Reverse;

@@ -1,6 +1,6 @@
 //! Terminal colours for log output. Important lines are bright, and heartbeats are dim.
 //!
-//! A [`EventKind`] is the payload of a log line, and a [`Mark`] is the checksum tag at its end.
+//! A [`Mark`] is the checksum tag at the end of a line.
 
 use std::env;
 use std::fmt::Write;

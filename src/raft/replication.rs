@@ -4,7 +4,7 @@
 //! `state.rs`, and its conditions (`self.config.rules`) in `rules.rs`. "Extension" marks what is not in the paper.
 //!
 //! Nothing here does I/O. `send` queues a message, which leaves only after the new state is on disk. The `report…`
-//! methods queue a line of output: a `EventKind` is the event to print, and a `Reason` is its explanation.
+//! methods queue a line of log output.
 
 use super::progress::SendOptions;
 use super::ready::{AppendEntries, Committed, Refusal};

@@ -1,6 +1,6 @@
 //! Builds the lines that the algorithm prints. Nothing in this file affects a decision.
 //!
-//! An `Event` is one line. A `EventKind` is its content, a `Reason` is an explanation in it, and a `Span` is a range of
+//! An `Event` is one line. A `Reason` is an explanation in it, and a `Span` is a range of
 //! entries as a line shows it. A field `pre` is true for a pre-vote. "The log" is always the replicated log.
 
 use std::time::Duration;

@@ -4,8 +4,7 @@
 //! chunks, and stores the follower's. The leader sends one chunk at a time. The follower replies with the number of
 //! bytes that it has stored, and the leader continues from there. A lost chunk is resent with a heartbeat.
 //!
-//! The log's *base* is the last entry in this node's snapshot. A `EventKind` is the content of a line that the node
-//! prints.
+//! The log's *base* is the last entry in this node's snapshot.
 
 use std::sync::Arc;
 

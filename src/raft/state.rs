@@ -1,7 +1,6 @@
 //! The state of a node (Figure 2), and the only methods that change its term, vote, commit index and role.
 //!
-//! A *step* is one call of `Raft::step`. The log's *base* is the last entry that the snapshot covers. A `EventKind` is
-//! an event for the log output.
+//! A *step* is one call of `Raft::step`. The log's *base* is the last entry that the snapshot covers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Tests for parsing a node's command line and environment.
 use super::*;
 
-/// Returns the requested action (`CliAction`): run a node, or print a text.
+/// Returns the requested action: run a node, or print a text.
 fn parse(args: &[&str], environment: &[(&str, &str)]) -> Result<CliAction, String> {
     let args: Vec<String> = args.iter().map(|arg| arg.to_string()).collect();
     read(&args, |name| environment.iter().find(|(key, _)| *key == name).map(|(_, value)| value.to_string()))

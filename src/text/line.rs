@@ -8,7 +8,7 @@
 //!
 //! A row starts with the line's keywords, followed by the enum variant. The brackets list the fields, each preceded by
 //! its label in the line (`""` for none). A field is encoded according to its type. To override that, replace the label
-//! with a constant of type [`FieldCodec`], a custom codec. `PAST` above is such a constant.
+//! with a constant of type [`FieldCodec`]. `PAST` above is such a constant.
 
 use super::error::TextError;
 use super::fields::Fields;

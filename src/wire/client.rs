@@ -129,7 +129,7 @@ impl Request {
 }
 
 // Generates the encoder and the parser. Each row has the keywords, the variant, and its fields. Each field is preceded
-// by its label on the wire, or by its `FieldCodec`: a pair of an encoder (`push`) and a parser (`take`).
+// by its label on the wire, or by its `FieldCodec`.
 line_codec! { Request:
     "append" Append { session, text } = [SESSION session TEXT text];
     "put" Write { session, write } if (write.kind == WriteKind::Put) = [SESSION session PUT write];

@@ -24,7 +24,7 @@ use crate::types::{
 };
 
 // Generates the encoder and the parser. Each row has the keyword, the variant, and its fields in order. Each field is
-// preceded by its label on the wire, or by a `FieldCodec` constant: a custom encoder (`push`) and parser (`take`).
+// preceded by its label on the wire, or by a `FieldCodec` constant.
 line_codec! { Command:
     "no-op" Names(names) = [DISK_REGISTRATION names];
     "no-op" Noop {} = [];

@@ -37,7 +37,7 @@ use crate::types::message::{Body, Conflict, Message};
 use crate::types::{Disk, DiskId, Entry, EntryId, Hello, MAX_CLUSTER_SIZE, NodeId, SnapshotMeta, Term};
 
 // Generates the encoder and the parser for everything but `term=`. Each row has the keyword, the variant, and its
-// fields. Each field is preceded by its label on the wire, or by a `FieldCodec`: a custom encoder and parser.
+// fields. Each field is preceded by its label on the wire, or by a `FieldCodec`.
 line_codec! { Body:
     "append-entries" AppendEntries { prev, commit, heartbeat, round, entries, sum } =
         [PREV prev "commit=" commit "heartbeat=" heartbeat "round=" round "entries=" entries "sum=" sum];

@@ -3,7 +3,7 @@
 //!
 //! To *rotate* is to continue the write-ahead log in a new file.
 //!
-//! A `Store` is the state machine, and a `EventKind` is the content of a line that the node prints.
+//! A `Store` is the state machine.
 
 use std::time::Duration;
 

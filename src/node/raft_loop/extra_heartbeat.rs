@@ -9,7 +9,7 @@ use crate::raft::ready::Input;
 use crate::types::Role;
 use crate::types::message::Body;
 
-/// Returns the content of the log line (a `EventKind`) if `input` is an extra heartbeat, or causes one. Call it before
+/// Returns the event to log if `input` is an extra heartbeat, or causes one. Call it before
 /// passing `input` to [`Raft::step`].
 pub fn log_line(raft: &Raft, input: &Input) -> Option<EventKind> {
     match (raft.role(), input) {

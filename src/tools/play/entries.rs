@@ -1,10 +1,9 @@
 //! Finds the Raft entries that hold the strings written by a *story*, a script that drives a cluster. Assertions such
 //! as `see COMMIT "SET 5"` need this mapping.
 //!
-//! The entry ids come from the nodes' log output. A [`EventKind`] is the payload of a log line, and a [`Span`] is a
-//! range of entries in it. A line shows only the first and the last entry of a range. The ids in between can be derived
-//! from the terms: all entries of a term come from its leader, and they follow the last entry that the leader had when
-//! elected.
+//! The entry ids come from the nodes' log output. A [`Span`] is a range of entries in a log line. A line shows only the
+//! first and the last entry of a range. The ids in between can be derived from the terms: all entries of a term come
+//! from its leader, and they follow the last entry that the leader had when elected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

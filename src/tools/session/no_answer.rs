@@ -1,4 +1,4 @@
-//! The error type for a request that a node did not serve: [`NoAnswer`], and its error kind [`NoAnswerKind`].
+//! The error type for a request that a node did not serve.
 
 use std::fmt;
 use std::ops::Deref;

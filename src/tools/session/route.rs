@@ -254,7 +254,6 @@ impl<C> Route<C> {
             let limit = PROBE_LIMIT_CAP.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
             return link
                 .check_broken(probed, (2 * self.peak_probes).min(limit))
-                // `NoAnswerKind` is the error kind of a `NoAnswer`.
                 .then(|| if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent }.into());
         }
         let can_serve = match self.whom {
@@ -298,7 +297,6 @@ impl<C> Route<C> {
                 Target::Leader | Target::OneAsLeader(_) => endpoint.was_slow = true,
             }
         }
-        // The exchange consumes the line, and returns its new state as a `ReplyProgress`.
         let reason = match exchange.heard(answer) {
             ReplyProgress::Done(outcome) => {
                 self.link.iter_mut().for_each(|link| link.is_receiving = false);

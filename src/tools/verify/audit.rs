@@ -6,9 +6,9 @@
 //! evidence. After a violation or a gap in the lines, the audit discards most of its state for that process and
 //! rebuilds it from the following lines.
 //!
-//! A `EventKind` is the payload of a log line, and a `Span` is the range of entries that a line shows. In a
-//! `EventKind`, `pre` means pre-vote, `why` is the reason, and `sum` is the checksum of the replicated log. A disk is a
-//! node's data directory: it has a random ID, and outlives the process.
+//! A `Span` is the range of entries that a line shows. In an `EventKind`, `pre` means pre-vote, `why` is the reason,
+//! and `sum` is the checksum of the replicated log. A disk is a node's data directory: it has a random ID, and outlives
+//! the process.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
 //! Checks a leader's own log output: it must send heartbeats (§5.2), and commit only entries that a majority has stored
 //! (§5.3, §5.4.2).
 //!
-//! A `EventKind` is the payload of a log line, and a `Span` is the range of entries that a line shows.
+//! A `Span` is the range of entries that a line shows.
 
 use std::collections::BTreeMap;
 

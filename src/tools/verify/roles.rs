@@ -3,7 +3,7 @@
 use crate::event::{Event, EventKind, Reason, Source};
 use crate::types::{NodeId, Role};
 
-/// Returns an error message if a node in the event's role cannot log this event. A `EventKind` is the event's payload.
+/// Returns an error message if a node in the event's role cannot log this event.
 pub fn check_role(event: &Event) -> Option<String> {
     use Role::{Candidate, Follower, Leader, PreCandidate};
     let valid_roles: &[Role] = match &event.fact {

@@ -4,7 +4,7 @@
 //! the same index and after the same entry in every log. A log's last entry ID therefore determines its contents, and a
 //! term's committed entries form a range.
 //!
-//! A `EventKind` is the payload of a log line. A `Span` is the range of entries that a line shows, and its `sum` is the
+//! A `Span` is the range of entries that a line shows, and its `sum` is the
 //! checksum of the log up to its last entry.
 
 use std::collections::{BTreeMap, HashMap};

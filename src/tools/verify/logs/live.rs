@@ -1,8 +1,7 @@
 //! Checks the log output of a running cluster incrementally, processing each line once as it arrives.
 //!
-//! Each line ends with a mark: a checksum tag that encodes a sequence number and the *run ID* ([`RunId`]) of the
-//! process. A `EventKind` is the payload of a line. An `Audit` finds the violations, and a `Verdicts` holds the verdict
-//! on each property.
+//! Each line ends with a mark: a checksum tag that encodes a sequence number and the [`RunId`] of the
+//! process. An `Audit` finds the violations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -7,7 +7,7 @@
 //! output from other programs are counted and skipped.
 //!
 //! [`LogReader`] parses files into [`Logs`], and notes each [`Hole`], a gap of missing or damaged lines. [`judge()`]
-//! checks the logs, and returns a [`Verdicts`] with one [`Verdict`] per property. [`Broken`] describes a violation.
+//! checks the logs, and returns the [`Verdicts`], one per property. [`Broken`] describes a violation.
 //! [`LiveChecker`] checks lines as they arrive.
 
 mod clusters;

@@ -31,7 +31,7 @@ pub struct ParsedLine {
 /// The process and sequence number decoded from a line's mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkInfo {
-    /// The run id of the process that printed the line. A `RunId` is one run, from startup to exit.
+    /// Identifies the process that printed the line.
     pub run_id: RunId,
     /// The line's sequence number in that process, starting at 1.
     pub number: u64,

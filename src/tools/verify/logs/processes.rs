@@ -4,7 +4,7 @@
 //! the order of the lines and any gaps. A line without a valid mark is unverified: it keeps its position in the file
 //! and cannot prove a violation.
 //!
-//! A `EventKind` is the payload of a line. START is a process's first line.
+//! START is a process's first line.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -93,7 +93,6 @@ pub fn group(items: Vec<ParsedLine>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
 /// Places each line with a valid mark and drops its duplicates, leaving all other lines unverified. Also returns the
 /// number of processes and the number of duplicates.
 fn place_verified(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
-    // A `RunId` is the process ID in a mark.
     let mut by_process: HashMap<(NodeId, RunId), Vec<(MarkInfo, usize)>> = HashMap::new();
     for (index, item) in items.iter().enumerate() {
         if let Some(mark) = item.mark.filter(|_| item.event.is_some()) {
