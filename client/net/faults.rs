@@ -84,7 +84,7 @@ fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(
     // Use the full timeout: the node applies a fault only after its current disk sync.
     faults.into_iter().try_for_each(|fault| match connection.request(&Request::Fault(fault), options.timeout)? {
         Answer::Faulted => Ok(()),
-        Answer::Error { text, .. } => Err(NoAnswer::declined(&text)),
+        Answer::Error { text, .. } => Err(NoAnswer::fault_rejected(&text)),
         _ => Err("unexpected answer".into()),
     })
 }

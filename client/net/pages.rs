@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use raft_lab::session::endpoints::Target;
 use raft_lab::session::exchange::Exchange;
 use raft_lab::session::no_answer::NoAnswer;
-use raft_lab::session::question::{self, IdempotentRequest, string};
+use raft_lab::session::question::{self, IdempotentRequest, item_text};
 use raft_lab::text::quote;
 use raft_lab::types::{Index, LOG_KEY, NodeId, Role};
 use raft_lab::wire::client::{Answer, Freshness, NodeStatus, Request};
@@ -56,7 +56,7 @@ pub const UNLIMITED_BYTES: usize = 128 * 1024 * 1024;
 
 impl From<question::Page> for Page {
     fn from(question::Page { items, end }: question::Page) -> Page {
-        let bytes = items.iter().filter_map(string).map(|text| text.len() + 16).sum();
+        let bytes = items.iter().filter_map(item_text).map(|text| text.len() + 16).sum();
         Page { items, end, size_bytes: bytes }
     }
 }
@@ -67,7 +67,7 @@ impl Page {
         let mut items = Vec::new();
         loop {
             match connection.receive(timeout)? {
-                item if string(&item).is_some() => items.push(item),
+                item if item_text(&item).is_some() => items.push(item),
                 end => return Ok(question::Page { items, end }.into()),
             }
         }
@@ -93,7 +93,7 @@ impl Page {
 
     /// Returns the text of each item.
     pub fn strings(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.items.iter().filter_map(string)
+        self.items.iter().filter_map(item_text)
     }
 
     /// Appends the next page to this one.

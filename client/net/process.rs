@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::mpsc::SyncSender;
 
-use raft_lab::program::again;
+use raft_lab::program::current_exe_command;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::settings::{self, CliAction, Settings};
 use raft_lab::types::NodeId;
@@ -62,7 +62,7 @@ impl Process {
         arguments: Vec<String>,
         sender: SyncSender<T>,
     ) -> Result<Process, Failure> {
-        let mut command = again();
+        let mut command = current_exe_command();
         command.arg("node").args(arguments);
         // Only the arguments may configure the node, so remove its settings from the environment. Keep the other
         // variables: Windows cannot open a socket without SystemRoot.

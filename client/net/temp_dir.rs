@@ -13,7 +13,7 @@ use std::thread;
 use std::time::Duration;
 
 use raft_lab::files;
-use raft_lab::program::again;
+use raft_lab::program::current_exe_command;
 use raft_lab::text::random::Random;
 
 use crate::net::thread::spawn_error;
@@ -33,7 +33,7 @@ pub struct TempDir {
 
 impl TempDir {
     pub fn new() -> Result<TempDir, Failure> {
-        let mut command = again();
+        let mut command = current_exe_command();
         command.arg(CLEANUP_ARGUMENT).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);

@@ -146,7 +146,7 @@ impl Writer {
 
     /// Returns the number of changes that are not confirmed as committed yet.
     pub fn pending_count(&self) -> usize {
-        self.changes.waiting()
+        self.changes.pending_count()
     }
 
     /// Queues a change. The caller must keep at most `changes::WINDOW` changes pending.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use raft_lab::event::Event;
 use raft_lab::event::mark::Mark;
-use raft_lab::verify::logs::{LogReader, Logs, Verdict, judge};
+use raft_lab::verify::logs::{LogReader, Logs, Verdict, check_properties};
 use raft_lab::verify::property::Property;
 
 use super::*;
@@ -63,7 +63,7 @@ fn parse_logs(log: &str) -> Logs {
 
 /// Returns the first violated property and the lines that violate it, without their timestamps.
 fn first_violation(logs: &Logs) -> Option<(Property, Vec<String>)> {
-    let verdicts = judge(logs).verdicts;
+    let verdicts = check_properties(logs).verdicts;
     Property::ALL.iter().find_map(|property| {
         let Verdict::Broken(violation) = &verdicts[property] else { return None };
         let lines =
@@ -152,8 +152,8 @@ fn logs_in_client_wrong_match_buggy_stories() {
 
         // Without marks (the line number and checksum at the end of each line), the violation is only inconclusive.
         let unmarked: String = events.iter().map(released::format_as_old_release).collect();
-        let judgement = judge(&parse_logs(&unmarked));
-        assert!(judgement.holds() && judgement.unjudged().count() > 0, "{file}, without marks: {judgement:?}");
+        let judgement = check_properties(&parse_logs(&unmarked));
+        assert!(judgement.holds() && judgement.inconclusive().count() > 0, "{file}, without marks: {judgement:?}");
     }
 }
 
@@ -216,7 +216,7 @@ fn manual_lists_all_properties() {
 fn manual_lists_all_claim_keywords() {
     for is_client in [false, true] {
         let words =
-            play::fixed_words(is_client).into_iter().filter(|word| *word != word.to_uppercase() || *word == "->");
+            play::claim_keywords(is_client).into_iter().filter(|word| *word != word.to_uppercase() || *word == "->");
         let words = words.map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ");
         assert!(MANUAL.replace('\n', " ").contains(&words), "client/docs/play.md lacks these claim keywords:\n{words}");
     }

@@ -3,7 +3,7 @@
 use std::env;
 use std::io;
 
-use raft_lab::event::paint::{is_ansi_terminal, unwanted};
+use raft_lab::event::paint::{is_ansi_terminal, is_color_disabled};
 use raft_lab::settings::Color;
 use raft_lab::types::NodeId;
 
@@ -15,12 +15,12 @@ const COLORS: [u8; 9] = [36, 33, 32, 35, 34, 31, 96, 93, 92];
 
 /// Returns true if standard output is an ANSI terminal, and neither `NO_COLOR` nor `TERM=dumb` disables colours.
 pub fn use_colors() -> bool {
-    is_ansi_terminal(&io::stdout()) && !unwanted(env_var)
+    is_ansi_terminal(&io::stdout()) && !is_color_disabled(env_var)
 }
 
 /// Returns true if a node in Docker Compose would print colours, given this process's environment variables.
 pub fn nodes_use_colors() -> bool {
-    env_var("COLOR").is_some_and(|color| color == "always") && !unwanted(env_var)
+    env_var("COLOR").is_some_and(|color| color == "always") && !is_color_disabled(env_var)
 }
 
 fn env_var(name: &str) -> Option<String> {

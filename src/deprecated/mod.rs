@@ -4,18 +4,18 @@
 use std::{io::Read, net::TcpStream, sync::Arc, time::Duration};
 
 use crate::disk::{DiskError, LogEnd, ReceivedSnapshot, SnapshotFile, SnapshotJob, Wal, WrittenSnapshot};
-use crate::event::{StartSettings, mark::Mark, mark::RunId, repeats::ErrorLimiter};
+use crate::event::{Event, StartSettings, mark::Mark, mark::RunId, repeats::ErrorLimiter};
 use crate::http::{Head, HttpError};
 use crate::policy::{Flow, LogFiles, Window};
 use crate::raft::{Raft, log::Log, ready::Effect, ready::Ready, ready::Unsynced};
 use crate::requests::{Requests, Response, Routing};
 use crate::settings::{Settings, cluster::Cluster};
 use crate::store::{LogStrings, Store};
-use crate::text::Tokens;
+use crate::text::{TextError, Tokens};
 use crate::trust::{DiskEntries, Readmission, SenderTrust, Trust};
 use crate::types::message::Message;
 use crate::types::{Command, Disk, DiskId, Entry, EntryId, Hello, Identity, Index, NodeId, Record, Term, Token};
-use crate::wire::{client::Request, lines::LineReader, slots::Slot, slots::Slots};
+use crate::wire::{client::Answer, client::Request, lines::LineReader, slots::Slot, slots::Slots};
 
 impl ReceivedSnapshot {
     /// Returns the cluster id and the nodes' disk ids in the snapshot.
@@ -51,6 +51,7 @@ renamed! {
     Cluster::no_member => not_a_member_error(&Self, node: NodeId) -> String;
     Command::words => display_text(&Self) -> String;
     ErrorLimiter::say => report(&mut Self, now: Duration, key: &str, text: &str) -> Option<String>;
+    Event::in_short => short_text(&Self) -> String;
     Flow::broke => shrink_batch_limit(&mut Self);
     Flow::carried => grow_batch_limit(&mut Self);
     Flow::forget => clear_in_flight(&mut Self) -> bool;
@@ -109,6 +110,14 @@ renamed! {
     Wal::seal => rotate(&mut Self, opening: &[Record], store: Store) -> Result<SnapshotJob, DiskError>;
 }
 
+impl Answer {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `for_invalid_request`"]
+    pub fn refusing(line: &str, error: &TextError) -> Answer {
+        Answer::for_invalid_request(line, error)
+    }
+}
+
 #[cfg(feature = "client")]
 mod tools {
     use std::{sync::Arc, time::Duration};
@@ -117,7 +126,7 @@ mod tools {
     use crate::tools::play::{Claim, Direction, Entries, Finding, Line, Members, PlayedStory, Sought};
     use crate::tools::session::endpoints::{Endpoint, Endpoints, Probe, Probed};
     use crate::tools::session::{change::Change, changes::Changes, no_answer::NoAnswer, route::Route};
-    use crate::tools::verify::logs::{FilePlace, LiveChecker, LogReader, Logs};
+    use crate::tools::verify::logs::{Broken, FilePlace, LiveChecker, LogReader, Logs, Verdicts};
     use crate::tools::verify::{audit::Audit, property::Property};
     use crate::types::{Command, EntryId, NodeId};
 
@@ -126,7 +135,9 @@ mod tools {
         Audit::missed => record_gap(&mut Self, node: NodeId);
         Change::push => format_into(&Self, out: &mut String);
         Changes::taken => possibly_appended(&Self) -> usize;
+        Changes::waiting => pending_count(&Self) -> usize;
         Claim::after => offset_by(&Self, base: EntryId) -> Claim;
+        Claim::asks_judge => is_about_violation(&Self) -> bool;
         Claim::judge => check<'a>(&Self, run: impl Iterator<Item = (usize, Option<&'a Event>, &'a str)> + Clone,
             entries: &Entries) -> Finding;
         Endpoints<C>::of => possible_endpoints(&Self, node: NodeId) -> Vec<&Endpoint<C>>;
@@ -134,6 +145,7 @@ mod tools {
         Entries::has => event_matches(&Self, event: &Event, query: &Sought) -> bool;
         Entries::seek => query_for(&Self, string: &str) -> Sought<'_>;
         Line<C>::wrong => error_message(&Self, why: &str) -> String;
+        LiveChecker::judgement => verdicts(&mut Self) -> Option<Verdicts>;
         LiveChecker::take => observe(&mut Self, text: &str, event: &Arc<Event>);
         LogReader::event => add_event(&mut Self, text: &str, event: &Event);
         Logs::place => format_place(&Self, place: FilePlace) -> String;
@@ -145,5 +157,14 @@ mod tools {
         Property::short => short_name(Self) -> &'static str;
         Route<C>::probed => on_probe_result(&mut Self, now: Duration, probe: &Probe,
             result: Result<Probed<C>, NoAnswer>);
+        Verdicts::unjudged => inconclusive(&Self) -> impl Iterator<Item = (Property, &Broken)>;
+    }
+
+    impl NoAnswer {
+        #[doc(hidden)]
+        #[deprecated = "renamed to `fault_rejected`"]
+        pub fn declined(reason: &str) -> NoAnswer {
+            NoAnswer::fault_rejected(reason)
+        }
     }
 }

@@ -266,7 +266,7 @@ impl Event {
     }
 
     /// Returns a compact form of the line, without time and node: `L t1 COMMIT 2@1 "SET 5"`.
-    pub fn in_short(&self) -> String {
+    pub fn short_text(&self) -> String {
         format!("{} t{} {} {}", self.role.letter(), self.term, self.fact.topic(), self.text())
     }
 }

@@ -257,7 +257,7 @@ fn build_streams<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
         let (mut latest, mut correction) = (at, at);
         let time = |event: &&Event| {
             // Add whole days, so that the time keeps growing after midnight.
-            at = on_its_day(event.at, at, matches!(event.fact, EventKind::Start { .. }));
+            at = continuous_time(event.at, at, matches!(event.fact, EventKind::Start { .. }));
             // If the clock was set back, shift the following times so that they never decrease.
             latest = latest.max(at + correction);
             correction = latest - at;
@@ -267,7 +267,7 @@ fn build_streams<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
     };
     let mut streams: Vec<Stream> = streams.iter().map(stream).collect();
     // Streams may start on different days.
-    let days = days_later(streams.iter().map(|stream| span(stream.times.iter().copied())));
+    let days = start_days(streams.iter().map(|stream| span(stream.times.iter().copied())));
     for (stream, days) in streams.iter_mut().zip(days) {
         stream.clock_offset = -millis(&(DAY * days));
     }
@@ -280,7 +280,7 @@ fn millis(time: &Duration) -> i128 {
 
 /// Converts the time of day `at` to a time that continues across midnight, by adding whole days. `previous` is the
 /// converted time of the preceding line. `is_start` is true for the first line of a process.
-pub fn on_its_day(at: Duration, previous: Duration, is_start: bool) -> Duration {
+pub fn continuous_time(at: Duration, previous: Duration, is_start: bool) -> Duration {
     let earliest = previous.saturating_sub(if is_start { MAX_CLOCK_SETBACK } else { DAY / 2 });
     let days = earliest.saturating_sub(at).as_millis().div_ceil(DAY.as_millis());
     at + DAY * days as u32
@@ -294,7 +294,7 @@ pub fn span(mut times: impl DoubleEndedIterator<Item = Duration>) -> (Duration, 
 
 /// Returns the day on which each stream starts, counted from 0, given the first and last time of each stream. Log lines
 /// have no date, so this picks the day that puts a stream closest to the longest stream.
-pub fn days_later(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32> {
+pub fn start_days(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32> {
     let ranges: Vec<_> = ranges.collect();
     let longest = ranges.iter().max_by_key(|(first, last)| last.saturating_sub(*first)).copied().unwrap_or_default();
     let (start, end) = (longest.0 + DAY, longest.1 + DAY);
@@ -307,6 +307,10 @@ pub fn days_later(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32
     let first = days.iter().copied().min().unwrap_or(0);
     days.into_iter().map(|day| day - first).collect()
 }
+
+// The names in earlier releases.
+#[doc(hidden)]
+pub use self::{continuous_time as on_its_day, start_days as days_later};
 
 #[cfg(test)]
 mod tests {

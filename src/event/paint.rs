@@ -15,7 +15,7 @@ pub const RESET: &str = "\x1b[0m";
 const DIM: &str = "\x1b[2m";
 
 /// Returns true if colours are unwanted, that is, if the environment has a non-empty `NO_COLOR` or `TERM=dumb`.
-pub fn unwanted(env_var: impl Fn(&str) -> Option<String>) -> bool {
+pub fn is_color_disabled(env_var: impl Fn(&str) -> Option<String>) -> bool {
     env_var("NO_COLOR").is_some_and(|value| !value.is_empty()) || env_var("TERM").is_some_and(|term| term == "dumb")
 }
 
@@ -85,6 +85,10 @@ pub(crate) fn without_colors(line: &str) -> String {
     uncolored
 }
 
+// The name in earlier releases.
+#[doc(hidden)]
+pub use is_color_disabled as unwanted;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -112,7 +116,7 @@ mod tests {
     #[test]
     fn a_dumb_terminal_gets_no_colours() {
         let is_disabled =
-            |name: &'static str, value: &'static str| unwanted(move |key| (key == name).then(|| value.into()));
+            |name: &'static str, value: &'static str| is_color_disabled(move |key| (key == name).then(|| value.into()));
         assert!(is_disabled("TERM", "dumb") && is_disabled("NO_COLOR", "1"));
         assert!(!is_disabled("TERM", "xterm") && !is_disabled("NO_COLOR", ""));
     }

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::event::{StartSettings, paint};
-use crate::settings::cluster::{Cluster, check_address, shown};
+use crate::settings::cluster::{Cluster, check_address, quote_input};
 use crate::text::{number, str_enum};
 use crate::types::NodeId;
 
@@ -46,8 +46,7 @@ str_enum! {
 impl Color {
     pub fn read(input: &str) -> Result<Color, String> {
         let color = Color::ALL.into_iter().find(|color| color.name() == input);
-        // Here and below, `shown` quotes and truncates a value for an error message.
-        color.ok_or_else(|| format!("expected auto, always or never, got {}", shown(input)))
+        color.ok_or_else(|| format!("expected auto, always or never, got {}", quote_input(input)))
     }
 }
 
@@ -204,22 +203,21 @@ pub(crate) fn read_all(
     }
     for RawValue { name, value } in raw_values.values() {
         if value.len() > MAX_VALUE_BYTES || value.contains(char::is_control) {
-            let got = shown(value);
+            let got = quote_input(value);
             return Err(format!(
                 "{name}: expected at most {MAX_VALUE_BYTES} bytes without control characters, got {got}"
             ));
         }
     }
     let values = RawValues(raw_values);
-    // `paint::unwanted` is true if the environment disables colours.
-    let settings = validate(&values, paint::unwanted(environment), stop_with_stdin)?;
+    let settings = validate(&values, paint::is_color_disabled(environment), stop_with_stdin)?;
     Ok((CliAction::Run(Box::new(settings)), ExtraSettings { marks: values.parse("--marks", parse_on_off)? }))
 }
 
 fn unknown_argument_error(name: &str) -> String {
     let flags: Vec<&str> = SETTINGS.iter().map(|setting| setting.flag).collect();
     let kind = if name.starts_with('-') { "flag" } else { "word" };
-    format!("unknown {kind} {}; expected one of {}, --help, --version", shown(name), flags.join(", "))
+    format!("unknown {kind} {}; expected one of {}, --help, --version", quote_input(name), flags.join(", "))
 }
 
 /// The unparsed value of a setting, and the name of the flag or variable that supplied it.
@@ -265,7 +263,7 @@ fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result
     let expected = format!("expected a number from 1 to {size} (the cluster size)");
     let id = values.parse_optional("--id", |value| match number(value) {
         Some(id) if (1..=size).contains(&id) => Ok(NodeId(id)),
-        _ => Err(format!("{expected}, got {}", shown(value))),
+        _ => Err(format!("{expected}, got {}", quote_input(value))),
     })?;
     let id = id.ok_or_else(|| format!("--id (or NODE_ID) is required: {expected}, for example `node 1`"))?;
     // A node whose own address is IPv6 listens on all IPv6 addresses.
@@ -325,7 +323,7 @@ fn parse_election_timeout(value: &str) -> Result<(u64, u64), String> {
     // With equal bounds, all nodes would time out together, and every election would be a split vote (§5.2).
     bounds.filter(|(low, high)| low < high).ok_or_else(|| {
         let (min, max) = (limits.start(), limits.end());
-        format!("expected LOW-HIGH in milliseconds, {min} <= LOW < HIGH <= {max}, got {}", shown(value))
+        format!("expected LOW-HIGH in milliseconds, {min} <= LOW < HIGH <= {max}, got {}", quote_input(value))
     })
 }
 
@@ -334,16 +332,16 @@ pub fn parse_on_off(value: &str) -> Result<bool, String> {
     match value {
         "on" => Ok(true),
         "off" => Ok(false),
-        _ => Err(format!("expected on or off, got {}", shown(value))),
+        _ => Err(format!("expected on or off, got {}", quote_input(value))),
     }
 }
 
 /// Parses an integer within `limits`. `unit` names its unit in the error message.
 #[doc(hidden)]
 pub fn whole_number(value: &str, limits: RangeInclusive<u64>, unit: &str) -> Result<u64, String> {
-    number(value)
-        .filter(|number| limits.contains(number))
-        .ok_or_else(|| format!("expected {unit} from {} to {}, got {}", limits.start(), limits.end(), shown(value)))
+    number(value).filter(|number| limits.contains(number)).ok_or_else(|| {
+        format!("expected {unit} from {} to {}, got {}", limits.start(), limits.end(), quote_input(value))
+    })
 }
 
 impl Settings {

@@ -39,11 +39,11 @@ pub use quote::{
 };
 pub use search::find;
 pub(crate) use str_enum::str_enum;
-pub use time::{TimeOfDay, lasting};
+pub use time::{TimeOfDay, format_duration};
 pub use token::{MAX_NUMBER, Tokens, hex, number, one_of, push_hex, push_number};
 pub use value::Word;
 pub(crate) use value::impl_word;
 
-// The name in earlier releases.
+// The names in earlier releases.
 #[doc(hidden)]
-pub use FieldCodec as Form;
+pub use self::{FieldCodec as Form, format_duration as lasting};

@@ -22,7 +22,7 @@ impl fmt::Display for TimeOfDay {
 }
 
 /// Formats a duration in a human-readable form: `0.4 s`, `46 s`, `2 min 5 s`, `3 h 20 min`.
-pub fn lasting(duration: Duration) -> String {
+pub fn format_duration(duration: Duration) -> String {
     match (duration.as_millis() + 500) / 1000 {
         0..10 => format!("{:.1} s", duration.as_secs_f64()),
         seconds @ 10..60 => format!("{seconds} s"),
@@ -45,7 +45,7 @@ mod tests {
             (125_000, "2 min 5 s"),
             (12_000_000, "3 h 20 min"),
         ] {
-            assert_eq!(lasting(Duration::from_millis(millis)), expected);
+            assert_eq!(format_duration(Duration::from_millis(millis)), expected);
         }
     }
 }

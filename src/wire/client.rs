@@ -350,7 +350,7 @@ impl Answer {
     }
 
     /// Returns the error response for a line that [`Request::decode`] rejected.
-    pub fn refusing(line: &str, error: &TextError) -> Answer {
+    pub fn for_invalid_request(line: &str, error: &TextError) -> Answer {
         // The same port also accepts a peer's `hello`.
         let commands = [Request::kinds(), vec!["hello"]].concat();
         let (code, text) = match Tokens::new(line).peek() {

@@ -159,8 +159,7 @@ fn errors_name_the_unknown_command_or_invalid_field() {
             "error bad-request expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults or hello, found nothing",
         ),
     ] {
-        // `Answer::refusing` builds the error response for a malformed request.
-        let actual = Request::decode(line).map_err(|error| encode(&Answer::refusing(line, &error)));
+        let actual = Request::decode(line).map_err(|error| encode(&Answer::for_invalid_request(line, &error)));
         assert_eq!(actual, Err(expected.to_string()));
     }
 }

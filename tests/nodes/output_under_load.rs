@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use raft_lab::event::mark::Mark;
 use raft_lab::event::{EntryText, Event, EventKind};
-use raft_lab::verify::logs::{LogReader, Verdict, judge};
+use raft_lab::verify::logs::{LogReader, Verdict, check_properties};
 
 use crate::common::proxy::Proxy;
 #[cfg(unix)]
@@ -197,7 +197,7 @@ fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
     let mut logs = LogReader::new();
     logs.read("the pipe", text.as_bytes()).unwrap();
     let logs = logs.finish();
-    let verdicts = judge(&logs).verdicts;
+    let verdicts = check_properties(&logs).verdicts;
     assert!(logs.holes.is_empty() && !verdicts.values().any(|verdict| matches!(verdict, Verdict::Broken(_))));
     Ok(())
 }

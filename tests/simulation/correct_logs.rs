@@ -10,7 +10,7 @@ use super::released::format_as_old_release;
 use crate::event::mark::Mark;
 use crate::test_util::case_count;
 use crate::text::random::Random;
-use crate::verify::logs::{Hole, LogReader, Logs, Verdict, judge};
+use crate::verify::logs::{Hole, LogReader, Logs, Verdict, check_properties};
 
 /// The output of real runs, in this order: with the default timers, kills and pauses; three nodes on loopback with
 /// kills; the same with five nodes; with snapshots; with a replaced disk; with an old disk that was put back.
@@ -246,10 +246,10 @@ pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, S
     }
     let runs = reader.finish().split();
     for logs in &runs {
-        let judgement = judge(logs);
+        let judgement = check_properties(logs);
         let is_complete = logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. }));
         let is_expected =
-            judgement.holds() && (expected == NoFail || (is_complete && judgement.unjudged().count() == 0));
+            judgement.holds() && (expected == NoFail || (is_complete && judgement.inconclusive().count() == 0));
         let not_holding = judgement.verdicts.iter().filter(|(_, verdict)| !matches!(verdict, Verdict::Holds(_)));
         let not_holding: Vec<_> = not_holding.collect();
         if !is_expected {

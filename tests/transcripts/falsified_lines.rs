@@ -9,7 +9,7 @@ use std::fs;
 use crate::event::mark::Marker;
 use crate::event::{EntryText, Event, EventKind, PeerState, Source, Span};
 use crate::types::{DiskId, EntryId, NodeId, Role};
-use crate::verify::logs::{LogReader, Verdict, judge};
+use crate::verify::logs::{LogReader, Verdict, check_properties};
 use crate::verify::property::Property;
 
 use super::runner;
@@ -120,7 +120,7 @@ fn violated_properties(events: &[Event]) -> Vec<Property> {
     reader.read("story.log", text.as_bytes()).unwrap();
     let logs = reader.finish();
     assert!(logs.holes.is_empty(), "{:?}", logs.holes);
-    let verdicts = judge(&logs).verdicts.into_iter();
+    let verdicts = check_properties(&logs).verdicts.into_iter();
     verdicts.filter(|(_, verdict)| matches!(verdict, Verdict::Broken(_))).map(|(property, _)| property).collect()
 }
 

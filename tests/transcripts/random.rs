@@ -8,7 +8,7 @@ use crate::play::state::VirtualCluster;
 use crate::play::{self, COMMANDS, Instruction, Members, story};
 use crate::test_util::case_count;
 use crate::text::random::Random;
-use crate::verify::logs::{LogReader, Verdict, judge};
+use crate::verify::logs::{LogReader, Verdict, check_properties};
 
 /// Space-separated edge-case words to insert into commands. The leading space makes the first word empty.
 const ODD_WORDS: &str = " 0 1 2 3 9 10 -1 node_2 18446744073709551616 * 1->1 1->2.0 2->*.9 -> | \" \"\\u{0}\" \
@@ -74,7 +74,7 @@ fn random_stories_do_not_panic_or_violate_safety() {
             .collect();
         let mut reader = LogReader::new();
         reader.read("story", log.as_bytes()).expect("the log can be read");
-        for (property, verdict) in &judge(&reader.finish()).verdicts {
+        for (property, verdict) in &check_properties(&reader.finish()).verdicts {
             assert!(!matches!(verdict, Verdict::Broken(_)), "{property:?} is violated by\n{text}\n{log}");
         }
         elections += log.matches("candidate -> leader").count();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::CommittedChange;
-use raft_lab::session::question::{IdempotentRequest, Page, string};
+use raft_lab::session::question::{IdempotentRequest, Page, item_text};
 use raft_lab::text::{quote, shorten};
 use raft_lab::types::{EntryId, Index, LOG_KEY, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
@@ -163,7 +163,7 @@ impl ResumeCheck {
                 Answer::EndOfValues { changed, next, .. } if changed == last && next > from => from = next,
                 _ => return Ok(Comparison::Unknown),
             }
-            values.extend(page.items.iter().filter_map(string).cloned());
+            values.extend(page.items.iter().filter_map(item_text).cloned());
         }
         Ok(compare_with_values(lines, &values, total == self.checked + lines.len() as u64))
     }

@@ -1,7 +1,7 @@
 //! Renders the table as text: a time column, followed by one column per node.
 
 use raft_lab::event::paint;
-use raft_lab::text::{TimeOfDay, lasting};
+use raft_lab::text::{TimeOfDay, format_duration};
 use raft_lab::types::Role;
 
 use super::table::{Roles, Row, Table};
@@ -48,7 +48,7 @@ pub fn print_table(
                 }
                 let gap = at.saturating_sub(previous_time);
                 if gap > table.gap_threshold {
-                    renderer.push_separator(&roles, &format!("… {}", lasting(gap)));
+                    renderer.push_separator(&roles, &format!("… {}", format_duration(gap)));
                 }
             }
             renderer.push_row(&roles, row);
@@ -119,7 +119,7 @@ impl Renderer {
     fn push_row(&mut self, roles: &Roles, row: &Row) {
         let event = &row.line.event;
         let missing_note = if row.line.after_hole { "(lines are missing before this one) " } else { "" };
-        let message = format!("{missing_note}{}", event.in_short());
+        let message = format!("{missing_note}{}", event.short_text());
         // The lifeline and the spaces around the text take three characters.
         let wrapped = wrap(&message, self.column_width - 3);
         let style = paint::of_fact(&event.fact).unwrap_or_default();

@@ -31,7 +31,7 @@ pub fn verdict(logs: &Logs, results: &Verdicts) -> (String, u8) {
         1 => return ("FAIL: the protocol did not hold: 1 property is violated".to_owned(), 1),
         _ => return (format!("FAIL: the protocol did not hold: {violated} properties are violated"), 1),
     }
-    let inconclusive: Vec<String> = results.unjudged().map(|(property, _)| property.to_string()).collect();
+    let inconclusive: Vec<String> = results.inconclusive().map(|(property, _)| property.to_string()).collect();
     if !inconclusive.is_empty() {
         let reason = "some lines contradict each other, but they may have been altered";
         return (format!("INCOMPLETE: {reason}: {}", inconclusive.join("; ")), 3);

@@ -4,7 +4,7 @@
 //! None of the escape sequences changes a terminal mode, so the terminal stays usable even if the program is killed.
 
 use raft_lab::event::{Event, EventKind, Source, paint};
-use raft_lab::text::{TimeOfDay, lasting};
+use raft_lab::text::{TimeOfDay, format_duration};
 use raft_lab::types::NodeId;
 
 use super::rows::{Heartbeats, RowBuilder, WatchRow};
@@ -126,7 +126,7 @@ impl LiveRows {
 
 /// Formats an event, like `node_1, node_3 F t2 APPEND 5@2 "SET 5"`.
 fn row_text(nodes: &[NodeId], event: &Event) -> String {
-    let row_text = format!("{} {}", join_nodes(nodes), event.in_short());
+    let row_text = format!("{} {}", join_nodes(nodes), event.short_text());
     match event.fact {
         // A follower gets all its entries from the leader, so the row omits the source.
         EventKind::Append { source: Source::Leader(leader), .. } => {
@@ -140,8 +140,8 @@ fn row_text(nodes: &[NodeId], event: &Event) -> String {
 /// Formats a group of heartbeats, like `node_3 L t2 HEARTBEAT 23 in 44 s, sent to node_1, node_2`.
 fn heartbeats_text(heartbeats: &Heartbeats) -> String {
     let Heartbeats { event, count, duration, .. } = heartbeats;
-    let (row_text, topic) = (event.in_short(), event.fact.topic());
-    let topic_with_count = format!("{topic} {count} in {},", lasting(*duration));
+    let (row_text, topic) = (event.short_text(), event.fact.topic());
+    let topic_with_count = format!("{topic} {count} in {},", format_duration(*duration));
     format!("{} {}", event.node, if *count > 1 { row_text.replacen(topic, &topic_with_count, 1) } else { row_text })
 }
 

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use raft_lab::event::order::on_its_day;
+use raft_lab::event::order::continuous_time;
 use raft_lab::event::{Event, EventKind, PeerState, Reason, Source, Span, StartSettings};
 use raft_lab::types::NodeId;
 
@@ -54,8 +54,7 @@ impl Heartbeats {
     fn add(&mut self, event: &Event) {
         if event.node == self.event.node {
             self.count += 1;
-            // `on_its_day` keeps the difference correct across midnight.
-            self.duration += on_its_day(event.at, self.event.at, false).saturating_sub(self.event.at);
+            self.duration += continuous_time(event.at, self.event.at, false).saturating_sub(self.event.at);
             self.event = event.clone();
         } else if event.node == self.leader {
             *self = Heartbeats::start(self.leader, event);

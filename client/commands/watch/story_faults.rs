@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raft_lab::event::order::on_its_day;
+use raft_lab::event::order::continuous_time;
 use raft_lab::event::{Event, EventKind};
 use raft_lab::types::NodeId;
 use raft_lab::wire::fault::Fault;
@@ -59,8 +59,7 @@ impl StoryFaults {
     }
 
     pub fn has_ended_before(&self, event: &Event) -> bool {
-        // `on_its_day` keeps the comparison correct across midnight.
-        on_its_day(event.at, self.last.at, false) > self.last.at + IDLE_TIMEOUT
+        continuous_time(event.at, self.last.at, false) > self.last.at + IDLE_TIMEOUT
     }
 }
 

@@ -71,14 +71,14 @@ impl StudentNodes {
             }
             Fault::Pause { lasts } => {
                 drop(self.record_fault(node, fault));
-                self.processes().pause(node, *lasts).map_err(|error| NoAnswer::declined(error.message()))?;
+                self.processes().pause(node, *lasts).map_err(|error| NoAnswer::fault_rejected(error.message()))?;
             }
             Fault::Loss { .. }
             | Fault::Held { .. }
             | Fault::Timer { .. }
             | Fault::Timeout
             | Fault::Crash { back_after: Some(_) } => {
-                return Err(NoAnswer::declined("not supported with Python nodes"));
+                return Err(NoAnswer::fault_rejected("not supported with Python nodes"));
             }
         }
         Ok(())

@@ -477,7 +477,7 @@ impl Interpreter<'_> {
     fn check_claim(&mut self, claim: &Claim, line: &Line) -> PlayResult {
         let claim = claim.offset_by(self.base);
         // A claim that runs the safety checker also needs the log lines from before the story.
-        let first_line = if claim.asks_judge() { 0 } else { self.first_line };
+        let first_line = if claim.is_about_violation() { 0 } else { self.first_line };
         let deadline = Instant::now() + self.harness.options.timeout;
         let mut last_line_at = Instant::now();
         let finding = loop {

@@ -98,7 +98,7 @@ impl<'a> Client<'a> {
             }
             Ok(Request::Watch { past: with_history, marks }) => self.watch(with_history, marks),
             Ok(query) => self.call_and_reply(query),
-            Err(error) => self.reject(Answer::refusing(line, &error)),
+            Err(error) => self.reject(Answer::for_invalid_request(line, &error)),
         }
     }
 

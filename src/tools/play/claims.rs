@@ -191,11 +191,11 @@ impl Claim {
 
     /// Returns the cost of checking the claim against one line: 1 per word, or 8 for a `judge:` claim.
     pub fn cost(&self) -> usize {
-        if self.asks_judge() { 8 } else { self.words.len() }
+        if self.is_about_violation() { 8 } else { self.words.len() }
     }
 
     /// Returns true for a `judge:` claim, which runs the safety checker.
-    pub fn asks_judge(&self) -> bool {
+    pub fn is_about_violation(&self) -> bool {
         matches!(self.subject, Subject::Violation(_))
     }
 
@@ -383,7 +383,7 @@ fn matches_format(format: &str, tokens: &[&str], values_in_order: bool) -> bool 
 
 /// Returns the keywords allowed in a claim about a node, or about a client if `is_client` is set. Roles, numbers and
 /// strings are not included.
-pub fn fixed_words(is_client: bool) -> Vec<&'static str> {
+pub fn claim_keywords(is_client: bool) -> Vec<&'static str> {
     let formats = if is_client { [&REQUESTS[..], &REPLIES].concat() } else { LINE_FORMATS.to_vec() };
     let all_words = formats.into_iter().flat_map(|format| format.split(' '));
     let mut words: Vec<&str> =
@@ -425,7 +425,7 @@ impl WordParser<'_> {
             });
         }
         let roles = Role::ALL.iter().flat_map(|role| [role.column(), role.name()]);
-        let keywords: Vec<&str> = fixed_words(self.is_client).into_iter().chain(roles).collect();
+        let keywords: Vec<&str> = claim_keywords(self.is_client).into_iter().chain(roles).collect();
         let parsed = Word::parse(word);
         if node_id(word).is_some() {
             self.members.node(word)?;
@@ -449,7 +449,7 @@ impl WordParser<'_> {
             _ if number(word).is_some() => {
                 "write a node before a colon (see 1: LEADER), an entry like 2@1, and a term like t2".to_string()
             }
-            _ if fixed_words(!self.is_client).contains(&word) => {
+            _ if claim_keywords(!self.is_client).contains(&word) => {
                 "use client: for replies to a client, and only for those".to_string()
             }
             Some(suggestion) => format!("did you mean {suggestion}?"),

@@ -47,7 +47,7 @@ impl Score {
         let line_count = move_counts.len() - 1;
         let end = goals.iter().try_fold(0, |previous_end, Goal { claim, line_index, .. }| {
             // A `judge:` claim checks a safety property of the whole run, so it also needs the lines before the goal.
-            let from = if claim.asks_judge() { 0 } else { previous_end.max(*line_index) };
+            let from = if claim.is_about_violation() { 0 } else { previous_end.max(*line_index) };
             // Once a claim holds it stays true, so a binary search finds the line that made it true.
             let (mut low, mut end) = (from, line_count);
             if !holds(claim, from..end) {

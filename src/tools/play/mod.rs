@@ -51,7 +51,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-pub use claims::{Claim, Finding, fixed_words};
+pub use claims::{Claim, Finding, claim_keywords};
 pub use entries::Entries;
 pub(crate) use entries::Sought;
 pub use goal::Score;
@@ -313,4 +313,4 @@ fn run_line(item: TraceItem, markers: &mut BTreeMap<NodeId, Marker>) -> Option<R
 
 // The names in earlier releases.
 #[doc(hidden)]
-pub use self::{LineContent as Said, StubBehaviour as Manner};
+pub use self::{LineContent as Said, StubBehaviour as Manner, claim_keywords as fixed_words};

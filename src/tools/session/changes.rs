@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 
 use super::change::Change;
 use super::exchange::{Exchange, ReplyProgress, is_rejection};
-use super::question::{IdempotentRequest, Page, string};
+use super::question::{IdempotentRequest, Page, item_text};
 use crate::types::{ClientId, EntryId, LOG_KEY, MAX_NUMBER, Session};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
@@ -101,7 +101,7 @@ impl Changes {
     }
 
     /// Returns the number of unanswered changes.
-    pub fn waiting(&self) -> usize {
+    pub fn pending_count(&self) -> usize {
         self.pending.len()
     }
 
@@ -154,7 +154,7 @@ fn contains_change((id, change): &(EntryId, Change), page: &Page) -> bool {
             changed == id || changed.index > id.index && changed.term >= id.term
         }
         // `string` extracts the entry's text.
-        (_, Some(entry @ Answer::Entry { id: entry_id, .. })) => entry_id == id && string(entry) == text,
+        (_, Some(entry @ Answer::Entry { id: entry_id, .. })) => entry_id == id && item_text(entry) == text,
         _ => false,
     }
 }

@@ -94,7 +94,7 @@ impl From<&Answer> for NoAnswer {
 
 impl NoAnswer {
     /// Creates the error for a node that rejected a fault injection command.
-    pub fn declined(reason: &str) -> NoAnswer {
+    pub fn fault_rejected(reason: &str) -> NoAnswer {
         NoAnswer { why: NoAnswerKind::Declined, words: format!("refused: {reason}") }
     }
 

@@ -24,7 +24,7 @@ pub struct Page {
 }
 
 /// Returns the text of a page item, or `None` if `line` is not an item.
-pub fn string(line: &Answer) -> Option<&Arc<str>> {
+pub fn item_text(line: &Answer) -> Option<&Arc<str>> {
     match line {
         Answer::Value(text) | Answer::Entry { text, .. } | Answer::Key { key: text, .. } => Some(text),
         _ => None,
@@ -72,7 +72,7 @@ impl Exchange for IdempotentRequest {
 
     /// Handles one line of the reply, and returns the page once it is complete.
     fn heard(&mut self, answer: Answer) -> ReplyProgress<Page> {
-        if string(&answer).is_some() {
+        if item_text(&answer).is_some() {
             self.items.push(answer);
             return ReplyProgress::More;
         }
@@ -90,6 +90,6 @@ impl Exchange for IdempotentRequest {
     }
 }
 
-// The name in earlier releases.
+// The names in earlier releases.
 #[doc(hidden)]
-pub use IdempotentRequest as Question;
+pub use self::{IdempotentRequest as Question, item_text as string};

@@ -53,8 +53,8 @@ struct Client {
 }
 
 impl Client {
-    fn new(list: &str, whom: Target, request: Request, nodes: impl Into<Vec<Node>>) -> Client {
-        let route = Route::new(&Cluster::parse(list).unwrap(), whom, Duration::from_secs(30), Duration::ZERO);
+    fn new(list: &str, target: Target, request: Request, nodes: impl Into<Vec<Node>>) -> Client {
+        let route = Route::new(&Cluster::parse(list).unwrap(), target, Duration::from_secs(30), Duration::ZERO);
         Client {
             route,
             operation: IdempotentRequest::page(request),
@@ -282,8 +282,9 @@ fn a_local_read_asks_nodes_that_are_not_ready_in_turn() {
 
 #[test]
 fn the_disk_of_another_node_is_not_blamed_for_a_node_that_is_down() {
-    for whom in [Target::One(NodeId(1)), Target::OneAsLeader(NodeId(1))] {
-        let mut client = Client::new("a:1,a:2,a:3", whom, read(true), [Node::Down, node(2, 2, 1), slow(node(3, 2, 1))]);
+    for target in [Target::One(NodeId(1)), Target::OneAsLeader(NodeId(1))] {
+        let mut client =
+            Client::new("a:1,a:2,a:3", target, read(true), [Node::Down, node(2, 2, 1), slow(node(3, 2, 1))]);
         assert_eq!((client.run_until_sent().0, client.route.slow_disk()), (None, None));
     }
 }

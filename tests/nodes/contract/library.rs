@@ -16,6 +16,14 @@ fn released_paths_still_compile() {
 }
 
 #[test]
+fn renamed_types_and_functions_keep_their_old_names() {
+    use raft_lab::session::no_answer::Why::*;
+    assert_eq!(Refused, session::no_answer::NoAnswerKind::Refused);
+    assert!(raft_lab::event::Fact::HeartbeatSent { to: Vec::new() }.is_heartbeat());
+    let _: fn(&verify::logs::Logs) -> verify::logs::Judgement = verify::logs::judge;
+}
+
+#[test]
 #[allow(deprecated)]
 fn renamed_methods_keep_their_old_names() {
     let mut log = Log::default();

@@ -50,7 +50,7 @@ impl Verdicts {
     }
 
     /// Returns the properties with an inconclusive verdict ([`Verdict::Unjudged`]), each with its first violation.
-    pub fn unjudged(&self) -> impl Iterator<Item = (Property, &Broken)> {
+    pub fn inconclusive(&self) -> impl Iterator<Item = (Property, &Broken)> {
         self.verdicts.iter().filter_map(|(property, verdict)| match verdict {
             Verdict::Unjudged(broken) => Some((*property, broken)),
             _ => None,
@@ -68,7 +68,7 @@ struct Findings {
 
 /// Checks all properties. Only verified lines can prove a violation. A violation that depends on an unverified line is
 /// reported as [`Verdict::Unjudged`].
-pub fn judge(logs: &Logs) -> Verdicts {
+pub fn check_properties(logs: &Logs) -> Verdicts {
     // `is_sure` is true for a verified line.
     let all_verified = logs.lines.iter().all(|line| line.is_sure);
     let verified_findings = audit(logs.lines.iter().filter(|line| line.is_sure));

@@ -17,7 +17,8 @@ use crate::tools::verify::property::Property;
 use crate::types::NodeId;
 
 /// An incremental checker for live log output. It can only confirm that all properties hold. After a violation or an
-/// unexpected line, the caller must run the full check, [`judge`](super::judge()), on the complete output.
+/// unexpected line, the caller must run the full check, [`check_properties`](super::check_properties), on the complete
+/// output.
 #[derive(Debug, Default)]
 pub struct LiveChecker {
     audit: Audit,
@@ -114,7 +115,7 @@ impl LiveChecker {
     }
 
     /// Returns the verdicts so far if all properties hold, or `None` if the complete output must be checked.
-    pub fn judgement(&mut self) -> Option<Verdicts> {
+    pub fn verdicts(&mut self) -> Option<Verdicts> {
         let is_conclusive = !self.needs_full_check && self.running.values().all(|running| running.is_confirmed);
         if !is_conclusive || !self.clusters.is_single_cluster() || !self.audit.finish().is_empty() {
             return None;
@@ -133,7 +134,7 @@ mod tests {
     use crate::test_util::case_count;
     use crate::text::random::Random;
     use crate::tools::verify::logs::strip::strip;
-    use crate::tools::verify::logs::{LogReader, judge};
+    use crate::tools::verify::logs::{LogReader, check_properties};
 
     const CORRECT_LOGS: [&str; 6] = [
         include_str!("../../../../tests/nodes/logs/lab.log"),
@@ -165,7 +166,7 @@ mod tests {
         numbered.into_iter().map(|(_, line)| line).collect()
     }
 
-    /// For any contiguous slice of a log, a live verdict must equal that of [`judge`].
+    /// For any contiguous slice of a log, a live verdict must equal that of [`check_properties`].
     #[test]
     fn live_verdict_matches_full_check() {
         let (mut conclusive_runs, mut correct_runs) = (0, 0);
@@ -182,9 +183,9 @@ mod tests {
             lines[first..end].iter().for_each(|(text, event)| live.observe(text, event));
             let text: String = lines[first..end].iter().map(|(text, _)| format!("{text}\n")).collect();
             full.read("log", text.as_bytes()).unwrap();
-            let judgement = live.judgement();
+            let judgement = live.verdicts();
             if let Some(judgement) = &judgement {
-                let full = judge(&full.finish());
+                let full = check_properties(&full.finish());
                 assert_eq!(judgement.verdicts, full.verdicts, "seed {seed}: lines {first} to {end}");
             }
             // A node with a new data directory cannot be assigned to the cluster until it has connected to a peer.
@@ -209,7 +210,7 @@ mod tests {
                 live.observe(&text, &event);
                 assert!(live.lines() < 100 && !live.needs_full_check, "{text}");
             }
-            assert!(live.judgement().is_some());
+            assert!(live.verdicts().is_some());
         }
     }
 }

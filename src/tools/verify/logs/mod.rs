@@ -6,9 +6,9 @@
 //! therefore be detected, and the order in the file does not matter. Prefixes and colours are stripped. Duplicates and
 //! output from other programs are counted and skipped.
 //!
-//! [`LogReader`] parses files into [`Logs`], and notes each [`Hole`], a gap of missing or damaged lines. [`judge()`]
-//! checks the logs, and returns the [`Verdicts`], one per property. [`Broken`] describes a violation.
-//! [`LiveChecker`] checks lines as they arrive.
+//! [`LogReader`] parses files into [`Logs`], and notes each [`Hole`], a gap of missing or damaged lines.
+//! [`check_properties`] checks the logs, and returns the [`Verdicts`], one per property. [`Broken`] describes a
+//! violation. [`LiveChecker`] checks lines as they arrive.
 
 mod clusters;
 mod encoding;
@@ -23,7 +23,7 @@ mod strip;
 #[cfg(test)]
 mod tests;
 
-pub use judge::{Broken, Verdict, Verdicts, judge};
+pub use judge::{Broken, Verdict, Verdicts, check_properties};
 pub use live::LiveChecker;
 pub use merged::Logs;
 pub use ordering::LogLine;
@@ -32,4 +32,4 @@ pub use reader::{LogReader, MAX_LINES, Unreadable};
 
 // The names in earlier releases.
 #[doc(hidden)]
-pub use self::{LiveChecker as LiveJudge, Verdicts as Judgement};
+pub use self::{LiveChecker as LiveJudge, Verdicts as Judgement, check_properties as judge};

@@ -38,7 +38,7 @@ pub fn concat_processes(processes: Vec<(usize, ProcessLines)>, run: usize) -> Ve
         for (i, ProcessLine { place, mut event, is_sure, after_hole }) in process.lines.into_iter().enumerate() {
             let is_first = i == 0;
             // Add whole days, so that the timestamps keep increasing past midnight.
-            event.at = order::on_its_day(event.at, prev_time, is_first);
+            event.at = order::continuous_time(event.at, prev_time, is_first);
             prev_time = event.at;
             lines.push(LogLine { place, event: Arc::new(event), is_sure, after_hole, is_first, cluster, run });
         }
@@ -76,7 +76,7 @@ fn sort_processes(mut processes: Vec<(usize, ProcessLines)>) -> Vec<(usize, Proc
 /// Aligns the dates of `streams`, each of which holds the lines of one node. If some begin before midnight and others
 /// after it, moves the latter to the next day.
 pub fn resolve_midnight(streams: &mut [Vec<LogLine>]) {
-    let days = order::days_later(streams.iter().map(|lines| order::span(lines.iter().map(|line| line.event.at))));
+    let days = order::start_days(streams.iter().map(|lines| order::span(lines.iter().map(|line| line.event.at))));
     for (lines, days) in streams.iter_mut().zip(days).filter(|(_, days)| *days > 0) {
         lines.iter_mut().for_each(|line| Arc::make_mut(&mut line.event).at += order::DAY * days);
     }

@@ -1,8 +1,8 @@
 //! Tests of the reader and checker with unusual input: other programs' output, damaged lines and large numbers.
 //!
-//! A mark is the checksum tag at the end of a log line, and a `Hole` reports missing or damaged lines. `judge` runs the
-//! checker. Its verdict is `Broken` for a proven violation, and `Unjudged` for one that depends on a line without a
-//! valid mark.
+//! A mark is the checksum tag at the end of a log line, and a `Hole` reports missing or damaged lines.
+//! `check_properties` runs the checker. Its verdict is `Broken` for a proven violation, and `Unjudged` for one that
+//! depends on a line without a valid mark.
 
 use super::*;
 use crate::event::mark::Marker;
@@ -93,8 +93,9 @@ fn quoted_start_line_is_ignored() {
 fn altered_lines_prove_no_violation() {
     let vote = |to: u64| format!("12:00:01.000 node_1 t1  FOLLOWER  VOTE       granted to node_{to}");
     let lines = with_marks(&[START, &vote(2), &vote(2), HEARTBEAT]);
-    let verdict =
-        |text: &str| judge(&read(&[text])).verdicts.remove(&crate::tools::verify::property::Property::OneVote);
+    let verdict = |text: &str| {
+        check_properties(&read(&[text])).verdicts.remove(&crate::tools::verify::property::Property::OneVote)
+    };
     let altered_text = lines.join("\n").replacen("to node_2", "to node_3", 1);
     assert!(matches!(verdict(&altered_text), Some(Verdict::Unjudged(_))));
     assert!(matches!(read(&[&altered_text]).holes[..], [Hole::Changed { place: FilePlace { line: 2, .. }, .. }]));
@@ -108,7 +109,7 @@ fn altered_lines_prove_no_violation() {
 #[test]
 fn memory_is_bounded_and_time_is_linear() {
     let huge_commit = "12:00:00.000 node_1 t1  FOLLOWER  COMMIT     1@1..9007199254740991@1 9007199254740991 entries no-op … no-op sum=00000001";
-    assert!(judge(&read(&[huge_commit])).holds());
+    assert!(check_properties(&read(&[huge_commit])).holds());
     assert_linear_time(|size| {
         let count = 200 * size as u64;
         let mut lines = vec![START.to_owned()];
@@ -121,7 +122,7 @@ fn memory_is_bounded_and_time_is_linear() {
         lines.extend((1..count).map(line));
         let text = with_marks(&lines.iter().map(String::as_str).collect::<Vec<_>>()).join("\n");
         let started = cpu_time();
-        assert!(judge(&read(&[&text])).holds());
+        assert!(check_properties(&read(&[&text])).holds());
         cpu_time() - started
     });
 }
@@ -141,7 +142,7 @@ fn malformed_input_does_not_panic() {
             text.extend(line);
             text.extend((random.below(5) > 0).then_some(b'\n'));
         }
-        judge(&read(&[&String::from_utf8_lossy(&text)]));
+        check_properties(&read(&[&String::from_utf8_lossy(&text)]));
     }
 }
 
@@ -165,7 +166,7 @@ fn node_with_new_disk_is_a_different_candidate() {
             "12:01:08.000 node_2 t2  CANDIDATE STATE      follower -> candidate: no heartbeat for 8.000 s",
             "12:01:08.000 node_2 t2  CANDIDATE VOTE       voted for node_2 (itself): 1 of 3",
         ]);
-        let verdicts = judge(&read(&[&voter.join("\n"), &candidate.join("\n")])).verdicts;
+        let verdicts = check_properties(&read(&[&voter.join("\n"), &candidate.join("\n")])).verdicts;
         let is_violated = matches!(verdicts[&Property::UpToDateVote], Verdict::Broken(_));
         assert_eq!(is_violated, expect_violation, "disk {disk}: {verdicts:?}");
     }
