@@ -21,7 +21,10 @@ use crate::terminal::output::{Failure, print};
 pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
     let path = path::absolute(file).and_then(|path| File::open(&path).map(|_| path)).map_err(usage_error)?;
-    if arguments.has("--csv") || (arguments.has("--json") && story != ["-"]) {
+    if arguments.has("--csv") {
+        return Err(Failure::Usage("--csv cannot be used with a Python file".to_string()));
+    }
+    if arguments.has("--json") && story != ["-"] {
         return Err(Failure::Usage(
             "with a Python file, --json needs a story from standard input: play FILE.py --json -".to_string(),
         ));
@@ -81,7 +84,7 @@ fn story_fragment(story: &str) -> Result<String, Failure> {
 
 fn print_run(mut player: StudentPlayer, story: &str) -> Result<(), Failure> {
     if story.trim().is_empty() {
-        return Err(Failure::Failed("the story is empty; it must start with: lab 3".to_string()));
+        return Err(Failure::Failed("the story is empty; it must start with `lab 3`".to_string()));
     }
     player.run_story(story);
     player.run.lines.iter().try_for_each(|(_, line)| print(&format!("{}\n", line.text())))?;

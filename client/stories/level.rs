@@ -47,7 +47,7 @@ pub fn find_level(text: &str) -> Result<(&'static str, Option<u64>), String> {
             level if has_level_title => {
                 format!("the link is incomplete: the goal of the level {} is missing", shorten(level))
             }
-            other if first_line.starts_with('#') => format!("not a level, but the story {}", shorten(other)),
+            other if first_line.starts_with('#') => format!("not a level: this is the story {}", shorten(other)),
             _ => "not a level: the story has no goal".to_string(),
         });
     }
@@ -74,7 +74,7 @@ pub fn find_level(text: &str) -> Result<(&'static str, Option<u64>), String> {
                 shorten(&line.words)
             )
         }
-        None => format!("not the level {name}: it has one more goal"),
+        None => format!("not the level {name}: it has an extra goal"),
     })
 }
 
@@ -122,7 +122,7 @@ mod tests {
         let twins = LEVELS.iter().find(|(name, _)| *name == "twins").expect("the level exists").1;
         for (story, expected) in [
             ("lab 3\ntimer 1".to_string(), "the story has no goal"),
-            ("# Figure 8: x\nlab 3".to_string(), "not a level, but the story \"Figure 8\""),
+            ("# Figure 8: x\nlab 3".to_string(), "not a level: this is the story \"Figure 8\""),
             ("# Twins: x\nlab 3".to_string(), "the link is incomplete"),
             (twins.replace("bug=1", "bug=2"), "not the level twins: it has \"lab 3 pre-vote=off bug=2\" instead of"),
             (twins.replace("goal", "timer 1\ngoal"), "not the level twins: it has \"timer 1\" instead of \"goal 6 see"),
@@ -130,7 +130,7 @@ mod tests {
                 twins.replace("judge: election-safety", "1: LEADER"),
                 "not the level twins: it has \"goal 6 see 1: LEADER\"",
             ),
-            (format!("{twins}goal see LEADER"), "not the level twins: it has one more goal"),
+            (format!("{twins}goal see LEADER"), "not the level twins: it has an extra goal"),
         ] {
             let error = find_level(&story).unwrap_err();
             assert!(error.contains(expected), "{story}: {error}");

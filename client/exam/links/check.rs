@@ -388,7 +388,7 @@ mod tests {
             "no link",
             "not reached; 1 move so far",
             "not reached: line 4, \"time\": ",
-            "not a level, but the story \"Figure 8\"",
+            "not a level: this is the story \"Figure 8\"",
             "the link is damaged",
         ]) {
             assert!(result.starts_with(expected), "{result}");

@@ -40,7 +40,7 @@ impl Script {
             Instruction::Lab { size, pre_vote, .. } => Some((size, pre_vote)),
             _ => None,
         });
-        let (size, pre_vote) = lab.ok_or("a story must start with a lab command, like: lab 3")?;
+        let (size, pre_vote) = lab.ok_or("a story must start with a command like `lab 3`")?;
         let mut description = String::new();
         if let Some(Instruction::Words(comment)) = lines.first().map(|line| &line.says) {
             description = comment.clone();

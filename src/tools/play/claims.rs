@@ -136,7 +136,7 @@ impl ReadClaim for Claim {
         let parser = WordParser { is_client: subject == Subject::Client, members, strings };
         let words = words.map(|word| parser.parse(word)).collect::<Result<Vec<_>, _>>()?;
         match words.len() {
-            0 => return Err("expected words from a log line, like: see 1: LEADER STATE".to_string()),
+            0 => return Err("expected words from a log line, like `see 1: LEADER STATE`".to_string()),
             1..=MAX_WORDS => {}
             _ => return Err(format!("a claim has at most {MAX_WORDS} words")),
         }
@@ -450,7 +450,7 @@ impl WordParser<'_> {
                 "write a node before a colon (see 1: LEADER), an entry like 2@1, and a term like t2".to_string()
             }
             _ if claim_keywords(!self.is_client).contains(&word) => {
-                "use client: for replies to a client, and only for those".to_string()
+                "use the prefix `client:` if and only if the claim is about a reply to a client".to_string()
             }
             Some(suggestion) => format!("did you mean {suggestion}?"),
             None => "remove it; client/docs/play.md lists the allowed words".to_string(),

@@ -22,7 +22,7 @@ impl VirtualCluster {
             }
             // The story command `vote` sends a single vote request, and `play` replaces a node with a stub.
             Instruction::Vote(..) | Instruction::Play(..) => {
-                Err("only possible with your own Python node: client play node_JaneDoe.py".to_string())
+                Err("this command needs your own Python node: run `client play node_JaneDoe.py`".to_string())
             }
             Instruction::Timer(id) => self.fire_timer(*id),
             Instruction::Run(duration) => self.run(*duration),

@@ -137,15 +137,15 @@ mod tests {
     #[test]
     fn an_invalid_goal_is_an_error_with_a_hint() {
         for (text, expected) in [
-            ("goal 6", "expected a claim after goal, like: goal see 3: LEADER"),
-            ("goal never LEADER", "expected a claim after goal"),
-            ("goal six see LEADER", "expected a number of moves before see, got \"six\""),
+            ("goal 6", "expected a claim after `goal`, like `goal see 3: LEADER`"),
+            ("goal never LEADER", "expected a claim after `goal`"),
+            ("goal six see LEADER", "expected a number of moves before `see`, got \"six\""),
             ("goal see judge: Election Safty", "did you mean election-safety?"),
             ("goal see judge: x", "expected one of one-vote, "),
             ("goal see 1: LEEDER", "did you mean LEADER?"),
             (
                 "goal 6 see LEADER\ntimer 1\nsnapshot 1",
-                "snapshot is not allowed after a goal, because it is not a move",
+                "`snapshot` is not allowed after a goal, because it is not a move",
             ),
             (&"goal see LEADER\n".repeat(6), "a story has at most 5 goals"),
         ] {

@@ -86,9 +86,9 @@ impl<C: ReadClaim> Instruction<C> {
         let words: Vec<&str> =
             rest.split(|c: char| c.is_whitespace() || c == ',').filter(|word| !word.is_empty()).collect();
         Ok(match command {
-            "lab" if members.0 > 0 => return Err("a story can have only one lab command".to_string()),
+            "lab" if members.0 > 0 => return Err("a story can have only one `lab` command".to_string()),
             "lab" => parse_lab(&words)?,
-            _ if members.0 == 0 => return Err("a story must start with a lab command, like: lab 3".to_string()),
+            _ if members.0 == 0 => return Err("a story must start with a command like `lab 3`".to_string()),
             "timer" => Instruction::Timer(members.one_node(&words)?),
             "run" => {
                 let mut tokens = Tokens::new(rest.trim());
@@ -183,10 +183,11 @@ fn parse_student_command<C>(command: &str, words: &[&str], members: Members) -> 
 
 /// Parses the arguments of `goal`: `6 see 3: LEADER` or `see 3: LEADER`.
 fn parse_goal<C: ReadClaim>(text: &str, members: Members) -> Result<Instruction<C>, String> {
-    let (min_moves, claim) = text.split_once("see ").ok_or("expected a claim after goal, like: goal see 3: LEADER")?;
+    let (min_moves, claim) =
+        text.split_once("see ").ok_or("expected a claim after `goal`, like `goal see 3: LEADER`")?;
     let min_moves = match min_moves.trim() {
         "" => None,
-        word => Some(number(word).ok_or_else(|| format!("expected a number of moves before see, got {word:?}"))?),
+        word => Some(number(word).ok_or_else(|| format!("expected a number of moves before `see`, got {word:?}"))?),
     };
     Ok(Instruction::Goal(min_moves, C::read(false, claim, members, None)?))
 }
@@ -195,7 +196,7 @@ fn parse_goal<C: ReadClaim>(text: &str, members: Members) -> Result<Instruction<
 fn parse_lab<C>(words: &[&str]) -> Result<Instruction<C>, String> {
     let (size, settings) = words.split_first().ok_or("expected a number of nodes: lab 3")?;
     let size = size.parse().ok().filter(|size| (1..=MAX_CLUSTER_SIZE).contains(size));
-    let size = size.ok_or_else(|| format!("a lab must have 1 to {MAX_CLUSTER_SIZE} nodes"))?;
+    let size = size.ok_or_else(|| format!("a cluster must have 1 to {MAX_CLUSTER_SIZE} nodes"))?;
     let (mut pre_vote, mut bug) = (None, None);
     for setting in settings {
         match (*setting, setting.strip_prefix("bug=")) {

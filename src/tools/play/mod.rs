@@ -158,7 +158,7 @@ pub fn read_story<C: ReadClaim>(text: &str) -> Story<C> {
         let instruction = Instruction::read(line_text, members, &strings).and_then(|instruction| match instruction {
             Instruction::Goal(..) if goals.len() == MAX_GOALS => Err(format!("a story has at most {MAX_GOALS} goals")),
             Instruction::Snapshot(_) if goals.iter().any(Option::is_some) => {
-                Err("snapshot is not allowed after a goal, because it is not a move".to_string())
+                Err("`snapshot` is not allowed after a goal, because it is not a move".to_string())
             }
             instruction => Ok(instruction),
         });

@@ -172,6 +172,6 @@ impl VirtualCluster {
             self.fire(id, at, timer)?;
             self.deliver_all()?;
         }
-        Err(format!("more than {MAX_EVENTS_PER_COMMAND} timers fire in this time; use a shorter run"))
+        Err(format!("more than {MAX_EVENTS_PER_COMMAND} timers fire in this time; shorten the `run` command"))
     }
 }

@@ -240,7 +240,7 @@ fn invalid_scenario_is_rejected() {
             "line 3, \"duplicate 1->2\": not supported with real processes",
         ),
         (&["scenario", "-"], &"x".repeat(70_000), "standard input is too long for a story"),
-        (&["scenario", "-"], "# nothing", "a story must start with a lab command, like: lab 3"),
+        (&["scenario", "-"], "# nothing", "a story must start with a command like `lab 3`"),
         (&["--cluster", "a:1,b:2", "scenario", "2"], "", "split-vote needs 3 nodes, but the cluster has 2"),
         (&["--cluster", "a:1,b:2", "scenario", "split-vote"], "", "split-vote needs 3 nodes, but the cluster has 2"),
         (&["--cluster", "a:1,b:2,c:3", "scenario", "one-of-three"], "", "one-of-three needs nodes without pre-vote"),

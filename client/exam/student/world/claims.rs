@@ -36,14 +36,15 @@ enum Pattern {
     Append(String, bool),
 }
 
-const SYNTAX_HINT: &str =
-    "write leads, a call like request_vote(1, 2) = True, a text in quotation marks, or has \"SET 5\"";
+const SYNTAX_HINT: &str = "write `leads`, a call like `request_vote(1, 2) = True`, quoted text, or `has \"SET 5\"`";
 
 impl ReadClaim for CallClaim {
     fn read(never: bool, text: &str, members: Members, _: Option<&[Arc<str>]>) -> Result<CallClaim, String> {
         if let ["leader", node @ ..] = &text.split_whitespace().collect::<Vec<_>>()[..] {
             return match (never, node) {
-                (true, _) => Err("leader refers to the current state: write see leader, or never 1: leads".to_string()),
+                (true, _) => {
+                    Err("`leader` checks only the current state: write `see leader` or `never 1: leads`".to_string())
+                }
                 (_, []) => Ok(CallClaim { never, sources: None, pattern: Pattern::Leader(None) }),
                 _ => Ok(CallClaim { never, sources: None, pattern: Pattern::Leader(Some(members.one_node(node)?)) }),
             };
@@ -59,7 +60,9 @@ impl ReadClaim for CallClaim {
             _ => (None, parse_pattern(text)?),
         };
         if matches!(pattern, Pattern::Has(_)) && (never || sources.is_none()) {
-            return Err("has refers to the current state of some nodes: write see 2 3: has \"SET 5\"".to_string());
+            return Err(
+                "`has` checks only the current state of given nodes: write `see 2 3: has \"SET 5\"`".to_string()
+            );
         }
         Ok(CallClaim { never, sources, pattern })
     }
@@ -97,7 +100,10 @@ fn parse_append(text: &str) -> Result<Pattern, String> {
     let (request, reply) = text.trim().rsplit_once(' ').unwrap_or((text, ""));
     match (request.strip_prefix("append "), reply) {
         (Some(string), "ok" | "unknown") => Ok(Pattern::Append(string.trim().to_string(), reply == "ok")),
-        _ => Err("with Python nodes a client gets ok or unknown: see client: append \"SET 5\" ok".to_string()),
+        _ => {
+            Err("with Python nodes, the reply is `ok` or `unknown`: write `see client: append \"SET 5\" ok`"
+                .to_string())
+        }
     }
 }
 
@@ -166,7 +172,7 @@ impl CallClaim {
         if let Pattern::Leader(node) = self.pattern {
             return match leaders {
                 [leader] if node.is_none_or(|node| node == *leader) => Finding::Holds(Vec::new()),
-                [] => Finding::Broken(Vec::new(), "now no node leads".to_string()),
+                [] => Finding::Broken(Vec::new(), "there is no leader now".to_string()),
                 [leader] => Finding::Broken(Vec::new(), format!("now {leader} leads")),
                 all => Finding::Broken(Vec::new(), format!("now {} nodes lead", all.len())),
             };
@@ -253,7 +259,7 @@ mod tests {
         };
         assert_eq!((failure_reason("leader", &[2]), failure_reason("leader 2", &[2])), (None, None));
         assert_eq!(failure_reason("leader 1", &[2]).as_deref(), Some("now node_2 leads"));
-        assert_eq!(failure_reason("leader", &[]).as_deref(), Some("now no node leads"));
+        assert_eq!(failure_reason("leader", &[]).as_deref(), Some("there is no leader now"));
         assert_eq!(failure_reason("leader 2", &[1, 2]).as_deref(), Some("now 2 nodes lead"));
     }
 
@@ -277,13 +283,13 @@ mod tests {
     #[test]
     fn rejects_invalid_claims_with_a_hint() {
         for (text, reason) in [
-            ("2: COMMIT", "COMMIT is not allowed in a claim about Python nodes: write leads, a call like"),
+            ("2: COMMIT", "COMMIT is not allowed in a claim about Python nodes: write `leads`, a call like"),
             ("1: LEADER STATE", "LEADER is not allowed"),
             ("9: \"x\"", "expected a node, 1 to 3"),
             ("1:", "expected a claim"),
             ("judge: one-vote", "the page highlights violations itself"),
-            ("client: append \"SET 5\" redirect", "or unknown"),
-            ("has \"SET 5\"", "write see 2 3: has"),
+            ("client: append \"SET 5\" redirect", "`ok` or `unknown`"),
+            ("has \"SET 5\"", "write `see 2 3: has"),
             ("1: has SET 5", "expected a string in quotation marks"),
             ("leader 4", "expected a node, 1 to 3"),
         ] {

@@ -29,7 +29,7 @@ impl World {
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) => {}
             Instruction::Lab { size: 3, pre_vote: None, bug: None } => self.start(&ALL_NODES)?,
             Instruction::Lab { .. } => {
-                return invalid("Python nodes always run as three nodes, without settings: lab 3");
+                return invalid("Python nodes always run as three nodes, without settings: write `lab 3`");
             }
             Instruction::Timer(node) => self.run_until_call(*node)?,
             Instruction::Run(time) => self.run(*time)?,
@@ -85,7 +85,9 @@ impl World {
     pub fn ensure_running(&mut self, id: NodeId) -> Result<(), StoryError> {
         let is_running = self.node(id).is_running();
         match self.history.nodes.get(&id) {
-            Some(NodeState::Stub(_)) => invalid(format!("the story simulates {id}; restart {} starts your node", id.0)),
+            Some(NodeState::Stub(_)) => {
+                invalid(format!("{id} is a stub in this story; `restart {}` starts your node", id.0))
+            }
             _ if !is_running => invalid(format!("{id} is down")),
             _ => Ok(()),
         }

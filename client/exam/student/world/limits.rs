@@ -33,7 +33,9 @@ impl World {
             Counters { prints, .. } if *prints > max_prints => {
                 format!("the nodes print more than {max_prints} times: print less, or add a sleep")
             }
-            Counters { turns, .. } if *turns > MAX_TURNS => "the story takes too long: use a shorter run".to_string(),
+            Counters { turns, .. } if *turns > MAX_TURNS => {
+                "the story takes too long: shorten its `run` commands".to_string()
+            }
             _ if self.in_flight.len() > MAX_IN_FLIGHT => format!("more than {MAX_IN_FLIGHT} messages are in flight"),
             _ => return Ok(()),
         };
