@@ -57,11 +57,11 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         return print_next_steps(options);
     }
     let mut writer = Writer::new(options, Target::Leader);
-    let mut appended = Vec::new();
+    let mut appended_ids = Vec::new();
     let result = SAMPLE_STRINGS.iter().try_for_each(|text| {
         print_line(format_args!("append {}", quote(text)))?;
         let id = writer.write(Change::Append((*text).into()))?;
-        appended.push(id);
+        appended_ids.push(id);
         match id {
             Some(id) => print_line(format_args!("ok {id}: a majority of the nodes has it on disk"))?,
             None => print_line("ok")?,
@@ -70,8 +70,8 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         Ok(())
     });
     if let Err(failure) = result {
-        let summary = format!("appended: {} of the {} strings", appended.len(), SAMPLE_STRINGS.len());
-        return Err(report_output_failure(failure, &summary, appended.len() == SAMPLE_STRINGS.len()));
+        let summary = format!("appended: {} of the {} strings", appended_ids.len(), SAMPLE_STRINGS.len());
+        return Err(report_output_failure(failure, &summary, appended_ids.len() == SAMPLE_STRINGS.len()));
     }
     print_line("The leader's log:")?;
     log::run(options, &Arguments::default())?;
@@ -90,9 +90,12 @@ fn print_next_steps(options: &Options) -> Result<(), Failure> {
     let (leader, runner) = (wait_for_leader(options)?.node, options.runner());
     print_line(format_args!("The demo is finished, and the cluster keeps running. The leader is {leader}."))?;
     // Compose sets `HTTP_PORTS` to the host ports of the `web` service.
-    let ports = env::var("HTTP_PORTS").ok().filter(|_| container::in_container());
-    if let Some(ports) = ports.filter(|_| Connection::open("web:8080", PROBE_TIMEOUT).is_ok()) {
-        print_line(format_args!("The web page: http://localhost:{}/", ports.split('-').next().unwrap_or_default()))?;
+    let host_ports = env::var("HTTP_PORTS").ok().filter(|_| container::in_container());
+    if let Some(host_ports) = host_ports.filter(|_| Connection::open("web:8080", PROBE_TIMEOUT).is_ok()) {
+        print_line(format_args!(
+            "The web page: http://localhost:{}/",
+            host_ports.split('-').next().unwrap_or_default()
+        ))?;
     }
     print_line(format_args!(
         "To append a string, run `{}` in a second terminal.",

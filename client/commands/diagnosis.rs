@@ -31,26 +31,26 @@ pub fn find_commit_problem(
     hint: Option<&str>,
 ) -> Option<String> {
     let statuses: Vec<_> = answers.iter().map(|(status, _)| *status).collect();
-    let (size, term) = (statuses.first()?.size, statuses.iter().map(|status| status.term).max()?);
+    let (size, max_term) = (statuses.first()?.size, statuses.iter().map(|status| status.term).max()?);
     let view = ClusterView { answers, absent, size, untrusted: untrusted_nodes(&statuses) };
     let (answer_count, quorum) = (view.nodes(|node| view.status(node).is_some()).len(), majority(size as usize));
     // Returns each node that a majority supports. The predicate takes the supporter first.
     let nodes_with_majority = |supports: &dyn Fn(NodeId, NodeId) -> bool| {
         view.nodes(|node| view.nodes(|supporter| supports(supporter, node)).len() >= quorum)
     };
-    let connected = nodes_with_majority(&|a, b| view.is_linked(a, b));
+    let linked_to_majority = nodes_with_majority(&|a, b| view.is_linked(a, b));
     let electable = nodes_with_majority(&|voter, candidate| view.would_vote(voter, candidate));
     let may_commit = !nodes_with_majority(&|follower, leader| view.would_follow(follower, leader)).is_empty();
     let leader =
-        find_leader_status(statuses.iter().copied()).filter(|leader| leader.term == term).map(|leader| leader.node);
+        find_leader_status(statuses.iter().copied()).filter(|leader| leader.term == max_term).map(|leader| leader.node);
     let candidates = electable.iter().filter_map(|node| view.status(*node));
     let candidates = candidates.filter(|status| matches!(status.role, Role::Candidate | Role::PreCandidate));
     // A frozen node keeps its connections open for a while. If no node has a leader, open connections therefore do not
     // prove that a majority is running.
     let is_majority_uncertain =
         may_commit && answer_count < quorum && statuses.iter().all(|status| status.leader.is_none());
-    let is_blocked_by_data_loss =
-        electable.is_empty() && !connected.is_empty() || leader.is_some_and(|leader| connected.contains(&leader));
+    let is_blocked_by_data_loss = electable.is_empty() && !linked_to_majority.is_empty()
+        || leader.is_some_and(|leader| linked_to_majority.contains(&leader));
 
     Some(
         if absent != AbsentNodes::NotQueried
@@ -71,7 +71,7 @@ pub fn find_commit_problem(
             format!("Cannot commit: no node can get a majority, because {problem}. {hint}.")
         } else if let Some(leader) = leader {
             let cut_off = join_nodes(&view.nodes(|node| !view.is_linked(leader, node)));
-            format!("Cannot commit: {leader} is the leader of term {term}, but it is cut off from {cut_off}.")
+            format!("Cannot commit: {leader} is the leader of term {max_term}, but it is cut off from {cut_off}.")
         } else if electable.is_empty() {
             format!("Cannot commit: no node can reach a majority, which is {quorum} of {size} nodes.")
         } else if electable.iter().all(|node| view.faults(*node).contains(&Fault::Timer { runs: false })) {
@@ -79,8 +79,8 @@ pub fn find_commit_problem(
         } else if let Some(candidate) = candidates.max_by_key(|status| (status.term, status.role == Role::Candidate)) {
             let NodeStatus { node, role, term, .. } = candidate;
             format!("Cannot commit yet: {node} is a {role} in term {term}, and needs {quorum} of {size} votes.")
-        } else if term > 0 {
-            format!("Cannot commit yet: no leader of term {term} answers, so an election is needed.")
+        } else if max_term > 0 {
+            format!("Cannot commit yet: no leader of term {max_term} answers, so an election is needed.")
         } else {
             // `client status` already prints that the first election has not happened yet.
             return None;
@@ -121,12 +121,12 @@ impl ClusterView<'_> {
     /// Returns whether the nodes can exchange messages. An RPC needs both directions, so a problem at either end breaks
     /// the link.
     fn is_linked(&self, a: NodeId, b: NodeId) -> bool {
-        let is_open = |a, b| {
-            (self.appears_running(a) || self.absent != AbsentNodes::Stopped)
-                && self.status(a).is_none_or(|status| status.peers.contains(&(b, true)))
-                && !self.faults(a).iter().any(|fault| blocks_link(fault) && fault.peers().contains(&b))
+        let is_open_at_end = |node, peer| {
+            (self.appears_running(node) || self.absent != AbsentNodes::Stopped)
+                && self.status(node).is_none_or(|status| status.peers.contains(&(peer, true)))
+                && !self.faults(node).iter().any(|fault| blocks_link(fault) && fault.peers().contains(&peer))
         };
-        a == b || (is_open(a, b) && is_open(b, a))
+        a == b || (is_open_at_end(a, b) && is_open_at_end(b, a))
     }
 
     /// Returns whether the nodes are linked and trusted, and either both or neither of them has a conflicting log.
@@ -148,8 +148,9 @@ impl ClusterView<'_> {
 
     /// Applies the election restriction (§5.4.1), and the rules of `src/raft/extensions/missing_entry.rs`.
     fn would_vote(&self, voter: NodeId, candidate: NodeId) -> bool {
-        let last = |node| self.status(node).map(|status| status.last);
-        let is_up_to_date = last(candidate).is_none() || last(candidate) >= last(voter).max(self.awaited_entry(voter));
+        let last_entry = |node| self.status(node).map(|status| status.last);
+        let is_up_to_date = last_entry(candidate).is_none()
+            || last_entry(candidate) >= last_entry(voter).max(self.awaited_entry(voter));
         is_up_to_date && self.awaited_entry(candidate).is_none() && self.can_cooperate(voter, candidate)
     }
 
@@ -206,8 +207,8 @@ mod tests {
     #[track_caller]
     fn assert_diagnosis(expected: Option<&str>, cases: &[(u64, AbsentNodes, &str)]) {
         for (size, absent, text) in cases {
-            let owned: Vec<_> = text.split(" | ").map(|text| parse_answer(*size, text)).collect();
-            let answers: Vec<_> = owned.iter().map(|(status, details)| (status, details)).collect();
+            let parsed: Vec<_> = text.split(" | ").map(|text| parse_answer(*size, text)).collect();
+            let answers: Vec<_> = parsed.iter().map(|(status, details)| (status, details)).collect();
             assert_eq!(find_commit_problem(&answers, *absent, Some("HINT")).as_deref(), expected, "{absent:?}: {text}");
         }
     }

@@ -35,23 +35,23 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     if key.is_empty() || key.len() > MAX_KEY_BYTES {
         return Err(Failure::Usage(format!("get: KEY must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len())));
     }
-    let mut pages = PageReader::new(options, arguments)?;
+    let mut page_reader = PageReader::new(options, arguments)?;
     if key == LOG_KEY {
         // The log may be long, so each page of results is printed as soon as it arrives.
-        return log::print_from(&mut pages, 1, Page::print_strings);
+        return log::print_from(&mut page_reader, 1, Page::print_strings);
     }
     let key: Arc<str> = key.as_str().into();
-    let list = pages.read_list(&key, UNLIMITED_BYTES)?;
-    let key = quote(&key);
-    let list = list.ok_or_else(|| Failure::Failed(format!("{key} changes faster than it can be read")))?;
+    let list = page_reader.read_list(&key, UNLIMITED_BYTES)?;
+    let quoted_key = quote(&key);
+    let list = list.ok_or_else(|| Failure::Failed(format!("{quoted_key} changes faster than it can be read")))?;
     if let Answer::NoKey { .. } = list.end {
         return Err(Failure::Failed(format!(
-            "no such key: {key}\nhelp: `{}` lists all keys",
+            "no such key: {quoted_key}\nhelp: `{}` lists all keys",
             options.runner().client_command("keys")
         )));
     }
     if list.items.is_empty() {
-        print_stderr(format_args!("-- {key} has an empty list\n"));
+        print_stderr(format_args!("-- {quoted_key} has an empty list\n"));
     }
     list.print_strings()
 }

@@ -42,24 +42,28 @@ const STALE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("log")?;
     let from = arguments.number("--from", 1, MAX_NUMBER)?.unwrap_or(1);
-    let mut pages = PageReader::new(options, arguments)?;
+    let mut page_reader = PageReader::new(options, arguments)?;
     if !arguments.has("--follow") {
-        return print_from(&mut pages, from, Page::print);
+        return print_from(&mut page_reader, from, Page::print);
     }
-    pages.enable_following(!arguments.has("--timeout"));
-    follow(&mut pages, from)
+    page_reader.enable_following(!arguments.has("--timeout"));
+    follow(&mut page_reader, from)
 }
 
 /// Reads the log starting at index `from`, and prints each page as it arrives.
-pub fn print_from(pages: &mut PageReader, from: Index, print: fn(&Page) -> Result<(), Failure>) -> Result<(), Failure> {
-    let mut reader = LogReader::new(from, pages.is_local);
+pub fn print_from(
+    page_reader: &mut PageReader,
+    from: Index,
+    print_page: fn(&Page) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut log_reader = LogReader::new(from, page_reader.is_local);
     // The commit index reported with the first page. Reading stops there, or it would never end on a busy cluster.
     let mut end_index = None;
-    while let Ok(page) = next_page(pages, &mut reader)? {
+    while let Ok(page) = next_page(page_reader, &mut log_reader)? {
         let Answer::End { next, commit } = page.end else {
             return Err(Failure::Failed("the node sent an unexpected answer".to_string()));
         };
-        print(&page)?;
+        print_page(&page)?;
         let end_index = *end_index.get_or_insert(commit);
         if next > end_index {
             return Ok(());
@@ -73,28 +77,28 @@ pub fn print_from(pages: &mut PageReader, from: Index, print: fn(&Page) -> Resul
 }
 
 /// Prints new strings until Ctrl-C. Warns if the local copy lags, or if its node has no contact with a majority.
-fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
-    let mut reader = LogReader::new(from, pages.is_local);
-    let (mut next_check, mut last_warning) = (Instant::now() + STALE_CHECK_INTERVAL, String::new());
+fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
+    let mut log_reader = LogReader::new(from, page_reader.is_local);
+    let (mut next_stale_check_at, mut last_warning) = (Instant::now() + STALE_CHECK_INTERVAL, String::new());
     loop {
         let started_at = Instant::now();
-        let should_check = pages.is_local && started_at >= next_check;
-        if should_check {
-            pages.prefer_newest_copy();
+        let is_stale_check_due = page_reader.is_local && started_at >= next_stale_check_at;
+        if is_stale_check_due {
+            page_reader.prefer_newest_copy();
         }
-        let page = next_page(pages, &mut reader)?;
-        let new_entries = page.as_ref().ok().filter(|page| !page.items.is_empty());
-        if should_check || new_entries.is_some() {
+        let page = next_page(page_reader, &mut log_reader)?;
+        let non_empty_page = page.as_ref().ok().filter(|page| !page.items.is_empty());
+        if is_stale_check_due || non_empty_page.is_some() {
             // A check opens new connections. Wait longer on a slow link, so that checks do not take most of the time.
-            next_check = started_at + STALE_CHECK_INTERVAL + 4 * started_at.elapsed();
+            next_stale_check_at = started_at + STALE_CHECK_INTERVAL + 4 * started_at.elapsed();
         }
-        if let Some(page) = new_entries {
+        if let Some(page) = non_empty_page {
             page.print()?;
             last_warning.clear();
             continue;
         }
-        if should_check {
-            let warning = match (pages.query_leader_contact()?, page) {
+        if is_stale_check_due {
+            let warning = match (page_reader.query_leader_contact()?, page) {
                 ((node, _), Err(id)) => format!(
                     "client: waiting: {node} does not have entry {id}, the last one printed; it lags, or the log was \
                      replaced\n"
@@ -113,9 +117,9 @@ fn follow(pages: &mut PageReader, from: Index) -> Result<(), Failure> {
 }
 
 /// Reads the next page. If the local copy lacks the last printed entry, the inner `Err` contains that entry's ID.
-fn next_page(pages: &mut PageReader, reader: &mut LogReader) -> Result<Result<Page, EntryId>, Failure> {
-    match pages.run(reader)? {
-        ReadOutcome::Page(page) => Ok(Ok(pages.report_source(page))),
+fn next_page(page_reader: &mut PageReader, log_reader: &mut LogReader) -> Result<Result<Page, EntryId>, Failure> {
+    match page_reader.run(log_reader)? {
+        ReadOutcome::Page(page) => Ok(Ok(page_reader.report_source(page))),
         ReadOutcome::Behind(id) => Ok(Err(id)),
         ReadOutcome::Replaced(id) => Err(Failure::Failed(format!(
             "this is a different log: entry {id}, the last one printed, is gone or has changed. The cluster's data was \

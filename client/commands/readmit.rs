@@ -43,33 +43,33 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     };
     let node = parse_node(options, "readmit", argument)?;
     let leader = ClusterConnection::new(options, Target::Leader);
-    let mut request = ReadmitRequest { node, leader, may_be_committed: false, link: LeaderLink::Unknown };
+    let mut readmission = Readmission { node, leader, may_be_committed: false, link: LeaderLink::Unknown };
     loop {
         // The leader logs every readmit request. To keep its output short, poll its status while waiting.
-        if let LeaderLink::NotConnectedTo(_) = request.link {
-            request.poll_link()?;
+        if let LeaderLink::NotConnectedTo(_) = readmission.link {
+            readmission.poll_link_and_sleep()?;
             continue;
         }
-        match request.send()? {
+        match readmission.send_request()? {
             Answer::Appended(id) => {
                 return print_line(format_args!("ok {id} {node} is trusted again, with its new disk"));
             }
             // The only other answer is the error `not-refused`, which means that the node is already trusted.
-            _ if request.may_be_committed => {
+            _ if readmission.may_be_committed => {
                 return print_line(format_args!("ok {node} is trusted again, with its new disk, or was before"));
             }
-            _ => match request.link {
+            _ => match readmission.link {
                 LeaderLink::Established => {
                     return print_line(format_args!("ok {node} is trusted already: there is nothing to do"));
                 }
                 // The node may not be connected yet, in which case the leader has not seen its new disk.
-                _ => request.poll_link()?,
+                _ => readmission.poll_link_and_sleep()?,
             },
         }
     }
 }
 
-struct ReadmitRequest {
+struct Readmission {
     node: NodeId,
     leader: ClusterConnection,
     /// True if an earlier attempt had an unknown outcome.
@@ -86,9 +86,9 @@ enum LeaderLink {
     NotConnectedTo(NodeId),
 }
 
-impl ReadmitRequest {
+impl Readmission {
     /// Sends the request to the leader, which answers `ok` or `not-refused`.
-    fn send(&mut self) -> Result<Answer, Failure> {
+    fn send_request(&mut self) -> Result<Answer, Failure> {
         let mut request = IdempotentRequest::new(Request::Readmit { node: self.node }, |answer| {
             matches!(answer, Answer::Appended(_) | Answer::Error { code: ErrorCode::NotRefused, .. })
         });
@@ -98,7 +98,7 @@ impl ReadmitRequest {
     }
 
     /// Updates `self.link` from the leader's status, then sleeps for [`STATUS_POLL_INTERVAL`].
-    fn poll_link(&mut self) -> Result<(), Failure> {
+    fn poll_link_and_sleep(&mut self) -> Result<(), Failure> {
         let node = self.node;
         let status = self.leader.leader_status().map_err(|failure| self.explain_failure(failure))?;
         let link = match status.node == node || status.peers.contains(&(node, true)) {

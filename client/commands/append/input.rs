@@ -13,13 +13,13 @@ use crate::net::thread::start_thread;
 use crate::terminal::output::Failure;
 
 /// The maximum length of a line of `client log`: an entry ID, and a string in which each byte is escaped like `\u{1f}`.
-const MAX_QUOTED_BYTES: usize = 64 + 6 * MAX_TEXT_BYTES;
+const MAX_QUOTED_LINE_BYTES: usize = 64 + 6 * MAX_TEXT_BYTES;
 
 /// The suffix of the error message for an invalid line.
-pub const REST_NOT_APPENDED: &str = "; this line and the following ones were not appended";
+pub const NOT_APPENDED_SUFFIX: &str = "; this line and the following ones were not appended";
 
 /// The changes to send, in order. An invalid line yields an error and ends the input.
-pub type Input = Receiver<Result<Change, String>>;
+pub type ChangeReceiver = Receiver<Result<Change, String>>;
 
 /// The format of the lines on standard input.
 #[derive(Clone, Copy, PartialEq)]
@@ -34,16 +34,16 @@ pub enum LineFormat {
 impl LineFormat {
     /// Extracts the string from a line. Fails if a quoted string is longer than `max_bytes` after unquoting.
     fn parse(self, line: String, max_bytes: usize) -> Result<String, String> {
-        let unexpected = |expected| Err(format!("expected a line of {expected}, got {}", shorten(&line)));
+        let wrong_format_error = |expected| Err(format!("expected a line of {expected}, got {}", shorten(&line)));
         let quoted = match (self, line.split_once(' ')) {
             (LineFormat::Plain, _) => return Ok(line),
             (LineFormat::Log, Some((id, quoted))) if EntryId::read(id).is_some() => quoted,
             (LineFormat::Log, _) if line.starts_with('"') => {
                 return Err("the output of `client get` needs --key".into());
             }
-            (LineFormat::Log, _) => return unexpected("`client log`, like 2@1 \"SET 5\""),
+            (LineFormat::Log, _) => return wrong_format_error("`client log`, like 2@1 \"SET 5\""),
             (LineFormat::List, _) if line.starts_with('"') => &line,
-            (LineFormat::List, _) => return unexpected("`client get`, like \"cat\""),
+            (LineFormat::List, _) => return wrong_format_error("`client get`, like \"cat\""),
         };
         match unquote(quoted).map_err(|error| error.to_string())? {
             text if text.len() > max_bytes => Err(format!("expected at most {max_bytes} bytes, got {}", text.len())),
@@ -53,7 +53,7 @@ impl LineFormat {
 }
 
 /// Builds a change that appends `texts` to the list under `key`. Without a key, it appends the first text to the log.
-pub fn append_change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
+pub fn build_append_change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
     let mut texts = texts.iter().map(AsRef::as_ref);
     match key {
         Some(key) => Change::write(WriteKind::Append, key, texts),
@@ -62,19 +62,23 @@ pub fn append_change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
 }
 
 /// Reads `input` in a thread, so that slow input does not delay the output.
-pub fn read_lines(input: impl Read + Send + 'static, format: LineFormat, key: Option<&str>) -> Result<Input, Failure> {
+pub fn spawn_input_reader(
+    input: impl Read + Send + 'static,
+    format: LineFormat,
+    key: Option<&str>,
+) -> Result<ChangeReceiver, Failure> {
     let (sender, receiver) = sync_channel(4 * WINDOW);
     let (key, max_bytes) = (key.map(str::to_string), MAX_TEXT_BYTES - key.map_or(0, str::len));
-    let max_line_bytes = if format == LineFormat::Plain { max_bytes } else { MAX_QUOTED_BYTES };
+    let max_line_bytes = if format == LineFormat::Plain { max_bytes } else { MAX_QUOTED_LINE_BYTES };
     start_thread("input", move || {
         let mut input = in_utf8(input);
         for line_number in 1_u64.. {
             let Some(line) = read_line(&mut input, line_number, max_line_bytes).transpose() else { return };
             let line = line
                 .and_then(|line| format.parse(line, max_bytes))
-                .map_err(|reason| format!("standard input, line {line_number}: {reason}{REST_NOT_APPENDED}"));
+                .map_err(|reason| format!("standard input, line {line_number}: {reason}{NOT_APPENDED_SUFFIX}"));
             let is_error = line.is_err();
-            if sender.send(line.map(|line| append_change(key.as_deref(), &[line]))).is_err() || is_error {
+            if sender.send(line.map(|line| build_append_change(key.as_deref(), &[line]))).is_err() || is_error {
                 return;
             }
         }
@@ -117,7 +121,7 @@ mod tests {
 
     fn read_as(format: LineFormat, input: &[u8]) -> Vec<Result<String, String>> {
         let text_of = |change| if let Change::Append(text) = change { text.to_string() } else { String::new() };
-        read_lines(std::io::Cursor::new(input.to_vec()), format, None)
+        spawn_input_reader(std::io::Cursor::new(input.to_vec()), format, None)
             .unwrap()
             .into_iter()
             .map(|line| line.map(text_of))
@@ -164,9 +168,11 @@ mod tests {
 
     #[test]
     fn line_length_is_limited() {
-        let long = vec![b'x'; MAX_TEXT_BYTES + 1];
-        assert!(matches!(&read_plain(&long)[..], [Err(message)] if message.contains("expected at most 65536 bytes")));
-        assert_eq!(read_plain(&long[1..])[0].as_ref().map(String::len), Ok(MAX_TEXT_BYTES));
+        let too_long = vec![b'x'; MAX_TEXT_BYTES + 1];
+        assert!(
+            matches!(&read_plain(&too_long)[..], [Err(message)] if message.contains("expected at most 65536 bytes"))
+        );
+        assert_eq!(read_plain(&too_long[1..])[0].as_ref().map(String::len), Ok(MAX_TEXT_BYTES));
     }
 
     #[test]

@@ -14,8 +14,8 @@ use raft_lab::session::changes::WINDOW;
 use crate::net::writer::{ResumeToken, Writer, format_committed};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, print, print_stderr};
-use input::{Input, LineFormat, append_change, read_lines};
-use resume::ResumeCheck;
+use input::{ChangeReceiver, LineFormat, build_append_change, spawn_input_reader};
+use resume::ResumeChecker;
 
 pub const COMMAND: Command = Command {
     usage: "append [OPTIONS] TEXT…",
@@ -59,37 +59,37 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let reads_stdin = texts.iter().take(arguments.options_end.unwrap_or(usize::MAX)).any(|text| text == "-");
     match texts {
         [] => usage_error("append expects TEXT…, or - to read standard input"),
-        [_] if reads_stdin => append_lines(writer, key, arguments),
+        [_] if reads_stdin => append_stdin_lines(writer, key, arguments),
         _ if reads_stdin => {
             usage_error("append: - cannot be combined with other strings; to append the text \"-\", put -- before it")
         }
         _ if arguments.has("--resume") => usage_error("append: --resume works only with -"),
         _ if arguments.has("--quoted") => usage_error("append: --quoted works only with -"),
         // All strings for a key become one entry.
-        _ if key.is_some() => write_changes(writer, vec![append_change(key, texts)]),
-        _ => write_changes(writer, texts.iter().map(|text| append_change(key, &[text])).collect()),
+        _ if key.is_some() => write_changes(writer, vec![build_append_change(key, texts)]),
+        _ => write_changes(writer, texts.iter().map(|text| build_append_change(key, &[text])).collect()),
     }
 }
 
-fn append_lines(mut writer: Writer, key: Option<&str>, arguments: &Arguments) -> Result<(), Failure> {
+fn append_stdin_lines(mut writer: Writer, key: Option<&str>, arguments: &Arguments) -> Result<(), Failure> {
     // Validate the key before reading any input.
-    append_change(key, &[""]).check().map_err(Failure::Usage)?;
-    let resume = arguments.value("--resume").map(|value| {
+    build_append_change(key, &[""]).check().map_err(Failure::Usage)?;
+    let resume_token = arguments.value("--resume").map(|value| {
         let message =
             || format!("--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {value:?}");
         ResumeToken::parse(value).ok_or_else(|| Failure::Usage(message()))
     });
     writer.on_session_opened =
         Some(|token| print_stderr(format_args!("client: if this is cut off, go on with --resume {token}\n")));
-    let resume = resume.transpose()?;
+    let resume_token = resume_token.transpose()?;
     let format = match (arguments.has("--quoted"), key) {
         (false, _) => LineFormat::Plain,
         (true, None) => LineFormat::Log,
         (true, Some(_)) => LineFormat::List,
     };
-    let input = read_lines(io::stdin(), format, key)?;
-    let check = resume.map(|token| ResumeCheck::start(&mut writer, token, key, &input)).transpose()?;
-    write_pipelined(writer, &input, check, ProgressLine::new(true))
+    let input = spawn_input_reader(io::stdin(), format, key)?;
+    let resume_checker = resume_token.map(|token| ResumeChecker::start(&mut writer, token, key, &input)).transpose()?;
+    write_pipelined(writer, &input, resume_checker, ProgressLine::new(true))
 }
 
 /// Sends the changes in order, and prints a line for each committed change.
@@ -105,28 +105,31 @@ pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure
 /// Sends the changes with up to [`WINDOW`] requests in flight, and prints a line for each committed change.
 fn write_pipelined(
     mut writer: Writer,
-    changes: &Input,
-    mut check: Option<ResumeCheck>,
+    changes: &ChangeReceiver,
+    mut resume_checker: Option<ResumeChecker>,
     progress: ProgressLine,
 ) -> Result<(), Failure> {
     let started_at = Instant::now();
     let (mut input_result, mut output_result) = (Ok(()), Ok(()));
-    let mut count = 0;
+    let mut committed_count = 0;
     let mut unprinted = Vec::new();
     let result = loop {
         // After an input or output error, send nothing new, but still wait for the replies to pending requests.
-        if input_result.is_ok() && output_result.is_ok() && !check.as_ref().is_some_and(ResumeCheck::is_replaying) {
+        if input_result.is_ok()
+            && output_result.is_ok()
+            && !resume_checker.as_ref().is_some_and(ResumeChecker::has_unchecked_old_lines)
+        {
             input_result = fill_window(&mut writer, changes);
         }
         if writer.pending_count() == 0 {
             break input_result;
         }
         let mut committed = Vec::new();
-        let step_result = match &mut check {
-            Some(check) => check.advance(&mut writer, &mut committed),
+        let wait_result = match &mut resume_checker {
+            Some(resume_checker) => resume_checker.wait_for_checked_commits(&mut writer, &mut committed),
             None => writer.wait_for_commits(&mut committed),
         };
-        count += committed.len();
+        committed_count += committed.len();
         progress.clear();
         if output_result.is_ok() {
             output_result = print(&format_committed(&committed));
@@ -134,20 +137,20 @@ fn write_pipelined(
         if output_result.is_err() {
             unprinted.append(&mut committed);
         }
-        progress.show(format_args!("{count} appended"));
-        if step_result.is_err() {
-            break step_result;
+        progress.show(format_args!("{committed_count} appended"));
+        if wait_result.is_err() {
+            break wait_result;
         }
     };
-    if result.is_ok() && count == 0 {
+    if result.is_ok() && committed_count == 0 {
         print_stderr(
             "client: nothing was appended: no new lines on standard input (docker exec and docker run need -i)\n",
         );
     }
-    progress.finish(format_args!("{count} appended in {:.1} s", started_at.elapsed().as_secs_f64()));
+    progress.finish(format_args!("{committed_count} appended in {:.1} s", started_at.elapsed().as_secs_f64()));
     let Err(output_error) = output_result else { return result };
     // Wait briefly, because the input thread may not have reached the end of the input yet.
-    let remainder = match (result, changes.recv_timeout(Duration::from_millis(200))) {
+    let remaining_input_note = match (result, changes.recv_timeout(Duration::from_millis(200))) {
         (Err(failure), _) => format!("; {}", failure.message()),
         (_, Ok(Err(error))) => format!("; {error}"),
         (_, Err(RecvTimeoutError::Disconnected)) => String::new(),
@@ -155,8 +158,8 @@ fn write_pipelined(
     };
     let last_id = unprinted.iter().filter_map(|committed| committed.id).max();
     let last_id = last_id.map(|id| format!(", through {id}")).unwrap_or_default();
-    let details = format!("committed, but not printed: {}{last_id}{remainder}", unprinted.len());
-    Err(report_output_failure(output_error, &details, remainder.is_empty()))
+    let details = format!("committed, but not printed: {}{last_id}{remaining_input_note}", unprinted.len());
+    Err(report_output_failure(output_error, &details, remaining_input_note.is_empty()))
 }
 
 /// Reports that a command could not print all replies because of `cause`, and returns the command's failure. `details`
@@ -171,7 +174,7 @@ pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) 
 }
 
 /// Queues changes until [`WINDOW`] requests are pending. Blocks on the input only if no request is pending.
-fn fill_window(writer: &mut Writer, changes: &Input) -> Result<(), Failure> {
+fn fill_window(writer: &mut Writer, changes: &ChangeReceiver) -> Result<(), Failure> {
     while writer.pending_count() < WINDOW {
         let next = match writer.pending_count() {
             0 => changes.recv().ok(),

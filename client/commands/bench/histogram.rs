@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The number of buckets per power of two. A bucket's upper bound is 2.2% above its lower bound.
-const SUB_BUCKETS: u32 = 32;
+const BUCKETS_PER_DOUBLING: u32 = 32;
 /// The width of the longest bar in the chart, in characters.
 const MAX_BAR_WIDTH: u64 = 40;
 
@@ -35,26 +35,29 @@ impl Histogram {
     /// Returns a percentile given in thousandths, such as 990 for p99. The result is at most 3% too high.
     pub fn percentile(&self, per_mille: u64) -> Duration {
         let mut remaining = (self.count() * per_mille).div_ceil(1000).max(1);
-        let last = self.buckets.iter().find(|(_, count)| {
+        let percentile_bucket = self.buckets.iter().find(|(_, count)| {
             remaining = remaining.saturating_sub(**count);
             remaining == 0
         });
-        last.map_or(self.max, |(bucket, _)| upper_bound(*bucket).min(self.max))
+        percentile_bucket.map_or(self.max, |(bucket, _)| upper_bound(*bucket).min(self.max))
     }
 
     /// Renders a bar chart with one bar per power of two, from the lowest latency to the highest.
     pub fn draw(&self) -> String {
-        let mut powers: BTreeMap<u32, u64> = BTreeMap::new();
+        let mut counts_by_exponent: BTreeMap<u32, u64> = BTreeMap::new();
         for (bucket, count) in &self.buckets {
-            *powers.entry(bucket.div_ceil(SUB_BUCKETS)).or_default() += count;
+            *counts_by_exponent.entry(bucket.div_ceil(BUCKETS_PER_DOUBLING)).or_default() += count;
         }
-        let max_count = powers.values().copied().max().unwrap_or(1);
-        let (first, last) = (powers.keys().next(), powers.keys().last());
+        let max_count = counts_by_exponent.values().copied().max().unwrap_or(1);
+        let (first, last) = (counts_by_exponent.keys().next(), counts_by_exponent.keys().last());
         let mut text = String::new();
-        for power in first.copied().unwrap_or(0)..=last.copied().unwrap_or(0) {
-            let count = powers.get(&power).copied().unwrap_or(0);
+        for exponent in first.copied().unwrap_or(0)..=last.copied().unwrap_or(0) {
+            let count = counts_by_exponent.get(&exponent).copied().unwrap_or(0);
             let bar = "█".repeat((count * MAX_BAR_WIDTH).div_ceil(max_count) as usize);
-            text.push_str(&format!("  ≤ {:>10}  {count:>9}  {bar}\n", format_millis(upper_bound(power * SUB_BUCKETS))));
+            text.push_str(&format!(
+                "  ≤ {:>10}  {count:>9}  {bar}\n",
+                format_millis(upper_bound(exponent * BUCKETS_PER_DOUBLING))
+            ));
         }
         text
     }
@@ -63,11 +66,11 @@ impl Histogram {
 /// Returns the first bucket whose upper bound is at least `latency`.
 fn bucket_of(latency: Duration) -> u32 {
     let micros = latency.as_micros().max(1) as f64;
-    (micros.log2() * f64::from(SUB_BUCKETS)).ceil() as u32
+    (micros.log2() * f64::from(BUCKETS_PER_DOUBLING)).ceil() as u32
 }
 
 fn upper_bound(bucket: u32) -> Duration {
-    Duration::from_secs_f64((f64::from(bucket) / f64::from(SUB_BUCKETS)).exp2() / 1e6)
+    Duration::from_secs_f64((f64::from(bucket) / f64::from(BUCKETS_PER_DOUBLING)).exp2() / 1e6)
 }
 
 /// Formats a duration in milliseconds, like `0.42 ms`, `12.3 ms` or `123 ms`.
@@ -86,14 +89,14 @@ mod tests {
 
     #[test]
     fn bucket_bound_is_at_most_3_percent_above_latency() {
-        let mut previous = 0;
+        let mut previous_bucket = 0;
         for micros in (1..5000).chain((5000..10_000_000).step_by(977)) {
             let latency = Duration::from_micros(micros);
             let bucket = bucket_of(latency);
-            assert!(bucket >= previous, "{micros} in bucket {bucket}");
-            let end = upper_bound(bucket);
-            assert!(latency <= end && end <= latency * 33 / 32, "{micros} in bucket {bucket}, up to {end:?}");
-            previous = bucket;
+            assert!(bucket >= previous_bucket, "{micros} in bucket {bucket}");
+            let bound = upper_bound(bucket);
+            assert!(latency <= bound && bound <= latency * 33 / 32, "{micros} in bucket {bucket}, up to {bound:?}");
+            previous_bucket = bucket;
         }
         assert_eq!(bucket_of(Duration::ZERO), bucket_of(Duration::from_micros(1)));
     }

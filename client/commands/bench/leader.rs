@@ -16,38 +16,38 @@ use crate::terminal::options::Options;
 #[derive(Default)]
 pub struct LeaderSearch {
     /// The time at which the search ended, and its result: the leader's address or a short error.
-    last: Option<(Instant, Result<String, NoAnswer>)>,
+    cached: Option<(Instant, Result<String, NoAnswer>)>,
     /// The full message of a failed search, including the state of each node and a `help:` line.
     pub full_error: Option<String>,
 }
 
 impl LeaderSearch {
     /// Returns the leader's address, searching for up to `timeout`. Reuses the cached result if it is newer than
-    /// `failed_at`, the time of the caller's last error.
-    pub fn address(
+    /// `last_error_at`, the time of the caller's last error.
+    pub fn leader_address(
         &mut self,
         options: &Options,
         timeout: Duration,
-        failed_at: Option<Instant>,
+        last_error_at: Option<Instant>,
     ) -> Result<String, NoAnswer> {
-        if let Some((_, result)) = self.last.as_ref().filter(|(ended_at, _)| Some(*ended_at) > failed_at) {
+        if let Some((_, result)) = self.cached.as_ref().filter(|(ended_at, _)| Some(*ended_at) > last_error_at) {
             return result.clone();
         }
-        let mut leader = ClusterConnection::new(&Options { timeout, ..options.clone() }, Target::Leader);
-        leader.is_quiet = true;
+        let mut connection = ClusterConnection::new(&Options { timeout, ..options.clone() }, Target::Leader);
+        connection.is_quiet = true;
         // Only a leader with a majority answers this empty read, and a follower redirects it.
-        let result = leader.run(&mut IdempotentRequest::page(Request::Log { from: MAX_NUMBER, local: false }));
+        let result = connection.run(&mut IdempotentRequest::page(Request::Log { from: MAX_NUMBER, local: false }));
         self.full_error = result.err().map(|failure| failure.message().to_string());
-        let mut problems = leader.route.endpoints().all.iter().filter_map(|endpoint| endpoint.problem.clone());
+        let mut problems = connection.route.endpoints().all.iter().filter_map(|endpoint| endpoint.problem.clone());
         let result = match &self.full_error {
-            None => Ok(leader.route.address().unwrap_or_default().to_string()),
+            None => Ok(connection.route.address().unwrap_or_default().to_string()),
             Some(_) if let Some(overload) = problems.find(|problem| problem.why == NoAnswerKind::Crowded) => {
                 Err(overload)
             }
             // Omit the duration and the details, so that the report can group equal errors.
             Some(error) => Err(error.split(" within ").next().unwrap_or_default().into()),
         };
-        self.last = Some((Instant::now(), result.clone()));
+        self.cached = Some((Instant::now(), result.clone()));
         result
     }
 }
