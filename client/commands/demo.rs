@@ -33,7 +33,8 @@ Options:
                     only print `client --help`
 ",
     flags: &[("--pause", Some("SECONDS")), ("--at-start", None)],
-    // `docker compose run --rm client` also runs `demo --at-start`, but on a terminal.
+    // Compose runs `demo --at-start` both for `docker compose up` and for `docker compose run --rm client`. Only the
+    // latter has a terminal, and it should print the help instead of running the demo.
     action: Action::Dynamic(|arguments| match arguments.has("--at-start") && io::stdin().is_terminal() {
         true => Action::Help,
         false => Action::WithStartingCluster(run),
@@ -78,7 +79,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     print_next_steps(options)
 }
 
-/// Waits for a leader without printing progress messages, because a cluster normally starts without a leader.
+/// Waits for a leader. Suppresses the progress messages, because it is normal for a new cluster to have no leader.
 fn wait_for_leader(options: &Options) -> Result<NodeStatus, Failure> {
     let mut connection = ClusterConnection::new(options, Target::Leader);
     connection.is_quiet = true;
@@ -89,7 +90,8 @@ fn wait_for_leader(options: &Options) -> Result<NodeStatus, Failure> {
 fn print_next_steps(options: &Options) -> Result<(), Failure> {
     let (leader, runner) = (wait_for_leader(options)?.node, options.runner());
     print_line(format_args!("The demo is finished, and the cluster keeps running. The leader is {leader}."))?;
-    // Compose sets `HTTP_PORTS` to the host ports of the `web` service.
+    // Print the URL only if Compose's `web` service is reachable. Compose sets `HTTP_PORTS` to that service's range of
+    // host ports, and the URL uses the first port.
     let host_ports = env::var("HTTP_PORTS").ok().filter(|_| container::in_container());
     if let Some(host_ports) = host_ports.filter(|_| Connection::open("web:8080", PROBE_TIMEOUT).is_ok()) {
         print_line(format_args!(

@@ -1,5 +1,7 @@
-//! Works out why the cluster cannot commit, for the last line of `client status`. A node is *untrusted* if it has lost
-//! its disk: its votes and acknowledgements do not count until it is readmitted.
+//! Works out why the cluster cannot commit. `client status` prints the result as its last line.
+//!
+//! A node that has lost its disk is *untrusted*. Its votes and acknowledgements do not count until the user runs
+//! `client readmit`.
 
 use raft_lab::types::{EntryId, NodeId, Role, majority};
 use raft_lab::wire::client::NodeStatus;
@@ -9,22 +11,25 @@ use crate::net::advice::describe_data_loss;
 use crate::net::faults::join_nodes;
 use crate::net::status::{NodeDetails, find_leader_status, untrusted_nodes};
 
-/// The state of the nodes for which the client has no status.
+/// What is known about the nodes that have not answered the status request.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum AbsentNodes {
     /// All of them appear to be stopped.
     Stopped,
     /// Some may be running. For example, a request timed out.
     MaybeRunning,
-    /// The client does not have the addresses of all nodes.
+    /// Some were not queried, because the client does not have their addresses.
     NotQueried,
 }
 
-/// Returns the most important reason why the cluster cannot commit. The message contains "yet" only if the problem can
-/// go away by itself. `hint` tells the user how to make more nodes reachable.
+/// Returns a message with the most important reason why the cluster cannot commit. The message starts with "Cannot
+/// commit yet" only if the problem can go away by itself.
 ///
-/// Nodes and links are assumed to work unless the answers show otherwise, so `None` does not prove that the cluster is
-/// healthy.
+/// `answers` has one element for each node that answered the status request. `hint` tells the user how to make more
+/// nodes reachable.
+///
+/// Nodes and links are assumed to work unless `answers` shows otherwise. A result of `None` therefore does not prove
+/// that the cluster is healthy.
 pub fn find_commit_problem(
     answers: &[(&NodeStatus, &NodeDetails)],
     absent: AbsentNodes,
@@ -34,7 +39,7 @@ pub fn find_commit_problem(
     let (size, max_term) = (statuses.first()?.size, statuses.iter().map(|status| status.term).max()?);
     let view = ClusterView { answers, absent, size, untrusted: untrusted_nodes(&statuses) };
     let (answer_count, quorum) = (view.nodes(|node| view.status(node).is_some()).len(), majority(size as usize));
-    // Returns each node that a majority supports. The predicate takes the supporter first.
+    // Returns each `node` for which `supports(supporter, node)` is true for a majority of supporters.
     let nodes_with_majority = |supports: &dyn Fn(NodeId, NodeId) -> bool| {
         view.nodes(|node| view.nodes(|supporter| supports(supporter, node)).len() >= quorum)
     };
@@ -45,10 +50,11 @@ pub fn find_commit_problem(
         find_leader_status(statuses.iter().copied()).filter(|leader| leader.term == max_term).map(|leader| leader.node);
     let candidates = electable.iter().filter_map(|node| view.status(*node));
     let candidates = candidates.filter(|status| matches!(status.role, Role::Candidate | Role::PreCandidate));
-    // A frozen node keeps its connections open for a while. If no node has a leader, open connections therefore do not
-    // prove that a majority is running.
+    // An open connection does not prove that a peer is running, because a frozen node keeps its connections open for a
+    // while. So treat the majority as uncertain if only a minority answers and none of those nodes has a leader.
     let is_majority_uncertain =
         may_commit && answer_count < quorum && statuses.iter().all(|status| status.leader.is_none());
+    // If a majority is linked but still cannot elect a leader or commit, the cause must be lost or conflicting data.
     let is_blocked_by_data_loss = electable.is_empty() && !linked_to_majority.is_empty()
         || leader.is_some_and(|leader| linked_to_majority.contains(&leader));
 
@@ -82,13 +88,13 @@ pub fn find_commit_problem(
         } else if max_term > 0 {
             format!("Cannot commit yet: no leader of term {max_term} answers, so an election is needed.")
         } else {
-            // `client status` already prints that the first election has not happened yet.
+            // Term 0 needs no diagnosis: `client status` already reports that the first election has not happened yet.
             return None;
         },
     )
 }
 
-/// The state of the nodes and their links, as far as the status answers show it.
+/// The state of the nodes and their links, inferred from the answers to the status request.
 struct ClusterView<'a> {
     answers: &'a [(&'a NodeStatus, &'a NodeDetails)],
     absent: AbsentNodes,
@@ -118,8 +124,8 @@ impl ClusterView<'_> {
         self.answers.iter().any(|(status, _)| status.node == node || status.peers.contains(&(node, true)))
     }
 
-    /// Returns whether the nodes can exchange messages. An RPC needs both directions, so a problem at either end breaks
-    /// the link.
+    /// Returns whether `a` and `b` can exchange messages. An RPC needs both directions, so a problem at either end
+    /// breaks the link.
     fn is_linked(&self, a: NodeId, b: NodeId) -> bool {
         let is_open_at_end = |node, peer| {
             (self.appears_running(node) || self.absent != AbsentNodes::Stopped)
@@ -129,15 +135,17 @@ impl ClusterView<'_> {
         a == b || (is_open_at_end(a, b) && is_open_at_end(b, a))
     }
 
-    /// Returns whether the nodes are linked and trusted, and either both or neither of them has a conflicting log.
+    /// Returns whether `a` and `b` can vote for each other and replicate to each other. They must be linked, and both
+    /// must be trusted. A node whose log conflicts with the leader's can cooperate only with another node that also
+    /// reports a conflict.
     fn can_cooperate(&self, a: NodeId, b: NodeId) -> bool {
         let has_conflict = |node| self.status(node).is_some_and(NodeStatus::has_conflicting_log);
         let are_trusted = !self.untrusted.contains(&a) && !self.untrusted.contains(&b);
         self.is_linked(a, b) && are_trusted && has_conflict(a) == has_conflict(b)
     }
 
-    /// Returns whether `follower` would accept entries from `leader`. A node that has not answered may be a leader. A
-    /// follower rejects a leader with a stale term.
+    /// Returns whether `follower` would accept entries from `leader`. A follower rejects a leader with a stale term. If
+    /// `leader` has not answered, it counts as a leader unless the status of `follower` contradicts that.
     fn would_follow(&self, follower: NodeId, leader: NodeId) -> bool {
         let accepts = match (self.status(follower), self.status(leader)) {
             (follower, Some(leader)) => leader.leads() && follower.is_none_or(|follower| follower.term <= leader.term),
@@ -146,7 +154,10 @@ impl ClusterView<'_> {
         accepts && self.can_cooperate(follower, leader)
     }
 
-    /// Applies the election restriction (§5.4.1), and the rules of `src/raft/extensions/missing_entry.rs`.
+    /// Returns whether `voter` would vote for `candidate` under the election restriction (§5.4.1).
+    ///
+    /// A node that has lost a committed entry votes as if it still had the entry, and never becomes a candidate. See
+    /// `src/raft/extensions/missing_entry.rs`.
     fn would_vote(&self, voter: NodeId, candidate: NodeId) -> bool {
         let last_entry = |node| self.status(node).map(|status| status.last);
         let is_up_to_date = last_entry(candidate).is_none()
@@ -154,8 +165,8 @@ impl ClusterView<'_> {
         is_up_to_date && self.awaited_entry(candidate).is_none() && self.can_cooperate(voter, candidate)
     }
 
-    /// Returns the committed entry that the node has lost and is waiting for. Returns `None` if the node can reach all
-    /// other nodes, because it will then either recover the entry or stop waiting for it.
+    /// Returns the committed entry that `node` has lost and is waiting for. Returns `None` if `node` can cooperate with
+    /// all other nodes, because its wait will then end soon: it either recovers the entry or finds that no node has it.
     fn awaited_entry(&self, node: NodeId) -> Option<EntryId> {
         self.details(node)?.missing_entry.filter(|_| !self.nodes(|peer| !self.can_cooperate(node, peer)).is_empty())
     }
@@ -173,9 +184,11 @@ mod tests {
     use super::AbsentNodes::{MaybeRunning, NotQueried, Stopped};
     use super::*;
 
-    /// Parses `NODE ROLE TERM LEADER CONNECTED [LAST [UNTRUSTED]][, FAULT]…`. In `2 follower 4 1 13`, node_2 follows
-    /// node_1 in term 4, and is connected to node_1 and node_3. `-` means none. A missing entry is always 5@1 (index 5,
-    /// term 1).
+    /// Builds a node's status from the notation `NODE ROLE TERM LEADER CONNECTED [LAST [UNTRUSTED]][, FAULT]…`.
+    ///
+    /// For example, `2 follower 4 1 13` means that node_2 follows node_1 in term 4, and is connected to node_1 and
+    /// node_3. `-` means none. LAST is the last log entry, as `index@term`. UNTRUSTED is a list of `node:reason` pairs.
+    /// If a node lists itself as `missing-entry`, the entry that it has lost is 5@1.
     fn parse_answer(size: u64, text: &str) -> (NodeStatus, NodeDetails) {
         let mut parts = text.split(", ");
         let words: Vec<_> = parts.next().unwrap().split(' ').collect();
@@ -202,8 +215,8 @@ mod tests {
         )
     }
 
-    /// Asserts that each case gets the `expected` diagnosis. A case consists of the cluster size, the state of the
-    /// absent nodes, and the answers, separated by ` | `.
+    /// Asserts that each case gets the `expected` diagnosis. A case is (cluster size, state of the absent nodes,
+    /// answers). The answers use the notation of [`parse_answer`], and are separated by ` | `.
     #[track_caller]
     fn assert_diagnosis(expected: Option<&str>, cases: &[(u64, AbsentNodes, &str)]) {
         for (size, absent, text) in cases {
@@ -220,9 +233,9 @@ mod tests {
             (1, Stopped, "1 leader 4 1 -"),
             (3, Stopped, "1 leader 4 1 23 | 2 follower 4 1 13 | 3 follower 4 1 12"),
             (3, Stopped, "1 leader 4 1 2 | 2 follower 4 1 1"),
-            // A leader replicates without timers, and over slow or lossy links.
+            // A slow or lossy link and paused timers do not stop a leader from replicating.
             (3, Stopped, "1 leader 4 1 2, loss 2 99%, delay 2 1s, timer off | 2 pre-candidate 4 - 1"),
-            // An isolated candidate, and an isolated stale leader.
+            // The majority has a leader, so an isolated candidate or an isolated stale leader does not matter.
             (3, Stopped, "1 leader 4 1 2 | 2 follower 4 1 1 | 3 candidate 9 - -, cut 1 2"),
             (3, Stopped, "1 leader 4 1 -, cut 2 3 | 2 leader 5 2 3 | 3 follower 5 2 2"),
             // The nodes are connected to each other, but the client cannot reach the followers or the leader.
@@ -264,7 +277,7 @@ mod tests {
         let cases = [
             (3, Stopped, "1 leader 4 1 - | 2 pre-candidate 4 - 3 | 3 follower 4 1 2"),
             (3, Stopped, "1 leader 4 1 2, hold 2 | 2 follower 4 1 1"),
-            // The stale leader still has a link, but node_3 rejects its term.
+            // node_2 is a stale leader. It is connected to node_3, but node_3 has a newer term and rejects its entries.
             (3, Stopped, "2 leader 3 2 3 | 1 leader 4 1 - | 3 follower 4 1 2"),
         ];
         assert_diagnosis(expected, &cases);

@@ -37,7 +37,8 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     }
     let mut page_reader = PageReader::new(options, arguments)?;
     if key == LOG_KEY {
-        // The log may be long, so each page of results is printed as soon as it arrives.
+        // This key holds the replicated log, which may be long. Print it chunk by chunk instead of reading it all
+        // first.
         return log::print_from(&mut page_reader, 1, Page::print_strings);
     }
     let key: Arc<str> = key.as_str().into();

@@ -1,5 +1,7 @@
-//! `client log`: prints the committed strings in log order. The log is read in chunks called *pages*, either from the
-//! leader or from one node's *local copy*, which may be stale.
+//! `client log`: prints the committed strings in log order.
+//!
+//! The log is read in chunks called pages. By default, the leader serves them. With `--stale` or `--node`, a node
+//! serves them from its local copy of the log, which may be stale.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -36,7 +38,7 @@ Options:
 
 /// How often `--follow` polls for new entries.
 const FOLLOW_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long `--follow` reads a local copy without getting new entries before it looks for a newer copy.
+/// If a local copy yields no new entries for this interval, `--follow` checks whether the copy is stale.
 const STALE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
@@ -57,7 +59,8 @@ pub fn print_from(
     print_page: fn(&Page) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut log_reader = LogReader::new(from, page_reader.is_local);
-    // The commit index reported with the first page. Reading stops there, or it would never end on a busy cluster.
+    // The commit index that came with the first page. Stop at this index, because the log of a busy cluster keeps
+    // growing and the loop would otherwise never end.
     let mut end_index = None;
     while let Ok(page) = next_page(page_reader, &mut log_reader)? {
         let Answer::End { next, commit } = page.end else {
@@ -71,12 +74,14 @@ pub fn print_from(
             break;
         }
     }
-    // After a power failure, a node's commit index may be lower than it was before.
+    // The node's commit index has moved backwards during the read. This can happen when a node restarts after a power
+    // failure.
     let reason = "the node restarted during the read, and does not yet know which later entries are committed";
     Err(Failure::Failed(format!("{reason}\nhelp: run the command again")))
 }
 
-/// Prints new strings until Ctrl-C. Warns if the local copy lags, or if its node has no contact with a majority.
+/// Prints new strings until Ctrl-C. When reading a local copy, warns if the node lags or has no contact with a
+/// majority.
 fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
     let mut log_reader = LogReader::new(from, page_reader.is_local);
     let (mut next_stale_check_at, mut last_warning) = (Instant::now() + STALE_CHECK_INTERVAL, String::new());
@@ -89,7 +94,8 @@ fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
         let page = next_page(page_reader, &mut log_reader)?;
         let non_empty_page = page.as_ref().ok().filter(|page| !page.items.is_empty());
         if is_stale_check_due || non_empty_page.is_some() {
-            // A check opens new connections. Wait longer on a slow link, so that checks do not take most of the time.
+            // Schedule the next staleness check. A check opens new connections, which can take a while. Add
+            // four times the duration of this iteration, so that checks do not take up most of the time.
             next_stale_check_at = started_at + STALE_CHECK_INTERVAL + 4 * started_at.elapsed();
         }
         if let Some(page) = non_empty_page {
@@ -108,6 +114,7 @@ fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
                 }
                 _ => String::new(),
             };
+            // Print the warning only if it differs from the previous one.
             if std::mem::replace(&mut last_warning, warning) != last_warning {
                 print_stderr(&last_warning);
             }
@@ -116,7 +123,7 @@ fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
     }
 }
 
-/// Reads the next page. If the local copy lacks the last printed entry, the inner `Err` contains that entry's ID.
+/// Reads the next page. Returns `Ok(Err(id))` if the node's local copy does not contain `id`, the last printed entry.
 fn next_page(page_reader: &mut PageReader, log_reader: &mut LogReader) -> Result<Result<Page, EntryId>, Failure> {
     match page_reader.run(log_reader)? {
         ReadOutcome::Page(page) => Ok(Ok(page_reader.report_source(page))),
@@ -128,7 +135,8 @@ fn next_page(page_reader: &mut PageReader, log_reader: &mut LogReader) -> Result
     }
 }
 
-/// Returns the first entry with this string, formatted as in `client log`. Searches only the first page.
+/// Finds the first entry that contains exactly `text`, and formats it as `client log` does. Searches only the first
+/// page of the log.
 pub fn find_entry(options: &Options, text: &str) -> Result<Option<String>, Failure> {
     let page = PageReader::new(options, &Arguments::default())?.read_page(&Request::Log { from: 1, local: false })?;
     Ok(page

@@ -1,5 +1,5 @@
-//! The help entry for `client node`. The command does not run from here: `main` passes its arguments directly to the
-//! node's own parser.
+//! The help entry for `client node`. `main` runs the command itself, by passing the arguments directly to the node's
+//! own parser. The action below is reached only if `node` is not the first argument.
 
 use crate::terminal::options::{Action, Command};
 use crate::terminal::output::Failure;

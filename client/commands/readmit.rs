@@ -32,8 +32,8 @@ the command.
     action: Action::WithCluster(run),
 };
 
-/// The delay after each request for the leader's status. A restarted node may already be connected shortly before the
-/// leader has received its disk ID.
+/// The delay after each request for the leader's status. The delay also gives the leader time to receive the disk ID of
+/// a node that has only just connected.
 const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
@@ -45,7 +45,8 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let leader = ClusterConnection::new(options, Target::Leader);
     let mut readmission = Readmission { node, leader, may_be_committed: false, link: LeaderLink::Unknown };
     loop {
-        // The leader logs every readmit request. To keep its output short, poll its status while waiting.
+        // While the node is not connected, poll the leader's status instead of resending the readmit request. The
+        // leader logs every readmit request, so resending would flood its log output.
         if let LeaderLink::NotConnectedTo(_) = readmission.link {
             readmission.poll_link_and_sleep()?;
             continue;
@@ -54,7 +55,8 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             Answer::Appended(id) => {
                 return print_line(format_args!("ok {id} {node} is trusted again, with its new disk"));
             }
-            // The only other answer is the error `not-refused`, which means that the node is already trusted.
+            // The remaining arms handle the only other answer, `ErrorCode::NotRefused`. It means that the leader has no
+            // reason to distrust the node.
             _ if readmission.may_be_committed => {
                 return print_line(format_args!("ok {node} is trusted again, with its new disk, or was before"));
             }
@@ -62,17 +64,19 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
                 LeaderLink::Established => {
                     return print_line(format_args!("ok {node} is trusted already: there is nothing to do"));
                 }
-                // The node may not be connected yet, in which case the leader has not seen its new disk.
+                // The leader gives the same answer if the node has not connected with its new disk yet. Check the
+                // connection, then send the request again.
                 _ => readmission.poll_link_and_sleep()?,
             },
         }
     }
 }
 
+/// The state of an attempt to readmit `node`.
 struct Readmission {
     node: NodeId,
     leader: ClusterConnection,
-    /// True if an earlier attempt had an unknown outcome.
+    /// True if an earlier readmit request had an unknown outcome.
     may_be_committed: bool,
     link: LeaderLink,
 }
@@ -87,7 +91,8 @@ enum LeaderLink {
 }
 
 impl Readmission {
-    /// Sends the request to the leader, which answers `ok` or `not-refused`.
+    /// Sends the readmit request to the leader. Returns `Answer::Appended`, or `ErrorCode::NotRefused` if there is
+    /// nothing to readmit.
     fn send_request(&mut self) -> Result<Answer, Failure> {
         let mut request = IdempotentRequest::new(Request::Readmit { node: self.node }, |answer| {
             matches!(answer, Answer::Appended(_) | Answer::Error { code: ErrorCode::NotRefused, .. })

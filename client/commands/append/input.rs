@@ -12,18 +12,20 @@ use raft_lab::types::{EntryId, MAX_TEXT_BYTES, WriteKind};
 use crate::net::thread::start_thread;
 use crate::terminal::output::Failure;
 
-/// The maximum length of a line of `client log`: an entry ID, and a string in which each byte is escaped like `\u{1f}`.
+/// The maximum length of a line that `client log` prints. It allows 64 bytes for the entry ID and the punctuation, and
+/// 6 bytes for each byte of the string, because a byte may be escaped like `\u{1f}`.
 const MAX_QUOTED_LINE_BYTES: usize = 64 + 6 * MAX_TEXT_BYTES;
 
 /// The suffix of the error message for an invalid line.
 pub const NOT_APPENDED_SUFFIX: &str = "; this line and the following ones were not appended";
 
-/// The changes to send, in order. An invalid line yields an error and ends the input.
+/// Yields the changes to send, in input order. An invalid line yields an error message, and nothing follows it.
 pub type ChangeReceiver = Receiver<Result<Change, String>>;
 
 /// The format of the lines on standard input.
 #[derive(Clone, Copy, PartialEq)]
 pub enum LineFormat {
+    /// Each line is one string, without quotes or escapes.
     Plain,
     /// The output of `client log`: `2@1 "SET 5"`.
     Log,
@@ -52,7 +54,8 @@ impl LineFormat {
     }
 }
 
-/// Builds a change that appends `texts` to the list under `key`. Without a key, it appends the first text to the log.
+/// Builds a change that appends `texts` to the list under `key`. If `key` is `None`, the change appends only the first
+/// text, to the replicated log.
 pub fn build_append_change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
     let mut texts = texts.iter().map(AsRef::as_ref);
     match key {
@@ -61,7 +64,8 @@ pub fn build_append_change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Cha
     }
 }
 
-/// Reads `input` in a thread, so that slow input does not delay the output.
+/// Starts a thread that converts each line of `input` into a change. With a separate thread, the caller can print
+/// replies while it waits for more input.
 pub fn spawn_input_reader(
     input: impl Read + Send + 'static,
     format: LineFormat,
@@ -71,6 +75,7 @@ pub fn spawn_input_reader(
     let (key, max_bytes) = (key.map(str::to_string), MAX_TEXT_BYTES - key.map_or(0, str::len));
     let max_line_bytes = if format == LineFormat::Plain { max_bytes } else { MAX_QUOTED_LINE_BYTES };
     start_thread("input", move || {
+        // Convert the input to UTF-8 if it starts with a UTF-16 byte order mark.
         let mut input = in_utf8(input);
         for line_number in 1_u64.. {
             let Some(line) = read_line(&mut input, line_number, max_line_bytes).transpose() else { return };
@@ -94,7 +99,7 @@ fn read_line(input: &mut impl BufRead, line_number: u64, max_bytes: usize) -> Re
         .take((bom.len() + max_bytes + line_end_len) as u64)
         .read_until(b'\n', &mut line)
         .map_err(|error| error.to_string())?;
-    // Windows programs may start a file with a byte order mark (BOM), which is not part of the text.
+    // Strip the byte order mark (BOM) that some Windows programs write at the start of a file.
     if line_number == 1 && line.starts_with(bom.as_bytes()) {
         line.drain(..bom.len());
     }
@@ -132,6 +137,7 @@ mod tests {
     fn each_input_line_becomes_one_string() {
         let strings: Vec<_> = read_plain(b"a\n\n b \r\nlast").into_iter().flatten().collect();
         assert_eq!(strings, ["a", "", " b ", "last"]);
+        // A file that contains only a UTF-8 or UTF-16 byte order mark also counts as empty.
         for empty_file in [&b""[..], b"\xef\xbb\xbf", b"\xff\xfe"] {
             assert!(read_plain(empty_file).is_empty());
         }

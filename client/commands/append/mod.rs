@@ -65,14 +65,14 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         }
         _ if arguments.has("--resume") => usage_error("append: --resume works only with -"),
         _ if arguments.has("--quoted") => usage_error("append: --quoted works only with -"),
-        // All strings for a key become one entry.
+        // With `--key`, all strings go into a single log entry. Otherwise, each string gets its own entry.
         _ if key.is_some() => write_changes(writer, vec![build_append_change(key, texts)]),
         _ => write_changes(writer, texts.iter().map(|text| build_append_change(key, &[text])).collect()),
     }
 }
 
 fn append_stdin_lines(mut writer: Writer, key: Option<&str>, arguments: &Arguments) -> Result<(), Failure> {
-    // Validate the key before reading any input.
+    // Validate the key before reading any input, by checking a dummy change that uses it.
     build_append_change(key, &[""]).check().map_err(Failure::Usage)?;
     let resume_token = arguments.value("--resume").map(|value| {
         let message =
@@ -149,7 +149,8 @@ fn write_pipelined(
     }
     progress.finish(format_args!("{committed_count} appended in {:.1} s", started_at.elapsed().as_secs_f64()));
     let Err(output_error) = output_result else { return result };
-    // Wait briefly, because the input thread may not have reached the end of the input yet.
+    // Printing has failed, so the error message must say whether any input is left unsent. Wait briefly for the input
+    // thread, which may be about to reach the end of the input.
     let remaining_input_note = match (result, changes.recv_timeout(Duration::from_millis(200))) {
         (Err(failure), _) => format!("; {}", failure.message()),
         (_, Ok(Err(error))) => format!("; {error}"),
@@ -162,8 +163,11 @@ fn write_pipelined(
     Err(report_output_failure(output_error, &details, remaining_input_note.is_empty()))
 }
 
-/// Reports that a command could not print all replies because of `cause`, and returns the command's failure. `details`
-/// describes which strings were appended. If standard output was closed and `all_appended` is true, the exit code is 0.
+/// Reports on standard error that a command could not print all replies. `details` describes which strings were
+/// appended.
+///
+/// The returned failure has exit code 0 if `cause` is a closed standard output and `all_appended` is true. Otherwise,
+/// it has exit code 1.
 pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) -> Failure {
     let (code, cause) = match &cause {
         Failure::OutputClosed => (u8::from(!all_appended), "standard output was closed"),

@@ -1,8 +1,11 @@
-//! Checks the input of `append - --resume` against the data in the cluster.
+//! Checks the input of `client append - --resume` against the data in the cluster.
 //!
-//! The nodes recognise a retry by its sequence number alone, and reply with the ID of the original entry even if the
-//! text differs. A resumed command therefore reads each entry back before it prints `ok`. It does so for new lines too,
-//! because the interrupted command may still be running, and uses the same sequence numbers.
+//! `--resume` continues an interrupted command, and must be given the same input again. Each input line is sent with a
+//! sequence number. The nodes detect a retry by that number alone, so they report success even if the text differs from
+//! the stored text. To catch such a difference, the resumed command reads each entry back before it prints `ok`.
+//!
+//! New lines are checked too. The interrupted command may still be running, and may have used their sequence numbers
+//! for other text.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,29 +24,30 @@ use crate::terminal::output::{Failure, print_stderr};
 
 pub struct ResumeChecker {
     leader: ClusterConnection,
-    /// The key of the list, or `None` for the log.
+    /// The key of the list to which the lines are appended, or `None` if they are appended to the replicated log.
     key: Option<Arc<str>>,
-    /// The number of lines that the interrupted command has appended.
+    /// The number of old lines: the input lines that the interrupted command has already appended.
     old_line_count: u64,
-    /// The number of lines checked so far.
+    /// The number of input lines checked or skipped so far.
     checked_line_count: u64,
-    /// The unprocessed entries from the most recent chunk (page) that was read from the log.
+    /// Log entries that have been fetched but not processed yet. The log is fetched in chunks.
     buffered_entries: VecDeque<(EntryId, Arc<str>)>,
+    /// True once the user has been warned about a [`Comparison::Unknown`].
     has_warned_about_unknown: bool,
 }
 
-/// The result of comparing consecutive lines with their entries.
+/// The result of comparing consecutive input lines with the stored data.
 enum Comparison {
     Equal,
-    /// Later entries may have removed the information that the comparison needs.
+    /// The lines cannot be compared, because later writes may have replaced the data or the entry IDs.
     Unknown,
     /// Contains the offset of the first line that differs, and a description of the stored data.
     Different(usize, String),
 }
 
 impl ResumeChecker {
-    /// Resumes the session, and consumes the lines of `input` that are already appended. The most recent of these lines
-    /// are queued in `writer` again, because the interrupted command may not have printed their replies.
+    /// Resumes the session, and consumes the old lines from `input`. The earliest old lines are skipped. The most
+    /// recent ones are queued in `writer` again, because the interrupted command may not have printed their replies.
     pub fn start(
         writer: &mut Writer,
         token: ResumeToken,
@@ -74,7 +78,8 @@ impl ResumeChecker {
             if line > skipped_line_count {
                 writer.push(change);
             } else if checker.key.is_none() {
-                // The IDs of these entries are unknown, but the log must contain their strings in this order.
+                // A skipped line is not resent, so no reply gives its entry ID. Check instead that the log contains the
+                // skipped lines in input order.
                 let Some(id) = checker.find_in_log(from, text_of(&change))? else {
                     return Err(input_mismatch_error(&describe_difference(
                         line,
@@ -88,13 +93,13 @@ impl ResumeChecker {
         Ok(checker)
     }
 
-    /// Returns true until the lines of the interrupted command are checked. No new line may be sent before that.
+    /// Returns true until all old lines are checked. The caller must not send a new line while this is true.
     pub fn has_unchecked_old_lines(&self) -> bool {
         self.checked_line_count < self.old_line_count
     }
 
-    /// Like [`Writer::wait_for_commits`], but waits for all replies, and adds the changes to `committed` only if they
-    /// pass the check.
+    /// Waits for the replies to all pending changes, and compares the changes with the stored data. Adds them to
+    /// `committed` unless the comparison finds a difference.
     pub fn wait_for_checked_commits(
         &mut self,
         writer: &mut Writer,
@@ -147,7 +152,8 @@ impl ResumeChecker {
     }
 
     fn compare_with_log(&mut self, lines: &[(EntryId, &str)]) -> Result<Comparison, Failure> {
-        // The search for a skipped line may have matched a later string, and dropped entries that are needed here.
+        // Discard the buffer. While `start` searched for a skipped line, it may have matched a later entry with the
+        // same text, and removed entries from the buffer that are needed here.
         self.buffered_entries.clear();
         for (offset, (id, text)) in lines.iter().enumerate() {
             match self.next_in_log(id.index)?.filter(|(found_id, _)| found_id == id) {
@@ -161,16 +167,20 @@ impl ResumeChecker {
         Ok(Comparison::Equal)
     }
 
-    /// A list stores only the ID of its last change, so the lines are compared with the end of the list.
+    /// Compares `lines` with the last values of the list under `key`. The values cannot be looked up by entry ID,
+    /// because a list stores only the ID of its last change.
     fn compare_with_list(&mut self, key: &Arc<str>, lines: &[(EntryId, &str)]) -> Result<Comparison, Failure> {
         let Some(&(last_id, _)) = lines.last() else { return Ok(Comparison::Equal) };
         let get_request = |from| Request::Get { key: key.clone(), from, local: false };
         let key_mismatch =
             Comparison::Different(lines.len() - 1, format!("entry {last_id} did not append to {}", quote(key)));
-        // A read past the end of the list returns only the list's length and the ID of its last change.
+        // Get the list's length (`total`) and the entry ID of its last change (`changed`). A read past the end of the
+        // list returns both without any values.
         let total = match self.read(get_request(MAX_NUMBER))?.end {
             Answer::EndOfValues { changed, total, .. } if changed == last_id => total,
             Answer::EndOfValues { changed, .. } if changed > last_id => {
+                // The list has changed since the last line, so its last values cannot be compared. The only mismatch
+                // that can still be detected is an entry that appended to the log instead of the list.
                 let was_appended_to_log = self.next_in_log(last_id.index)?.is_some_and(|(id, _)| id == last_id);
                 return Ok(if was_appended_to_log { key_mismatch } else { Comparison::Unknown });
             }
@@ -188,7 +198,7 @@ impl ResumeChecker {
         Ok(compare_with_values(lines, &values, total == self.checked_line_count + lines.len() as u64))
     }
 
-    /// Returns the first entry at or after index `from` that has this string.
+    /// Returns the ID of the first entry at or after index `from` whose string equals `text`.
     fn find_in_log(&mut self, mut from: Index, text: &str) -> Result<Option<EntryId>, Failure> {
         loop {
             match self.next_in_log(from)? {
@@ -198,7 +208,7 @@ impl ResumeChecker {
         }
     }
 
-    /// Returns the first entry with a string at or after index `from`, and drops earlier entries from `buffered_entries`.
+    /// Returns the first entry at or after index `from` that contains a string. Drops earlier entries from the buffer.
     fn next_in_log(&mut self, from: Index) -> Result<Option<(EntryId, Arc<str>)>, Failure> {
         self.buffered_entries.drain(..self.buffered_entries.partition_point(|(id, _)| id.index < from));
         if self.buffered_entries.is_empty() {
@@ -215,14 +225,17 @@ impl ResumeChecker {
     }
 }
 
-/// Compares `lines` with `values`, the tail of a list. The last line must be the list's most recent change.
-/// `length_matches_input` is true if the list has exactly one value for each line of the input so far.
+/// Compares `lines` with `values`, the last values of a list. The caller must ensure that the last line's entry is the
+/// list's most recent change. `length_matches_input` is true if the list has exactly one value for each input line so
+/// far.
 fn compare_with_values(lines: &[(EntryId, &str)], values: &[Arc<str>], length_matches_input: bool) -> Comparison {
     let value_for_line = |offset: usize| values.get((values.len() + offset).checked_sub(lines.len())?);
     let line_matches = |offset: &usize| value_for_line(*offset).is_some_and(|stored| **stored == *lines[*offset].1);
-    // If the entries of two lines are not adjacent, an entry between them may have changed the list. A mismatch before
-    // such a gap proves nothing, so the comparison starts after the last gap. However, if the list has the expected
-    // length, it is assumed to be intact from the first matching line on.
+    // If the entry indexes of two lines have a gap, another client may have changed the list between them. A mismatch
+    // before such a gap proves nothing, so by default only the lines after the last gap are compared.
+    //
+    // There is one exception. If the list has the expected length, assume that no other client has changed it since the
+    // first matching line, and ignore the gaps after that line.
     let assumed_intact_from =
         (0..lines.len()).find(line_matches).filter(|_| length_matches_input).unwrap_or(lines.len() - 1);
     let first_reliable_offset =
@@ -236,7 +249,7 @@ fn compare_with_values(lines: &[(EntryId, &str)], values: &[Arc<str>], length_ma
     }
 }
 
-/// Returns the string of a change that was made from one line of input.
+/// Returns the input line from which `change` was built.
 fn text_of(change: &Change) -> &str {
     match change {
         Change::Append(text) => text,

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The number of buckets per power of two. A bucket's upper bound is 2.2% above its lower bound.
+/// The number of buckets between a latency and twice that latency. With 32, each bucket's upper bound is 2.2% above its
+/// lower bound.
 const BUCKETS_PER_DOUBLING: u32 = 32;
 /// The width of the longest bar in the chart, in characters.
 const MAX_BAR_WIDTH: u64 = 40;
@@ -32,7 +33,8 @@ impl Histogram {
         self.buckets.values().sum()
     }
 
-    /// Returns a percentile given in thousandths, such as 990 for p99. The result is at most 3% too high.
+    /// Returns the latency at the given percentile. `per_mille` is in thousandths, such as 990 for p99. The result is
+    /// rounded up to a bucket's upper bound, so it may be up to 3% too high.
     pub fn percentile(&self, per_mille: u64) -> Duration {
         let mut remaining = (self.count() * per_mille).div_ceil(1000).max(1);
         let percentile_bucket = self.buckets.iter().find(|(_, count)| {
@@ -42,7 +44,8 @@ impl Histogram {
         percentile_bucket.map_or(self.max, |(bucket, _)| upper_bound(*bucket).min(self.max))
     }
 
-    /// Renders a bar chart with one bar per power of two, from the lowest latency to the highest.
+    /// Renders a bar chart, from the lowest latency to the highest. Each bar's upper bound is twice that of the
+    /// previous bar.
     pub fn draw(&self) -> String {
         let mut counts_by_exponent: BTreeMap<u32, u64> = BTreeMap::new();
         for (bucket, count) in &self.buckets {
@@ -101,7 +104,7 @@ mod tests {
         assert_eq!(bucket_of(Duration::ZERO), bucket_of(Duration::from_micros(1)));
     }
 
-    /// Returns a histogram of the latencies from 1 to 1000 µs, merged from two halves.
+    /// Returns a histogram of the latencies from 1 to 1000 µs. Builds it from two halves, to exercise `merge` too.
     fn merged_histogram() -> Histogram {
         let (mut even, mut odd) = (Histogram::default(), Histogram::default());
         for micros in 1..=1000 {

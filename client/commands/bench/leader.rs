@@ -1,4 +1,4 @@
-//! Finds the leader on behalf of all clients of a run. If each of them probed every node, the search itself would
+//! A leader search that all clients of a benchmark share. If each client probed every node separately, the probes would
 //! overload the cluster.
 
 use std::time::{Duration, Instant};
@@ -12,18 +12,18 @@ use raft_lab::wire::client::Request;
 use crate::net::leader::ClusterConnection;
 use crate::terminal::options::Options;
 
-/// Caches the result of the last search.
+/// Finds the leader, and caches the result.
 #[derive(Default)]
 pub struct LeaderSearch {
-    /// The time at which the search ended, and its result: the leader's address or a short error.
+    /// The end time and the result of the last search. The result is the leader's address or a short error.
     cached: Option<(Instant, Result<String, NoAnswer>)>,
-    /// The full message of a failed search, including the state of each node and a `help:` line.
+    /// The full error message if the last search failed. It includes the state of each node and a `help:` line.
     pub full_error: Option<String>,
 }
 
 impl LeaderSearch {
-    /// Returns the leader's address, searching for up to `timeout`. Reuses the cached result if it is newer than
-    /// `last_error_at`, the time of the caller's last error.
+    /// Returns the leader's address. `last_error_at` is the time of the caller's last error, if it had one. A cached
+    /// result from after that time is reused. Otherwise, a new search runs for up to `timeout`.
     pub fn leader_address(
         &mut self,
         options: &Options,
@@ -35,16 +35,19 @@ impl LeaderSearch {
         }
         let mut connection = ClusterConnection::new(&Options { timeout, ..options.clone() }, Target::Leader);
         connection.is_quiet = true;
-        // Only a leader with a majority answers this empty read, and a follower redirects it.
+        // Find the leader by reading past the end of the log, which returns no entries. A follower redirects the read,
+        // and a leader answers it only if it can reach a majority.
         let result = connection.run(&mut IdempotentRequest::page(Request::Log { from: MAX_NUMBER, local: false }));
         self.full_error = result.err().map(|failure| failure.message().to_string());
         let mut problems = connection.route.endpoints().all.iter().filter_map(|endpoint| endpoint.problem.clone());
         let result = match &self.full_error {
             None => Ok(connection.route.address().unwrap_or_default().to_string()),
+            // `Crowded` means that a node has reached its connection limit. Prefer that error, which is more specific.
             Some(_) if let Some(overload) = problems.find(|problem| problem.why == NoAnswerKind::Crowded) => {
                 Err(overload)
             }
-            // Omit the duration and the details, so that the report can group equal errors.
+            // Cut the message before " within <duration>" and the details, so that the benchmark report can count
+            // identical errors together.
             Some(error) => Err(error.split(" within ").next().unwrap_or_default().into()),
         };
         self.cached = Some((Instant::now(), result.clone()));
