@@ -46,7 +46,8 @@ const SAMPLE_STRINGS: [&str; 5] = ["SET 5", "ADD 1", "MULTIPLY 7", "SUBTRACT 2",
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("demo")?;
     let at_start = arguments.has("--at-start");
-    let pause = arguments.seconds("--pause", true)?.unwrap_or(Duration::from_secs(1));
+    let allow_zero = true;
+    let pause = arguments.seconds("--pause", allow_zero)?.unwrap_or(Duration::from_secs(1));
     let addresses: Vec<_> = options.cluster.members().map(|(_, address)| address).collect();
     print_line(format_args!("Waiting for a leader among {} …", addresses.join(", ")))?;
     let status = wait_for_leader(options)?;

@@ -94,7 +94,7 @@ pub fn spawn_input_reader(
 /// Reads one line of up to `max_bytes` bytes, without its line ending. Returns `None` at the end of the input.
 fn read_line(input: &mut impl BufRead, line_number: u64, max_bytes: usize) -> Result<Option<String>, String> {
     let mut line = Vec::new();
-    let (bom, line_end_len) = ("\u{feff}", 2);
+    let (bom, line_end_len) = ("\u{feff}", "\r\n".len());
     input
         .take((bom.len() + max_bytes + line_end_len) as u64)
         .read_until(b'\n', &mut line)

@@ -89,7 +89,8 @@ fn append_stdin_lines(mut writer: Writer, key: Option<&str>, arguments: &Argumen
     };
     let input = spawn_input_reader(io::stdin(), format, key)?;
     let resume_checker = resume_token.map(|token| ResumeChecker::start(&mut writer, token, key, &input)).transpose()?;
-    write_pipelined(writer, &input, resume_checker, ProgressLine::new(true))
+    let show_progress = true;
+    write_pipelined(writer, &input, resume_checker, ProgressLine::new(show_progress))
 }
 
 /// Sends the changes in order, and prints a line for each committed change.
@@ -99,7 +100,8 @@ pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure
     // `receiver` is still alive, so sending cannot fail.
     changes.into_iter().for_each(|change| _ = sender.send(Ok(change)));
     drop(sender);
-    write_pipelined(writer, &receiver, None, ProgressLine::new(false))
+    let show_progress = false;
+    write_pipelined(writer, &receiver, None, ProgressLine::new(show_progress))
 }
 
 /// Sends the changes with up to [`WINDOW`] requests in flight, and prints a line for each committed change.
