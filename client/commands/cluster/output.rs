@@ -18,7 +18,7 @@ use crate::terminal::{palette, width};
 
 pub struct ClusterOutput {
     /// The full log lines and messages buffered since the last [`ClusterOutput::flush`].
-    lines: String,
+    buffer: String,
     destination: Destination,
 }
 
@@ -38,9 +38,9 @@ enum Destination {
 impl ClusterOutput {
     /// On a terminal, `footer` is always shown in the bottom row.
     pub fn new(colors: bool, footer: String) -> ClusterOutput {
-        let mut output = ClusterOutput { lines: String::new(), destination: Destination::Stdout { colors } };
+        let mut output = ClusterOutput { buffer: String::new(), destination: Destination::Stdout { colors } };
         if width::is_interactive() {
-            let path = log_path();
+            let path = random_log_path();
             match File::create_new(&path) {
                 Ok(file) => {
                     let rows = Box::new(LiveRows::new(colors, Some(footer)));
@@ -64,14 +64,14 @@ impl ClusterOutput {
     pub fn push(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
         let colors = matches!(self.destination, Destination::Stdout { colors: true });
         for (node, line) in &lines {
-            let name = format!("{node}  |");
-            self.lines.push_str(&if colors { palette::paint(*node, &name) } else { name });
-            self.lines.push(' ');
-            line.write_to(&mut self.lines, colors);
+            let prefix = format!("{node}  |");
+            self.buffer.push_str(&if colors { palette::paint(*node, &prefix) } else { prefix });
+            self.buffer.push(' ');
+            line.write_to(&mut self.buffer, colors);
         }
         let Destination::Terminal { rows, throttle, .. } = &mut self.destination else { return };
-        if let count @ 1.. = throttle.apply(&mut lines, |(_, line)| line.text()) {
-            rows.push_message(&throttle::skipped_notice(count));
+        if let skipped_count @ 1.. = throttle.apply(&mut lines, |(_, line)| line.text()) {
+            rows.push_message(&throttle::skipped_notice(skipped_count));
         }
         for (node, line) in lines {
             if line.event().is_some() {
@@ -85,7 +85,7 @@ impl ClusterOutput {
     /// Adds a message from the client itself. It may have several lines.
     pub fn push_message(&mut self, message: &str) {
         for line in message.lines() {
-            self.lines.push_str(&format!("client  | {line}\n"));
+            self.buffer.push_str(&format!("client  | {line}\n"));
             if let Destination::Terminal { rows, .. } = &mut self.destination {
                 rows.push_message(line);
             }
@@ -100,12 +100,12 @@ impl ClusterOutput {
     }
 
     pub fn flush(&mut self) -> Result<(), Failure> {
-        let lines = std::mem::take(&mut self.lines);
-        let Destination::Terminal { rows, throttle, path, file } = &mut self.destination else { return print(&lines) };
-        if lines.is_empty() {
+        let text = std::mem::take(&mut self.buffer);
+        let Destination::Terminal { rows, throttle, path, file } = &mut self.destination else { return print(&text) };
+        if text.is_empty() {
             return Ok(());
         }
-        if let Some(Err(error)) = file.as_mut().map(|file| file.write_all(lines.as_bytes())) {
+        if let Some(Err(error)) = file.as_mut().map(|file| file.write_all(text.as_bytes())) {
             rows.push_message(&format!("cannot write to {}: {error}; later lines are not saved", path.display()));
             *file = None;
         }
@@ -115,7 +115,7 @@ impl ClusterOutput {
 
 /// Returns a path in the temporary directory, with six random hexadecimal digits in its name. The file is not deleted
 /// on exit, so that `client verify` can read it.
-fn log_path() -> PathBuf {
+fn random_log_path() -> PathBuf {
     let directory = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
     directory.join(format!("raft-lab-{:06x}.log", Random::from_os().next_u64() >> 40))
 }

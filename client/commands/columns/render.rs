@@ -15,7 +15,7 @@ const TIME_WIDTH: usize = 13;
 /// The minimum width of a node's column, in characters. It applies even if the terminal is too narrow.
 const MIN_COLUMN_WIDTH: usize = 16;
 /// The header is repeated after this many rows.
-const ROWS_PER_HEADER: usize = 50;
+const HEADER_INTERVAL_ROWS: usize = 50;
 /// The buffer size at which the output is flushed.
 const FLUSH_BYTES: usize = 64 * 1024;
 
@@ -36,15 +36,18 @@ pub fn print_table(
         Some((*visible_count, row))
     }) {
         if row.visible {
-            if row_number % ROWS_PER_HEADER == 1 {
+            if row_number % HEADER_INTERVAL_ROWS == 1 {
                 renderer.push_header(table);
             }
             // The nodes' clocks differ slightly, so a row may have an earlier time than the previous row.
             let at = row.line.event.at.max(previous_time.unwrap_or_default());
             if let Some(previous_time) = previous_time.replace(at) {
-                if time::day(previous_time) != time::day(at) {
+                if time::day_index(previous_time) != time::day_index(at) {
                     renderer.push_separator(&roles, "midnight");
-                    renderer.push_separator(&roles, &format!("day {}", time::day(at) - time::day(table.start) + 1));
+                    renderer.push_separator(
+                        &roles,
+                        &format!("day {}", time::day_index(at) - time::day_index(table.start) + 1),
+                    );
                 }
                 let gap = at.saturating_sub(previous_time);
                 if gap > table.gap_threshold {
@@ -81,8 +84,8 @@ impl Renderer {
     fn push_legend(&mut self) {
         self.text.push_str(&" ".repeat(TIME_WIDTH));
         for role in Role::ALL {
-            let name = format!("{} {} {role}", lifeline(role), role.letter());
-            self.text.push_str(&self.paint(paint::of_role(role), &name));
+            let legend_entry = format!("{} {} {role}", lifeline(role), role.letter());
+            self.text.push_str(&self.paint(paint::of_role(role), &legend_entry));
             self.text.push_str("   ");
         }
         self.end_line();
@@ -103,12 +106,12 @@ impl Renderer {
         self.text.push_str(&label);
         self.text.push(' ');
         for role in roles {
-            self.push_idle_cell(*role);
+            self.push_empty_cell(*role);
         }
         self.end_line();
     }
 
-    fn push_idle_cell(&mut self, role: Option<Role>) {
+    fn push_empty_cell(&mut self, role: Option<Role>) {
         match role {
             Some(role) => self.text.push_str(&self.paint(paint::of_role(role), &lifeline(role).to_string())),
             None => self.text.push(' '),
@@ -118,8 +121,8 @@ impl Renderer {
 
     fn push_row(&mut self, roles: &Roles, row: &Row) {
         let event = &row.line.event;
-        let missing_note = if row.line.after_hole { "(lines are missing before this one) " } else { "" };
-        let message = format!("{missing_note}{}", event.short_text());
+        let missing_lines_note = if row.line.after_hole { "(lines are missing before this one) " } else { "" };
+        let message = format!("{missing_lines_note}{}", event.short_text());
         // The lifeline and the spaces around the text take three characters.
         let wrapped = wrap(&message, self.column_width - 3);
         let style = paint::of_fact(&event.fact).unwrap_or_default();
@@ -129,7 +132,7 @@ impl Renderer {
             self.text.push_str(&format!("{time:<TIME_WIDTH$}"));
             for (column, role) in roles.iter().enumerate() {
                 if column != row.column {
-                    self.push_idle_cell(*role);
+                    self.push_empty_cell(*role);
                     continue;
                 }
                 let padding = " ".repeat(self.column_width - 2 - display_width(segment));

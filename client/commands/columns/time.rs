@@ -12,16 +12,16 @@ use crate::terminal::output::Failure;
 pub struct TimeBound {
     /// The day of the log, counted from 1. If `None`, [`resolve`] chooses the day.
     day: Option<u32>,
-    of_day: Duration,
+    time_of_day: Duration,
 }
 
 /// Parses a time of day with an optional day number, like `12:00` or `2/12:00`. `flag` is used in the error message.
 pub fn parse(flag: &str, text: &str) -> Result<TimeBound, Failure> {
     let bound = match text.split_once('/') {
-        None => parse_time_of_day(text).map(|of_day| TimeBound { day: None, of_day }),
+        None => parse_time_of_day(text).map(|time_of_day| TimeBound { day: None, time_of_day }),
         Some((day, time)) => {
             let day = day.parse().ok().filter(|day| *day > 0);
-            day.zip(parse_time_of_day(time)).map(|(day, of_day)| TimeBound { day: Some(day), of_day })
+            day.zip(parse_time_of_day(time)).map(|(day, time_of_day)| TimeBound { day: Some(day), time_of_day })
         }
     };
     bound.ok_or_else(|| {
@@ -32,44 +32,44 @@ pub fn parse(flag: &str, text: &str) -> Result<TimeBound, Failure> {
 
 /// Parses `12:00`, `12:00:07` or `12:00:07.416`.
 fn parse_time_of_day(text: &str) -> Option<Duration> {
-    let (clock, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let (whole_seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
     let two_digits = |part: &str| if part.len() == 1 { format!("0{part}") } else { part.to_string() };
-    let mut parts: Vec<String> = clock.split(':').map(two_digits).collect();
-    if parts.len() == 2 && clock == text {
+    let mut parts: Vec<String> = whole_seconds.split(':').map(two_digits).collect();
+    if parts.len() == 2 && whole_seconds == text {
         parts.push("00".to_string());
     }
-    let full = format!("{}.{fraction:0<3}", parts.join(":"));
-    TimeOfDay::read(&full).filter(|time| time.to_string() == full).map(|time| time.0)
+    let normalized = format!("{}.{fraction:0<3}", parts.join(":"));
+    TimeOfDay::read(&normalized).filter(|time| time.to_string() == normalized).map(|time| time.0)
 }
 
-/// Formats a time in the syntax of `--from`, for a log that begins at `start`. Times after the first day get a day
+/// Formats a time in the syntax of `--from`, for a log that begins at `log_start`. Times after the first day get a day
 /// number.
-pub fn format_with_day(at: Duration, start: Duration) -> String {
-    match day(at).saturating_sub(day(start)) {
+pub fn format_with_day(at: Duration, log_start: Duration) -> String {
+    match day_index(at).saturating_sub(day_index(log_start)) {
         0 => TimeOfDay(at).to_string(),
         days_later => format!("{}/{}", days_later + 1, TimeOfDay(at)),
     }
 }
 
 /// Returns the day that contains this time, counted from 0.
-pub fn day(at: Duration) -> u64 {
+pub fn day_index(at: Duration) -> u64 {
     at.as_secs() / DAY.as_secs()
 }
 
-/// Converts a bound to a timestamp in a log that runs from `start` to `end`. A bound without a day resolves to its
-/// first occurrence between `earliest` and `end`, or failing that, to the occurrence nearest to the log.
+/// Converts a bound to a timestamp in a log that runs from `log_start` to `log_end`. A bound without a day resolves to its
+/// first occurrence between `not_before` and `log_end`, or failing that, to the occurrence nearest to the log.
 pub fn resolve(
-    TimeBound { day: day_number, of_day }: TimeBound,
-    earliest: Duration,
-    start: Duration,
-    end: Duration,
+    TimeBound { day: day_number, time_of_day }: TimeBound,
+    not_before: Duration,
+    log_start: Duration,
+    log_end: Duration,
 ) -> Duration {
-    let on_day = |day: u64| DAY * u32::try_from(day).unwrap_or(u32::MAX) + of_day;
+    let timestamp_on_day = |day: u64| DAY * u32::try_from(day).unwrap_or(u32::MAX) + time_of_day;
     if let Some(day_number) = day_number {
-        return on_day(day(start) + u64::from(day_number) - 1);
+        return timestamp_on_day(day_index(log_start) + u64::from(day_number) - 1);
     }
-    let mut candidates = (day(start).saturating_sub(1)..=day(end) + 1).map(on_day);
-    let in_range = candidates.clone().find(|at| (earliest..=end).contains(at));
-    let distance = |at: &Duration| start.saturating_sub(*at).max(at.saturating_sub(end));
-    in_range.or_else(|| candidates.by_ref().min_by_key(distance)).unwrap_or(of_day)
+    let mut candidates = (day_index(log_start).saturating_sub(1)..=day_index(log_end) + 1).map(timestamp_on_day);
+    let in_range = candidates.clone().find(|at| (not_before..=log_end).contains(at));
+    let distance_from_log = |at: &Duration| log_start.saturating_sub(*at).max(at.saturating_sub(log_end));
+    in_range.or_else(|| candidates.by_ref().min_by_key(distance_from_log)).unwrap_or(time_of_day)
 }

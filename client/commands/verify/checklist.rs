@@ -47,12 +47,12 @@ pub fn evaluate(logs: &Logs) -> [(&'static str, Observation); 6] {
     let lines = &logs.lines;
     let processes = process_spans(lines);
     [
-        ("typical run", typical_run(lines)),
-        ("split vote", split_vote(lines)),
-        ("dead leader", dead_leader(lines, &processes)),
-        ("dead follower", dead_follower(lines, &processes)),
-        ("each restarted node rejoined and caught up", restarts_caught_up(lines, &processes)),
-        ("all appended entries are on all nodes", committed_on_all_nodes(logs)),
+        ("typical run", find_typical_run(lines)),
+        ("split vote", find_split_vote(lines)),
+        ("dead leader", find_dead_leader(lines, &processes)),
+        ("dead follower", find_dead_follower(lines, &processes)),
+        ("each restarted node rejoined and caught up", check_restarts_caught_up(lines, &processes)),
+        ("all appended entries are on all nodes", check_committed_on_all_nodes(logs)),
     ]
 }
 
@@ -80,27 +80,29 @@ fn process_spans(lines: &[LogLine]) -> Vec<ProcessSpan> {
     processes
 }
 
-fn is_election(line: &LogLine) -> bool {
+fn is_election_win(line: &LogLine) -> bool {
     line.event.role == Role::Leader && matches!(line.event.fact, EventKind::State { .. })
 }
 
 /// Looks for an election, followed by a client's entry that is appended and committed.
-fn typical_run(lines: &[LogLine]) -> Observation {
-    let Some(first) = lines.iter().position(is_election) else { return not_seen("no line shows a leader's election") };
-    let append = (first..lines.len()).find_map(|i| match &lines[i].event.fact {
+fn find_typical_run(lines: &[LogLine]) -> Observation {
+    let Some(election_line) = lines.iter().position(is_election_win) else {
+        return not_seen("no line shows a leader's election");
+    };
+    let append = (election_line..lines.len()).find_map(|i| match &lines[i].event.fact {
         EventKind::Append { span, source: Source::Client } => Some((i, span.first.index)),
         _ => None,
     });
     let commit = append.and_then(|(i, index)| (i..lines.len()).find(|i| commit_index(&lines[*i]) >= Some(index)));
     let Some(commit) = commit else { return not_seen("a leader was elected, but no client's entry was committed") };
-    let description = format!("{} was elected, and a client's entry was committed", lines[first].event.node);
-    Observation::Seen { description, lines: vec![first, commit] }
+    let description = format!("{} was elected, and a client's entry was committed", lines[election_line].event.node);
+    Observation::Seen { description, lines: vec![election_line, commit] }
 }
 
 /// Looks for a leader that stops, followed by an election in a later term. The winner must have kept running in
 /// between, so a restart of the whole cluster does not count.
-fn dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
-    let elections: Vec<usize> = (0..lines.len()).filter(|i| is_election(&lines[*i])).collect();
+fn find_dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
+    let elections: Vec<usize> = (0..lines.len()).filter(|i| is_election_win(&lines[*i])).collect();
     let next_election = |process: &ProcessSpan| {
         let term = lines[process.last].event.term;
         let later = &elections[elections.partition_point(|i| *i <= process.last)..];
@@ -109,22 +111,22 @@ fn dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let ended_as_leader = |process: &&ProcessSpan| lines[process.last].event.role == Role::Leader;
     // A leader's output may end merely because the recording ends. The leader therefore counts as stopped only if it
     // restarts, or if another election follows.
-    let stops: Vec<(&ProcessSpan, Option<usize>)> = processes
+    let stopped_leaders: Vec<(&ProcessSpan, Option<usize>)> = processes
         .iter()
         .filter(ended_as_leader)
         .map(|process| (process, next_election(process)))
         .filter(|(process, election)| election.is_some() || process.next.is_some())
         .collect();
-    let starts: BTreeSet<(NodeId, usize)> = processes.iter().map(|process| (process.node, process.first)).collect();
-    let winner_kept_running = |stop: &ProcessSpan, election: &usize| {
+    let process_starts: BTreeSet<(NodeId, usize)> =
+        processes.iter().map(|process| (process.node, process.first)).collect();
+    let winner_kept_running = |old_leader: &ProcessSpan, election: &usize| {
         let winner = lines[*election].event.node;
-        starts.range((winner, stop.last)..(winner, *election)).next().is_none()
+        process_starts.range((winner, old_leader.last)..(winner, *election)).next().is_none()
     };
-    let Some((process, election)) = stops
-        .iter()
-        .find_map(|(stop, election)| Some((stop, election.filter(|election| winner_kept_running(stop, election))?)))
-    else {
-        return match stops.first() {
+    let Some((process, election)) = stopped_leaders.iter().find_map(|(old_leader, election)| {
+        Some((old_leader, election.filter(|election| winner_kept_running(old_leader, election))?))
+    }) else {
+        return match stopped_leaders.first() {
             None => not_seen("no leader was stopped"),
             Some((process, _)) => {
                 not_seen(&format!("the leader {} was stopped, but no node that kept running replaced it", process.node))
@@ -148,7 +150,7 @@ fn commit_index(line: &LogLine) -> Option<Index> {
 }
 
 /// Checks whether all nodes end with the same commit index.
-fn committed_on_all_nodes(logs: &Logs) -> Observation {
+fn check_committed_on_all_nodes(logs: &Logs) -> Observation {
     // Maps each node to its last logged commit index and the position of that line.
     let mut last_commits: BTreeMap<NodeId, (Index, Option<usize>)> = BTreeMap::new();
     for (position, line) in logs.lines.iter().enumerate() {
@@ -203,7 +205,7 @@ fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
             Some(*max_commit)
         })
         .collect();
-    let restart = |process: &ProcessSpan| {
+    let to_restart = |process: &ProcessSpan| {
         let target_index = process.first.checked_sub(1).map_or(0, |before| max_commit_at[before]);
         let own_lines = || (process.first..=process.last).filter(|i| lines[*i].event.node == process.node);
         let caught_up_at = own_lines().find(|i| commit_index(&lines[*i]).is_some_and(|index| index >= target_index));
@@ -217,7 +219,7 @@ fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
         let has_crashed = process.next.is_some() && matches!(lines[process.last].event.fact, EventKind::Fault { .. });
         has_crashed && !process.has_rejoined(lines)
     };
-    processes.iter().filter(|process| process.is_restart && !is_isolated(process)).map(restart).collect()
+    processes.iter().filter(|process| process.is_restart && !is_isolated(process)).map(to_restart).collect()
 }
 
 /// Returns whether the process was stopped too early to catch up, that is, less than one election timeout after it
@@ -230,22 +232,22 @@ fn was_stopped_early(lines: &[LogLine], process: &ProcessSpan) -> bool {
     else {
         return false;
     };
-    let silence = lines.last().map_or(Duration::ZERO, |line| line.event.at.saturating_sub(last.at));
-    let ended = process.next.is_some() || silence > *max_timeout;
-    let leader = lines[process.first..=process.last]
+    let time_to_end_of_log = lines.last().map_or(Duration::ZERO, |line| line.event.at.saturating_sub(last.at));
+    let was_stopped = process.next.is_some() || time_to_end_of_log > *max_timeout;
+    let first_leader_line = lines[process.first..=process.last]
         .iter()
         .find(|line| line.event.role == Role::Leader && line.event.node != process.node);
-    let time_with_leader = leader.map_or(Duration::ZERO, |leader| last.at.saturating_sub(leader.event.at));
-    ended && time_with_leader < *max_timeout && !matches!(last.fact, EventKind::Error { .. })
+    let time_with_leader = first_leader_line.map_or(Duration::ZERO, |line| last.at.saturating_sub(line.event.at));
+    was_stopped && time_with_leader < *max_timeout && !matches!(last.fact, EventKind::Error { .. })
 }
 
 /// Returns a message for each restarted node whose last process never rejoined the cluster, although it had time to.
-pub fn never_rejoined(logs: &Logs) -> Vec<String> {
+pub fn describe_failed_rejoins(logs: &Logs) -> Vec<String> {
     let restarts = find_restarts(&logs.lines, &process_spans(&logs.lines));
     let last_restarts: BTreeMap<NodeId, Restart> =
         restarts.into_iter().map(|restart| (restart.node, restart)).collect();
-    let never_rejoined = last_restarts.into_values().filter(|restart| !restart.has_rejoined && !restart.stopped_early);
-    never_rejoined
+    let failed_rejoins = last_restarts.into_values().filter(|restart| !restart.has_rejoined && !restart.stopped_early);
+    failed_rejoins
         .map(|restart| {
             let place = logs.lines.get(restart.first).map(|line| logs.format_place(line.place)).unwrap_or_default();
             format!("{} restarted at {place} and never followed a leader", restart.node)
@@ -255,7 +257,7 @@ pub fn never_rejoined(logs: &Logs) -> Vec<String> {
 
 /// Checks whether each restarted node has rejoined, and has committed all entries that were committed before its
 /// restart.
-fn restarts_caught_up(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
+fn check_restarts_caught_up(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let restarts = find_restarts(lines, processes);
     let node_names = |restarts: &[&Restart]| {
         let nodes: BTreeSet<NodeId> = restarts.iter().map(|restart| restart.node).collect();
@@ -293,8 +295,9 @@ fn restarts_caught_up(lines: &[LogLine], processes: &[ProcessSpan]) -> Observati
 }
 
 /// Looks for a term with two candidates and no winner, followed by a successful election.
-fn split_vote(lines: &[LogLine]) -> Observation {
-    let won_terms: BTreeSet<Term> = lines.iter().filter(|line| is_election(line)).map(|line| line.event.term).collect();
+fn find_split_vote(lines: &[LogLine]) -> Observation {
+    let won_terms: BTreeSet<Term> =
+        lines.iter().filter(|line| is_election_win(line)).map(|line| line.event.term).collect();
     let mut first_candidacy: BTreeMap<Term, usize> = BTreeMap::new();
     let split = lines.iter().enumerate().find_map(|(position, line)| {
         let event = &line.event;
@@ -305,7 +308,7 @@ fn split_vote(lines: &[LogLine]) -> Observation {
     });
     let Some((first, second)) = split else { return not_seen("no two candidates split the votes of a term") };
     let term = lines[second].event.term;
-    let election = (second..lines.len()).find(|i| is_election(&lines[*i]) && lines[*i].event.term > term);
+    let election = (second..lines.len()).find(|i| is_election_win(&lines[*i]) && lines[*i].event.term > term);
     let Some(election) = election else {
         return Observation::NotSeen(format!("nobody won t{term}, and no election follows"));
     };
@@ -315,15 +318,18 @@ fn split_vote(lines: &[LogLine]) -> Observation {
 }
 
 /// Looks for a follower that stops and restarts while the leader stays the same.
-fn dead_follower(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
+fn find_dead_follower(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let leader_lines: Vec<usize> = (0..lines.len()).filter(|i| lines[*i].event.role == Role::Leader).collect();
-    let stop = processes.iter().find_map(|process| {
-        let (end, restart_line) = (&lines[process.last].event, process.next?);
+    let evidence = processes.iter().find_map(|process| {
+        let (last_event, restart_line) = (&lines[process.last].event, process.next?);
         let leader_line = *leader_lines.get(leader_lines.partition_point(|i| *i < restart_line))?;
-        let same_term = end.role == Role::Follower && lines[leader_line].event.term == end.term;
-        (same_term && process.has_rejoined(lines)).then_some([process.last, restart_line, leader_line])
+        let is_follower_in_same_term =
+            last_event.role == Role::Follower && lines[leader_line].event.term == last_event.term;
+        (is_follower_in_same_term && process.has_rejoined(lines)).then_some([process.last, restart_line, leader_line])
     });
-    let Some(evidence) = stop else { return not_seen("no follower was stopped and restarted under the same leader") };
+    let Some(evidence) = evidence else {
+        return not_seen("no follower was stopped and restarted under the same leader");
+    };
     let [follower, _, leader] = evidence.map(|line| &lines[line].event);
     let description = format!("{} was down, and {} stayed the leader of t{}", follower.node, leader.node, leader.term);
     Observation::Seen { description, lines: evidence.to_vec() }

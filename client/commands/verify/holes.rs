@@ -3,20 +3,20 @@
 use raft_lab::verify::logs::{Hole, Logs};
 
 /// The maximum number of holes that are listed individually.
-const MAX_HOLES: usize = 5;
+const MAX_LISTED_HOLES: usize = 5;
 
 /// Returns a comma-separated list of the nodes that have no log output, or `None` if there are no such nodes.
-pub fn silent_nodes(logs: &Logs) -> Option<String> {
+pub fn nodes_without_output(logs: &Logs) -> Option<String> {
     let nodes: Vec<String> = logs.silent().iter().map(|node| node.to_string()).collect();
     Some(nodes.join(", ")).filter(|nodes| !nodes.is_empty())
 }
 
-/// Describes the first [`MAX_HOLES`] holes, followed by the number of remaining holes.
+/// Describes the first [`MAX_LISTED_HOLES`] holes, followed by the number of remaining holes.
 pub fn summarize(logs: &Logs) -> Vec<String> {
     let mut holes: Vec<String> = logs.holes.iter().filter_map(|hole| describe(logs, hole)).collect();
-    let omitted = holes.len().saturating_sub(MAX_HOLES);
+    let omitted = holes.len().saturating_sub(MAX_LISTED_HOLES);
     if omitted > 0 {
-        holes.truncate(MAX_HOLES);
+        holes.truncate(MAX_LISTED_HOLES);
         holes.push(format!("{omitted} more like this"));
     }
     holes
@@ -24,16 +24,16 @@ pub fn summarize(logs: &Logs) -> Vec<String> {
 
 /// Describes a hole and its location. Returns `None` for a truncated last line, because no complete line is missing.
 pub fn describe(logs: &Logs, hole: &Hole) -> Option<String> {
-    let place = logs.format_place(hole.place());
+    let location = logs.format_place(hole.place());
     Some(match hole {
         Hole::Missing { node, first, last, .. } if first == last => {
-            format!("line {first} of {node} is missing before {place}")
+            format!("line {first} of {node} is missing before {location}")
         }
         Hole::Missing { node, first, last, .. } => {
-            format!("lines {first} to {last} of {node} are missing before {place}")
+            format!("lines {first} to {last} of {node} are missing before {location}")
         }
-        Hole::Changed { node, .. } => format!("the line of {node} at {place} may have been altered"),
-        Hole::StartsLate { node, .. } => format!("the log of {node} starts late, at {place}"),
+        Hole::Changed { node, .. } => format!("the line of {node} at {location} may have been altered"),
+        Hole::StartsLate { node, .. } => format!("the log of {node} starts late, at {location}"),
         Hole::CutOff { .. } => return None,
     })
 }

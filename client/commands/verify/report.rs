@@ -13,7 +13,7 @@ use super::checklist::Observation;
 use super::holes;
 
 /// The maximum number of log lines quoted per checklist item: one per node of the largest Compose cluster.
-const MAX_EVIDENCE: usize = 5;
+const MAX_QUOTED_LINES: usize = 5;
 
 struct Report {
     text: String,
@@ -27,7 +27,7 @@ impl Report {
     }
 
     /// Adds a line that starts with a coloured label. `color` is an ANSI code: 31 red, 32 green, 33 yellow, 2 dim.
-    fn push_item(&mut self, label: &str, color: &str, text: &str) {
+    fn push_labelled_line(&mut self, label: &str, color: &str, text: &str) {
         let painted = if self.colors { format!("\x1b[{color}m{label}\x1b[0m") } else { label.to_string() };
         self.push_line(&format!("{painted}  {text}"));
     }
@@ -52,11 +52,11 @@ impl Report {
 pub fn format_report(logs: &Logs, results: &Verdicts, checklist: &[(&str, Observation)], colors: bool) -> String {
     let mut report = Report { text: String::new(), colors };
     report.push_line(&format_header(logs));
-    write_holes(&mut report, logs);
+    push_holes(&mut report, logs);
     report.push_line("");
     for property in Property::ALL {
         if let Some(verdict) = results.verdicts.get(&property) {
-            write_verdict(&mut report, logs, property, verdict);
+            push_verdict(&mut report, logs, property, verdict);
         }
     }
     if !results.holds() {
@@ -70,10 +70,12 @@ pub fn format_report(logs: &Logs, results: &Verdicts, checklist: &[(&str, Observ
     for (item_name, observation) in checklist {
         match observation {
             Observation::Seen { description, lines } => {
-                report.push_item("seen    ", "32", &format!("{item_name}: {description}"));
-                lines.iter().take(MAX_EVIDENCE).for_each(|position| report.quote(logs, *position));
+                report.push_labelled_line("seen    ", "32", &format!("{item_name}: {description}"));
+                lines.iter().take(MAX_QUOTED_LINES).for_each(|position| report.quote(logs, *position));
             }
-            Observation::NotSeen(reason) => report.push_item("not seen", "33", &format!("{item_name}: {reason}")),
+            Observation::NotSeen(reason) => {
+                report.push_labelled_line("not seen", "33", &format!("{item_name}: {reason}"))
+            }
         }
     }
     report.text
@@ -103,8 +105,8 @@ fn format_header(logs: &Logs) -> String {
     text
 }
 
-fn write_holes(report: &mut Report, logs: &Logs) {
-    if let Some(nodes) = holes::silent_nodes(logs) {
+fn push_holes(report: &mut Report, logs: &Logs) {
+    if let Some(nodes) = holes::nodes_without_output(logs) {
         report.push_line(&format!("hole  no log output from {nodes}: checked only through the other nodes"));
     }
     if logs.lines.iter().any(|line| line.cluster != logs.lines[0].cluster) {
@@ -115,19 +117,23 @@ fn write_holes(report: &mut Report, logs: &Logs) {
     holes::summarize(logs).iter().for_each(|hole| report.push_line(&format!("hole  {hole}")));
 }
 
-fn write_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: &Verdict) {
+fn push_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: &Verdict) {
     let unit = property.count_unit();
     match verdict {
         Verdict::Holds(count) if property == Property::Heartbeats => {
-            report.push_item("PASS", "32", &format!("{property:<64} {unit}: {count}; intervals are not checked"));
+            report.push_labelled_line(
+                "PASS",
+                "32",
+                &format!("{property:<64} {unit}: {count}; intervals are not checked"),
+            );
         }
-        Verdict::Holds(count) => report.push_item("PASS", "32", &format!("{property:<64} {unit}: {count}")),
+        Verdict::Holds(count) => report.push_labelled_line("PASS", "32", &format!("{property:<64} {unit}: {count}")),
         Verdict::NotSeen => {
-            report.push_item("----", "2", &format!("{property:<64} not checked: the output has no {unit}"));
+            report.push_labelled_line("----", "2", &format!("{property:<64} not checked: the output has no {unit}"));
         }
         Verdict::Unjudged(violation) => {
             let reason = format!("inconclusive: {}; one of these lines has no valid mark", violation.why);
-            report.push_item("----", "33", &format!("{property}: {reason}"));
+            report.push_labelled_line("----", "33", &format!("{property}: {reason}"));
             report.quote_violation(logs, violation);
         }
         Verdict::Broken(violation) => {
@@ -135,7 +141,7 @@ fn write_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: 
                 0 => String::new(),
                 more => format!(" (and {more} more)"),
             };
-            report.push_item("FAIL", "31", &format!("{property}: {}{more}", violation.why));
+            report.push_labelled_line("FAIL", "31", &format!("{property}: {}{more}", violation.why));
             report.quote_violation(logs, violation);
         }
     }

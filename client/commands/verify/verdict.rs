@@ -14,7 +14,7 @@ const REQUIRED_PROPERTIES: [(Property, &str); 3] = [
     (Property::Heartbeats, "there is no HEARTBEAT line of a leader"),
 ];
 /// The maximum number of reasons that an INCOMPLETE verdict lists.
-const MAX_LISTED: usize = 3;
+const MAX_LISTED_REASONS: usize = 3;
 
 /// Returns the comma-separated names of the files that contain the lines of `logs`.
 pub fn file_names(logs: &Logs) -> String {
@@ -36,51 +36,57 @@ pub fn verdict(logs: &Logs, results: &Verdicts) -> (String, u8) {
         let reason = "some lines contradict each other, but they may have been altered";
         return (format!("INCOMPLETE: {reason}: {}", inconclusive.join("; ")), 3);
     }
-    let missing = missing_evidence(logs, results);
-    if missing.is_empty() {
+    let reasons = reasons_for_incomplete(logs, results);
+    if reasons.is_empty() {
         let checked = results.verdicts.values().filter(|verdict| **verdict != Verdict::NotSeen).count();
         let total = results.verdicts.len();
-        return (format!("PASS: no violation found; checked {checked} of {total} properties{}", caveat(logs)), 0);
+        return (
+            format!(
+                "PASS: no violation found; checked {checked} of {total} properties{}",
+                unverified_lines_warning(logs)
+            ),
+            0,
+        );
     }
-    let more = match missing.len().saturating_sub(MAX_LISTED) {
+    let more = match reasons.len().saturating_sub(MAX_LISTED_REASONS) {
         0 => String::new(),
         more => format!("; and {more} more"),
     };
-    let listed: Vec<&str> = missing.iter().take(MAX_LISTED).map(String::as_str).collect();
+    let listed: Vec<&str> = reasons.iter().take(MAX_LISTED_REASONS).map(String::as_str).collect();
     (format!("INCOMPLETE: no violation found, but {}{more}", listed.join("; ")), 3)
 }
 
 /// Returns a warning to append to the verdict if any line lacks a valid mark (its trailing line number and checksum).
-pub fn caveat(logs: &Logs) -> &'static str {
-    let has_marks = logs.lines.iter().all(|line| line.is_sure);
-    if has_marks { "" } else { "; lines without a valid mark may be incomplete or edited" }
+pub fn unverified_lines_warning(logs: &Logs) -> &'static str {
+    let all_have_valid_marks = logs.lines.iter().all(|line| line.is_sure);
+    if all_have_valid_marks { "" } else { "; lines without a valid mark may be incomplete or edited" }
 }
 
-/// Returns the last line of the report if the input contains several clusters. `codes` has one exit code per cluster.
-pub fn overall_verdict(file_names: &[String], codes: &[u8]) -> String {
-    let count = |exit_code: u8| codes.iter().filter(|code| **code == exit_code).count();
+/// Returns the last line of the report if the input contains several clusters. `exit_codes` has one exit code per cluster.
+pub fn multi_cluster_verdict(file_names: &[String], exit_codes: &[u8]) -> String {
+    let count = |exit_code: u8| exit_codes.iter().filter(|code| **code == exit_code).count();
     let (pass, fail) = (count(0), count(1));
     let label = match (pass, fail) {
-        (pass, _) if pass == codes.len() => "PASS",
+        (pass, _) if pass == exit_codes.len() => "PASS",
         (_, 0) => "INCOMPLETE",
         _ => "FAIL",
     };
-    let counts = format!("of {} runs {pass} pass, {fail} fail, {} are incomplete", codes.len(), count(3));
+    let counts = format!("of {} runs {pass} pass, {fail} fail, {} are incomplete", exit_codes.len(), count(3));
     format!("{}: {label}: {counts}", file_names.join(", "))
 }
 
 /// Returns the reasons why the log output is incomplete, if any.
-fn missing_evidence(logs: &Logs, results: &Verdicts) -> Vec<String> {
-    let mut missing = Vec::new();
-    missing.extend(holes::silent_nodes(logs).map(|nodes| format!("there is no log output from {nodes}")));
+fn reasons_for_incomplete(logs: &Logs, results: &Verdicts) -> Vec<String> {
+    let mut reasons = Vec::new();
+    reasons.extend(holes::nodes_without_output(logs).map(|nodes| format!("there is no log output from {nodes}")));
     for (property, reason) in REQUIRED_PROPERTIES {
         // A single-node cluster sends no heartbeats.
         let is_required = property != Property::Heartbeats || logs.size() != Some(1);
         if is_required && results.verdicts.get(&property) == Some(&Verdict::NotSeen) {
-            missing.push(reason.to_owned());
+            reasons.push(reason.to_owned());
         }
     }
-    missing.extend(logs.holes.iter().filter_map(|hole| holes::describe(logs, hole)));
-    missing.extend(checklist::never_rejoined(logs));
-    missing
+    reasons.extend(logs.holes.iter().filter_map(|hole| holes::describe(logs, hole)));
+    reasons.extend(checklist::describe_failed_rejoins(logs));
+    reasons
 }

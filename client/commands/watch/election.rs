@@ -18,9 +18,9 @@ pub fn last_election(lines: &[WatchedLine]) -> usize {
     // The election started after the last reset of that voter's election timer.
     let resets_timer = |event: &Event| event.fact.is_heartbeat() || matches!(event.fact, EventKind::Start { .. });
     let last_reset = events().rfind(|(i, event)| *i < vote_index && event.node == vote.node && resets_timer(event));
-    let (reset_index, term) = last_reset.map_or((0, 0), |(i, event)| (i, event.term));
+    let (reset_index, term_at_reset) = last_reset.map_or((0, 0), |(i, event)| (i, event.term));
     // Skip late votes from the previous election. A pre-vote is for the term after the one shown in its line.
-    let is_for_later_term = |event: &Event| event.term + u64::from(is_pre_vote(event)) > term;
+    let is_for_later_term = |event: &Event| event.term + u64::from(is_pre_vote(event)) > term_at_reset;
     let first_event = events().find(|(i, event)| {
         (reset_index..vote_index).contains(i) && is_election_event(event) && is_for_later_term(event)
     });

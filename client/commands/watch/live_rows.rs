@@ -7,8 +7,8 @@ use raft_lab::event::{Event, EventKind, Source, paint};
 use raft_lab::text::{TimeOfDay, format_duration};
 use raft_lab::types::NodeId;
 
-use super::rows::{Heartbeats, RowBuilder, WatchRow};
-use super::story_faults::{StoryFaults, fault_of};
+use super::rows::{HeartbeatGroup, RowBuilder, WatchRow};
+use super::story_faults::{FaultGroup, parse_fault};
 use crate::net::faults::join_nodes;
 use crate::net::feed::WatchedLine;
 use crate::terminal::screen::Screen;
@@ -21,7 +21,7 @@ const MIN_TEXT_WIDTH: usize = 20;
 
 #[derive(Default)]
 pub struct LiveRows {
-    rows: RowBuilder,
+    row_builder: RowBuilder,
     colors: bool,
     /// A row that stays below all others.
     footer: Option<String>,
@@ -37,35 +37,35 @@ impl LiveRows {
 
     /// Adds a log line, which the next [`LiveRows::render`] will show.
     pub fn push(&mut self, line: &WatchedLine) {
-        self.rows.push(line);
+        self.row_builder.push(line);
     }
 
     /// Processes a log line without showing it. A later row may need the strings of its entries.
     pub fn skip(&mut self, line: &WatchedLine) {
-        self.rows.skip(line);
+        self.row_builder.skip(line);
     }
 
     /// Adds a message from the client itself.
     pub fn push_message(&mut self, message: &str) {
-        self.rows.push_text(WatchRow::Message(message.to_string()));
+        self.row_builder.push_text_row(WatchRow::Message(message.to_string()));
     }
 
     /// Turns the open groups into final rows. Call this before printing a message to standard error.
     pub fn finish_groups(&mut self) {
-        self.rows.finish_groups();
+        self.row_builder.finish_groups();
     }
 
     /// Call this after the user has typed a line. The cursor has moved, so the rows above are no longer redrawn.
     pub fn handle_typed_line(&mut self) {
         if !std::mem::take(&mut self.redrawable_widths).is_empty() {
-            self.rows.discard_groups();
+            self.row_builder.discard_groups();
         }
     }
 
     /// Returns the text and escape sequences that update the terminal.
     pub fn render(&mut self, screen: Screen) -> String {
         let mut finished = String::new();
-        self.rows.take_finished().iter().for_each(|row| self.push_row(&mut finished, row, screen.width));
+        self.row_builder.take_finished().iter().for_each(|row| self.write_row(&mut finished, row, screen.width));
         let (widths, redrawable): (Vec<usize>, Vec<String>) = self.redrawable_rows(screen).into_iter().unzip();
         let old_widths = std::mem::replace(&mut self.redrawable_widths, widths);
         // If the terminal has become narrower, the old rows may have wrapped, so they cannot be overwritten.
@@ -80,9 +80,9 @@ impl LiveRows {
         }
     }
 
-    fn push_row(&self, out: &mut String, row: &WatchRow, width: usize) {
+    fn write_row(&self, out: &mut String, row: &WatchRow, width: usize) {
         let (event, row_text) = match row {
-            WatchRow::Event { nodes, event } => (event, row_text(nodes, event)),
+            WatchRow::Event { nodes, event } => (event, event_text(nodes, event)),
             WatchRow::Truncate { event, entries, reason } => {
                 let (role, term) = (event.role.letter(), event.term);
                 (event, format!("{} {role} t{term} TRUNCATE {entries}: {reason}", event.node))
@@ -95,7 +95,7 @@ impl LiveRows {
         };
         // Indent continuation lines past the time column.
         let lines = wrap(&row_text, width.saturating_sub(TIME_WIDTH).max(MIN_TEXT_WIDTH));
-        out.push_str(&self.with_time(event, &lines.join(&format!("\n{:TIME_WIDTH$}", ""))));
+        out.push_str(&self.prefix_with_time(event, &lines.join(&format!("\n{:TIME_WIDTH$}", ""))));
     }
 
     /// Returns the width and text of each open group and of the footer. Each is truncated to one line.
@@ -103,17 +103,17 @@ impl LiveRows {
         if !is_rewritable || width <= TIME_WIDTH {
             return Vec::new();
         }
-        let faults = self.rows.faults().map(|faults| (&faults.last, faults_text(faults)));
-        let heartbeats = self.rows.heartbeats().iter().map(|group| (&group.event, heartbeats_text(group)));
+        let faults = self.row_builder.faults().map(|faults| (&faults.last, faults_text(faults)));
+        let heartbeats = self.row_builder.heartbeats().iter().map(|group| (&group.event, heartbeats_text(group)));
         let groups = faults.into_iter().chain(heartbeats).map(|(event, row_text)| {
             let text = wrap(&row_text, width - TIME_WIDTH).swap_remove(0);
-            (TIME_WIDTH + display_width(&text), self.with_time(event, &text))
+            (TIME_WIDTH + display_width(&text), self.prefix_with_time(event, &text))
         });
         let footer = self.footer.iter().map(|footer| wrap(&format!("-- {footer}"), width).swap_remove(0));
         groups.chain(footer.map(|text| (display_width(&text), text + "\n"))).collect()
     }
 
-    fn with_time(&self, event: &Event, row_text: &str) -> String {
+    fn prefix_with_time(&self, event: &Event, row_text: &str) -> String {
         let row = format!("{} {row_text}", &TimeOfDay(event.at).to_string()[..TIME_WIDTH - 1]);
         if !self.colors {
             return row + "\n";
@@ -125,7 +125,7 @@ impl LiveRows {
 }
 
 /// Formats an event, like `node_1, node_3 F t2 APPEND 5@2 "SET 5"`.
-fn row_text(nodes: &[NodeId], event: &Event) -> String {
+fn event_text(nodes: &[NodeId], event: &Event) -> String {
     let row_text = format!("{} {}", join_nodes(nodes), event.short_text());
     match event.fact {
         // A follower gets all its entries from the leader, so the row omits the source.
@@ -138,19 +138,19 @@ fn row_text(nodes: &[NodeId], event: &Event) -> String {
 }
 
 /// Formats a group of heartbeats, like `node_3 L t2 HEARTBEAT 23 in 44 s, sent to node_1, node_2`.
-fn heartbeats_text(heartbeats: &Heartbeats) -> String {
-    let Heartbeats { event, count, duration, .. } = heartbeats;
+fn heartbeats_text(heartbeats: &HeartbeatGroup) -> String {
+    let HeartbeatGroup { event, count, duration, .. } = heartbeats;
     let (row_text, topic) = (event.short_text(), event.fact.topic());
     let topic_with_count = format!("{topic} {count} in {},", format_duration(*duration));
     format!("{} {}", event.node, if *count > 1 { row_text.replacen(topic, &topic_with_count, 1) } else { row_text })
 }
 
 /// Formats a group of injected faults, like `node_1, node_2, node_3 FAULT 74 lines, last: heal`.
-fn faults_text(StoryFaults { nodes, last, count }: &StoryFaults) -> String {
-    match fault_of(last) {
+fn faults_text(FaultGroup { nodes, last, count }: &FaultGroup) -> String {
+    match parse_fault(last) {
         Some(fault) if *count > 1 => {
             format!("{} FAULT {count} lines, last: {fault}", join_nodes(&Vec::from_iter(nodes.clone())))
         }
-        _ => row_text(&[last.node], last),
+        _ => event_text(&[last.node], last),
     }
 }

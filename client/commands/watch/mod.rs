@@ -58,9 +58,9 @@ Options:
 /// and a node eventually disconnects a client that is too slow.
 const QUEUE_CAPACITY: usize = 10_000;
 /// The maximum number of times that [`receive_until_quiet`] waits for more lines.
-const MAX_HOLD_BACK_ROUNDS: usize = 5;
+const MAX_QUIET_CHECKS: usize = 5;
 /// How long to wait at startup for the buffered lines of a slow or stopped node. Applies only on a terminal.
-const HISTORY_TIMEOUT: Duration = Duration::from_millis(1500);
+const BACKLOG_TIMEOUT: Duration = Duration::from_millis(1500);
 /// A pipe counts as slow once printing consecutive full batches has taken this long in total.
 const SLOW_PIPE_THRESHOLD: Duration = Duration::from_secs(3);
 
@@ -79,7 +79,8 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let mut rows = (width::is_interactive() && !only_restarted).then(|| LiveRows::new(colors, None));
     let mut initial_batch = rows.as_mut().map(|rows| receive_initial_batch(&incoming, options.cluster.size(), rows));
     let show_heartbeats = !arguments.has("--no-heartbeats");
-    let (mut disconnected, mut throttle, mut print_time) = (BTreeSet::new(), Throttle::default(), Duration::ZERO);
+    let (mut disconnected, mut throttle, mut lagging_print_time) =
+        (BTreeSet::new(), Throttle::default(), Duration::ZERO);
     while let Some(mut batch) = initial_batch.take().or_else(|| receive_batch(&incoming, Duration::MAX)) {
         let is_lagging = batch.len() >= feed::MAX_BATCH_LEN;
         if !disconnected.is_empty() && !is_lagging {
@@ -97,13 +98,13 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             }
         }
         // On a terminal, a START row makes the "is back" notice redundant.
-        let shows_start = |node| rows.is_some() && lines.iter().any(|line| is_start_of(line, node));
+        let has_start_row = |node| rows.is_some() && lines.iter().any(|line| is_start_line_of(line, node));
         let notices: String = other_items
             .into_iter()
-            .filter_map(|item| connection_notice(item, &mut disconnected, shows_start))
+            .filter_map(|item| connection_notice(item, &mut disconnected, has_start_row))
             .collect();
         order::sort(&mut lines, WatchedLine::event);
-        if (rows.is_some() || print_time > SLOW_PIPE_THRESHOLD)
+        if (rows.is_some() || lagging_print_time > SLOW_PIPE_THRESHOLD)
             && let count @ 1.. = throttle.apply(&mut lines, WatchedLine::text)
         {
             match &mut rows {
@@ -127,7 +128,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             None => lines.iter().for_each(|line| line.write_to(&mut text, colors)),
         }
         let elapsed = throttle.print(&text)?;
-        print_time = if is_lagging { print_time + elapsed } else { Duration::ZERO };
+        lagging_print_time = if is_lagging { lagging_print_time + elapsed } else { Duration::ZERO };
         print_stderr(notices);
     }
     Ok(())
@@ -136,14 +137,14 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 /// Receives the nodes' buffered lines. Returns those since the start of the last election, followed by any other items
 /// that have arrived meanwhile.
 fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows: &mut LiveRows) -> Vec<FeedItem> {
-    let deadline = Instant::now() + HISTORY_TIMEOUT;
-    let (mut history, mut items, mut responded) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let deadline = Instant::now() + BACKLOG_TIMEOUT;
+    let (mut backlog, mut items, mut responded) = (Vec::new(), Vec::new(), BTreeSet::new());
     while (responded.len() as u64) < cluster_size
         && let Some(remaining) = deadline.checked_duration_since(Instant::now())
         && let Ok(item) = receiver.recv_timeout(remaining)
     {
         match item {
-            FeedItem::Backlog(lines) => history.extend(lines.iter().map(|line| WatchedLine::parse(line))),
+            FeedItem::Backlog(lines) => backlog.extend(lines.iter().map(|line| WatchedLine::parse(line))),
             FeedItem::Connected(node) | FeedItem::Disconnected(node, _) => {
                 responded.insert(node);
                 items.push(item);
@@ -151,10 +152,10 @@ fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows:
             _ => items.push(item),
         }
     }
-    history.retain(|line| line.event().is_some());
-    order::sort(&mut history, WatchedLine::event);
-    let shown = history.split_off(election::last_election(&history));
-    history.iter().for_each(|line| rows.skip(line));
+    backlog.retain(|line| line.event().is_some());
+    order::sort(&mut backlog, WatchedLine::event);
+    let shown = backlog.split_off(election::last_election(&backlog));
+    backlog.iter().for_each(|line| rows.skip(line));
     shown.into_iter().filter_map(|line| Some(FeedItem::Line(line.event()?.node, line))).chain(items).collect()
 }
 
@@ -163,7 +164,7 @@ fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows:
 /// first.
 fn receive_until_quiet(receiver: &Receiver<FeedItem>) -> Vec<FeedItem> {
     let mut items = Vec::new();
-    for _ in 0..MAX_HOLD_BACK_ROUNDS {
+    for _ in 0..MAX_QUIET_CHECKS {
         let previous_len = items.len();
         thread::sleep(2 * feed::RECONNECT_DELAY);
         items.extend(receiver.try_iter().take(QUEUE_CAPACITY));
@@ -178,21 +179,21 @@ fn receive_until_quiet(receiver: &Receiver<FeedItem>) -> Vec<FeedItem> {
 fn connection_notice(
     item: FeedItem,
     disconnected: &mut BTreeSet<NodeId>,
-    shows_start: impl Fn(NodeId) -> bool,
+    has_start_row: impl Fn(NodeId) -> bool,
 ) -> Option<String> {
     match item {
         FeedItem::Disconnected(node, reason) => {
             disconnected.insert(node);
             Some(format!("-- {node} is lost: {reason}\n"))
         }
-        FeedItem::Connected(node) if disconnected.remove(&node) && !shows_start(node) => {
+        FeedItem::Connected(node) if disconnected.remove(&node) && !has_start_row(node) => {
             Some(format!("-- {node} is back\n"))
         }
         _ => None,
     }
 }
 
-fn is_start_of(line: &WatchedLine, node: NodeId) -> bool {
+fn is_start_line_of(line: &WatchedLine, node: NodeId) -> bool {
     line.event().is_some_and(|event| event.node == node && matches!(event.fact, EventKind::Start { .. }))
 }
 

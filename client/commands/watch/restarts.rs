@@ -54,11 +54,12 @@ fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
     let mut run_ids = BTreeMap::new();
     loop {
         // Docker may reassign the IP address, so accept a different node ID only if it is returned twice in a row.
-        if let Some((mut idle_connection, process)) = connect(address)
+        if let Some((mut idle_connection, process)) = connect_and_identify(address)
             && std::mem::replace(&mut node, process.node) == node
         {
-            let is_new = run_ids.insert(node, process.run_id).is_some_and(|previous| previous != process.run_id);
-            if is_new && !process.is_self_restart {
+            let is_new_process =
+                run_ids.insert(node, process.run_id).is_some_and(|previous| previous != process.run_id);
+            if is_new_process && !process.is_self_restart {
                 return node;
             }
             // The request detects a connection that has failed without being closed.
@@ -72,7 +73,7 @@ fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
 
 /// Opens an idle connection, and identifies the node's process. The run ID is derived from the mark (the trailing line
 /// number and checksum) of its oldest buffered line.
-fn connect(address: &str) -> Option<(Connection, Process)> {
+fn connect_and_identify(address: &str) -> Option<(Connection, Process)> {
     let mut idle_connection = Connection::open(address, REQUEST_TIMEOUT).ok()?;
     // A node answers only after it has logged its first lines.
     let node = query_node_id(&mut idle_connection)?;
@@ -84,9 +85,10 @@ fn connect(address: &str) -> Option<(Connection, Process)> {
     let read_line = |_| Some(WatchedLine::parse(log_connection.receive_line(REQUEST_TIMEOUT).ok()??));
     let lines: Vec<WatchedLine> = (0..line_count).map(read_line).collect::<Option<_>>()?;
     let (text, mark) = Mark::split(lines.first()?.text())?;
-    let mut facts = lines.iter().filter_map(|line| Some(&line.event()?.fact));
-    let ends_crash = |text: &str| matches!(Notice::parse(text), Some((Notice::CrashEnded { .. }, _)));
-    let is_self_restart = facts.any(|fact| matches!(fact, EventKind::Fault { text } if ends_crash(text)));
+    let mut event_kinds = lines.iter().filter_map(|line| Some(&line.event()?.fact));
+    let is_crash_ended_notice = |text: &str| matches!(Notice::parse(text), Some((Notice::CrashEnded { .. }, _)));
+    let is_self_restart =
+        event_kinds.any(|fact| matches!(fact, EventKind::Fault { text } if is_crash_ended_notice(text)));
     Some((idle_connection, Process { node, run_id: mark.run_id(text), is_self_restart }))
 }
 

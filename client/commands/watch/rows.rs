@@ -10,7 +10,7 @@ use raft_lab::event::order::continuous_time;
 use raft_lab::event::{Event, EventKind, PeerState, Reason, Source, Span, StartSettings};
 use raft_lab::types::NodeId;
 
-use super::story_faults::{StoppedTimers, StoryFaults};
+use super::story_faults::{FaultGroup, PausedTimers};
 use super::uncommitted::UncommittedEntries;
 use crate::net::feed::WatchedLine;
 
@@ -25,9 +25,9 @@ pub enum WatchRow {
     /// A TRUNCATE event, with the strings of the removed entries.
     Truncate { event: Event, entries: Span, reason: Reason },
     /// A group of heartbeats.
-    Heartbeats(Heartbeats),
+    Heartbeats(HeartbeatGroup),
     /// A group of faults injected by a story.
-    Faults(StoryFaults),
+    Faults(FaultGroup),
     /// A line that cannot be parsed as an event.
     Text(String),
     /// A message from the client itself.
@@ -37,7 +37,7 @@ pub enum WatchRow {
 /// Consecutive heartbeats of one leader in one term. The leader and every follower log each heartbeat, so only one
 /// node's lines are counted. That node is the leader, or a follower until the leader's first line arrives.
 #[derive(Debug)]
-pub struct Heartbeats {
+pub struct HeartbeatGroup {
     leader: NodeId,
     /// The last heartbeat.
     pub event: Event,
@@ -46,9 +46,9 @@ pub struct Heartbeats {
     pub duration: Duration,
 }
 
-impl Heartbeats {
-    fn start(leader: NodeId, event: &Event) -> Heartbeats {
-        Heartbeats { leader, event: event.clone(), count: 1, duration: Duration::ZERO }
+impl HeartbeatGroup {
+    fn start(leader: NodeId, event: &Event) -> HeartbeatGroup {
+        HeartbeatGroup { leader, event: event.clone(), count: 1, duration: Duration::ZERO }
     }
 
     fn add(&mut self, event: &Event) {
@@ -57,7 +57,7 @@ impl Heartbeats {
             self.duration += continuous_time(event.at, self.event.at, false).saturating_sub(self.event.at);
             self.event = event.clone();
         } else if event.node == self.leader {
-            *self = Heartbeats::start(self.leader, event);
+            *self = HeartbeatGroup::start(self.leader, event);
         }
     }
 }
@@ -66,21 +66,21 @@ impl Heartbeats {
 #[derive(Default)]
 pub struct RowBuilder {
     rows: Vec<WatchRow>,
-    heartbeats: Vec<Heartbeats>,
-    faults: Option<StoryFaults>,
-    stopped_timers: StoppedTimers,
+    heartbeats: Vec<HeartbeatGroup>,
+    faults: Option<FaultGroup>,
+    paused_timers: PausedTimers,
     uncommitted: UncommittedEntries,
 }
 
 impl RowBuilder {
     pub fn push(&mut self, line: &WatchedLine) {
-        let Some(event) = line.event() else { return self.push_text(WatchRow::Text(line.text().to_string())) };
+        let Some(event) = line.event() else { return self.push_text_row(WatchRow::Text(line.text().to_string())) };
         self.observe(event);
         self.rows.extend(self.faults.take_if(|faults| faults.has_ended_before(event)).map(WatchRow::Faults));
         let leader = match &event.fact {
             EventKind::HeartbeatSent { .. } => event.node,
             EventKind::HeartbeatReceived { from } => *from,
-            fact if is_shown_elsewhere(fact) => return,
+            fact if is_implied_by_other_rows(fact) => return,
             _ => {
                 self.finish_heartbeats();
                 return self.push_event(event);
@@ -88,7 +88,7 @@ impl RowBuilder {
         };
         match self.heartbeats.iter_mut().find(|group| (group.leader, group.event.term) == (leader, event.term)) {
             Some(group) => group.add(event),
-            None => self.heartbeats.push(Heartbeats::start(leader, event)),
+            None => self.heartbeats.push(HeartbeatGroup::start(leader, event)),
         }
     }
 
@@ -98,11 +98,11 @@ impl RowBuilder {
     }
 
     fn observe(&mut self, event: &Event) {
-        self.stopped_timers.observe(event);
+        self.paused_timers.observe(event);
         self.uncommitted.observe(event);
     }
 
-    pub fn push_text(&mut self, row: WatchRow) {
+    pub fn push_text_row(&mut self, row: WatchRow) {
         self.finish_heartbeats();
         self.rows.push(row);
     }
@@ -129,12 +129,12 @@ impl RowBuilder {
     }
 
     /// Returns the open heartbeat groups.
-    pub fn heartbeats(&self) -> &[Heartbeats] {
+    pub fn heartbeats(&self) -> &[HeartbeatGroup] {
         &self.heartbeats
     }
 
     /// Returns the open group of faults, if any.
-    pub fn faults(&self) -> Option<&StoryFaults> {
+    pub fn faults(&self) -> Option<&FaultGroup> {
         self.faults.as_ref()
     }
 
@@ -143,7 +143,7 @@ impl RowBuilder {
             return;
         }
         match &event.fact {
-            EventKind::Fault { .. } if let Some(faults) = StoryFaults::start(event, &self.stopped_timers) => {
+            EventKind::Fault { .. } if let Some(faults) = FaultGroup::start(event, &self.paused_timers) => {
                 self.faults = Some(faults)
             }
             EventKind::Truncate { first, last, why: reason }
@@ -159,9 +159,9 @@ impl RowBuilder {
     /// Inserts a TERM row directly after those of the other voters. Their VOTE events then follow all TERM rows, and
     /// can be merged into one row.
     fn push_term_change(&mut self, event: &Event) {
-        let is_from_other_nodes =
+        let is_row_of_other_nodes =
             |row: &&WatchRow| matches!(row, WatchRow::Event { nodes, .. } if !nodes.contains(&event.node));
-        let is_term_change = |row: &WatchRow| match row {
+        let is_same_term_change = |row: &WatchRow| match row {
             WatchRow::Event { event: other, .. } => {
                 matches!(other.fact, EventKind::Term { .. })
                     && other.term == event.term
@@ -169,8 +169,10 @@ impl RowBuilder {
             }
             _ => false,
         };
-        let offset = self.rows.iter().rev().take_while(is_from_other_nodes).position(is_term_change).unwrap_or(0);
-        self.rows.insert(self.rows.len() - offset, WatchRow::Event { nodes: vec![event.node], event: event.clone() });
+        let rows_from_end =
+            self.rows.iter().rev().take_while(is_row_of_other_nodes).position(is_same_term_change).unwrap_or(0);
+        self.rows
+            .insert(self.rows.len() - rows_from_end, WatchRow::Event { nodes: vec![event.node], event: event.clone() });
     }
 
     fn push_or_merge(&mut self, event: &Event) {
@@ -203,7 +205,7 @@ impl RowBuilder {
 /// - A new term is visible in the node's next row. The event is kept only if it reports the node's remaining election
 ///   timeout.
 /// - A new connection to a peer is implied by that peer's later rows.
-fn is_shown_elsewhere(fact: &EventKind) -> bool {
+fn is_implied_by_other_rows(fact: &EventKind) -> bool {
     match fact {
         EventKind::VotedForItself { .. } | EventKind::Received { .. } | EventKind::Refused { .. } => true,
         EventKind::Term { why: reason, .. } => reason.timer_left().is_none(),
@@ -226,7 +228,7 @@ fn within_merge_window(first: &Event, other: &Event) -> bool {
 /// Merges two COMMIT or two APPEND events for consecutive entries. Appends from a client are not merged, because each
 /// introduces a new string.
 fn merge_consecutive(first: &Event, next: &Event) -> Option<EventKind> {
-    let merged = |first: &Span, next: &Span| {
+    let join_spans = |first: &Span, next: &Span| {
         let (opening, closing) = (first.opening.clone(), next.closing.clone());
         let span = Span { first: first.first, last: next.last, opening, closing, sum: None };
         (first.last.index + 1 == next.first.index).then_some(span)
@@ -236,12 +238,12 @@ fn merge_consecutive(first: &Event, next: &Event) -> Option<EventKind> {
     }
     match (&first.fact, &next.fact) {
         (EventKind::Commit { span: first }, EventKind::Commit { span: next }) => {
-            Some(EventKind::Commit { span: merged(first, next)? })
+            Some(EventKind::Commit { span: join_spans(first, next)? })
         }
         (EventKind::Append { span: first, source }, EventKind::Append { span: next, source: next_source })
             if source == next_source && *source != Source::Client =>
         {
-            Some(EventKind::Append { span: merged(first, next)?, source: *source })
+            Some(EventKind::Append { span: join_spans(first, next)?, source: *source })
         }
         _ => None,
     }

@@ -14,7 +14,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A group of FAULT lines that share a row. Other events do not end the group, because they occur throughout a story.
 #[derive(Debug)]
-pub struct StoryFaults {
+pub struct FaultGroup {
     pub nodes: BTreeSet<NodeId>,
     pub last: Event,
     pub count: u64,
@@ -22,11 +22,11 @@ pub struct StoryFaults {
 
 /// The nodes whose timers are paused by a fault.
 #[derive(Default)]
-pub struct StoppedTimers(BTreeSet<NodeId>);
+pub struct PausedTimers(BTreeSet<NodeId>);
 
-impl StoppedTimers {
+impl PausedTimers {
     pub fn observe(&mut self, event: &Event) {
-        match (&event.fact, fault_of(event)) {
+        match (&event.fact, parse_fault(event)) {
             (_, Some(Fault::Timer { runs: false })) => _ = self.0.insert(event.node),
             (EventKind::Start { .. }, _) | (_, Some(Fault::Timer { .. } | Fault::Heal)) => {
                 _ = self.0.remove(&event.node)
@@ -36,19 +36,19 @@ impl StoppedTimers {
     }
 }
 
-impl StoryFaults {
+impl FaultGroup {
     /// Starts a group if the event looks like the start of a story: a fault that holds or releases messages, on a node
     /// whose timers are paused. Returns `None` for any other event, such as a single fault injected by the user.
-    pub fn start(event: &Event, stopped: &StoppedTimers) -> Option<StoryFaults> {
-        let is_start = matches!(fault_of(event)?, Fault::Held { .. }) && stopped.0.contains(&event.node);
-        is_start.then(|| StoryFaults { nodes: BTreeSet::from([event.node]), last: event.clone(), count: 1 })
+    pub fn start(event: &Event, paused_timers: &PausedTimers) -> Option<FaultGroup> {
+        let is_start = matches!(parse_fault(event)?, Fault::Held { .. }) && paused_timers.0.contains(&event.node);
+        is_start.then(|| FaultGroup { nodes: BTreeSet::from([event.node]), last: event.clone(), count: 1 })
     }
 
     /// Adds the event to the group, and returns true, if it is a kind of fault that stories use. Besides holding
     /// messages and pausing timers, a story cuts links with `loss`, and ends with `heal`.
     pub fn try_add(&mut self, event: &Event) -> bool {
         let is_story_fault = matches!(
-            fault_of(event),
+            parse_fault(event),
             Some(Fault::Held { .. } | Fault::Timer { .. } | Fault::Loss { .. } | Fault::Heal)
         );
         if is_story_fault {
@@ -64,7 +64,7 @@ impl StoryFaults {
 }
 
 /// Parses the fault from a FAULT event, whose text has the form `hold 2 3: description`.
-pub fn fault_of(event: &Event) -> Option<Fault> {
+pub fn parse_fault(event: &Event) -> Option<Fault> {
     let EventKind::Fault { text } = &event.fact else { return None };
     Fault::from_log_text(text)
 }
