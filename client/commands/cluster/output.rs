@@ -1,5 +1,5 @@
-//! Writes the output of `client cluster`. A pipe or file receives the full log lines. A terminal shows the short rows
-//! of `client watch`, and the full lines are saved to a log file that outlives the program.
+//! Writes the output of `client cluster`. A pipe or file receives the full log lines. A terminal shows the condensed
+//! format of `client watch` instead. In that case, the full lines are saved to a log file, which is kept after exit.
 
 use std::env;
 use std::fs::File;
@@ -26,11 +26,11 @@ enum Destination {
     Stdout {
         colors: bool,
     },
-    /// `file` is `None` after a failed write.
     Terminal {
         rows: Box<LiveRows>,
         throttle: Throttle,
         path: PathBuf,
+        /// The log file at `path`. Becomes `None` after a failed write.
         file: Option<File>,
     },
 }
@@ -82,7 +82,7 @@ impl ClusterOutput {
         }
     }
 
-    /// Adds a message from the client itself. It may have several lines.
+    /// Adds a message from the client, as opposed to a node's log line. The message may span several lines.
     pub fn push_message(&mut self, message: &str) {
         for line in message.lines() {
             self.buffer.push_str(&format!("client  | {line}\n"));
@@ -113,8 +113,8 @@ impl ClusterOutput {
     }
 }
 
-/// Returns a path in the temporary directory, with six random hexadecimal digits in its name. The file is not deleted
-/// on exit, so that `client verify` can read it.
+/// Returns a path for the log file in the temporary directory. The name contains six random hexadecimal digits. The
+/// file is not deleted on exit, so that `client verify` can read it.
 fn random_log_path() -> PathBuf {
     let directory = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
     directory.join(format!("raft-lab-{:06x}.log", Random::from_os().next_u64() >> 40))

@@ -1,4 +1,5 @@
-//! Renders the table as text: a time column, followed by one column per node.
+//! Renders the table as text: a time column, followed by one column per node. As in a sequence diagram, a vertical
+//! *lifeline* runs down a node's column while the node is running.
 
 use raft_lab::event::paint;
 use raft_lab::text::{TimeOfDay, format_duration};
@@ -39,7 +40,8 @@ pub fn print_table(
             if row_number % HEADER_INTERVAL_ROWS == 1 {
                 renderer.push_header(table);
             }
-            // The nodes' clocks differ slightly, so a row may have an earlier time than the previous row.
+            // Clamp the time so that it never goes backwards. The nodes' clocks differ slightly, so a row may have an
+            // earlier timestamp than the previous row.
             let at = row.line.event.at.max(previous_time.unwrap_or_default());
             if let Some(previous_time) = previous_time.replace(at) {
                 if time::day_index(previous_time) != time::day_index(at) {
@@ -111,6 +113,7 @@ impl Renderer {
         self.end_line();
     }
 
+    /// Adds a cell without text. It contains only the lifeline, or nothing if the node is stopped.
     fn push_empty_cell(&mut self, role: Option<Role>) {
         match role {
             Some(role) => self.text.push_str(&self.paint(paint::of_role(role), &lifeline(role).to_string())),
@@ -123,7 +126,7 @@ impl Renderer {
         let event = &row.line.event;
         let missing_lines_note = if row.line.after_hole { "(lines are missing before this one) " } else { "" };
         let message = format!("{missing_lines_note}{}", event.short_text());
-        // The lifeline and the spaces around the text take three characters.
+        // Reserve three characters of the column: one for the lifeline, and a space on each side of the text.
         let wrapped = wrap(&message, self.column_width - 3);
         let style = paint::of_fact(&event.fact).unwrap_or_default();
         let role_color = paint::of_role(event.role);
@@ -146,8 +149,7 @@ impl Renderer {
     }
 }
 
-/// Returns the character for the *lifeline*, the vertical line in the column of a running node. It differs by role, so
-/// that roles are visible without colours.
+/// Returns the character that draws the lifeline. Each role has its own, so that roles are visible without colours.
 fn lifeline(role: Role) -> char {
     match role {
         Role::Follower => '│',

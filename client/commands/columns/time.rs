@@ -35,15 +35,17 @@ fn parse_time_of_day(text: &str) -> Option<Duration> {
     let (whole_seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
     let two_digits = |part: &str| if part.len() == 1 { format!("0{part}") } else { part.to_string() };
     let mut parts: Vec<String> = whole_seconds.split(':').map(two_digits).collect();
+    // Add the seconds to `12:00`, but not to `12:00.5`, which must be rejected.
     if parts.len() == 2 && whole_seconds == text {
         parts.push("00".to_string());
     }
     let normalized = format!("{}.{fraction:0<3}", parts.join(":"));
+    // Accept the time only if formatting it reproduces the normalised input.
     TimeOfDay::read(&normalized).filter(|time| time.to_string() == normalized).map(|time| time.0)
 }
 
-/// Formats a time in the syntax of `--from`, for a log that begins at `log_start`. Times after the first day get a day
-/// number.
+/// Formats the timestamp `at` in the syntax of `--from`. If `at` is on a later day than `log_start`, the result
+/// includes the day number, like `2/12:00:00.000`.
 pub fn format_with_day(at: Duration, log_start: Duration) -> String {
     match day_index(at).saturating_sub(day_index(log_start)) {
         0 => TimeOfDay(at).to_string(),
@@ -51,13 +53,15 @@ pub fn format_with_day(at: Duration, log_start: Duration) -> String {
     }
 }
 
-/// Returns the day that contains this time, counted from 0.
+/// Returns the day that contains the timestamp `at`, counted from 0.
 pub fn day_index(at: Duration) -> u64 {
     at.as_secs() / DAY.as_secs()
 }
 
-/// Converts a bound to a timestamp in a log that runs from `log_start` to `log_end`. A bound without a day resolves to its
-/// first occurrence between `not_before` and `log_end`, or failing that, to the occurrence nearest to the log.
+/// Converts a [`TimeBound`] to a timestamp. `log_start` and `log_end` are the log's first and last timestamps.
+///
+/// A bound without a day number, like `12:00`, matches one timestamp per day. Returns the first match between
+/// `not_before` and `log_end`. If there is no match in that range, returns the match that is closest to the log.
 pub fn resolve(
     TimeBound { day: day_number, time_of_day }: TimeBound,
     not_before: Duration,

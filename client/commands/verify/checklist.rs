@@ -1,5 +1,6 @@
-//! Evaluates the lab's checklist, which lists the situations that a student must demonstrate, such as a split vote. For
-//! each item, this module finds the log lines that show it. Lines are identified by their position in `Logs::lines`.
+//! Evaluates the checklist of the university assignment. The checklist lists the situations that a student must
+//! demonstrate, such as a split vote. For each item, this module finds the log lines that show it. Lines are identified
+//! by their position in `Logs::lines`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,7 +33,7 @@ struct ProcessSpan {
 }
 
 impl ProcessSpan {
-    /// Returns whether the process was the leader, or received a heartbeat, an entry or a snapshot from a leader.
+    /// Returns true if the process became the leader, or received a heartbeat, an entry or a snapshot from a leader.
     fn has_rejoined(&self, lines: &[LogLine]) -> bool {
         let mut own_lines = lines[self.first..=self.last].iter().filter(|line| line.event.node == self.node);
         own_lines.any(|line| match line.event.fact {
@@ -42,7 +43,8 @@ impl ProcessSpan {
     }
 }
 
-/// Returns the name and result of each item. The first four items are the lab's four runs, as named in README.md.
+/// Returns the name and result of each item. The first four items are the scenarios that the assignment requires.
+/// README.md lists them under the same names.
 pub fn evaluate(logs: &Logs) -> [(&'static str, Observation); 6] {
     let lines = &logs.lines;
     let processes = process_spans(lines);
@@ -84,7 +86,7 @@ fn is_election_win(line: &LogLine) -> bool {
     line.event.role == Role::Leader && matches!(line.event.fact, EventKind::State { .. })
 }
 
-/// Looks for an election, followed by a client's entry that is appended and committed.
+/// Looks for an election, followed by the append and commit of a client's entry.
 fn find_typical_run(lines: &[LogLine]) -> Observation {
     let Some(election_line) = lines.iter().position(is_election_win) else {
         return not_seen("no line shows a leader's election");
@@ -99,8 +101,8 @@ fn find_typical_run(lines: &[LogLine]) -> Observation {
     Observation::Seen { description, lines: vec![election_line, commit] }
 }
 
-/// Looks for a leader that stops, followed by an election in a later term. The winner must have kept running in
-/// between, so a restart of the whole cluster does not count.
+/// Looks for a leader that stops, followed by an election in a later term. The new leader must have been running from
+/// the old leader's stop until the election. This excludes a restart of the whole cluster.
 fn find_dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
     let elections: Vec<usize> = (0..lines.len()).filter(|i| is_election_win(&lines[*i])).collect();
     let next_election = |process: &ProcessSpan| {
@@ -109,8 +111,8 @@ fn find_dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation
         later.iter().copied().find(|i| lines[*i].event.term > term)
     };
     let ended_as_leader = |process: &&ProcessSpan| lines[process.last].event.role == Role::Leader;
-    // A leader's output may end merely because the recording ends. The leader therefore counts as stopped only if it
-    // restarts, or if another election follows.
+    // Count a leader as stopped only if it restarts, or if another election follows. Otherwise its output may have
+    // ended merely because the recording ended.
     let stopped_leaders: Vec<(&ProcessSpan, Option<usize>)> = processes
         .iter()
         .filter(ended_as_leader)
@@ -213,8 +215,9 @@ fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
         let stopped_early = (!has_rejoined || caught_up_at.is_none()) && was_stopped_early(lines, process);
         Restart { node: process.node, first: process.first, target_index, caught_up_at, has_rejoined, stopped_early }
     };
-    // `client scenario --live` simulates a stopped node by restarting it in isolation, and later crashes it again for
-    // the real restart. The isolated process does not count as a restart.
+    // Ignore a process that never reached a leader and then ended with an injected crash. `client scenario --live`
+    // imitates a stopped node by restarting the node and isolating it from its peers. To end the imitation, the command
+    // crashes the node again. Only the start after that crash counts as a restart.
     let is_isolated = |process: &ProcessSpan| {
         let has_crashed = process.next.is_some() && matches!(lines[process.last].event.fact, EventKind::Fault { .. });
         has_crashed && !process.has_rejoined(lines)
@@ -222,9 +225,10 @@ fn find_restarts(lines: &[LogLine], processes: &[ProcessSpan]) -> Vec<Restart> {
     processes.iter().filter(|process| process.is_restart && !is_isolated(process)).map(to_restart).collect()
 }
 
-/// Returns whether the process was stopped too early to catch up, that is, less than one election timeout after it
-/// could first have reached a leader. A process also counts as stopped if its last line is more than an election
-/// timeout before the end of the log output.
+/// Returns whether the process was stopped before it had time to catch up. All of the following must hold:
+/// - The process has ended. Either the node restarted later, or it logged nothing for the last election timeout.
+/// - A leader was available to the process for less than one election timeout.
+/// - The process did not end with an error of its own.
 fn was_stopped_early(lines: &[LogLine], process: &ProcessSpan) -> bool {
     let (first, last) = (&lines[process.first].event, &lines[process.last].event);
     let EventKind::Start { settings: StartSettings::Known { election_timeout: (_, max_timeout), .. }, .. } =
@@ -241,7 +245,8 @@ fn was_stopped_early(lines: &[LogLine], process: &ProcessSpan) -> bool {
     was_stopped && time_with_leader < *max_timeout && !matches!(last.fact, EventKind::Error { .. })
 }
 
-/// Returns a message for each restarted node whose last process never rejoined the cluster, although it had time to.
+/// Returns a message for each node that did not rejoin the cluster after its last restart. Nodes that were stopped
+/// again too early to rejoin are excluded.
 pub fn describe_failed_rejoins(logs: &Logs) -> Vec<String> {
     let restarts = find_restarts(&logs.lines, &process_spans(&logs.lines));
     let last_restarts: BTreeMap<NodeId, Restart> =

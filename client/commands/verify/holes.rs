@@ -1,4 +1,4 @@
-//! Describes holes in the log output: lines that are missing or may have been altered.
+//! Describes *holes* in the log output. A hole is a place where lines are missing or may have been altered.
 
 use raft_lab::verify::logs::{Hole, Logs};
 
@@ -11,7 +11,7 @@ pub fn nodes_without_output(logs: &Logs) -> Option<String> {
     Some(nodes.join(", ")).filter(|nodes| !nodes.is_empty())
 }
 
-/// Describes the first [`MAX_LISTED_HOLES`] holes, followed by the number of remaining holes.
+/// Describes the first [`MAX_LISTED_HOLES`] holes. If there are more, a final item states how many were omitted.
 pub fn summarize(logs: &Logs) -> Vec<String> {
     let mut holes: Vec<String> = logs.holes.iter().filter_map(|hole| describe(logs, hole)).collect();
     let omitted = holes.len().saturating_sub(MAX_LISTED_HOLES);
@@ -22,7 +22,8 @@ pub fn summarize(logs: &Logs) -> Vec<String> {
     holes
 }
 
-/// Describes a hole and its location. Returns `None` for a truncated last line, because no complete line is missing.
+/// Describes a hole and its location. Returns `None` if the hole is only a truncated last line. That case is not
+/// reported, because no complete line is missing.
 pub fn describe(logs: &Logs, hole: &Hole) -> Option<String> {
     let location = logs.format_place(hole.place());
     Some(match hole {

@@ -12,7 +12,8 @@ use raft_lab::verify::property::Property;
 use super::checklist::Observation;
 use super::holes;
 
-/// The maximum number of log lines quoted per checklist item: one per node of the largest Compose cluster.
+/// The maximum number of log lines quoted per checklist item. The largest cluster in the Compose file has five nodes,
+/// so this allows one line per node.
 const MAX_QUOTED_LINES: usize = 5;
 
 struct Report {

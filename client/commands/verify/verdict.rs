@@ -7,7 +7,8 @@ use raft_lab::verify::property::Property;
 
 use super::{checklist, holes};
 
-/// The properties that complete log output must exercise, each with the message to print if no line does.
+/// The properties that the log output must contain evidence for. If no line is relevant to one of these properties, the
+/// verdict is INCOMPLETE, and the accompanying message gives the reason.
 const REQUIRED_PROPERTIES: [(Property, &str); 3] = [
     (Property::ElectionSafety, "no line shows a leader's election"),
     (Property::StateMachineSafety, "there is no COMMIT line"),
@@ -56,13 +57,15 @@ pub fn verdict(logs: &Logs, results: &Verdicts) -> (String, u8) {
     (format!("INCOMPLETE: no violation found, but {}{more}", listed.join("; ")), 3)
 }
 
-/// Returns a warning to append to the verdict if any line lacks a valid mark (its trailing line number and checksum).
+/// Returns a warning to append to the verdict if any line lacks a valid mark, and an empty string otherwise. A mark is
+/// the line number and checksum at the end of a log line.
 pub fn unverified_lines_warning(logs: &Logs) -> &'static str {
     let all_have_valid_marks = logs.lines.iter().all(|line| line.is_sure);
     if all_have_valid_marks { "" } else { "; lines without a valid mark may be incomplete or edited" }
 }
 
-/// Returns the last line of the report if the input contains several clusters. `exit_codes` has one exit code per cluster.
+/// Returns the last line of the report for input that contains several clusters. `exit_codes` has one element per
+/// cluster.
 pub fn multi_cluster_verdict(file_names: &[String], exit_codes: &[u8]) -> String {
     let count = |exit_code: u8| exit_codes.iter().filter(|code| **code == exit_code).count();
     let (pass, fail) = (count(0), count(1));
@@ -80,7 +83,7 @@ fn reasons_for_incomplete(logs: &Logs, results: &Verdicts) -> Vec<String> {
     let mut reasons = Vec::new();
     reasons.extend(holes::nodes_without_output(logs).map(|nodes| format!("there is no log output from {nodes}")));
     for (property, reason) in REQUIRED_PROPERTIES {
-        // A single-node cluster sends no heartbeats.
+        // Do not require heartbeats from a single-node cluster, which sends none.
         let is_required = property != Property::Heartbeats || logs.size() != Some(1);
         if is_required && results.verdicts.get(&property) == Some(&Verdict::NotSeen) {
             reasons.push(reason.to_owned());

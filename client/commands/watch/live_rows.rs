@@ -1,7 +1,7 @@
-//! Draws rows on a terminal. A *group* is a row that counts repeated events, such as heartbeats. Groups that can still
-//! grow stay at the bottom and are redrawn in place.
+//! Draws the rows of `client watch` on a terminal. A *group* is a row that counts repeated events, such as heartbeats.
+//! A group is *open* while its count can still grow. Open groups stay at the bottom and are redrawn in place.
 //!
-//! None of the escape sequences changes a terminal mode, so the terminal stays usable even if the program is killed.
+//! This module never changes a terminal mode, so there is nothing to restore if the program is killed.
 
 use raft_lab::event::{Event, EventKind, Source, paint};
 use raft_lab::text::{TimeOfDay, format_duration};
@@ -25,8 +25,9 @@ pub struct LiveRows {
     colors: bool,
     /// A row that stays below all others.
     footer: Option<String>,
-    /// The widths of the rows that the next `render` will redraw. The cursor stays on the line below them, so that
-    /// typed input, messages on standard error and the shell prompt after Ctrl-C get their own line.
+    /// The widths of the bottom rows, which the next `render` will redraw. Between renders, the cursor rests on the
+    /// line below these rows. Typed input, messages on standard error and the shell prompt therefore start on an empty
+    /// line.
     redrawable_widths: Vec<usize>,
 }
 
@@ -40,22 +41,24 @@ impl LiveRows {
         self.row_builder.push(line);
     }
 
-    /// Processes a log line without showing it. A later row may need the strings of its entries.
+    /// Processes a log line without showing it. This records the text of any appended entries, which a later TRUNCATE
+    /// row may need to show.
     pub fn skip(&mut self, line: &WatchedLine) {
         self.row_builder.skip(line);
     }
 
-    /// Adds a message from the client itself.
+    /// Adds a message from the client, as opposed to a node's log line.
     pub fn push_message(&mut self, message: &str) {
         self.row_builder.push_text_row(WatchRow::Message(message.to_string()));
     }
 
-    /// Turns the open groups into final rows. Call this before printing a message to standard error.
+    /// Turns the open groups into finished rows, which are never redrawn. Call this before printing to standard error.
     pub fn finish_groups(&mut self) {
         self.row_builder.finish_groups();
     }
 
-    /// Call this after the user has typed a line. The cursor has moved, so the rows above are no longer redrawn.
+    /// Call this after the user has typed a line. The echo has moved the cursor down, so the open groups can no longer
+    /// be redrawn in place. They stay on the screen as they are, and counting starts afresh.
     pub fn handle_typed_line(&mut self) {
         if !std::mem::take(&mut self.redrawable_widths).is_empty() {
             self.row_builder.discard_groups();
@@ -68,11 +71,13 @@ impl LiveRows {
         self.row_builder.take_finished().iter().for_each(|row| self.write_row(&mut finished, row, screen.width));
         let (widths, redrawable): (Vec<usize>, Vec<String>) = self.redrawable_rows(screen).into_iter().unzip();
         let old_widths = std::mem::replace(&mut self.redrawable_widths, widths);
-        // If the terminal has become narrower, the old rows may have wrapped, so they cannot be overwritten.
+        // Append the new rows if there are no old rows to overwrite, or if overwriting is unsafe. It is unsafe after
+        // the terminal has become narrower, because the old rows may have wrapped.
         if old_widths.is_empty() || !screen.is_rewritable || old_widths.iter().any(|columns| *columns > screen.width) {
             finished + &redrawable.concat()
         } else if finished.is_empty() && old_widths.len() == redrawable.len() {
-            // Save the cursor, move up, overwrite each row, and restore the cursor, because the user may be typing.
+            // Only the bottom rows have changed, so overwrite them in place. Save and restore the cursor position,
+            // because the user may be in the middle of typing.
             format!("\x1b7\x1b[{}A\r\x1b[K{}\x1b8", old_widths.len(), redrawable.join("\x1b[K"))
         } else {
             // Move up, erase to the end of the screen, and print the new rows.
@@ -90,7 +95,7 @@ impl LiveRows {
             WatchRow::Heartbeats(heartbeats) => (&heartbeats.event, heartbeats_text(heartbeats)),
             WatchRow::Faults(faults) => (&faults.last, faults_text(faults)),
             WatchRow::Text(text) => return out.push_str(&format!("{text}\n")),
-            // Let the terminal wrap a message, so that a path or a command in it can be copied.
+            // Do not wrap a message, because it may contain a path or command that the user wants to copy.
             WatchRow::Message(text) => return out.push_str(&format!("-- {text}\n")),
         };
         // Indent continuation lines past the time column.
@@ -128,10 +133,11 @@ impl LiveRows {
 fn event_text(nodes: &[NodeId], event: &Event) -> String {
     let row_text = format!("{} {}", join_nodes(nodes), event.short_text());
     match event.fact {
-        // A follower gets all its entries from the leader, so the row omits the source.
+        // Remove "from leader …" to shorten the row. A follower gets all its entries from the leader anyway.
         EventKind::Append { source: Source::Leader(leader), .. } => {
             row_text.strip_suffix(&format!(" from leader {leader}")).unwrap_or(&row_text).to_string()
         }
+        // Remove the prefix "t1 -> t2: ", because the row already shows the new term.
         EventKind::Term { from, .. } => row_text.replacen(&format!("t{from} -> t{}: ", event.term), "", 1),
         _ => row_text,
     }

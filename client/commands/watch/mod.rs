@@ -1,7 +1,7 @@
 //! `client watch`: merges the live events of all nodes into one ordered stream.
 //!
-//! On a terminal, `rows` condenses the events (using `story_faults` and `uncommitted`), and `live_rows` draws the
-//! result, starting at the election that `election` finds. `restarts` implements `--restarted`.
+//! On a terminal, the output is condensed. The `election` module finds the line to start at, `rows` turns the events
+//! into short rows, and `live_rows` draws them. The `restarts` module implements `--restarted`.
 
 mod election;
 mod live_rows;
@@ -54,14 +54,15 @@ Options:
     action: Action::WithCluster(run),
 };
 
-/// The maximum number of lines waiting to be printed. When the queue is full, further lines stay in the socket buffers,
-/// and a node eventually disconnects a client that is too slow.
+/// The maximum number of lines waiting to be printed. When the queue is full, the client stops reading from its
+/// sockets. If that lasts too long, the node closes the connection.
 const QUEUE_CAPACITY: usize = 10_000;
-/// The maximum number of times that [`receive_until_quiet`] waits for more lines.
+/// The maximum number of times that [`receive_until_quiet`] sleeps and checks for more lines.
 const MAX_QUIET_CHECKS: usize = 5;
-/// How long to wait at startup for the buffered lines of a slow or stopped node. Applies only on a terminal.
+/// How long to wait at startup for every node's backlog, when printing to a terminal. The backlog consists of the lines
+/// that the node logged before the client connected.
 const BACKLOG_TIMEOUT: Duration = Duration::from_millis(1500);
-/// A pipe counts as slow once printing consecutive full batches has taken this long in total.
+/// Output to a pipe is throttled once the client has spent this much time printing while it lags behind the nodes.
 const SLOW_PIPE_THRESHOLD: Duration = Duration::from_secs(3);
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
@@ -97,7 +98,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
                 other => other_items.push(other),
             }
         }
-        // On a terminal, a START row makes the "is back" notice redundant.
+        // Omit the notice "node_N is back" if the terminal will show that node's START row, which makes it redundant.
         let has_start_row = |node| rows.is_some() && lines.iter().any(|line| is_start_line_of(line, node));
         let notices: String = other_items
             .into_iter()
@@ -119,7 +120,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         match &mut rows {
             Some(rows) => {
                 lines.iter().for_each(|line| rows.push(line));
-                // Print the last rows of a disconnected node before the notice.
+                // Finish the open groups, such as heartbeat counts, so that they appear above the notices.
                 if !notices.is_empty() {
                     rows.finish_groups();
                 }
@@ -134,8 +135,8 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Receives the nodes' buffered lines. Returns those since the start of the last election, followed by any other items
-/// that have arrived meanwhile.
+/// Receives the nodes' backlogs, and returns the backlog lines from the start of the last election onwards. Any other
+/// items that arrive in the meantime are appended to the result.
 fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows: &mut LiveRows) -> Vec<FeedItem> {
     let deadline = Instant::now() + BACKLOG_TIMEOUT;
     let (mut backlog, mut items, mut responded) = (Vec::new(), Vec::new(), BTreeSet::new());
@@ -159,9 +160,11 @@ fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows:
     shown.into_iter().filter_map(|line| Some(FeedItem::Line(line.event()?.node, line))).chain(items).collect()
 }
 
-/// Receives items until no more arrive for a moment. This delays the output while a node is disconnected. When that
-/// node restarts, its peers log the new connection before this client has reconnected, but its START line must come
-/// first.
+/// Receives items until none have arrived for twice [`feed::RECONNECT_DELAY`].
+///
+/// The caller uses this to delay the output while a node is disconnected. When the node restarts, its peers log their
+/// new connections to it before this client has reconnected. The delay lets the node's START line arrive in time to be
+/// printed before the peers' lines.
 fn receive_until_quiet(receiver: &Receiver<FeedItem>) -> Vec<FeedItem> {
     let mut items = Vec::new();
     for _ in 0..MAX_QUIET_CHECKS {

@@ -1,10 +1,11 @@
 //! `client watch --restarted`: streams the log output that `docker compose up` does not show.
 //!
 //! Since version 2.39, Compose stops showing a container's output once the container has been stopped and restarted
-//! manually. The `lab` service keeps running, so it forwards the lines of those nodes.
+//! manually. To work around this, a helper container that keeps running uses this command to print the log lines of
+//! restarted nodes.
 //!
-//! Until a node is restarted, this module only keeps an idle connection to it. When that connection fails, it checks
-//! whether the node runs in a new process.
+//! Until a node is restarted, this module only keeps an idle connection to it. When that connection fails, the module
+//! reconnects and checks whether the node now runs in a new process.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::SyncSender;
@@ -23,7 +24,7 @@ use crate::net::feed::{self, FeedItem, IDLE_TIMEOUT, RECONNECT_DELAY, WatchedLin
 use crate::net::thread::start_thread;
 use crate::terminal::output::{Failure, print_line};
 
-/// A node that has restarted itself logs that within this many lines of its start.
+/// How many of a node's oldest buffered lines to search for the notice that the node has restarted itself.
 const STARTUP_LINES: u64 = 100;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -31,17 +32,19 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 struct Process {
     node: NodeId,
     run_id: RunId,
-    /// Whether `fault crash --for` started it. The container kept running in that case, so Compose still shows it.
+    /// Whether the node restarted itself after an injected crash (`fault crash --for`). Its container keeps running in
+    /// that case, so Compose still shows its output, and this module must not repeat it.
     is_self_restart: bool,
 }
 
-/// Starts one thread per node, which sends the node's log lines to `sender` from its next restart on.
+/// Starts one thread per node. Each thread waits until its node is restarted, and then sends the node's log lines to
+/// `sender`.
 pub fn watch(cluster: &Cluster, sender: &SyncSender<FeedItem>) -> Result<(), Failure> {
     for (node, address) in cluster.members() {
         let (address, sender) = (address.to_string(), sender.clone());
         start_thread("watch", move || {
             let node = wait_for_restart(node, &address);
-            // If standard output is closed, the caller gets the same error when it prints the next line.
+            // Ignore a write error here. The main thread reports the same error when it prints the next line.
             let _ = print_line(format_args!("{node} was restarted. Its log output continues here."));
             feed::watch_node(node, &address, true, &sender);
         })?;
@@ -53,7 +56,8 @@ pub fn watch(cluster: &Cluster, sender: &SyncSender<FeedItem>) -> Result<(), Fai
 fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
     let mut run_ids = BTreeMap::new();
     loop {
-        // Docker may reassign the IP address, so accept a different node ID only if it is returned twice in a row.
+        // A different node may answer at this address, because Docker can reassign IP addresses. Accept a changed node
+        // ID only after two consecutive connections have returned it.
         if let Some((mut idle_connection, process)) = connect_and_identify(address)
             && std::mem::replace(&mut node, process.node) == node
         {
@@ -62,7 +66,8 @@ fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
             if is_new_process && !process.is_self_restart {
                 return node;
             }
-            // The request detects a connection that has failed without being closed.
+            // Wait until the connection fails. Send a status request after each idle period, because a connection can
+            // break without being closed.
             while matches!(idle_connection.receive_line(IDLE_TIMEOUT), Ok(None))
                 && query_node_id(&mut idle_connection).is_some()
             {}
@@ -71,11 +76,11 @@ fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
     }
 }
 
-/// Opens an idle connection, and identifies the node's process. The run ID is derived from the mark (the trailing line
-/// number and checksum) of its oldest buffered line.
+/// Connects to the node, and identifies its current process by a run ID. The run ID is derived from the checksum at the
+/// end of the node's oldest buffered log line. The returned connection is idle.
 fn connect_and_identify(address: &str) -> Option<(Connection, Process)> {
     let mut idle_connection = Connection::open(address, REQUEST_TIMEOUT).ok()?;
-    // A node answers only after it has logged its first lines.
+    // Request the status first. A node replies only after it has logged its startup lines, so they are available below.
     let node = query_node_id(&mut idle_connection)?;
     let mut log_connection = Connection::open(address, REQUEST_TIMEOUT).ok()?;
     let line_count = match log_connection.request(&Request::Watch { past: true, marks: true }, REQUEST_TIMEOUT).ok()? {

@@ -1,8 +1,8 @@
 //! Condenses events into short rows for a terminal. Output to a pipe bypasses this module (see `mod.rs`).
 //!
-//! A message between two nodes is shown once, for its sender. Identical events from several nodes share a row.
-//! Consecutive heartbeats are collapsed into a *group*, a row with a count. So are the faults injected by a story (a
-//! scripted scenario).
+//! When both the sender and the receiver log a message, only the sender's line is shown. Identical events from several
+//! nodes share a row. Consecutive heartbeats are collapsed into a *group*, which is a single row with a count. The
+//! faults that a scenario script injects are also collapsed into a group.
 
 use std::time::Duration;
 
@@ -14,28 +14,30 @@ use super::story_faults::{FaultGroup, PausedTimers};
 use super::uncommitted::UncommittedEntries;
 use crate::net::feed::WatchedLine;
 
-/// Identical events from two nodes share a row only if their timestamps are this close. The limit matters after a
-/// stall, when a single batch may cover several minutes.
+/// The maximum time between identical events from two nodes that share a row. After a stall, a single batch of lines
+/// may cover several minutes, and unrelated events would be merged without this limit.
 const MERGE_WINDOW: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub enum WatchRow {
     /// An event, and the nodes that have logged it.
     Event { nodes: Vec<NodeId>, event: Event },
-    /// A TRUNCATE event, with the strings of the removed entries.
+    /// A TRUNCATE event. `entries` adds the text of the removed entries, which the log line omits.
     Truncate { event: Event, entries: Span, reason: Reason },
     /// A group of heartbeats.
     Heartbeats(HeartbeatGroup),
-    /// A group of faults injected by a story.
+    /// A group of faults injected by a scenario script.
     Faults(FaultGroup),
     /// A line that cannot be parsed as an event.
     Text(String),
-    /// A message from the client itself.
+    /// A message from the client, as opposed to a node's log line.
     Message(String),
 }
 
-/// Consecutive heartbeats of one leader in one term. The leader and every follower log each heartbeat, so only one
-/// node's lines are counted. That node is the leader, or a follower until the leader's first line arrives.
+/// Consecutive heartbeats of one leader in one term.
+///
+/// The leader and every follower log each heartbeat, so only one node's lines are counted. If a follower's line arrives
+/// first, that follower's lines are counted. The count restarts with the leader's lines as soon as one arrives.
 #[derive(Debug)]
 pub struct HeartbeatGroup {
     leader: NodeId,
@@ -62,7 +64,8 @@ impl HeartbeatGroup {
     }
 }
 
-/// Collects the finished rows that have not been shown yet, and the open groups, whose counts can still grow.
+/// Builds rows from log lines. It holds the finished rows that have not been shown yet, and the open groups. A group is
+/// open while its count can still grow.
 #[derive(Default)]
 pub struct RowBuilder {
     rows: Vec<WatchRow>,
@@ -92,7 +95,7 @@ impl RowBuilder {
         }
     }
 
-    /// Updates the tracked state from a line, without adding a row.
+    /// Records the paused timers and uncommitted entries that a line reports, without adding a row for it.
     pub fn skip(&mut self, line: &WatchedLine) {
         line.event().into_iter().for_each(|event| self.observe(event));
     }
@@ -156,8 +159,8 @@ impl RowBuilder {
         }
     }
 
-    /// Inserts a TERM row directly after those of the other voters. Their VOTE events then follow all TERM rows, and
-    /// can be merged into one row.
+    /// Adds a TERM row directly after the other nodes' TERM rows for the same term. Each voter logs TERM and then VOTE.
+    /// Keeping the TERM rows together puts all VOTE events after them, where they can be merged into one row.
     fn push_term_change(&mut self, event: &Event) {
         let is_row_of_other_nodes =
             |row: &&WatchRow| matches!(row, WatchRow::Event { nodes, .. } if !nodes.contains(&event.node));
@@ -185,7 +188,8 @@ impl RowBuilder {
         }
         for row in self.rows.iter_mut().rev() {
             match row {
-                // Do not merge past an earlier row of the same node, because that would reorder its events.
+                // Stop searching at the node's own previous row. Merging into a row above it would reorder the node's
+                // events.
                 WatchRow::Event { nodes, event: other } if !nodes.contains(&event.node) => {
                     if can_share_row(other, event) {
                         nodes.push(event.node);
@@ -201,10 +205,10 @@ impl RowBuilder {
 }
 
 /// Returns whether the event needs no row, because other rows imply it:
-/// - A candidate always votes for itself, and other votes are shown for the voter.
-/// - A new term is visible in the node's next row. The event is kept only if it reports the node's remaining election
-///   timeout.
-/// - A new connection to a peer is implied by that peer's later rows.
+/// - A candidate always votes for itself. The replies that it receives are shown in the voters' rows.
+/// - A term change is visible in the node's next row. The exception is a TERM event that also reports the time left on
+///   the node's election timer, because no other row shows that.
+/// - A new connection to a peer is evident from the peer's later rows.
 fn is_implied_by_other_rows(fact: &EventKind) -> bool {
     match fact {
         EventKind::VotedForItself { .. } | EventKind::Received { .. } | EventKind::Refused { .. } => true,
@@ -216,7 +220,7 @@ fn is_implied_by_other_rows(fact: &EventKind) -> bool {
 
 fn can_share_row(first: &Event, other: &Event) -> bool {
     let key = |event: &Event| (event.term, event.role);
-    // A START row contains the name of its node, so it cannot be shared.
+    // The text of a START event names its node, so two nodes cannot share a START row.
     let is_mergeable = !matches!(other.fact, EventKind::Start { .. });
     is_mergeable && key(first) == key(other) && first.fact == other.fact && within_merge_window(first, other)
 }
@@ -225,8 +229,8 @@ fn within_merge_window(first: &Event, other: &Event) -> bool {
     first.at.abs_diff(other.at) < MERGE_WINDOW
 }
 
-/// Merges two COMMIT or two APPEND events for consecutive entries. Appends from a client are not merged, because each
-/// introduces a new string.
+/// Merges two COMMIT or two APPEND events if they cover consecutive entries. Appends from a client are not merged, so
+/// that the text of every new entry is shown once.
 fn merge_consecutive(first: &Event, next: &Event) -> Option<EventKind> {
     let join_spans = |first: &Span, next: &Span| {
         let (opening, closing) = (first.opening.clone(), next.closing.clone());

@@ -1,5 +1,6 @@
-//! Collapses the FAULT lines of a story (a scripted scenario) into one row with a count. A story such as `split-vote`
-//! injects many faults to deliver messages one at a time.
+//! Collapses the FAULT log lines of a story into one row with a count. A *story* is a script of commands that drives
+//! the cluster through a scenario. A story such as `split-vote` delivers messages one at a time, and each step is an
+//! injected fault that would otherwise get its own row.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,10 +10,11 @@ use raft_lab::event::{Event, EventKind};
 use raft_lab::types::NodeId;
 use raft_lab::wire::fault::Fault;
 
-/// A group ends after this long without a fault. The story has then finished, or is waiting for the user.
+/// A group ends when no fault arrives within this timeout. The story has then finished, or is waiting for the user.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A group of FAULT lines that share a row. Other events do not end the group, because they occur throughout a story.
+/// A group of FAULT lines that share a row. Other kinds of events do not end the group, because they are interleaved
+/// with the faults throughout a story.
 #[derive(Debug)]
 pub struct FaultGroup {
     pub nodes: BTreeSet<NodeId>,
@@ -37,15 +39,16 @@ impl PausedTimers {
 }
 
 impl FaultGroup {
-    /// Starts a group if the event looks like the start of a story: a fault that holds or releases messages, on a node
-    /// whose timers are paused. Returns `None` for any other event, such as a single fault injected by the user.
+    /// Starts a group if the event looks like the start of a story. A story first pauses a node's timers, and then
+    /// holds back its messages. The event must therefore be a [`Fault::Held`] on a node in `paused_timers`. Returns
+    /// `None` for any other event, such as a single fault injected by the user.
     pub fn start(event: &Event, paused_timers: &PausedTimers) -> Option<FaultGroup> {
         let is_start = matches!(parse_fault(event)?, Fault::Held { .. }) && paused_timers.0.contains(&event.node);
         is_start.then(|| FaultGroup { nodes: BTreeSet::from([event.node]), last: event.clone(), count: 1 })
     }
 
-    /// Adds the event to the group, and returns true, if it is a kind of fault that stories use. Besides holding
-    /// messages and pausing timers, a story cuts links with `loss`, and ends with `heal`.
+    /// Adds the event to the group if it is one of the faults that stories use. Returns whether it was added. Stories
+    /// hold back messages, pause timers, cut links with [`Fault::Loss`], and clear all faults with [`Fault::Heal`].
     pub fn try_add(&mut self, event: &Event) -> bool {
         let is_story_fault = matches!(
             parse_fault(event),
@@ -63,7 +66,7 @@ impl FaultGroup {
     }
 }
 
-/// Parses the fault from a FAULT event, whose text has the form `hold 2 3: description`.
+/// Parses the fault from the text of a FAULT event, such as `hold 2 3: <description>`. Returns `None` for other events.
 pub fn parse_fault(event: &Event) -> Option<Fault> {
     let EventKind::Fault { text } = &event.fact else { return None };
     Fault::from_log_text(text)
