@@ -16,28 +16,28 @@ use crate::terminal::container;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print};
 
-/// `story` holds the arguments after the file name. With `-`, plays a story from standard input and prints the result.
+/// `story_args` holds the arguments after the file name. With `-`, plays a story from standard input and prints the result.
 /// Otherwise, serves the web page.
-pub fn play(file: &str, story: &[&str], arguments: &Arguments) -> Result<(), Failure> {
+pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
     let path = path::absolute(file).and_then(|path| File::open(&path).map(|_| path)).map_err(usage_error)?;
     if arguments.has("--csv") {
         return Err(Failure::Usage("--csv cannot be used with a Python file".to_string()));
     }
-    if arguments.has("--json") && story != ["-"] {
+    if arguments.has("--json") && story_args != ["-"] {
         return Err(Failure::Usage(
             "with a Python file, --json needs a story from standard input: play FILE.py --json -".to_string(),
         ));
     }
     let python = Python::require("play FILE.py")?;
     let new_player = || StudentPlayer::new(&python, path);
-    let fragment = match story {
+    let fragment = match story_args {
         ["-"] => {
             let (story, mut player) = (stories::load_story(io::stdin().lock(), "standard input")?, new_player()?);
             return if arguments.has("--json") {
                 print(&player.play(&story).to_string())
             } else {
-                print_run(player, &story)
+                play_and_print(player, &story)
             };
         }
         [] => "start".to_string(),
@@ -82,7 +82,7 @@ fn story_fragment(story: &str) -> Result<String, Failure> {
     Ok(link::encode_fragment(&stories::load_story(file?, story)?))
 }
 
-fn print_run(mut player: StudentPlayer, story: &str) -> Result<(), Failure> {
+fn play_and_print(mut player: StudentPlayer, story: &str) -> Result<(), Failure> {
     if story.trim().is_empty() {
         return Err(Failure::Failed("the story is empty; it must start with `lab 3`".to_string()));
     }

@@ -100,56 +100,56 @@ fn parse_lines(text: &str) -> Vec<WatchedLine> {
 }
 
 impl LiveRows {
-    fn render_lines(&mut self, lines: &[WatchedLine], width: usize) -> String {
+    fn push_and_render(&mut self, lines: &[WatchedLine], width: usize) -> String {
         lines.iter().for_each(|line| self.push(line));
         self.render(Screen { width, is_rewritable: true })
     }
 }
 
-/// Applies `output`, including its escape sequences, to `screen`, which holds the rows of a simulated terminal.
-fn emulate_terminal(screen: &mut Vec<String>, output: &str) {
-    let mut rows = output.trim_start_matches("\x1b7").trim_end_matches("\x1b8");
-    if let Some((rows_up, rest)) = rows.strip_prefix("\x1b[").and_then(|code| code.split_once("A\r")) {
+/// Applies `output`, including its escape sequences, to `terminal_rows`, which holds the rows of a simulated terminal.
+fn apply_output(terminal_rows: &mut Vec<String>, output: &str) {
+    let mut text = output.trim_start_matches("\x1b7").trim_end_matches("\x1b8");
+    if let Some((rows_up, rest)) = text.strip_prefix("\x1b[").and_then(|code| code.split_once("A\r")) {
         let rows_up: usize = rows_up.parse().unwrap();
         assert!(
             rest.starts_with("\x1b[J") || rest.matches("\x1b[K").count() == rows_up,
             "old rows are not erased: {output:?}"
         );
-        screen.truncate(screen.len() - rows_up);
-        rows = rest.trim_start_matches("\x1b[J");
+        terminal_rows.truncate(terminal_rows.len() - rows_up);
+        text = rest.trim_start_matches("\x1b[J");
     }
-    let rows = rows.replace("\x1b[K", "");
-    assert!(!rows.contains('\x1b'), "unexpected escape sequence: {output:?}");
-    assert!(rows.is_empty() || rows.ends_with('\n'), "output must end with a newline: {output:?}");
-    screen.extend(rows.lines().map(str::to_string));
+    let text = text.replace("\x1b[K", "");
+    assert!(!text.contains('\x1b'), "unexpected escape sequence: {output:?}");
+    assert!(text.is_empty() || text.ends_with('\n'), "output must end with a newline: {output:?}");
+    terminal_rows.extend(text.lines().map(str::to_string));
 }
 
 #[test]
 fn leader_crash_and_restart_fit_on_one_screen() {
-    let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
-    emulate_terminal(&mut screen, &live_rows.render_lines(&parse_lines(SAMPLE_LOG), 80));
-    assert_eq!(screen.join("\n") + "\n", EXPECTED_ROWS);
-    assert!(screen.iter().all(|row| display_width(row) <= 80));
-    let rows_since_election = screen.iter().skip_while(|row| !row.contains("no heartbeat")).count();
+    let (mut live_rows, mut terminal_rows) = (LiveRows::new(false, None), Vec::new());
+    apply_output(&mut terminal_rows, &live_rows.push_and_render(&parse_lines(SAMPLE_LOG), 80));
+    assert_eq!(terminal_rows.join("\n") + "\n", EXPECTED_ROWS);
+    assert!(terminal_rows.iter().all(|row| display_width(row) <= 80));
+    let rows_since_election = terminal_rows.iter().skip_while(|row| !row.contains("no heartbeat")).count();
     assert!(rows_since_election < 24, "{rows_since_election} rows and the cursor do not fit on a 24-row screen");
 }
 
 #[test]
 fn heartbeats_share_one_row_when_lines_arrive_one_by_one() {
-    let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
+    let (mut live_rows, mut terminal_rows) = (LiveRows::new(false, None), Vec::new());
     for line in parse_lines(SAMPLE_LOG) {
-        emulate_terminal(&mut screen, &live_rows.render_lines(&[line], 80));
-        let heartbeats = screen.iter().rev().take_while(|row| row.contains("HEARTBEAT")).count();
-        assert!(heartbeats <= 1, "{screen:#?}");
+        apply_output(&mut terminal_rows, &live_rows.push_and_render(&[line], 80));
+        let trailing_heartbeats = terminal_rows.iter().rev().take_while(|row| row.contains("HEARTBEAT")).count();
+        assert!(trailing_heartbeats <= 1, "{terminal_rows:#?}");
     }
     let heartbeat_rows =
         |rows: &[String]| rows.iter().filter(|row| row.contains("HEARTBEAT")).cloned().collect::<Vec<_>>();
     let expected_rows: Vec<String> = EXPECTED_ROWS.lines().map(str::to_string).collect();
-    assert_eq!(heartbeat_rows(&screen), heartbeat_rows(&expected_rows));
+    assert_eq!(heartbeat_rows(&terminal_rows), heartbeat_rows(&expected_rows));
 }
 
 #[test]
-fn dumb_terminal_gets_no_control_codes() {
+fn output_for_dumb_terminal_has_no_control_codes() {
     let (mut live_rows, dumb_screen) =
         (LiveRows::new(false, Some("footer".to_string())), Screen { width: 80, is_rewritable: false });
     let mut output = String::new();
@@ -173,14 +173,17 @@ fn possibly_wrapped_rows_are_not_redrawn() {
         format!("12:00:0{second}.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3, node_4, node_5 #1abcd")
     };
     for (second, width) in [(1, 80), (3, 60), (5, 60), (7, 5)] {
-        output.push_str(&live_rows.render_lines(&parse_lines(&heartbeat(second)), width));
+        output.push_str(&live_rows.push_and_render(&parse_lines(&heartbeat(second)), width));
         output.push('|');
     }
-    let row = |text: &str| format!("\x1b[32m\x1b[2m{text}\x1b[0m\n");
+    let dim_green_row = |text: &str| format!("\x1b[32m\x1b[2m{text}\x1b[0m\n");
     let expected = [
-        row("12:00:01 node_1 L t1 HEARTBEAT sent to node_2, node_3, node_4, node_5"),
-        row("12:00:03 node_1 L t1 HEARTBEAT 2 in 2.0 s, sent to node_2,"),
-        format!("\x1b7\x1b[1A\r\x1b[K{}\x1b8", row("12:00:05 node_1 L t1 HEARTBEAT 3 in 4.0 s, sent to node_2,")),
+        dim_green_row("12:00:01 node_1 L t1 HEARTBEAT sent to node_2, node_3, node_4, node_5"),
+        dim_green_row("12:00:03 node_1 L t1 HEARTBEAT 2 in 2.0 s, sent to node_2,"),
+        format!(
+            "\x1b7\x1b[1A\r\x1b[K{}\x1b8",
+            dim_green_row("12:00:05 node_1 L t1 HEARTBEAT 3 in 4.0 s, sent to node_2,")
+        ),
         String::new(),
     ];
     assert_eq!(output, expected.join("|") + "|");
@@ -190,22 +193,24 @@ fn possibly_wrapped_rows_are_not_redrawn() {
 /// followers are counted instead.
 #[test]
 fn heartbeats_are_counted_per_leader() {
-    let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
+    let (mut live_rows, mut terminal_rows) = (LiveRows::new(false, None), Vec::new());
     let log = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
 12:00:02.000 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_2
 12:00:03.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
 12:00:04.000 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_2
 12:00:04.000 node_4 t2  FOLLOWER  HEARTBEAT  received from leader node_2";
-    parse_lines(log).into_iter().for_each(|line| emulate_terminal(&mut screen, &live_rows.render_lines(&[line], 80)));
+    parse_lines(log)
+        .into_iter()
+        .for_each(|line| apply_output(&mut terminal_rows, &live_rows.push_and_render(&[line], 80)));
     let expected = [
         "12:00:03 node_1 L t1 HEARTBEAT 2 in 2.0 s, sent to nobody",
         "12:00:04 node_3 F t2 HEARTBEAT 2 in 2.0 s, received from leader node_2",
     ];
-    assert_eq!(screen, expected);
-    let lost = "12:00:05.000 node_3 t2  FOLLOWER  PEER       node_2 lost: closed by it\nthread 'x' panicked";
-    emulate_terminal(&mut screen, &live_rows.render_lines(&parse_lines(lost), 80));
-    let lost = ["12:00:05 node_3 F t2 PEER node_2 lost: closed by it", "thread 'x' panicked"];
-    assert_eq!(screen, [expected, lost].concat());
+    assert_eq!(terminal_rows, expected);
+    let new_lines = "12:00:05.000 node_3 t2  FOLLOWER  PEER       node_2 lost: closed by it\nthread 'x' panicked";
+    apply_output(&mut terminal_rows, &live_rows.push_and_render(&parse_lines(new_lines), 80));
+    let new_rows = ["12:00:05 node_3 F t2 PEER node_2 lost: closed by it", "thread 'x' panicked"];
+    assert_eq!(terminal_rows, [expected, new_rows].concat());
 }
 
 #[test]
@@ -233,14 +238,16 @@ fn rows_are_merged_only_without_losing_information() {
 12:00:19 node_1 F t1 FAULT healed
 12:00:29 node_2 F t1 FAULT healed
 "#;
-    assert_eq!(LiveRows::new(false, None).render_lines(&parse_lines(log), 80), expected);
+    assert_eq!(LiveRows::new(false, None).push_and_render(&parse_lines(log), 80), expected);
 }
 
 /// Renders the lines one at a time, and returns the resulting screen.
 fn render_line_by_line(text: &str) -> Vec<String> {
-    let (mut live_rows, mut screen) = (LiveRows::new(false, None), Vec::new());
-    parse_lines(text).into_iter().for_each(|line| emulate_terminal(&mut screen, &live_rows.render_lines(&[line], 80)));
-    screen
+    let (mut live_rows, mut terminal_rows) = (LiveRows::new(false, None), Vec::new());
+    parse_lines(text)
+        .into_iter()
+        .for_each(|line| apply_output(&mut terminal_rows, &live_rows.push_and_render(&[line], 80)));
+    terminal_rows
 }
 
 #[test]
@@ -263,15 +270,16 @@ fn last_election_starts_at_its_first_timeout() {
     let voter_lines: Vec<&str> = SAMPLE_LOG.lines().filter(|line| line.get(13..19) == Some("node_3")).collect();
     assert_eq!(election_start(&voter_lines.join("\n")).as_deref(), Some("23:47:34.956 node_3 t1  FOLLOWER  VOTE "));
     // The winner has received no heartbeat since it started.
-    let start = "23:47:27.900 node_1 t1  FOLLOWER  START      node_1 of 3, other settings, empty log\n";
-    let restarted = format!("{earlier_election}\n{start}{}", &SAMPLE_LOG[SAMPLE_LOG.find("23:47:34.955").unwrap()..]);
-    assert_eq!(election_start(&restarted).as_deref(), timeout_line);
-    let heartbeats: Vec<&str> = SAMPLE_LOG.lines().filter(|line| line.contains("HEARTBEAT")).collect();
-    assert_eq!(election_start(&heartbeats.join("\n")), None);
+    let start_line = "23:47:27.900 node_1 t1  FOLLOWER  START      node_1 of 3, other settings, empty log\n";
+    let log_with_restart =
+        format!("{earlier_election}\n{start_line}{}", &SAMPLE_LOG[SAMPLE_LOG.find("23:47:34.955").unwrap()..]);
+    assert_eq!(election_start(&log_with_restart).as_deref(), timeout_line);
+    let heartbeat_lines: Vec<&str> = SAMPLE_LOG.lines().filter(|line| line.contains("HEARTBEAT")).collect();
+    assert_eq!(election_start(&heartbeat_lines.join("\n")), None);
 }
 
 #[test]
-fn term_rows_precede_the_merged_vote_row() {
+fn voters_term_changes_are_listed_before_their_merged_vote_row() {
     let log = "12:00:07.001 node_2 t1  FOLLOWER  TERM       t0 -> t1: node_1 is at t1; my own timer had 1.304 s left
 12:00:07.001 node_2 t1  FOLLOWER  VOTE       granted to node_1
 12:00:07.002 node_1 t1  LEADER    STATE      candidate -> leader: 2 of 3 votes
@@ -282,12 +290,12 @@ fn term_rows_precede_the_merged_vote_row() {
 12:00:07 node_2, node_3 F t1 VOTE granted to node_1
 12:00:07 node_1 L t1 STATE candidate -> leader: 2 of 3 votes
 ";
-    assert_eq!(LiveRows::new(false, None).render_lines(&parse_lines(log), 80), expected);
+    assert_eq!(LiveRows::new(false, None).push_and_render(&parse_lines(log), 80), expected);
 }
 
 /// A story (a scripted scenario) is recognised by a `hold` fault on a node whose timers are paused.
 #[test]
-fn only_story_faults_share_a_row() {
+fn only_scripted_faults_are_merged_into_one_row() {
     let log = "12:00:01.000 node_1 t1  FOLLOWER  FAULT      loss 2 30%: of what this node says to node_2, 30% is lost
 12:00:01.500 node_1 t1  FOLLOWER  FAULT      hold 2: what this node says to node_2 waits
 12:00:02.000 node_2 t1  FOLLOWER  FAULT      timer off: the timers stand still
@@ -315,7 +323,7 @@ fn only_story_faults_share_a_row() {
 }
 
 #[test]
-fn truncate_row_shows_strings_of_tracked_entries() {
+fn truncation_row_shows_text_of_removed_entries() {
     let log = r#"12:00:01.000 node_1 t1  LEADER    APPEND     2@1 "a" from client
 12:00:01.000 node_1 t1  LEADER    APPEND     3@1 "b" from client
 12:00:09.000 node_2 t2  LEADER    COMMIT     3@2 "c"

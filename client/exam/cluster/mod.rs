@@ -25,7 +25,7 @@ use crate::terminal::palette;
 use student_nodes::{PAGE_UPDATE_INTERVAL, StudentNodes};
 
 /// The run is checked for rule violations after this many page updates.
-const PAGE_UPDATES_PER_CHECK: u32 = 20;
+const PAGE_UPDATES_PER_RULE_CHECK: u32 = 20;
 
 pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error| Failure::Usage(format!("{file}: {error}"));
@@ -46,10 +46,10 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let source_path = path.clone();
     let processes = Arc::new(Mutex::new(Processes::new(&python, path, &network, &Arc::new(output))?));
     let (nodes, cluster) = (StudentNodes { network, processes }, Cluster::of_size(3).map_err(Failure::Usage)?);
-    let (page_nodes, success_message) =
+    let (nodes_for_page, success_message) =
         (nodes.clone(), |_| "restarted with the current version of the file".to_string());
     let start_node = Box::new(move |node| {
-        page_nodes.start(&[node], &[]).map(success_message).map_err(|error| error.message().to_string())
+        nodes_for_page.start(&[node], &[]).map(success_message).map_err(|error| error.message().to_string())
     });
     let page = server::serve_cluster(&cluster, arguments, start_node, Box::new(nodes.clone()))?;
     let help = format!(
@@ -60,48 +60,53 @@ client  | the page of this run, for a browser: {}\n",
     let version = &python.version;
     print(&format!("client  | Python {version} runs {file} unchanged, as three nodes, with your permissions\n{help}"))?;
     nodes.start(&ALL_NODES, &[])?;
-    let console_nodes = nodes.clone();
+    let nodes_for_console = nodes.clone();
     console::listen(move |command| match command {
         // The handler returns false to stop reading commands.
         ConsoleCommand::Quit => quit_sender.send(()).is_err(),
         ConsoleCommand::Eof => false,
-        ConsoleCommand::Stop(node) if console_nodes.network.is_running(node) => {
-            console_nodes.processes().stop(node);
+        ConsoleCommand::Stop(node) if nodes_for_console.network.is_running(node) => {
+            nodes_for_console.processes().stop(node);
             true
         }
-        ConsoleCommand::Start(node) if ALL_NODES.contains(&node) => match console_nodes.start(&[node], &[]) {
+        ConsoleCommand::Start(node) if ALL_NODES.contains(&node) => match nodes_for_console.start(&[node], &[]) {
             Ok(()) => true,
             Err(error) => print(&format!("client  | {}\n", error.message())).is_ok(),
         },
         _ => print(&help).is_ok(),
     })?;
-    monitor(&nodes, &source_path, &page.tape, &quit_receiver)
+    monitor_until_quit(&nodes, &source_path, &page.tape, &quit_receiver)
 }
 
 /// Shows the calls on the page, and rule violations on the page and in the terminal. Returns when the user quits.
-fn monitor(nodes: &StudentNodes, file: &Path, tape: &Tape, quit_receiver: &Receiver<()>) -> Result<(), Failure> {
+fn monitor_until_quit(
+    nodes: &StudentNodes,
+    file: &Path,
+    tape: &Tape,
+    quit_receiver: &Receiver<()>,
+) -> Result<(), Failure> {
     let mut page_writer = PageWriter::new(nodes.network.clock.started_at());
     // Each tuple holds the detection time (seconds since the start), the message, and the JSON for the page.
     let mut known_violations: Vec<(f64, String, Json)> = Vec::new();
-    let (mut source, mut saved_at) = (Vec::new(), 0.0);
+    let (mut last_source, mut file_changed_at) = (Vec::new(), 0.0);
     loop {
-        for _ in 0..PAGE_UPDATES_PER_CHECK {
+        for _ in 0..PAGE_UPDATES_PER_RULE_CHECK {
             if quit_receiver.recv_timeout(PAGE_UPDATE_INTERVAL).is_ok() {
                 return Ok(());
             }
             tape.push(page_writer.drain_lines(&mut nodes.network.history()));
         }
         let (current_source, now) = (fs::read(file).unwrap_or_default(), nodes.network.clock.now());
-        if current_source != source {
-            (source, saved_at) = (current_source, now);
+        if current_source != last_source {
+            (last_source, file_changed_at) = (current_source, now);
         }
         let history = nodes.network.history();
-        let (new_violations, silence, mut remark) =
+        let (new_violations, inactivity_violation, mut page_remark) =
             (history.check_live(now), history.check_silence(now), history.warnings());
         // Once all nodes run the newly saved file, discard the violations of its previous version.
-        let all_restarted = history.started_at.values().all(|started_at| *started_at > saved_at);
+        let all_run_latest_source = history.started_at.values().all(|started_at| *started_at > file_changed_at);
         drop(history);
-        known_violations.retain(|(found_at, ..)| !all_restarted || *found_at > saved_at);
+        known_violations.retain(|(found_at, ..)| !all_run_latest_source || *found_at > file_changed_at);
         for violation in new_violations {
             if known_violations.iter().any(|(_, message, _)| *message == violation.message) {
                 continue;
@@ -111,11 +116,11 @@ fn monitor(nodes: &StudentNodes, file: &Path, tape: &Tape, quit_receiver: &Recei
             let json = page_writer.violation_json(&violation);
             known_violations.push((now, violation.message, json));
         }
-        let silence = silence.map(|silence| page_writer.violation_json(&silence));
-        let violations = known_violations.iter().map(|(.., json)| json.clone()).chain(silence).collect();
+        let inactivity_json = inactivity_violation.map(|violation| page_writer.violation_json(&violation));
+        let violations = known_violations.iter().map(|(.., json)| json.clone()).chain(inactivity_json).collect();
         if !ALL_NODES.iter().any(|node| nodes.network.is_running(*node)) {
-            remark = "no node is running; see their output above".to_string();
+            page_remark = "no node is running; see their output above".to_string();
         }
-        tape.set_verdict(&verdict_json(violations, &remark));
+        tape.set_verdict(&verdict_json(violations, &page_remark));
     }
 }

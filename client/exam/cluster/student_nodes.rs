@@ -51,11 +51,11 @@ impl StudentNodes {
     fn apply_fault(&self, node: NodeId, fault: &Fault) -> Result<(), NoAnswer> {
         match fault {
             Fault::Cut { way, peers } => {
-                let links = &mut self.record_fault(node, fault).link_faults;
-                links.extend(
+                let link_faults = &mut self.record_fault(node, fault).link_faults;
+                link_faults.extend(
                     peers.iter().filter(|_| *way != CutDirection::From).map(|peer| ((node, *peer), LinkFault::Cut)),
                 );
-                links.extend(
+                link_faults.extend(
                     peers.iter().filter(|_| *way != CutDirection::To).map(|peer| ((*peer, node), LinkFault::Cut)),
                 );
             }
@@ -117,8 +117,8 @@ impl Nodes for StudentNodes {
     }
 
     fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> FaultResults {
-        let send = |node, faults: &[Fault]| faults.iter().try_for_each(|fault| self.apply_fault(node, fault));
-        faults.iter().map(|(node, faults)| (*node, send(*node, faults))).collect()
+        let apply_all = |node, faults: &[Fault]| faults.iter().try_for_each(|fault| self.apply_fault(node, fault));
+        faults.iter().map(|(node, faults)| (*node, apply_all(*node, faults))).collect()
     }
 
     /// Makes node_1 and node_3 candidates at the same time, by restarting all nodes and giving these two the same

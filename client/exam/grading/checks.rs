@@ -7,43 +7,43 @@ use super::{same_log, single_node, startup, three_nodes, votes};
 use crate::exam::student::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Group {
+pub enum CheckGroup {
     /// The check that the nodes start. If it fails, all other checks are inconclusive.
-    Start,
+    Startup,
     /// The scenarios that the lab assignment describes.
-    Lab,
+    Required,
     /// Harder scenarios that test the same requirements.
     Advanced,
     /// Behaviour that Raft requires but the lab does not. A failure is reported as a note and does not count.
-    Note,
+    Ungraded,
 }
 
 pub struct Check {
     pub name: &'static str,
-    pub group: Group,
+    pub group: CheckGroup,
     pub run: fn(&mut World) -> CheckResult,
 }
 
-const fn check(group: Group, name: &'static str, run: fn(&mut World) -> CheckResult) -> Check {
+const fn check(group: CheckGroup, name: &'static str, run: fn(&mut World) -> CheckResult) -> Check {
     Check { name, group, run }
 }
 
 pub const CHECKS: [Check; 15] = [
-    check(Group::Start, "starts", startup::starts),
-    check(Group::Lab, "typical-run", three_nodes::typical_run),
-    check(Group::Lab, "split-vote", three_nodes::split_vote),
-    check(Group::Lab, "dead-leader", three_nodes::dead_leader),
-    check(Group::Lab, "dead-follower", three_nodes::dead_follower),
-    check(Group::Advanced, "same-log", same_log::same_log),
-    check(Group::Advanced, "votes", votes::votes),
-    check(Group::Advanced, "majority", single_node::majority),
-    check(Group::Advanced, "honest-answers", single_node::honest_answers),
-    check(Group::Advanced, "one-follower", single_node::one_follower),
-    check(Group::Advanced, "mid-round", single_node::mid_round),
-    check(Group::Advanced, "survives", three_nodes::survives),
-    check(Group::Advanced, "output", three_nodes::output),
-    check(Group::Note, "old-term", votes::old_term),
-    check(Group::Note, "alone", three_nodes::alone),
+    check(CheckGroup::Startup, "starts", startup::check_nodes_start),
+    check(CheckGroup::Required, "typical-run", three_nodes::check_typical_run),
+    check(CheckGroup::Required, "split-vote", three_nodes::check_split_vote),
+    check(CheckGroup::Required, "dead-leader", three_nodes::check_leader_crash),
+    check(CheckGroup::Required, "dead-follower", three_nodes::check_follower_crash),
+    check(CheckGroup::Advanced, "same-log", same_log::check_same_log),
+    check(CheckGroup::Advanced, "votes", votes::check_one_vote_per_term),
+    check(CheckGroup::Advanced, "majority", single_node::check_majority_election),
+    check(CheckGroup::Advanced, "honest-answers", single_node::check_no_ack_without_replication),
+    check(CheckGroup::Advanced, "one-follower", single_node::check_commit_with_one_follower),
+    check(CheckGroup::Advanced, "mid-round", single_node::check_append_during_heartbeats),
+    check(CheckGroup::Advanced, "survives", three_nodes::check_survives_failed_calls),
+    check(CheckGroup::Advanced, "output", three_nodes::check_event_output),
+    check(CheckGroup::Ungraded, "old-term", votes::check_old_term_denied),
+    check(CheckGroup::Ungraded, "alone", three_nodes::check_no_leader_when_alone),
 ];
 
 pub struct CheckOutcome {
@@ -77,7 +77,7 @@ impl CheckOutcome {
         match &self.result {
             Ok(_) => Grade::Ok,
             Err(CheckError::Inconclusive(_)) => Grade::Inconclusive,
-            Err(CheckError::Fail(_)) if self.check.group == Group::Note => Grade::Note,
+            Err(CheckError::Fail(_)) if self.check.group == CheckGroup::Ungraded => Grade::Note,
             Err(CheckError::Fail(_)) => Grade::Fail,
         }
     }

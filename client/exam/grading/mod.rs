@@ -40,7 +40,7 @@ use crate::terminal::output::{Failure, combine_exit_codes, print_stdout_or_stder
 const EXAM_VERSION: u32 = 5;
 const CSV_FILE: OutputFileKind =
     OutputFileKind { flag: "--csv", description: "a table of client exam", has_expected_format: report::is_exam_csv };
-const PAGE_FILE: OutputFileKind = OutputFileKind {
+const HTML_FILE: OutputFileKind = OutputFileKind {
     flag: "--save",
     description: "a page of client exam",
     has_expected_format: browser::is_standalone_page,
@@ -72,14 +72,14 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     ))?;
     // A worker often blocks while it waits for its nodes, so one extra thread keeps the CPUs busy.
     let threads = thread::available_parallelism().map_or(1, NonZero::get) + 1;
-    let mut exam_results =
+    let mut result_collector =
         queue::start(&python, paths, &checks, threads, pages_dir.is_some()).map_err(as_usage_error)?;
-    let (mut summary, mut exit_codes) = (String::new(), Vec::new());
+    let (mut all_summaries, mut exit_codes) = (String::new(), Vec::new());
     for (index, file) in submissions.files.iter().enumerate() {
-        let results = exam_results.wait_for(index)?;
+        let results = result_collector.wait_for(index)?;
         let name = plain(&file.display().to_string());
-        let (file_summary, exit_code) = report::summary(&results);
-        summary.push_str(&format!("  {name}: {file_summary}\n"));
+        let (file_summary, exit_code) = report::summary_and_exit_code(&results);
+        all_summaries.push_str(&format!("  {name}: {file_summary}\n"));
         exit_codes.push(exit_code);
         print_report(&(report::format_report(&name, &results) + &submissions.skip_notice(file)))?;
         if let Some(dir) = pages_dir {
@@ -88,7 +88,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
         add_row(report::csv_row(&checks, &results, &name))?;
     }
     if exit_codes.len() > 1 {
-        print_report(&format!("\n{} files\n{summary}", exit_codes.len()))?;
+        print_report(&format!("\n{} files\n{all_summaries}", exit_codes.len()))?;
     }
     csv_writer.map_or(Ok(()), |mut writer| writer.add_bom().and_then(|()| writer.finish())).map_err(as_usage_error)?;
     combine_exit_codes(&exit_codes)
@@ -96,7 +96,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
 
 /// Writes an HTML page for each failed check that has a story. Returns the report lines that list the paths.
 fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String, Failure> {
-    let (mut saved_paths, name) = (String::new(), file.trim_end_matches(".py").replace(['/', '\\'], "-"));
+    let (mut report_lines, file_prefix) = (String::new(), file.trim_end_matches(".py").replace(['/', '\\'], "-"));
     for CheckOutcome { check, result, .. } in results {
         let Err(CheckError::Fail(failure)) = result else { continue };
         if failure.story.is_empty() {
@@ -106,12 +106,12 @@ fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String
         if let (Json::Object(members), Some(command)) = (&mut page, report::replay_command(file, &failure.story)) {
             members.push(("notes".to_string(), Json::Array(vec![format!("See it: {command}").into()])));
         }
-        let path = dir.join(format!("{}-{}.html", name.trim_start_matches(['.', '-']), check.name));
-        let mut output = PAGE_FILE.open(&path).map_err(as_usage_error)?;
+        let path = dir.join(format!("{}-{}.html", file_prefix.trim_start_matches(['.', '-']), check.name));
+        let mut output = HTML_FILE.open(&path).map_err(as_usage_error)?;
         output.append(&browser::standalone_page(&page)).and_then(|()| output.finish()).map_err(as_usage_error)?;
-        saved_paths.push_str(&format!("  a page on {}: {}\n", check.name, plain(&path.display().to_string())));
+        report_lines.push_str(&format!("  a page on {}: {}\n", check.name, plain(&path.display().to_string())));
     }
-    Ok(saved_paths)
+    Ok(report_lines)
 }
 
 /// Converts an error to exit code 2, because `client exam` reserves exit code 1 for a failed check.
@@ -123,7 +123,7 @@ fn as_usage_error(failure: Failure) -> Failure {
 fn select_checks(only: Option<&str>) -> Result<Vec<&'static Check>, Failure> {
     let names = || CHECKS.iter().map(|check| check.name);
     let selected: Vec<&str> = only.map_or(names().collect(), |only| only.split(',').collect());
-    if let Some(unknown_name) = selected.iter().find(|wanted| !names().any(|name| name == **wanted)) {
+    if let Some(unknown_name) = selected.iter().find(|requested| !names().any(|name| name == **requested)) {
         let suggestion = nearest(unknown_name, names()).map_or(String::new(), |name| format!(" Did you mean {name}?"));
         let names = names().collect::<Vec<_>>().join(", ");
         return Err(Failure::Usage(format!(

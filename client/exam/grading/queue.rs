@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use raft_lab::text::unpoisoned;
 
-use super::checks::{CHECKS, Check, CheckOutcome, Group};
+use super::checks::{CHECKS, Check, CheckGroup, CheckOutcome};
 use super::result::{CheckError, inconclusive};
 use super::story;
 use crate::exam::student::processes::Python;
@@ -37,12 +37,12 @@ struct CheckQueue {
     files: Vec<QueuedFile>,
     checks: Vec<&'static Check>,
     /// Whether to build an HTML page for each failed check (`--save`).
-    saves_pages: bool,
+    builds_pages: bool,
     next_job: AtomicUsize,
-    result_sender: Sender<FinishedCheck>,
+    result_sender: Sender<FinishedJob>,
 }
 
-struct FinishedCheck {
+struct FinishedJob {
     /// The index of the file in [`CheckQueue::files`].
     file: usize,
     name: &'static str,
@@ -51,12 +51,12 @@ struct FinishedCheck {
 }
 
 /// Collects the results of all files as the workers finish them.
-pub struct ExamResults {
-    receiver: Receiver<FinishedCheck>,
+pub struct ResultCollector {
+    receiver: Receiver<FinishedJob>,
     /// For each file: the number of unfinished checks, and the outcomes received so far.
     files: Vec<(usize, Vec<CheckOutcome>)>,
     finished_count: usize,
-    total: usize,
+    job_count: usize,
     progress: ProgressLine,
 }
 
@@ -66,22 +66,22 @@ pub fn start(
     paths: Vec<PathBuf>,
     checks: &[&'static Check],
     threads: usize,
-    saves_pages: bool,
-) -> Result<ExamResults, Failure> {
+    builds_pages: bool,
+) -> Result<ResultCollector, Failure> {
     let queued_file = |path| QueuedFile { path, startup_ok: OnceLock::new(), shrink_budget: Mutex::new(SHRINK_BUDGET) };
     let files: Vec<QueuedFile> = paths.into_iter().map(queued_file).collect();
-    let total = files.len() * checks.len();
-    let pending = files.iter().map(|_| (checks.len(), Vec::new())).collect();
+    let job_count = files.len() * checks.len();
+    let file_progress = files.iter().map(|_| (checks.len(), Vec::new())).collect();
     let (result_sender, receiver) = channel();
     let queue = Arc::new(CheckQueue {
         files,
         checks: checks.to_vec(),
-        saves_pages,
+        builds_pages,
         next_job: AtomicUsize::new(0),
         result_sender,
     });
     let first_player = StudentPlayer::new(python, PathBuf::new())?;
-    for _ in 1..threads.min(MAX_THREADS).min(total) {
+    for _ in 1..threads.min(MAX_THREADS).min(job_count) {
         let (queue, python) = (queue.clone(), python.clone());
         // If this worker cannot start Python, the other workers take over its jobs.
         start_thread("checks", move || {
@@ -89,17 +89,23 @@ pub fn start(
         })?;
     }
     start_thread("checks", move || queue.run_worker(first_player))?;
-    Ok(ExamResults { receiver, files: pending, finished_count: 0, total, progress: ProgressLine::new(true) })
+    Ok(ResultCollector {
+        receiver,
+        files: file_progress,
+        finished_count: 0,
+        job_count,
+        progress: ProgressLine::new(true),
+    })
 }
 
-impl ExamResults {
+impl ResultCollector {
     /// Waits for all results of the file with this index, and returns them in the order of [`CHECKS`].
     pub fn wait_for(&mut self, file: usize) -> Result<Vec<CheckOutcome>, Failure> {
         while self.files[file].0 > 0 {
             let disconnected = |_| Failure::Failed("cannot run any more checks".to_string());
-            let FinishedCheck { file, name, results } = self.receiver.recv().map_err(disconnected)?;
+            let FinishedJob { file, name, results } = self.receiver.recv().map_err(disconnected)?;
             self.finished_count += 1;
-            self.progress.show(format_args!("{} of {} checks: {name} done", self.finished_count, self.total));
+            self.progress.show(format_args!("{} of {} checks: {name} done", self.finished_count, self.job_count));
             self.files[file].0 -= 1;
             self.files[file].1.extend(results);
         }
@@ -118,7 +124,7 @@ impl CheckQueue {
             let Some(file) = self.files.get(file_index) else { return };
             player.set_file(file.path.clone());
             let results = self.run_job(file, check, &mut player);
-            if self.result_sender.send(FinishedCheck { file: file_index, name: check.name, results }).is_err() {
+            if self.result_sender.send(FinishedJob { file: file_index, name: check.name, results }).is_err() {
                 return;
             }
         }
@@ -129,14 +135,14 @@ impl CheckQueue {
     /// The startup check runs once per file, in whichever job comes first. That job also returns the startup outcome,
     /// if the startup check was selected or did not pass. The job for the startup check itself may thus return nothing.
     fn run_job(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> Vec<CheckOutcome> {
-        let (start_check, mut results) = (&CHECKS[0], Vec::new());
+        let (startup_check, mut results) = (&CHECKS[0], Vec::new());
         let startup_ok = *file.startup_ok.get_or_init(|| {
-            let outcome = self.run_check(file, start_check, player);
+            let outcome = self.run_check(file, startup_check, player);
             let startup_ok = outcome.result.is_ok();
-            results.extend(Some(outcome).filter(|_| !startup_ok || self.checks[0].name == start_check.name));
+            results.extend(Some(outcome).filter(|_| !startup_ok || self.checks[0].name == startup_check.name));
             startup_ok
         });
-        if check.name != start_check.name {
+        if check.name != startup_check.name {
             results.push(match startup_ok {
                 true => self.run_check(file, check, player),
                 false => CheckOutcome { check, result: inconclusive("needs nodes that start"), warning: None },
@@ -148,15 +154,15 @@ impl CheckQueue {
     fn run_check(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> CheckOutcome {
         player.world().clear();
         let mut result = (check.run)(player.world());
-        let warning = player.world().history.forbidden_imports().filter(|_| check.group == Group::Start);
+        let warning = player.world().history.forbidden_imports().filter(|_| check.group == CheckGroup::Startup);
         if let Err(CheckError::Fail(failure)) = &mut result {
             let (started_at, shrink_budget) = (Instant::now(), *unpoisoned(file.shrink_budget.lock()));
             story::shrink(player, failure, started_at + shrink_budget.min(SHRINK_BUDGET_PER_STORY));
             let mut shrink_budget = unpoisoned(file.shrink_budget.lock());
             *shrink_budget = shrink_budget.saturating_sub(started_at.elapsed());
             drop(shrink_budget);
-            if self.saves_pages {
-                failure.page = story::page_json(player, failure);
+            if self.builds_pages {
+                failure.page = story::saved_page_json(player, failure);
             }
         }
         CheckOutcome { check, result, warning }

@@ -4,7 +4,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use super::checks::{Check, CheckOutcome, Grade, Group};
+use super::checks::{Check, CheckGroup, CheckOutcome, Grade};
 use super::result::{CheckError, CheckFailure};
 use crate::exam::csv;
 use crate::stories::link;
@@ -18,14 +18,19 @@ raft-lab-exam play --bind 0.0.0.0";
 
 /// These checks were added after the CSV columns `ok` and `findings`. Their columns come last, so that programs that
 /// read the CSV still find the older columns in the same positions.
-const LAST_COLUMNS: [&str; 1] = ["same-log"];
+const TRAILING_CHECK_COLUMNS: [&str; 1] = ["same-log"];
 
 pub fn format_report(name: &str, results: &[CheckOutcome]) -> String {
-    format!("\n{name}\n{}{}\n{name}: {}\n", format_table(results), format_failures(results, name), summary(results).0)
+    format!(
+        "\n{name}\n{}{}\n{name}: {}\n",
+        format_table(results),
+        format_failures(results, name),
+        summary_and_exit_code(results).0
+    )
 }
 
 /// Returns the one-line summary for a file, and the exit code: 0 (ok), 1 (failed) or 3 (inconclusive).
-pub fn summary(results: &[CheckOutcome]) -> (String, u8) {
+pub fn summary_and_exit_code(results: &[CheckOutcome]) -> (String, u8) {
     let (failed, total) = (count_grades(results, |grade| grade == Grade::Fail), count_grades(results, |_| true));
     let (text, exit_code) = match count_grades(results, |grade| grade == Grade::Inconclusive) {
         _ if failed > 0 => (format!("{failed} of {total} checks failed"), 1),
@@ -39,32 +44,35 @@ pub fn summary(results: &[CheckOutcome]) -> (String, u8) {
 
 /// Lists the inconclusive checks, grouped by reason: `inconclusive: votes, majority (REASON); output (REASON)`.
 fn format_inconclusive(results: &[CheckOutcome]) -> String {
-    let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
-    for CheckOutcome { check, result, .. } in results.iter().filter(|outcome| outcome.check.group != Group::Note) {
+    let mut checks_by_reason: Vec<(&str, Vec<&str>)> = Vec::new();
+    for CheckOutcome { check, result, .. } in
+        results.iter().filter(|outcome| outcome.check.group != CheckGroup::Ungraded)
+    {
         let Err(CheckError::Inconclusive(reason)) = result else { continue };
-        match reasons.iter_mut().find(|(known_reason, _)| known_reason == reason) {
+        match checks_by_reason.iter_mut().find(|(known_reason, _)| known_reason == reason) {
             Some((_, checks)) => checks.push(check.name),
-            None => reasons.push((reason, vec![check.name])),
+            None => checks_by_reason.push((reason, vec![check.name])),
         }
     }
-    let reasons: Vec<_> = reasons.iter().map(|(reason, checks)| format!("{} ({reason})", checks.join(", "))).collect();
+    let reasons: Vec<_> =
+        checks_by_reason.iter().map(|(reason, checks)| format!("{} ({reason})", checks.join(", "))).collect();
     format!("inconclusive: {}", reasons.join("; "))
 }
 
-/// Counts the checks whose grade satisfies `predicate`. Checks in [`Group::Note`] are excluded.
+/// Counts the checks whose grade satisfies `predicate`. Checks in [`CheckGroup::Ungraded`] are excluded.
 fn count_grades(results: &[CheckOutcome], predicate: impl Fn(Grade) -> bool) -> usize {
-    results.iter().filter(|outcome| outcome.check.group != Group::Note && predicate(outcome.grade())).count()
+    results.iter().filter(|outcome| outcome.check.group != CheckGroup::Ungraded && predicate(outcome.grade())).count()
 }
 
 fn format_table(results: &[CheckOutcome]) -> String {
     let (mut text, mut last_heading) = (String::new(), "");
-    let failed_to_start = |first: &CheckOutcome| first.check.group == Group::Start && first.grade() != Grade::Ok;
+    let failed_to_start = |first: &CheckOutcome| first.check.group == CheckGroup::Startup && first.grade() != Grade::Ok;
     let shown_results = if results.first().is_some_and(failed_to_start) { &results[..1] } else { results };
     for outcome @ CheckOutcome { check, result, .. } in shown_results {
         let heading = match check.group {
-            Group::Start | Group::Lab => "the lab's runs\n",
-            Group::Advanced => "harder\n",
-            Group::Note => "notes, which never count\n",
+            CheckGroup::Startup | CheckGroup::Required => "the lab's runs\n",
+            CheckGroup::Advanced => "harder\n",
+            CheckGroup::Ungraded => "notes, which never count\n",
         };
         if heading != last_heading {
             text.push_str(heading);
@@ -102,7 +110,7 @@ fn format_failures(results: &[CheckOutcome], file: &str) -> String {
                 remark => writeln!(text, "{line}  ◀ {remark}"),
             };
         }
-        let rule_source = if check.group == Group::Note { "Raft" } else { "The lab" };
+        let rule_source = if check.group == CheckGroup::Ungraded { "Raft" } else { "The lab" };
         let _ = writeln!(text, "  {rule_source}: {rule}");
         text.push_str(&replay_command(file, story).map_or(String::new(), |command| format!("  See it: {command}\n")));
     }
@@ -125,15 +133,19 @@ fn escape_file_name(file: &str) -> String {
 }
 
 pub fn csv_header(checks: &[&Check]) -> String {
-    format_row(checks, ["file", "ok", "findings"].map(str::to_string), |check| check.name.to_string())
+    format_csv_row(checks, ["file", "ok", "findings"].map(str::to_string), |check| check.name.to_string())
 }
 
 /// Formats a CSV row with the three fixed cells and one cell per check.
-fn format_row(checks: &[&Check], [file, ok_count, findings]: [String; 3], cell: impl Fn(&Check) -> String) -> String {
-    let (last_columns, first_columns): (Vec<&Check>, _) =
-        checks.iter().partition(|check| LAST_COLUMNS.contains(&check.name));
-    let cells = |checks: Vec<&Check>| checks.into_iter().map(&cell).collect();
-    csv::format_row(&[vec![file], cells(first_columns), vec![ok_count, findings], cells(last_columns)].concat())
+fn format_csv_row(
+    checks: &[&Check],
+    [file, ok_count, findings]: [String; 3],
+    check_cell: impl Fn(&Check) -> String,
+) -> String {
+    let (trailing_columns, leading_columns): (Vec<&Check>, _) =
+        checks.iter().partition(|check| TRAILING_CHECK_COLUMNS.contains(&check.name));
+    let cells = |checks: Vec<&Check>| checks.into_iter().map(&check_cell).collect();
+    csv::format_row(&[vec![file], cells(leading_columns), vec![ok_count, findings], cells(trailing_columns)].concat())
 }
 
 /// Returns true if the text starts with a header from [`csv_header`], of this or an earlier version. A spreadsheet
@@ -141,12 +153,12 @@ fn format_row(checks: &[&Check], [file, ok_count, findings]: [String; 3], cell: 
 pub fn is_exam_csv(text: &str) -> bool {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let row = text.split_once("\r\n").and_then(|(row, _)| row.strip_prefix("file")?.split_once(",ok,findings"));
-    row.is_some_and(|(first_columns, last_columns)| {
+    row.is_some_and(|(leading_columns, trailing_columns)| {
         let is_check_name = |name: &str| name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-'));
-        let is_last_column = |name: &str| name.is_empty() || LAST_COLUMNS.contains(&name);
-        !first_columns.starts_with(|c| c != ',')
-            && first_columns.split(',').all(is_check_name)
-            && last_columns.split(',').all(is_last_column)
+        let is_trailing_column = |name: &str| name.is_empty() || TRAILING_CHECK_COLUMNS.contains(&name);
+        !leading_columns.starts_with(|c| c != ',')
+            && leading_columns.split(',').all(is_check_name)
+            && trailing_columns.split(',').all(is_trailing_column)
     })
 }
 
@@ -163,8 +175,8 @@ pub fn csv_row(checks: &[&Check], results: &[CheckOutcome], file: &str) -> Strin
     let ok_count = count_grades(results, |grade| grade == Grade::Ok).to_string();
     // If the nodes do not start, `results` contains the check `starts` even if it was not selected. It then has no
     // column.
-    let result = |check: &Check| results.iter().find(|outcome| outcome.check.name == check.name);
-    format_row(checks, [escape_file_name(file), ok_count, findings], |check| {
-        result(check).map_or(Grade::Inconclusive, CheckOutcome::grade).to_string()
+    let outcome_of = |check: &Check| results.iter().find(|outcome| outcome.check.name == check.name);
+    format_csv_row(checks, [escape_file_name(file), ok_count, findings], |check| {
+        outcome_of(check).map_or(Grade::Inconclusive, CheckOutcome::grade).to_string()
     })
 }

@@ -54,7 +54,7 @@ impl From<StoryError> for CheckError {
 
 impl Exchange {
     /// Returns an inconclusive result that cites this call as one that the lab does not define.
-    pub fn custom_call_error<T>(&self) -> Result<T, CheckError> {
+    pub fn inconclusive_as_custom_call<T>(&self) -> Result<T, CheckError> {
         inconclusive(format!(
             "its nodes communicate in a way that the exam cannot trace: {self}; {}",
             self.expected_signature()

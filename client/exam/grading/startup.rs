@@ -17,11 +17,12 @@ const STARTUP_TIMEOUT: f64 = 15.0;
 const RULE_ONE_FILE: &str = "The node is one Python file.
   Is it in an archive, or does its name not end with .py?";
 
-const RULE_ACCEPT: &str = "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
+const RULE_ACCEPT_CONNECTIONS: &str =
+    "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
   Which thread calls serve_forever()? Is it started, and does a loop or a sleep come before that call?";
 
 /// Checks that each node starts and replies to `is_leader()`.
-pub fn starts(world: &mut World) -> CheckResult {
+pub fn check_nodes_start(world: &mut World) -> CheckResult {
     // If a student's directory has no Python file, `submissions` lists the directory itself.
     if world.file.is_dir() {
         return fail(RULE_ONE_FILE, "the folder holds no Python file".to_string(), Vec::new(), Vec::new());
@@ -29,7 +30,7 @@ pub fn starts(world: &mut World) -> CheckResult {
     if is_zip(&world.file) {
         return inconclusive("handed in as .zip: unpack it");
     }
-    let hint = startup_hint(world, "");
+    let hint = diagnose_startup(world, "");
     match (Trial::start(world, &[]).and_then(|mut trial| wait_until_serving(&mut trial)), hint) {
         // A file that is not a node may do something that virtual time does not support, which makes the result
         // inconclusive. The hint is then the better explanation.
@@ -40,10 +41,10 @@ pub fn starts(world: &mut World) -> CheckResult {
     }
 }
 
-/// Starts three nodes, executes the setup commands in `lines` (such as `crash 3`), and waits until the running nodes
+/// Starts three nodes, executes the setup commands in `setup_commands` (such as `crash 3`), and waits until the running nodes
 /// serve.
-pub fn start_trial<'a>(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>, CheckError> {
-    let mut trial = Trial::start(world, lines)?;
+pub fn start_serving_nodes<'a>(world: &'a mut World, setup_commands: &[&str]) -> Result<Trial<'a>, CheckError> {
+    let mut trial = Trial::start(world, setup_commands)?;
     match wait_until_serving(&mut trial) {
         Err(CheckError::Fail(_)) => inconclusive("a node does not start"),
         result => result.map(|_| trial),
@@ -55,9 +56,9 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
     let unresponsive_node =
         |trial: &Trial| trial.active_nodes().into_iter().find(|node| trial.latest_leader_poll(*node).is_none());
     trial.wait_until(STARTUP_TIMEOUT, |trial| unresponsive_node(trial).is_none() || trial.exited_node().is_some())?;
-    let localhost_only =
+    let localhost_violation =
         trial.active_nodes().into_iter().find_map(|node| trial.world.history.check_localhost_only(node));
-    if let Some(violation) = localhost_only {
+    if let Some(violation) = localhost_violation {
         return trial.fail(violation.rule, violation.message, violation.evidence, "");
     }
     let Some(node) = trial.exited_node().or_else(|| unresponsive_node(trial)) else {
@@ -72,16 +73,17 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
             return inconclusive(format!("{node} listens on port {port}; the lab requires 1234"));
         }
         Some(NodeState::Starting) => (RULE_SERVE_ON_PORT, "does not answer is_leader(): it never opens port 1234"),
-        _ if !accepts_connections => {
-            (RULE_ACCEPT, "does not answer is_leader(): port 1234 is open, but nothing calls serve_forever()")
-        }
+        _ if !accepts_connections => (
+            RULE_ACCEPT_CONNECTIONS,
+            "does not answer is_leader(): port 1234 is open, but nothing calls serve_forever()",
+        ),
         _ if last_request.is_some_and(Exchange::returned_none) => {
             (RULE_SERVE_ON_PORT, "returns nothing from is_leader(): it must return True or False")
         }
         _ => (RULE_SERVE_ON_PORT, "does not answer is_leader()"),
     };
-    let exception = trial.last_exception(|source| source == node);
-    let hint = startup_hint(trial.world, exception.as_ref().map_or("", |line| &line.text));
+    let exception = trial.find_last_exception(|source| source == node);
+    let hint = diagnose_startup(trial.world, exception.as_ref().map_or("", |line| &line.text));
     // The last output line may explain why a node exited. For a running node, it is unrelated to the failure.
     let last_line = trial.last_printed_line(node).filter(|_| trial.exited_node().is_some());
     let evidence =
@@ -91,12 +93,13 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
 }
 
 /// Returns the reason why the file does not run, if its source code or the printed `exception` reveals it.
-fn startup_hint(world: &World, exception: &str) -> Option<String> {
-    let text = fs::read(&world.file).ok()?;
-    let (text, exception) = (String::from_utf8_lossy(&text), exception.split_once(" prints: ").unwrap_or_default().1);
-    let lab_methods = ["is_leader", "request_vote", "heartbeat", "leader_receive_log"];
+fn diagnose_startup(world: &World, exception: &str) -> Option<String> {
+    let source = fs::read(&world.file).ok()?;
+    let (source, exception) =
+        (String::from_utf8_lossy(&source), exception.split_once(" prints: ").unwrap_or_default().1);
+    let required_methods = ["is_leader", "request_vote", "heartbeat", "leader_receive_log"];
     let syntax_errors = ["SyntaxError", "IndentationError", "TabError"];
-    if text.trim_start().starts_with('{') && text.contains("\"cells\"") {
+    if source.trim_start().starts_with('{') && source.contains("\"cells\"") {
         Some("the file is a notebook. Export it as a Python script".to_string())
     } else if syntax_errors.iter().any(|error| exception.starts_with(error)) {
         Some(format!("Python {} cannot read the file", world.python.version))
@@ -104,7 +107,7 @@ fn startup_hint(world: &World, exception: &str) -> Option<String> {
         Some(format!("the lab allows only one file, but the node needs {name}"))
     } else if exception.starts_with("ModuleNotFoundError") {
         Some(STDLIB_ONLY_HINT.to_string())
-    } else if !lab_methods.iter().any(|method| text.contains(method)) {
+    } else if !required_methods.iter().any(|method| source.contains(method)) {
         Some("the file has none of the lab's four calls. Is it for another lab?".to_string())
     } else {
         None

@@ -18,23 +18,25 @@ pub fn shrink(player: &mut StudentPlayer, failure: &mut CheckFailure, deadline: 
     // If the story ends with a claim, keep the last command and the `run` lines after it, because the claim refers to
     // them.
     let is_command = |line: &String| !is_claim(line) && !line.starts_with("run ");
-    let mut end =
+    let mut cut_end =
         failure.story.iter().rposition(is_command).filter(|_| is_claim(last_line)).unwrap_or(failure.story.len());
-    while end > 1 && Instant::now() < deadline {
+    while cut_end > 1 && Instant::now() < deadline {
         // Try to remove all lines since the previous claim. If that fails, try to remove only the last of them.
-        let segment_start = failure.story[..end].iter().rposition(|line| is_claim(line)).map_or(1, |index| index + 1);
-        if segment_start == end {
-            end -= 1;
+        let segment_start =
+            failure.story[..cut_end].iter().rposition(|line| is_claim(line)).map_or(1, |index| index + 1);
+        if segment_start == cut_end {
+            cut_end -= 1;
             continue;
         }
-        let story_without = |start: usize| [&failure.story[..start], &failure.story[end..]].concat();
-        let cut_starts = if segment_start == end - 1 { vec![segment_start] } else { vec![segment_start, end - 1] };
-        let shorter = cut_starts.into_iter().map(story_without).find(|story| {
+        let story_without = |start: usize| [&failure.story[..start], &failure.story[cut_end..]].concat();
+        let candidate_starts =
+            if segment_start == cut_end - 1 { vec![segment_start] } else { vec![segment_start, cut_end - 1] };
+        let shorter_story = candidate_starts.into_iter().map(story_without).find(|story| {
             // Keep all restarts: a claim about a node that stays down would fail for the wrong reason.
             count_restarts(story) == count_restarts(&failure.story) && reproduces(player, story, failure)
         });
-        end = shorter.as_ref().map_or(end - 1, |story| end - (failure.story.len() - story.len()));
-        failure.story = shorter.unwrap_or_else(|| std::mem::take(&mut failure.story));
+        cut_end = shorter_story.as_ref().map_or(cut_end - 1, |story| cut_end - (failure.story.len() - story.len()));
+        failure.story = shorter_story.unwrap_or_else(|| std::mem::take(&mut failure.story));
     }
     failure.story.dedup_by(|line, previous| line == previous && is_claim(line));
 }
@@ -65,7 +67,7 @@ fn reproduces(player: &mut StudentPlayer, story: &[String], failure: &CheckFailu
 }
 
 /// Replays the story, and returns its lines and the violation as JSON for a saved page.
-pub fn page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Json {
+pub fn saved_page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Json {
     player.run_story(&failure.story.join("\n"));
     let lines: Vec<Json> = player.run.lines.iter().filter_map(|(_, line)| line.data()).collect();
     let mut violations: Vec<Json> = player.run.violations().iter().map(|(_, json)| json.clone()).collect();

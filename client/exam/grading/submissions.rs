@@ -12,7 +12,7 @@ use crate::terminal::options::is_python_file;
 use crate::terminal::output::Failure;
 
 /// Every node defines this method, so its name distinguishes the node from a student's other files.
-const NODE_MARKER: &[u8] = b"request_vote";
+const REQUIRED_METHOD_NAME: &[u8] = b"request_vote";
 /// Directories that contain only generated or installed files.
 const IGNORED_DIRS: [&str; 3] = ["__pycache__", "__MACOSX", "site-packages"];
 /// The maximum number of file names in a message.
@@ -32,7 +32,7 @@ impl Submissions {
             return Err(Failure::Usage("exam expects the Python file of a node, like node_JaneDoe.py".to_string()));
         }
         let mut submissions = Submissions::default();
-        names.iter().try_for_each(|name| submissions.add(name))?;
+        names.iter().try_for_each(|name| submissions.add_argument(name))?;
         Ok(submissions)
     }
 
@@ -43,7 +43,7 @@ impl Submissions {
 
     /// Adds a file, or all Python files and zip archives in a directory. If the directory has no `.py` file, each
     /// subdirectory is also added as one student's submission.
-    fn add(&mut self, name: &str) -> Result<(), Failure> {
+    fn add_argument(&mut self, name: &str) -> Result<(), Failure> {
         let path = Path::new(name);
         if !fs::metadata(path).map_err(|error| read_error(path, &error))?.is_dir() {
             return self.add_file(path.to_owned());
@@ -54,7 +54,7 @@ impl Submissions {
             |file: &PathBuf| file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("py"));
         let Some(last_file) = files.last().filter(|_| files.iter().any(has_py_extension)) else {
             let count_before = self.files.len();
-            subdirs.into_iter().try_for_each(|dir| self.add_student(dir))?;
+            subdirs.into_iter().try_for_each(|dir| self.add_student_dir(dir))?;
             files.into_iter().try_for_each(|file| self.add_file(file))?;
             let found_file = self.files[count_before..].iter().any(|path| path.is_file());
             return if found_file { Ok(()) } else { Err(Failure::Usage(format!("{name} contains no Python file"))) };
@@ -77,7 +77,7 @@ impl Submissions {
     }
 
     /// Adds the node files in a student's directory, searching recursively.
-    fn add_student(&mut self, dir: PathBuf) -> Result<(), Failure> {
+    fn add_student_dir(&mut self, dir: PathBuf) -> Result<(), Failure> {
         let mut files = Vec::new();
         DirListing::read(&dir)?.add_python_files(&mut files)?;
         // Files in a virtual environment count only if there are no other files.
@@ -85,22 +85,22 @@ impl Submissions {
         if !files.iter().all(is_in_venv) {
             files.retain(|file| !is_in_venv(file));
         }
-        let (mut nodes, mut others) = (Vec::new(), Vec::new());
+        let (mut node_files, mut other_files) = (Vec::new(), Vec::new());
         for file in files {
             let text = fs::read(&file).map_err(|error| read_error(&file, &error))?;
-            let is_node = text.windows(NODE_MARKER.len()).any(|part| part == NODE_MARKER);
-            if is_node { nodes.push(file) } else { others.push(file) }
+            let is_node_file = text.windows(REQUIRED_METHOD_NAME.len()).any(|part| part == REQUIRED_METHOD_NAME);
+            if is_node_file { node_files.push(file) } else { other_files.push(file) }
         }
-        match (nodes.first(), others.is_empty()) {
-            (None, true) => nodes.push(dir),
-            (None, false) => nodes = others,
+        match (node_files.first(), other_files.is_empty()) {
+            (None, true) => node_files.push(dir),
+            (None, false) => node_files = other_files,
             (Some(_), true) => {}
-            (Some(node), false) => {
-                let notice = format!("skipped (no request_vote): {}", format_file_list(&others, &dir));
-                self.skip_notices.insert(node.clone(), notice);
+            (Some(node_file), false) => {
+                let notice = format!("skipped (no request_vote): {}", format_file_list(&other_files, &dir));
+                self.skip_notices.insert(node_file.clone(), notice);
             }
         }
-        self.files.append(&mut nodes);
+        self.files.append(&mut node_files);
         Ok(())
     }
 

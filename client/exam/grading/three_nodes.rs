@@ -11,17 +11,17 @@ use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
 use super::result::{CheckError, CheckResult, evidence_lines, inconclusive};
-use super::startup::{start_trial, wait_until_serving};
-use super::trial::{ELECTION_LIMIT, TEST_STRING, Trial};
-use super::votes::ensure_standard_vote_replies;
+use super::startup::{start_serving_nodes, wait_until_serving};
+use super::trial::{LEADER_WAIT_SECS, TEST_ENTRY, Trial};
+use super::votes::inconclusive_if_custom_vote_reply;
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::Exchange;
 use crate::exam::student::rules::{EvidenceLine, RULE_MAJORITY, RULE_REPLICATE, RULE_RETURN_VALUE};
 use crate::exam::student::world::World;
 
 /// The lab's ranges for the election timeout and the heartbeat interval, with a margin for the duration of calls.
-const ELECTION_TIMEOUT_RANGE: Range<f64> = 5.5..11.0;
-const HEARTBEAT_RANGE: Range<f64> = 1.5..5.5;
+const EXPECTED_ELECTION_TIMEOUT: Range<f64> = 5.5..11.0;
+const EXPECTED_HEARTBEAT_INTERVAL: Range<f64> = 1.5..5.5;
 
 // Each rule has two lines: the lab's requirement, and a hint in the form of a question.
 const RULE_ELECT: &str = "Three nodes elect one leader. A node that gets no heartbeat for 6 to 10 s starts an election.
@@ -46,7 +46,7 @@ const RULE_OUTPUT: &str =
     "The output shows all major events: elections, vote requests, heartbeats, entries. The wording is up to you.
   Print a line for each of these events, also in request_vote() and heartbeat().";
 const BUFFERED_OUTPUT_HINT: &str = ". In a container its output is buffered: use print(…, flush=True)";
-const RULE_NO_SOLE_LEADER: &str = "One of three is not a majority.
+const RULE_NO_LEADER_WHEN_ALONE: &str = "One of three is not a majority.
   Does a candidate compare its votes with all three nodes, or only with those that answer?";
 
 /// Waits until there is exactly one leader. `situation` is the context for the failure message.
@@ -66,9 +66,9 @@ fn expect_leader(trial: &mut Trial, rule: &'static str, situation: &str) -> Resu
         );
     }
     let problem = if leaders.len() > 1 { "two nodes lead" } else { "no node leads" };
-    let is_silent = trial.calls_since(0.0, Exchange::is_vote_request).is_empty();
-    let silence_note = if is_silent { ": no node requests a vote" } else { "" };
-    let message = format!("{situation}, and {problem} for {:.0} s{silence_note}", trial.election_limit());
+    let has_no_vote_requests = trial.calls_since(0.0, Exchange::is_vote_request).is_empty();
+    let no_requests_note = if has_no_vote_requests { ": no node requests a vote" } else { "" };
+    let message = format!("{situation}, and {problem} for {:.0} s{no_requests_note}", trial.leader_wait_secs());
     trial.fail(rule, message, election_evidence(trial), "see leader")
 }
 
@@ -78,30 +78,30 @@ fn expect_same_leader(trial: &mut Trial, leader: NodeId, situation: &str) -> Res
     if current_leader != leader {
         let (message, claim) = (
             format!("{situation}, and the leader changes from {leader} to {current_leader}"),
-            no_election_claim(trial),
+            claim_forbidding_last_election(trial),
         );
         return trial.fail(RULE_STABLE_LEADER, message, election_evidence(trial), &claim);
     }
-    trial.add_claim(&format!("see leader {}", leader.0))
+    trial.record_claim(&format!("see leader {}", leader.0))
 }
 
 /// Returns evidence lines for the last four vote requests, and for each node's reply to `is_leader()`.
 fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
-    let votes = trial.calls_since(0.0, Exchange::is_vote_request);
+    let vote_requests = trial.calls_since(0.0, Exchange::is_vote_request);
     let leader_poll_lines =
         ALL_NODES.into_iter().filter_map(|node| Some(trial.latest_leader_poll(node)?.evidence_line("")));
-    evidence_lines(votes[votes.len().saturating_sub(4)..].iter().copied(), "")
+    evidence_lines(vote_requests[vote_requests.len().saturating_sub(4)..].iter().copied(), "")
         .into_iter()
         .chain(leader_poll_lines)
         .collect()
 }
 
-/// Starts the nodes, executes the story `lines`, and waits for a leader. If none is elected, the result is
-/// inconclusive, because [`typical_run`] reports that failure.
-pub fn start_with_leader<'a>(world: &'a mut World, lines: &[&str]) -> Result<(Trial<'a>, NodeId), CheckError> {
-    let mut trial = start_trial(world, lines)?;
+/// Starts the nodes, executes the story `setup_commands`, and waits for a leader. If none is elected, the result is
+/// inconclusive, because [`check_typical_run`] reports that failure.
+pub fn start_with_leader<'a>(world: &'a mut World, setup_commands: &[&str]) -> Result<(Trial<'a>, NodeId), CheckError> {
+    let mut trial = start_serving_nodes(world, setup_commands)?;
     let Some(leader) = trial.wait_for_leader()? else {
-        return trial.inconclusive(format!("its nodes elect no leader in {:.0} s", trial.election_limit()));
+        return trial.inconclusive(format!("its nodes elect no leader in {:.0} s", trial.leader_wait_secs()));
     };
     trial.sleep(1.0)?;
     Ok((trial, leader))
@@ -131,20 +131,21 @@ fn expect_append(
     let has_received = |trial: &Trial, node: &NodeId| {
         !trial.calls_since(since, |call| call.to == *node && call.carries(text) && call.is_accepted()).is_empty()
     };
-    if trial.wait_until(2.0 * trial.heartbeat_interval() + 1.0, |trial| {
+    if trial.wait_until(2.0 * trial.max_heartbeat_interval() + 1.0, |trial| {
         followers.iter().all(|node| has_received(trial, node))
     })? {
         return Ok(());
     }
-    let missing_node = followers.into_iter().find(|node| !has_received(trial, node)).unwrap_or(leader);
+    let node_without_entry = followers.into_iter().find(|node| !has_received(trial, node)).unwrap_or(leader);
     expect_no_exception(trial, since, text)?;
-    trial.ensure_string_visible(since, text)?;
-    let heartbeats = trial.calls_since(since, |call| call.is_heartbeat() && call.to == missing_node);
+    trial.inconclusive_if_entry_encoded(since, text)?;
+    let heartbeats = trial.calls_since(since, |call| call.is_heartbeat() && call.to == node_without_entry);
     let evidence =
         [vec![client_call.evidence_line("committed, says the leader")], evidence_lines(heartbeats, "without it")]
             .concat();
-    let message = format!("{situation}, the client gets True for \"{text}\", but {missing_node} never receives it");
-    trial.fail(rule, message, evidence, &format!("{ok_claim}\nsee {}: \"{text}\"", missing_node.0))
+    let message =
+        format!("{situation}, the client gets True for \"{text}\", but {node_without_entry} never receives it");
+    trial.fail(rule, message, evidence, &format!("{ok_claim}\nsee {}: \"{text}\"", node_without_entry.0))
 }
 
 /// Fails if a follower received the string and then raised an exception, which leaves the leader without an
@@ -159,8 +160,8 @@ fn expect_no_exception(trial: &mut Trial, since: f64, text: &str) -> Result<(), 
 }
 
 /// Checks that the nodes elect one leader, and that two strings reach both followers.
-pub fn typical_run(world: &mut World) -> CheckResult {
-    let mut trial = start_trial(world, &[])?;
+pub fn check_typical_run(world: &mut World) -> CheckResult {
+    let mut trial = start_serving_nodes(world, &[])?;
     let leader = expect_leader(&mut trial, RULE_ELECT, "three nodes run")?;
     let elapsed = trial.now();
     trial.sleep(1.0)?;
@@ -174,16 +175,20 @@ pub fn typical_run(world: &mut World) -> CheckResult {
 
 /// Returns a remark on timeouts that differ from the lab's, or an empty string. Such timeouts are allowed.
 fn timing_remark(trial: &Trial) -> String {
-    let timeout = trial.first_election_time().filter(|seconds| !ELECTION_TIMEOUT_RANGE.contains(seconds));
+    let timeout = trial.observed_election_timeout().filter(|seconds| !EXPECTED_ELECTION_TIMEOUT.contains(seconds));
     let timeout = timeout.map(|seconds| format!("first election timeout {seconds:.1} s, the lab's 6 to 10 s"));
-    let gap = trial.heartbeat_gaps().into_iter().max_by(f64::total_cmp).filter(|gap| !HEARTBEAT_RANGE.contains(gap));
+    let gap = trial
+        .heartbeat_gaps()
+        .into_iter()
+        .max_by(f64::total_cmp)
+        .filter(|gap| !EXPECTED_HEARTBEAT_INTERVAL.contains(gap));
     let gap = gap.map(|gap| format!("heartbeats {gap:.1} s apart, the lab's 2 s"));
     let remarks: Vec<String> = timeout.into_iter().chain(gap).collect();
     if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join("; ")) }
 }
 
 /// Checks that the leader continues while a follower is stopped, and that the follower rejoins.
-pub fn dead_follower(world: &mut World) -> CheckResult {
+pub fn check_follower_crash(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
     let Some(follower) = trial.other_nodes(leader).first().copied() else {
         return inconclusive("a node exited unexpectedly");
@@ -201,7 +206,7 @@ pub fn dead_follower(world: &mut World) -> CheckResult {
 }
 
 /// Checks that another node takes over from a stopped leader, and that the old leader rejoins.
-pub fn dead_leader(world: &mut World) -> CheckResult {
+pub fn check_leader_crash(world: &mut World) -> CheckResult {
     let (mut trial, old_leader) = start_with_leader(world, &[])?;
     trial.wait_for_replication()?;
     expect_same_leader(&mut trial, old_leader, "all run")?;
@@ -226,26 +231,26 @@ fn expect_rejoin(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     expect_append(trial, leader, "ADD 4", &situation, RULE_REJOIN)
 }
 
-/// After a split vote, elections may take this many times [`Trial::election_limit`].
-const SPLIT_VOTE_LIMIT_FACTOR: f64 = 2.5;
+/// After a split vote, elections may take this many times [`Trial::leader_wait_secs`].
+const SPLIT_VOTE_WAIT_FACTOR: f64 = 2.5;
 /// The elections are considered over after this many seconds without a vote request.
-const QUIET_PERIOD: f64 = 10.0;
-/// The maximum number of steps in [`make_candidate`]. Each step advances the node's clock or delivers a message.
+const STABLE_LEADER_SECS: f64 = 10.0;
+/// The maximum number of steps in [`run_until_candidate`]. Each step advances the node's clock or delivers a message.
 const MAX_CANDIDATE_STEPS: usize = 10;
 
 /// Checks that a leader emerges after node_1 and node_3 become candidates in the same term. node_2 is a stub that
 /// denies all votes.
-pub fn split_vote(world: &mut World) -> CheckResult {
-    let mut trial = start_trial(world, &["play 2 refuses"])?;
+pub fn check_split_vote(world: &mut World) -> CheckResult {
+    let mut trial = start_serving_nodes(world, &["play 2 refuses"])?;
     for node in [NodeId(1), NodeId(3)] {
-        make_candidate(&mut trial, node)?;
+        run_until_candidate(&mut trial, node)?;
     }
-    let first_term = |node: NodeId| {
+    let first_election_term = |node: NodeId| {
         let vote =
             trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(node)).first().copied()?;
         Some(vote.request.params.first()?.to_string())
     };
-    let (Some(term), Some(other_term)) = (first_term(NodeId(1)), first_term(NodeId(3))) else {
+    let (Some(term), Some(other_term)) = (first_election_term(NodeId(1)), first_election_term(NodeId(3))) else {
         return trial.inconclusive("cannot make two nodes start an election at the same time");
     };
     if term != other_term {
@@ -254,7 +259,7 @@ pub fn split_vote(world: &mut World) -> CheckResult {
         ));
     }
     let (started_at, mut stable_since, mut leaders) = (trial.now(), trial.now(), Vec::new());
-    while trial.now() - stable_since < QUIET_PERIOD {
+    while trial.now() - stable_since < STABLE_LEADER_SECS {
         let current_leaders = trial.leaders();
         if current_leaders.len() != 1
             || current_leaders != leaders
@@ -262,15 +267,15 @@ pub fn split_vote(world: &mut World) -> CheckResult {
         {
             (stable_since, leaders) = (trial.now(), current_leaders);
         }
-        if trial.now() - started_at > SPLIT_VOTE_LIMIT_FACTOR * trial.election_limit() {
+        if trial.now() - started_at > SPLIT_VOTE_WAIT_FACTOR * trial.leader_wait_secs() {
             let state = ["nobody leads", "the elections still continue", "both lead"][trial.leaders().len().min(2)];
             let message = format!(
                 "two nodes start an election at the same time, and after {:.0} s {state}",
                 trial.now() - started_at
             );
             let mut evidence = election_evidence(&trial);
-            let (rule, claim) = match (trial.leaders().len(), ignored_winning_vote(&trial)) {
-                (1, _) => (RULE_STABLE_LEADER, no_election_claim(&trial)),
+            let (rule, claim) = match (trial.leaders().len(), granted_vote_without_leader(&trial)) {
+                (1, _) => (RULE_STABLE_LEADER, claim_forbidding_last_election(&trial)),
                 (0, Some(vote)) => {
                     evidence.retain(|line| line.at > vote.at);
                     evidence.push(vote.evidence_line("two votes including its own: it must become the leader"));
@@ -278,7 +283,7 @@ pub fn split_vote(world: &mut World) -> CheckResult {
                 }
                 _ => (RULE_SPLIT_VOTE, "see leader".to_string()),
             };
-            ensure_standard_vote_replies(&mut trial)?;
+            inconclusive_if_custom_vote_reply(&mut trial)?;
             return trial.fail(rule, message, evidence, &claim);
         }
         trial.sleep(0.2)?;
@@ -292,7 +297,7 @@ pub fn split_vote(world: &mut World) -> CheckResult {
 }
 
 /// Returns the last vote request that was granted, provided that no node has ever become the leader.
-fn ignored_winning_vote<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
+fn granted_vote_without_leader<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
     let shows_leadership =
         |call: &Exchange| call.implies_leadership() || (call.request.method == "is_leader" && call.is_truthy());
     let has_led = trial.world.history.calls.iter().any(shows_leadership);
@@ -300,7 +305,7 @@ fn ignored_winning_vote<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
 }
 
 /// Advances the node's clock until it requests a vote. Messages other than vote requests are delivered on the way.
-fn make_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
+fn run_until_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     for _ in 0..MAX_CANDIDATE_STEPS {
         if !trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(node)).is_empty() {
             break;
@@ -315,7 +320,7 @@ fn make_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
 
 /// Returns the final claim for the story of a failed check. It asserts that the last vote request was never sent, so it
 /// fails on replay.
-fn no_election_claim(trial: &Trial) -> String {
+fn claim_forbidding_last_election(trial: &Trial) -> String {
     let last_request = trial
         .calls_since(0.0, Exchange::is_vote_request)
         .last()
@@ -328,16 +333,16 @@ const MIN_HEARTBEATS: usize = 3;
 
 /// Checks that a node keeps working after calls to stopped nodes. In the first run, node_1 is alone and must win an
 /// election once node_2 returns. In the second run, node_3 is stopped and the leader must keep sending heartbeats.
-pub fn survives(world: &mut World) -> CheckResult {
-    let mut trial = start_trial(world, &["crash 2 3"])?;
-    if !trial.wait_for_election(|trial| !trial.world.history.failed_lookups.is_empty())? {
-        return trial.inconclusive(format!("it contacts no other node in {:.0} s", trial.election_limit()));
+pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
+    let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
+    if !trial.wait_during_election(|trial| !trial.world.history.failed_lookups.is_empty())? {
+        return trial.inconclusive(format!("it contacts no other node in {:.0} s", trial.leader_wait_secs()));
     }
     let first_contact_at = trial.world.history.failed_lookups[0];
     trial.sleep(3.0)?;
     trial.execute("play 2 votes")?;
     let is_sole_leader = |trial: &Trial| trial.leaders() == [NodeId(1)];
-    let was_elected = trial.wait_for_election(is_sole_leader)?;
+    let was_elected = trial.wait_during_election(is_sole_leader)?;
     trial.wait_for_replication()?;
     if !(was_elected && is_sole_leader(&trial)) {
         let text = "node_1 first tries to contact a stopped node".to_string();
@@ -346,9 +351,9 @@ pub fn survives(world: &mut World) -> CheckResult {
         let message = "both others were stopped. Now node_2 is back and would vote for node_1";
         let message = match was_elected {
             true => format!("{message}, which does not stay the leader"),
-            false => format!("{message}, which does not lead in {:.0} s", trial.election_limit()),
+            false => format!("{message}, which does not lead in {:.0} s", trial.leader_wait_secs()),
         };
-        ensure_standard_vote_replies(&mut trial)?;
+        inconclusive_if_custom_vote_reply(&mut trial)?;
         return trial.fail(RULE_TOLERATE_CRASHES, message, evidence, "see leader");
     }
     let (mut trial, _) = start_with_leader(world, &["crash 3"])?;
@@ -362,11 +367,13 @@ pub fn survives(world: &mut World) -> CheckResult {
             .map_or(0, |recent_calls| recent_calls.iter().filter(|call| call.is_heartbeat()).count())
     };
     // Some files send heartbeats in a way that the exam cannot trace.
-    if !trial.wait_for_election(|trial| heartbeat_count(trial) >= MIN_HEARTBEATS)?
+    if !trial.wait_during_election(|trial| heartbeat_count(trial) >= MIN_HEARTBEATS)?
         && trial.world.history.untraceable_warning.is_none()
     {
-        let (evidence, claim) =
-            (evidence_lines(trial.calls_since(0.0, Exchange::is_heartbeat), ""), no_election_claim(&trial));
+        let (evidence, claim) = (
+            evidence_lines(trial.calls_since(0.0, Exchange::is_heartbeat), ""),
+            claim_forbidding_last_election(&trial),
+        );
         let message = "node_3 is stopped, and the leader stops sending heartbeats to the other node";
         return trial.fail(RULE_TOLERATE_CRASHES, message, evidence, &claim);
     }
@@ -375,22 +382,22 @@ pub fn survives(world: &mut World) -> CheckResult {
 
 /// Checks that a node does not become the leader while both others are stopped. A failure does not count, because the
 /// lab's template allows a candidate to count only the nodes that reply.
-pub fn alone(world: &mut World) -> CheckResult {
-    let mut trial = start_trial(world, &["crash 2 3"])?;
-    if trial.wait_until(ELECTION_LIMIT, |trial| !trial.leaders().is_empty())? {
+pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
+    let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
+    if trial.wait_until(LEADER_WAIT_SECS, |trial| !trial.leaders().is_empty())? {
         let message = "both others are stopped, and node_1 makes itself the leader";
-        return trial.fail(RULE_NO_SOLE_LEADER, message, Vec::new(), "never 1: leads");
+        return trial.fail(RULE_NO_LEADER_WHEN_ALONE, message, Vec::new(), "never 1: leads");
     }
     Ok("does not lead alone".to_string())
 }
 
 /// Checks that the nodes print a line for each kind of event. The wording does not matter.
-pub fn output(world: &mut World) -> CheckResult {
+pub fn check_event_output(world: &mut World) -> CheckResult {
     // In the first run, node_1 only votes and loses an election, so no other event can account for its output.
-    let mut trial = start_trial(world, &["play 2 refuses", "play 3 refuses"])?;
+    let mut trial = start_serving_nodes(world, &["play 2 refuses", "play 3 refuses"])?;
     let vote_call = trial.request_vote(NodeId(1), 5, 2)?;
     trial.sleep(1.5)?;
-    trial.wait_for_election(|trial| !trial.calls_since(0.0, Exchange::is_vote_request).is_empty())?;
+    trial.wait_during_election(|trial| !trial.calls_since(0.0, Exchange::is_vote_request).is_empty())?;
     trial.sleep(1.5)?;
     let election = trial
         .calls_since(0.0, Exchange::is_vote_request)
@@ -398,26 +405,26 @@ pub fn output(world: &mut World) -> CheckResult {
         .take(1)
         .map(|call| (call, "that it starts an election"));
     let events = [(&vote_call, "a vote request that it receives")].into_iter().chain(election);
-    let events = events.filter(|(call, _)| !printed_near(&trial, NodeId(1), call.at));
+    let events = events.filter(|(call, _)| !printed_around(&trial, NodeId(1), call.at));
     let mut unlogged_events: Vec<(&str, EvidenceLine)> =
         events.map(|(call, event)| (event, call.evidence_line("node_1 prints nothing"))).collect();
     let single_node_story = (!unlogged_events.is_empty()).then(|| trial.story());
 
     let (mut trial, leader) = start_with_leader(world, &[])?;
-    expect_append(&mut trial, leader, TEST_STRING, "all run", RULE_REPLICATE)?;
-    trial.sleep(trial.heartbeat_interval())?;
+    expect_append(&mut trial, leader, TEST_ENTRY, "all run", RULE_REPLICATE)?;
+    trial.sleep(trial.max_heartbeat_interval())?;
     let heartbeats = trial.calls_since(0.0, Exchange::is_heartbeat);
-    if !heartbeats.iter().any(|call| printed_near(&trial, call.to, call.at)) {
+    if !heartbeats.iter().any(|call| printed_around(&trial, call.to, call.at)) {
         unlogged_events.extend(
             heartbeats.first().map(|heartbeat| ("a heartbeat", heartbeat.evidence_line("no follower prints anything"))),
         );
     }
-    let printed_string =
-        |node: &&NodeId| trial.has_printed(|source, _, text| source == **node && text.contains(TEST_STRING));
-    if ALL_NODES.iter().filter(printed_string).count() < 2 {
-        let calls_with_string = trial.calls_since(0.0, |call| call.carries(TEST_STRING));
+    let has_printed_entry =
+        |node: &&NodeId| trial.has_printed(|source, _, text| source == **node && text.contains(TEST_ENTRY));
+    if ALL_NODES.iter().filter(has_printed_entry).count() < 2 {
+        let calls_with_entry = trial.calls_since(0.0, |call| call.carries(TEST_ENTRY));
         unlogged_events.extend(
-            calls_with_string.first().map(|call| ("the string", call.evidence_line("both must print the string"))),
+            calls_with_entry.first().map(|call| ("the string", call.evidence_line("both must print the string"))),
         );
     }
     if unlogged_events.is_empty() {
@@ -435,6 +442,6 @@ pub fn output(world: &mut World) -> CheckResult {
 }
 
 /// Returns true if the node printed a line between 0.5 s before and 1.5 s after `at`.
-fn printed_near(trial: &Trial, node: NodeId, at: f64) -> bool {
+fn printed_around(trial: &Trial, node: NodeId, at: f64) -> bool {
     trial.has_printed(|source, printed_at, _| source == node && (at - 0.5..at + 1.5).contains(&printed_at))
 }

@@ -18,38 +18,38 @@ use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::{Limits, StoryError, World};
 
 /// The time that three nodes may take to elect a leader: three times the lab's longest election timeout.
-pub const ELECTION_LIMIT: f64 = 30.0;
+pub const LEADER_WAIT_SECS: f64 = 30.0;
 /// The maximum time until the first election. The lab specifies 10 s, but a longer timeout is allowed.
-const FIRST_ELECTION_LIMIT: f64 = 45.0;
+const MAX_ELECTION_TIMEOUT_SECS: f64 = 45.0;
 /// The heartbeat interval that the lab specifies.
-const LAB_HEARTBEAT_INTERVAL: f64 = 2.0;
+const SPECIFIED_HEARTBEAT_INTERVAL: f64 = 2.0;
 /// The default string that the exam appends to the log.
-pub const TEST_STRING: &str = "SET 5";
+pub const TEST_ENTRY: &str = "SET 5";
 
 /// One run of three freshly started nodes, together with the story that reproduces it.
 pub struct Trial<'a> {
     pub world: &'a mut World,
     story: Vec<String>,
     /// The round (a 10 ms step of virtual time) up to which the story records the elapsed time.
-    recorded_round: u64,
+    recorded_until_round: u64,
     /// The nodes that the story has stopped, or replaced with a stub (as `play 2 refuses` does).
     inactive_nodes: BTreeSet<NodeId>,
 }
 
 impl<'a> Trial<'a> {
-    /// Starts three nodes, and executes the story commands in `lines`.
-    pub fn start(world: &'a mut World, lines: &[&str]) -> Result<Trial<'a>, CheckError> {
+    /// Starts three nodes, and executes the story commands in `setup_commands`.
+    pub fn start(world: &'a mut World, setup_commands: &[&str]) -> Result<Trial<'a>, CheckError> {
         world.clear();
         world.limits = Limits::EXAM;
-        let mut trial = Trial { world, story: Vec::new(), recorded_round: 0, inactive_nodes: BTreeSet::new() };
+        let mut trial = Trial { world, story: Vec::new(), recorded_until_round: 0, inactive_nodes: BTreeSet::new() };
         trial.execute("lab 3")?;
-        lines.iter().try_for_each(|line| trial.execute(line))?;
+        setup_commands.iter().try_for_each(|line| trial.execute(line))?;
         Ok(trial)
     }
 
     /// Executes a story command, and records it.
     pub fn execute(&mut self, line: &str) -> Result<(), CheckError> {
-        self.record_elapsed()?;
+        self.record_elapsed_time()?;
         // The parser expects a cluster size of 0 for the first command, `lab 3`.
         let members = Members(if self.story.is_empty() { 0 } else { 3 });
         let instruction = Instruction::read(line, members, &[]).map_err(CheckError::Inconclusive)?;
@@ -67,9 +67,9 @@ impl<'a> Trial<'a> {
     }
 
     /// Records the time since the last line as a command such as `run 2s`.
-    fn record_elapsed(&mut self) -> Result<(), CheckError> {
-        let elapsed = self.world.elapsed_since(self.recorded_round);
-        self.recorded_round = self.world.round();
+    fn record_elapsed_time(&mut self) -> Result<(), CheckError> {
+        let elapsed = self.world.elapsed_since(self.recorded_until_round);
+        self.recorded_until_round = self.world.round();
         if elapsed > Duration::ZERO {
             let (seconds, millis) = (elapsed.as_secs(), elapsed.as_millis());
             self.story.push(if millis % 1000 == 0 { format!("run {seconds}s") } else { format!("run {millis}ms") });
@@ -84,17 +84,17 @@ impl<'a> Trial<'a> {
         &mut self,
         action: impl Fn(&mut Trial) -> Result<(), CheckError>,
     ) -> Result<(), CheckError> {
-        self.record_elapsed()?;
+        self.record_elapsed_time()?;
         let story_len = self.story.len();
         action(self)?;
         self.story.truncate(story_len);
-        self.recorded_round = self.world.round();
+        self.recorded_until_round = self.world.round();
         Ok(())
     }
 
     /// Records a claim that currently holds. `story::shrink` keeps it true when it removes lines from the story.
-    pub fn add_claim(&mut self, claim: &str) -> Result<(), CheckError> {
-        self.record_elapsed()?;
+    pub fn record_claim(&mut self, claim: &str) -> Result<(), CheckError> {
+        self.record_elapsed_time()?;
         self.story.push(claim.to_string());
         Ok(())
     }
@@ -121,11 +121,11 @@ impl<'a> Trial<'a> {
         Ok(true)
     }
 
-    /// Waits up to [`Self::election_limit`] for the condition to hold. Returns false on timeout.
-    pub fn wait_for_election(&mut self, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
+    /// Waits up to [`Self::leader_wait_secs`] for the condition to hold. Returns false on timeout.
+    pub fn wait_during_election(&mut self, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
         let started_at = self.now();
         while !self.wait_until(1.0, &condition)? {
-            if self.now() > started_at + self.election_limit() {
+            if self.now() > started_at + self.leader_wait_secs() {
                 return Ok(false);
             }
         }
@@ -133,23 +133,25 @@ impl<'a> Trial<'a> {
     }
 
     /// Returns the time of the first vote request, measured on the candidate's clock.
-    pub fn first_election_time(&self) -> Option<f64> {
-        let votes = self.calls_since(0.0, Exchange::is_vote_request);
-        let times = votes.iter().filter_map(|call| Some(self.world.page_writer.clocks.local(call.caller()?, call.at)));
+    pub fn observed_election_timeout(&self) -> Option<f64> {
+        let vote_requests = self.calls_since(0.0, Exchange::is_vote_request);
+        let times =
+            vote_requests.iter().filter_map(|call| Some(self.world.page_writer.clocks.local(call.caller()?, call.at)));
         times.min_by(f64::total_cmp)
     }
 
     /// Returns the time allowed for electing a leader: three election timeouts, using the lab's longest timeout or the
     /// observed one, whichever is longer.
-    pub fn election_limit(&self) -> f64 {
-        self.first_election_time()
-            .map_or(FIRST_ELECTION_LIMIT, |timeout| (3.0 * timeout).clamp(ELECTION_LIMIT, 3.0 * FIRST_ELECTION_LIMIT))
+    pub fn leader_wait_secs(&self) -> f64 {
+        self.observed_election_timeout().map_or(MAX_ELECTION_TIMEOUT_SECS, |timeout| {
+            (3.0 * timeout).clamp(LEADER_WAIT_SECS, 3.0 * MAX_ELECTION_TIMEOUT_SECS)
+        })
     }
 
     /// Appends a string as the lab's client does, and waits for the reply.
     pub fn append(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
         self.execute(&format!("append {} {}", node.0, quote(text)))?;
-        self.wait_for_response(ELECTION_LIMIT)
+        self.wait_for_response(LEADER_WAIT_SECS)
     }
 
     /// Appends a string with up to three retries, because the lab allows a node to return False temporarily.
@@ -157,15 +159,15 @@ impl<'a> Trial<'a> {
         let started_at = self.now();
         for _ in 0..3 {
             let call = self.append(node, text)?;
-            if call.is_truthy() || self.now() > started_at + ELECTION_LIMIT {
+            if call.is_truthy() || self.now() > started_at + LEADER_WAIT_SECS {
                 return Ok(call);
             }
-            self.sleep(self.heartbeat_interval())?;
+            self.sleep(self.max_heartbeat_interval())?;
         }
         let last_call = self.append(node, text)?;
         if !last_call.is_truthy() {
             // The story must show that no reply arrives later.
-            self.sleep(ELECTION_LIMIT)?;
+            self.sleep(LEADER_WAIT_SECS)?;
         }
         Ok(last_call)
     }
@@ -179,7 +181,7 @@ impl<'a> Trial<'a> {
     /// True.
     pub fn rejects_heartbeat(&mut self, node: NodeId) -> Result<bool, CheckError> {
         self.world.call_node(Caller::Examiner, node, "heartbeat", vec![Value::Text(String::new())])?;
-        Ok(!self.wait_for_response(ELECTION_LIMIT)?.is_accepted())
+        Ok(!self.wait_for_response(LEADER_WAIT_SECS)?.is_accepted())
     }
 
     /// Waits up to `timeout` for the reply to the latest call from the client or the exam, ignoring `is_leader()`
@@ -203,7 +205,7 @@ impl<'a> Trial<'a> {
 
     /// Waits until there is exactly one leader. Returns `None` on timeout.
     pub fn wait_for_leader(&mut self) -> Result<Option<NodeId>, CheckError> {
-        let found = self.wait_for_election(|trial| trial.leaders().len() == 1)?;
+        let found = self.wait_during_election(|trial| trial.leaders().len() == 1)?;
         Ok(self.leaders().first().copied().filter(|_| found))
     }
 
@@ -229,9 +231,9 @@ impl<'a> Trial<'a> {
 
     /// Returns an upper bound for the heartbeat interval. A new string can trigger an early heartbeat, so with few
     /// measurements the result is at least 5 s, the longest interval in the lab's templates.
-    pub fn heartbeat_interval(&self) -> f64 {
+    pub fn max_heartbeat_interval(&self) -> f64 {
         let longest = self.longest_heartbeat_gap().unwrap_or_default();
-        if self.heartbeat_gaps().len() < 6 { longest.max(5.0) } else { longest }.min(ELECTION_LIMIT / 2.0)
+        if self.heartbeat_gaps().len() < 6 { longest.max(5.0) } else { longest }.min(LEADER_WAIT_SECS / 2.0)
     }
 
     /// Returns the longest of the last ten intervals between heartbeats.
@@ -248,7 +250,7 @@ impl<'a> Trial<'a> {
 
     /// Waits long enough for pending strings to be replicated. The lab guarantees that no node is stopped before then.
     pub fn wait_for_replication(&mut self) -> Result<(), CheckError> {
-        self.sleep(2.0 * self.heartbeat_interval() + 1.0)
+        self.sleep(2.0 * self.max_heartbeat_interval() + 1.0)
     }
 
     /// Waits until the leader is between two rounds of heartbeats. Only the check `mid-round` appends during a round.
@@ -257,7 +259,7 @@ impl<'a> Trial<'a> {
             if self.is_between_heartbeats() {
                 break;
             }
-            self.sleep(0.1 * self.heartbeat_interval().min(LAB_HEARTBEAT_INTERVAL))?;
+            self.sleep(0.1 * self.max_heartbeat_interval().min(SPECIFIED_HEARTBEAT_INTERVAL))?;
         }
         Ok(())
     }
@@ -267,7 +269,7 @@ impl<'a> Trial<'a> {
     /// This needs a measured interval, because an overestimate could select a moment just before the next round. A
     /// stopped follower can inflate the measurement, so it is capped at the lab's interval.
     fn is_between_heartbeats(&self) -> bool {
-        let Some(interval) = self.longest_heartbeat_gap().map(|gap| gap.min(LAB_HEARTBEAT_INTERVAL)) else {
+        let Some(interval) = self.longest_heartbeat_gap().map(|gap| gap.min(SPECIFIED_HEARTBEAT_INTERVAL)) else {
             return false;
         };
         let last_heartbeat = self.calls_since(self.now() - interval, Exchange::is_heartbeat).pop();
@@ -276,13 +278,13 @@ impl<'a> Trial<'a> {
 
     /// Makes the check inconclusive if no call from `since` onwards contains `text` literally, but a custom call (one
     /// that the lab does not define) might contain it in encoded form.
-    pub fn ensure_string_visible(&self, since: f64, text: &str) -> Result<(), CheckError> {
-        self.ensure_traceable()?;
-        self.world.history.find_opaque_call(since.., text).map_or(Ok(()), Exchange::custom_call_error)
+    pub fn inconclusive_if_entry_encoded(&self, since: f64, text: &str) -> Result<(), CheckError> {
+        self.inconclusive_if_custom_protocol()?;
+        self.world.history.find_opaque_call(since.., text).map_or(Ok(()), Exchange::inconclusive_as_custom_call)
     }
 
     /// Makes the check inconclusive if the nodes communicate in a way that the exam cannot trace or reply to.
-    fn ensure_traceable(&self) -> Result<(), CheckError> {
+    fn inconclusive_if_custom_protocol(&self) -> Result<(), CheckError> {
         let history = &self.world.history;
         let is_to_stub = |call: &&Exchange| matches!(history.nodes.get(&call.to), Some(NodeState::Stub(_)));
         match history.calls.iter().filter(is_to_stub).find(|call| !call.is_lab_method()) {
@@ -290,14 +292,14 @@ impl<'a> Trial<'a> {
                 inconclusive(history.untraceable_warning.clone().unwrap_or_default())
             }
             // The node called a stub with a method that the lab does not define, so the stub has no valid reply.
-            Some(call) => call.custom_call_error(),
+            Some(call) => call.inconclusive_as_custom_call(),
             None => Ok(()),
         }
     }
 
     /// Returns an inconclusive result. Untraceable communication takes precedence over `reason`.
     pub fn inconclusive<T>(&self, reason: impl Into<String>) -> Result<T, CheckError> {
-        self.ensure_traceable()?;
+        self.inconclusive_if_custom_protocol()?;
         inconclusive(reason)
     }
 
@@ -310,15 +312,15 @@ impl<'a> Trial<'a> {
         mut evidence: Vec<EvidenceLine>,
         claims: &str,
     ) -> Result<T, CheckError> {
-        self.ensure_traceable()?;
-        self.record_elapsed()?;
+        self.inconclusive_if_custom_protocol()?;
+        self.record_elapsed_time()?;
         let (mut message, exited) = (message.into(), self.exited_node());
-        let reason = exited.filter(|node| !message.starts_with(&format!("{node} exits")));
-        let reason = reason.map(|node| format!("{node} exited unexpectedly"));
-        if let Some(reason) = reason.or_else(|| self.world.history.wrong_port_warning.clone()) {
-            message = format!("{message}: {reason}");
+        let extra_cause = exited.filter(|node| !message.starts_with(&format!("{node} exits")));
+        let extra_cause = extra_cause.map(|node| format!("{node} exited unexpectedly"));
+        if let Some(extra_cause) = extra_cause.or_else(|| self.world.history.wrong_port_warning.clone()) {
+            message = format!("{message}: {extra_cause}");
         }
-        evidence.extend(self.last_exception(|node| exited.is_none_or(|exited| exited == node)));
+        evidence.extend(self.find_last_exception(|node| exited.is_none_or(|exited| exited == node)));
         evidence.sort_by(|a, b| a.at.total_cmp(&b.at));
         let claims = claims.lines().map(str::to_string);
         fail(rule, message, evidence, self.story.iter().cloned().chain(claims).collect())
@@ -337,7 +339,7 @@ impl<'a> Trial<'a> {
     }
 
     /// Returns the last exception printed by a node that satisfies `filter`.
-    pub fn last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<EvidenceLine> {
+    pub fn find_last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<EvidenceLine> {
         self.find_last_output(|event| match event {
             RunEvent::Raised(node, exception) if filter(*node) => Some((*node, exception.text.clone())),
             _ => None,

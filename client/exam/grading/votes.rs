@@ -6,8 +6,8 @@ use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
 use super::result::{CheckError, CheckResult};
-use super::startup::start_trial;
-use super::trial::{ELECTION_LIMIT, Trial};
+use super::startup::start_serving_nodes;
+use super::trial::{LEADER_WAIT_SECS, Trial};
 use crate::exam::student::history::Exchange;
 use crate::exam::student::world::World;
 
@@ -31,14 +31,14 @@ fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange
         None | Some(MethodResponse::Value(Value::Nil | Value::Bool(_) | Value::Int(_)) | MethodResponse::Fault(_)) => {
             Ok(call)
         }
-        _ => call.custom_call_error(),
+        _ => call.inconclusive_as_custom_call(),
     }
 }
 
 /// Starts the student's node, and obtains its vote for node_2 in term 5. This is the first vote request that it
 /// receives.
 fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, Exchange), CheckError> {
-    let mut trial = start_trial(world, &PEERS_REFUSE_VOTES)?;
+    let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
     let first_vote = request_vote(&mut trial, 5, 2)?;
     if first_vote.is_truthy() {
         Ok((trial, first_vote))
@@ -49,7 +49,7 @@ fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, Exchange), CheckError
 
 /// Makes the check inconclusive if the node does not reply to vote requests as the lab specifies. Some nodes reply
 /// later with a separate call, so this waits 1 s to let [`Trial::fail`] detect that call.
-pub fn ensure_standard_vote_replies(trial: &mut Trial) -> Result<(), CheckError> {
+pub fn inconclusive_if_custom_vote_reply(trial: &mut Trial) -> Result<(), CheckError> {
     if trial.exited_node().is_some() {
         return Ok(());
     }
@@ -62,25 +62,25 @@ pub fn ensure_standard_vote_replies(trial: &mut Trial) -> Result<(), CheckError>
 
 /// Makes the check inconclusive if the term is not the first parameter of the node's own vote requests. The exam uses
 /// the lab's parameter order, so such a node would misread the exam's requests.
-fn ensure_term_comes_first(trial: &mut Trial) -> Result<(), CheckError> {
+fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
     let own_id = Value::Int(STUDENT_NODE.0 as i64);
     trial.without_recording(|trial| match wait_for_vote_requests(trial, 0.0).as_deref() {
         Ok([request, ..]) => match &request.request.params[..] {
             [first_param @ Value::Int(_), .., last_param] if *first_param != own_id || *last_param == own_id => Ok(()),
-            _ => request.custom_call_error(),
+            _ => request.inconclusive_as_custom_call(),
         },
         _ => Ok(()),
     })
 }
 
-fn expect_single_vote(trial: &mut Trial) -> Result<(), CheckError> {
+fn expect_no_double_vote(trial: &mut Trial) -> Result<(), CheckError> {
     let Some(violation) = trial.world.history.check_double_vote(STUDENT_NODE) else { return Ok(()) };
-    ensure_term_comes_first(trial)?;
+    inconclusive_if_term_not_first(trial)?;
     trial.fail(violation.rule, violation.message, violation.evidence, "")
 }
 
 /// Checks that a node votes at most once per term, both before and after an election.
-pub fn votes(world: &mut World) -> CheckResult {
+pub fn check_one_vote_per_term(world: &mut World) -> CheckResult {
     let summary = check_before_election(world)?;
     check_after_election(world)?;
     Ok(summary)
@@ -89,11 +89,11 @@ pub fn votes(world: &mut World) -> CheckResult {
 fn check_before_election(world: &mut World) -> CheckResult {
     let (mut trial, first_vote) = start_as_voter(world)?;
     let second_vote = request_vote(&mut trial, 5, 3)?;
-    expect_single_vote(&mut trial)?;
+    expect_no_double_vote(&mut trial)?;
     for term in [6, 7] {
         let new_term_vote = request_vote(&mut trial, term, 3)?;
         if !new_term_vote.is_truthy() {
-            ensure_term_comes_first(&mut trial)?;
+            inconclusive_if_term_not_first(&mut trial)?;
             let remark = "nobody else asks in this term: this must be True";
             let evidence =
                 vec![first_vote.evidence_line(""), second_vote.evidence_line(""), new_term_vote.evidence_line(remark)];
@@ -109,23 +109,25 @@ fn check_before_election(world: &mut World) -> CheckResult {
     // Both stubs deny their votes, so the node stays a candidate with only its own vote.
     let since = trial.now();
     let Ok(requests) = wait_for_vote_requests(&mut trial, since) else { return Ok("one vote per term".to_string()) };
-    ensure_term_comes_first(&mut trial)?;
-    let Some(Value::Int(term)) = requests[0].request.params.first() else { return requests[0].custom_call_error() };
+    inconclusive_if_term_not_first(&mut trial)?;
+    let Some(Value::Int(term)) = requests[0].request.params.first() else {
+        return requests[0].inconclusive_as_custom_call();
+    };
     // The candidate may still be counting its votes.
     trial.sleep(1.0)?;
     request_vote(&mut trial, *term, 2)?;
-    expect_single_vote(&mut trial)?;
+    expect_no_double_vote(&mut trial)?;
     Ok("one vote per term; a candidate votes for itself".to_string())
 }
 
 /// Lets three nodes elect a leader and exchange a few heartbeats. Then sends each node another vote request for the
 /// same term.
 fn check_after_election(world: &mut World) -> Result<(), CheckError> {
-    let mut trial = start_trial(world, &[])?;
+    let mut trial = start_serving_nodes(world, &[])?;
     // Other checks report nodes that elect no leader or that exit.
     let Some(leader) = trial.wait_for_leader()? else { return Ok(()) };
     let since = trial.now();
-    trial.wait_until(ELECTION_LIMIT, |trial| {
+    trial.wait_until(LEADER_WAIT_SECS, |trial| {
         trial.calls_since(since, Exchange::is_heartbeat).len() >= HEARTBEATS_TO_AWAIT
     })?;
     let request = trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(leader)).pop();
@@ -152,22 +154,22 @@ pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Excha
             .cloned()
             .collect()
     };
-    match trial.wait_for_election(|trial| Vec::len(&requests(trial)) >= 2)? {
+    match trial.wait_during_election(|trial| Vec::len(&requests(trial)) >= 2)? {
         true => Ok(requests(trial)),
         false => {
-            trial.inconclusive(format!("it does not ask both others for a vote in {:.0} s", trial.election_limit()))
+            trial.inconclusive(format!("it does not ask both others for a vote in {:.0} s", trial.leader_wait_secs()))
         }
     }
 }
 
 /// Checks that the node denies a vote for an older term. A failure does not count, because the lab's template does not
 /// require this.
-pub fn old_term(world: &mut World) -> CheckResult {
+pub fn check_old_term_denied(world: &mut World) -> CheckResult {
     let (mut trial, first_vote) = start_as_voter(world)?;
-    trial.add_claim("see 1: request_vote(5, 2) = True")?;
+    trial.record_claim("see 1: request_vote(5, 2) = True")?;
     let old_term_vote = request_vote(&mut trial, 3, 3)?;
     if old_term_vote.is_truthy() {
-        ensure_term_comes_first(&mut trial)?;
+        inconclusive_if_term_not_first(&mut trial)?;
         let evidence = vec![first_vote.evidence_line(""), old_term_vote.evidence_line("an older term")];
         let message = format!("{STUDENT_NODE} votes in term 3 after term 5");
         return trial.fail(RULE_REJECT_OLD_TERM, message, evidence, "never 1: request_vote(3, 3) = True");

@@ -42,17 +42,17 @@ pub fn format_table(text: &str, as_csv: bool) -> String {
     if as_csv {
         let number_cell = |number: Option<u64>| number.map_or(String::new(), |number| number.to_string());
         let header = csv::format_row(&["name", "level", "moves", "fewest", "result"]);
-        let cells = rows.into_iter().map(|CheckedLink { name, level, score, result }| {
+        let data_rows = rows.into_iter().map(|CheckedLink { name, level, score, result }| {
             let (moves, fewest) = score.map_or((None, None), |score| (score.reached, score.fewest));
             csv::format_row(&[name, level.to_string(), number_cell(moves), number_cell(fewest), result])
         });
-        return header + &cells.collect::<String>();
+        return header + &data_rows.collect::<String>();
     }
     let width = rows.iter().map(|row| display_width(&row.name)).max().unwrap_or_default().min(MAX_NAME_WIDTH);
-    let line = |CheckedLink { name, level, result, .. }: &CheckedLink| {
+    let format_line = |CheckedLink { name, level, result, .. }: &CheckedLink| {
         format!("{name}{}  {level:<12} {result}\n", " ".repeat(width.saturating_sub(display_width(name))))
     };
-    rows.iter().map(line).collect()
+    rows.iter().map(format_line).collect()
 }
 
 fn check_submission(Submission { name, fragment }: Submission) -> CheckedLink {
@@ -76,39 +76,39 @@ fn check_submission(Submission { name, fragment }: Submission) -> CheckedLink {
 /// Finds all links in the text, each with the student's name.
 fn find_submissions(text: &str) -> Vec<Submission> {
     let (mut submissions, mut pending_name) = (Vec::new(), None::<String>);
-    let (lines, is_mail) = (join_wrapped_links(text), mail::has_soft_breaks(text));
-    let header = find_header(&lines);
-    if let Some(index) = header {
+    let (lines, is_quoted_printable) = (join_wrapped_links(text), mail::has_soft_breaks(text));
+    let header_index = find_header(&lines);
+    if let Some(index) = header_index {
         print_stderr(format_args!("client: skipping the header {}, and any lines above it\n", shorten(&lines[index])));
     }
-    for line in &lines[header.map_or(0, |index| index + 1)..] {
-        let (mut fragments, mut seen) = (Vec::new(), BTreeSet::new());
+    for line in &lines[header_index.map_or(0, |index| index + 1)..] {
+        let (mut fragments, mut sorted_fragments) = (Vec::new(), BTreeSet::new());
         let (mut rest, mut surrounding_text) = (&**line, Vec::new());
         while let Some((before, fragment, after)) = next_link(rest) {
             surrounding_text.push(before);
-            if seen.insert(fragment.clone()) {
+            if sorted_fragments.insert(fragment.clone()) {
                 fragments.push(fragment);
             }
             rest = after;
         }
         surrounding_text.push(rest);
         // An email or a chat may repeat a link in truncated form. Drop each link that is a prefix of another.
-        let successor = |link: &str| seen.range::<str, _>((Excluded(link), Unbounded)).next();
-        fragments.retain(|link| successor(link).is_none_or(|successor| !successor.starts_with(&**link)));
+        let next_in_order = |link: &str| sorted_fragments.range::<str, _>((Excluded(link), Unbounded)).next();
+        fragments.retain(|link| next_in_order(link).is_none_or(|next_in_order| !next_in_order.starts_with(&**link)));
         let name = surrounding_text
             .into_iter()
-            .map(|text| extract_name(&mail::decode_name(text, is_mail)))
+            .map(|text| extract_name(&mail::decode_name(text, is_quoted_printable)))
             .find(|name| !name.is_empty());
         if fragments.is_empty() {
-            let previous_name = name.and_then(|name| pending_name.replace(name));
-            submissions.extend(previous_name.map(|name| Submission { name, fragment: None }));
+            let earlier_name = name.and_then(|name| pending_name.replace(name));
+            submissions.extend(earlier_name.map(|name| Submission { name, fragment: None }));
             continue;
         }
-        let previous_name = pending_name.take();
-        if let (Some(_), Some(previous_name)) = (&name, &previous_name) {
-            submissions.push(Submission { name: previous_name.clone(), fragment: None });
+        let earlier_name = pending_name.take();
+        if let (Some(_), Some(earlier_name)) = (&name, &earlier_name) {
+            submissions.push(Submission { name: earlier_name.clone(), fragment: None });
         }
-        let name = name.or(previous_name).unwrap_or_default();
+        let name = name.or(earlier_name).unwrap_or_default();
         submissions
             .extend(fragments.into_iter().map(|fragment| Submission { name: name.clone(), fragment: Some(fragment) }));
     }
@@ -136,30 +136,30 @@ fn join_wrapped_links(text: &str) -> Vec<String> {
         let is_continuation = |next: &usize| {
             parts[next - 1].len() >= *mail::WRAP_WIDTHS.start() && parts[*next].chars().all(is_link_char)
         };
-        let max_continuations = match story_at_end(first) {
+        let max_continuations = match trailing_story_fragment(first) {
             Some(_) => (1..parts.len()).take_while(is_continuation).last().unwrap_or(0),
             None => 0,
         };
         // If a link without a name follows, the last part may instead be the next student's name. In that case, try the
         // shorter candidate first.
-        let mut candidates = [max_continuations, max_continuations.saturating_sub(1)];
+        let mut continuation_counts = [max_continuations, max_continuations.saturating_sub(1)];
         if parts
             .get(max_continuations + 1)
             .and_then(|next| next_link(next))
             .is_some_and(|(text_before, ..)| extract_name(text_before).is_empty())
         {
-            candidates.reverse();
+            continuation_counts.reverse();
         }
-        let last_part =
-            candidates.into_iter().find(|last| ends_with_valid_story(&parts[..=*last].concat())).unwrap_or(0);
-        joined.push(parts[..=last_part].concat());
-        index += 1 + last_part;
+        let continuation_count =
+            continuation_counts.into_iter().find(|last| ends_with_valid_story(&parts[..=*last].concat())).unwrap_or(0);
+        joined.push(parts[..=continuation_count].concat());
+        index += 1 + continuation_count;
     }
     joined
 }
 
 /// Returns the fragment of the line's first link, if it encodes a story and ends the line.
-fn story_at_end(line: &str) -> Option<String> {
+fn trailing_story_fragment(line: &str) -> Option<String> {
     let (_, fragment, after) = next_link(line)?;
     (after.is_empty() && fragment.starts_with(STORY_PREFIX)).then_some(fragment)
 }
@@ -175,7 +175,7 @@ fn is_link_char(c: char) -> bool {
 
 /// Returns true if the line ends with a link to a story that parses without errors.
 fn ends_with_valid_story(line: &str) -> bool {
-    let story = story_at_end(line).and_then(|fragment| decode_story(&fragment));
+    let story = trailing_story_fragment(line).and_then(|fragment| decode_story(&fragment));
     story.is_some_and(|story| play::Story::read(&story).wrong.is_none())
 }
 
@@ -216,11 +216,11 @@ fn next_link(text: &str) -> Option<(&str, String, &str)> {
 
 /// Extracts the student's name from the text next to a link, removing email, table and HTML syntax.
 fn extract_name(text: &str) -> String {
-    let after_tag = |(index, part): (usize, &str)| match index {
+    let text_after_tag = |(index, part): (usize, &str)| match index {
         0 => part.to_string(),
         _ => part.split_once('>').map_or(String::new(), |(_, after)| after.to_string()),
     };
-    let name = text.split('<').enumerate().map(after_tag).collect::<Vec<_>>().join(" ");
+    let name = text.split('<').enumerate().map(text_after_tag).collect::<Vec<_>>().join(" ");
     let name = name.replace("HYPERLINK", "").replace(|c: char| c.is_control() || "\"[]".contains(c), " ");
     name.trim_matches(|c| DELIMITERS.contains(&c) || "+-@_&".contains(c)).to_string()
 }
@@ -237,14 +237,14 @@ mod tests {
     }
 
     /// Returns the name and the result for each submission in `text`.
-    fn check_text(text: &str) -> Vec<(String, String)> {
+    fn names_and_results(text: &str) -> Vec<(String, String)> {
         find_submissions(text).into_iter().map(check_submission).map(|row| (row.name, row.result)).collect()
     }
 
     #[test]
     fn finds_links_in_all_formats() {
         let link = solution_link("timer 1\ntimer 2\ntimer 3");
-        let (page, story) = link.split_once('#').unwrap();
+        let (base_url, fragment) = link.split_once('#').unwrap();
         let wrap = |width: usize, line_suffix: &str| {
             let line = format!("s1 {link}");
             let parts: Vec<&str> = line.as_bytes().chunks(width).map(|part| str::from_utf8(part).unwrap()).collect();
@@ -262,13 +262,13 @@ mod tests {
             format!("s1 <a href=\"{link}\">{}…</a>", &link[..50]),
             format!("s1;=HYPERLINK(\"{link}\")"),
             format!("s1 {}\u{200b}{}", &link[..70], &link[70..]),
-            format!("s1 file:///home/me/play.html#{story}"),
+            format!("s1 file:///home/me/play.html#{fragment}"),
             format!("s1 https://archive.example/2026/{link}"),
             format!(
-                "s1 https://a.example/?url={}%23{story}&data=05%7C02",
-                page.replace(':', "%3A").replace('/', "%2F")
+                "s1 https://a.example/?url={}%23{fragment}&data=05%7C02",
+                base_url.replace(':', "%3A").replace('/', "%2F")
             ),
-            format!("s1 https://a.example/v3/__{page}*{story}__;Iw!!ABC$"),
+            format!("s1 https://a.example/v3/__{base_url}*{fragment}__;Iw!!ABC$"),
             format!("s1 https://a.example/v2/___{link}___.YzJ1OnVuaQ"),
             format!("s1 https://a.example/?from=https%3A%2F%2Fb.example&url={}", link.replace('#', "%23")),
             wrap(76, ""),
@@ -276,12 +276,12 @@ mod tests {
             wrap(70, "="),
         ] {
             let expected = "reached with 3 moves, the fewest".to_string();
-            assert_eq!(check_text(&text), [("s1".to_string(), expected)], "{text}");
+            assert_eq!(names_and_results(&text), [("s1".to_string(), expected)], "{text}");
         }
     }
 
     #[test]
-    fn decodes_non_ascii_names_and_joins_their_links() {
+    fn handles_non_ascii_names_in_encoded_or_wrapped_lines() {
         let link = solution_link("timer 1\ntimer 2\ntimer 3");
         // Joins the parts, and inserts a line break wherever the measured line would exceed `width`.
         let wrap = |parts: Vec<String>, measure: fn(&str) -> usize, width: usize, line_suffix: &str| {
@@ -316,7 +316,7 @@ mod tests {
                 }
                 for text in texts {
                     let expected = "reached with 3 moves, the fewest".to_string();
-                    assert_eq!(check_text(&text), [(name.to_string(), expected)], "{text}");
+                    assert_eq!(names_and_results(&text), [(name.to_string(), expected)], "{text}");
                 }
             }
         }
@@ -325,7 +325,7 @@ mod tests {
     #[test]
     fn keeps_names_that_resemble_quoted_printable() {
         let link = solution_link("timer 1\ntimer 2\ntimer 3");
-        assert_eq!(check_text(&format!("s1 group=C1 id=41 {link}"))[0].0, "s1 group=C1 id=41");
+        assert_eq!(names_and_results(&format!("s1 group=C1 id=41 {link}"))[0].0, "s1 group=C1 id=41");
         assert_eq!(mail::decode_name("s2 id=41", true), "s2 id=41");
     }
 
@@ -345,7 +345,8 @@ mod tests {
             ("", "NAME,LINK"),
         ] {
             let row = |name, link| row.replace("NAME", name).replace("LINK", link);
-            let rows = check_text(&format!("{header}\n{}\n{}\n{}", row("s1", ""), row("s2", &link), row("s3", "")));
+            let rows =
+                names_and_results(&format!("{header}\n{}\n{}\n{}", row("s1", ""), row("s2", &link), row("s3", "")));
             let rows: Vec<String> = rows.iter().map(|(name, result)| format!("{name}: {result}")).collect();
             assert_eq!(rows, ["s1: no link", "s2: not reached; 1 move so far", "s3: no link"], "{header}");
         }
@@ -355,17 +356,17 @@ mod tests {
     fn does_not_mistake_student_rows_for_header() {
         let link = solution_link("timer 1");
         for text in ["Müller, Anna\nMeier, Carl\nSchmidt, Bob ", "s1,\ns2,no link yet\ns3,"] {
-            assert_eq!(check_text(&format!("{text}{link}")).len(), 3, "{text}");
+            assert_eq!(names_and_results(&format!("{text}{link}")).len(), 3, "{text}");
         }
     }
 
     #[test]
-    fn rewritten_links_stay_with_their_students() {
+    fn redirect_links_are_attributed_to_the_right_students() {
         let (unsolved, solved) = (solution_link("timer 1"), solution_link("timer 1\ntimer 2\ntimer 3"));
         for (unsolved, solved) in
             mail::tests::redirect_variants(&unsolved).iter().zip(mail::tests::redirect_variants(&solved))
         {
-            let rows = check_text(&format!("s1 {unsolved}\ns2 {solved}\ns3"));
+            let rows = names_and_results(&format!("s1 {unsolved}\ns2 {solved}\ns3"));
             let rows: Vec<String> = rows.iter().map(|(name, result)| format!("{name}: {result}")).collect();
             let expected = ["s1: not reached; 1 move so far", "s2: reached with 3 moves, the fewest", "s3: no link"];
             assert_eq!(rows, expected, "{solved}");
@@ -380,7 +381,7 @@ mod tests {
             "s1 {other_unsolved}\ns2\ns3 {unsolved}\ns4 {}\ns5 http://127.0.0.1:8080/#figure8\ns6 {unsolved}_C3",
             &unsolved[..unsolved.len() - 3]
         );
-        let actual = check_text(&text);
+        let actual = names_and_results(&text);
         let names: Vec<&str> = actual.iter().map(|(name, _)| &**name).collect();
         assert_eq!(names, ["s1", "s2", "s3", "s4", "s5", "s6"]);
         for ((_, result), expected) in actual.iter().zip([
@@ -401,6 +402,6 @@ mod tests {
     fn numeric_name_is_not_joined_to_link_above_it() {
         let link = solution_link("timer 1");
         let text = format!("1042\n{link}\n1043\n{link}");
-        assert_eq!(check_text(&text).iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["1042", "1043"]);
+        assert_eq!(names_and_results(&text).iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["1042", "1043"]);
     }
 }
