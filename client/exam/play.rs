@@ -16,8 +16,8 @@ use crate::terminal::container;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print};
 
-/// `story_args` holds the arguments after the file name. With `-`, plays a story from standard input and prints the result.
-/// Otherwise, serves the web page.
+/// Runs the command. `story_args` holds the positional arguments after the file name. If the only argument is `-`, this
+/// plays a story from standard input and prints the result. Otherwise, it serves the web UI.
 pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
     let path = path::absolute(file).and_then(|path| File::open(&path).map(|_| path)).map_err(usage_error)?;
@@ -56,12 +56,12 @@ pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<()
     server::serve_stories(arguments, player, &fragment)
 }
 
-/// Returns the URL fragment that opens `story` on the web page. `story` is the name of a built-in story, a link (a full
-/// URL or only its fragment), or a file path.
+/// Returns the URL fragment that opens `story` in the web UI. `story` is the name of a built-in story, a file path, or
+/// a link. A link is either a full URL or only its fragment.
 fn story_fragment(story: &str) -> Result<String, Failure> {
     let fragment = story.split_once('#').map_or(story, |(_, fragment)| fragment);
-    // An encoded story contains `..` (a line break) or starts with `lab`. So `story.txt` is not treated as a link, even
-    // if that file is missing.
+    // The fragment of a link starts with `story.`, but so does the file name `story.txt`. To tell them apart, also
+    // require an encoded line break (`..`) or the command `lab`, with which every story starts.
     let is_encoded = fragment
         .strip_prefix(link::STORY_PREFIX)
         .is_some_and(|encoded| encoded.contains("..") || encoded.starts_with("lab"));
@@ -82,6 +82,8 @@ fn story_fragment(story: &str) -> Result<String, Failure> {
     Ok(link::encode_fragment(&stories::load_story(file?, story)?))
 }
 
+/// Plays the story. Prints its events, the messages that are still in flight, and any rule violations. Returns an error
+/// if a command or an assertion in the story fails.
 fn play_and_print(mut player: StudentPlayer, story: &str) -> Result<(), Failure> {
     if story.trim().is_empty() {
         return Err(Failure::Failed("the story is empty; it must start with `lab 3`".to_string()));

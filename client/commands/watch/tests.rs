@@ -1,5 +1,5 @@
-//! Unit tests for the terminal output of `client watch`: how log lines are condensed into rows and redrawn, and where
-//! the last election starts.
+//! Unit tests for `client watch`, which shows the log output of a Raft cluster on a terminal. They check how log lines
+//! are condensed into terminal rows, how the rows are redrawn, and how the start of the last election is found.
 
 use super::election::last_election;
 use super::live_rows::LiveRows;
@@ -7,7 +7,10 @@ use crate::net::feed::WatchedLine;
 use crate::terminal::screen::Screen;
 use crate::terminal::width::display_width;
 
-/// Log output of three nodes. The leader crashes, a new leader appends a string, and the old leader restarts.
+/// Log output of three nodes. The leader crashes, a new leader appends an entry, and the old leader restarts.
+///
+/// Each line has the time, node, term, role, topic and message, and ends with `#`, a line number and a checksum. `3@2`
+/// is the entry at index 3 from term 2.
 const SAMPLE_LOG: &str = r#"
 23:47:21.906 node_2 t1  LEADER    HEARTBEAT  sent to node_1, node_3 #17mtbv
 23:47:21.906 node_1 t1  FOLLOWER  HEARTBEAT  received from leader node_2 #12bzmj
@@ -67,6 +70,7 @@ const SAMPLE_LOG: &str = r#"
 23:47:46.969 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_1 #31wyqr
 "#;
 
+/// [`SAMPLE_LOG`] as it appears on a terminal with 80 columns. Each role is abbreviated to its first letter.
 const EXPECTED_ROWS: &str = r#"23:47:25 node_2 L t1 HEARTBEAT 3 in 4.0 s, sent to node_1, node_3
 23:47:26 node_1, node_3 F t1 PEER node_2 lost: closed by it
 23:47:27 node_1, node_3 F t1 PEER node_2 offline: 127.0.0.1:27002: connection
@@ -106,7 +110,10 @@ impl LiveRows {
     }
 }
 
-/// Applies `output`, including its escape sequences, to `terminal_rows`, which holds the rows of a simulated terminal.
+/// Updates `terminal_rows` as a terminal would if it received `output`.
+///
+/// The supported escape sequences are `ESC 7` and `ESC 8` (save and restore the cursor), `ESC [ n A` (move up n rows),
+/// `ESC [ J` (erase to the end of the screen) and `ESC [ K` (erase to the end of the row).
 fn apply_output(terminal_rows: &mut Vec<String>, output: &str) {
     let mut text = output.trim_start_matches("\x1b7").trim_end_matches("\x1b8");
     if let Some((rows_up, rest)) = text.strip_prefix("\x1b[").and_then(|code| code.split_once("A\r")) {
@@ -157,6 +164,7 @@ fn output_for_dumb_terminal_has_no_control_codes() {
         live_rows.push(&line);
         output.push_str(&live_rows.render(dumb_screen));
     }
+    // The last heartbeat row cannot be redrawn, so it must not be printed while its count can still grow.
     assert!(!output.contains(['\x1b', '\r']) && !output.contains("node_2, node_3\n"), "{output}");
     live_rows.finish_groups();
     output.push_str(&live_rows.render(dumb_screen));
@@ -166,6 +174,7 @@ fn output_for_dumb_terminal_has_no_control_codes() {
     );
 }
 
+/// If the terminal becomes narrower, a row may wrap onto a second line, and overwriting it would leave stale text.
 #[test]
 fn possibly_wrapped_rows_are_not_redrawn() {
     let (mut live_rows, mut output) = (LiveRows::new(true, None), String::new());
@@ -178,19 +187,23 @@ fn possibly_wrapped_rows_are_not_redrawn() {
     }
     let dim_green_row = |text: &str| format!("\x1b[32m\x1b[2m{text}\x1b[0m\n");
     let expected = [
+        // 80 columns: the first row is printed.
         dim_green_row("12:00:01 node_1 L t1 HEARTBEAT sent to node_2, node_3, node_4, node_5"),
+        // 60 columns: the first row may have wrapped, so a new row is printed below it.
         dim_green_row("12:00:03 node_1 L t1 HEARTBEAT 2 in 2.0 s, sent to node_2,"),
+        // Still 60 columns: the cursor moves up, and the row is overwritten.
         format!(
             "\x1b7\x1b[1A\r\x1b[K{}\x1b8",
             dim_green_row("12:00:05 node_1 L t1 HEARTBEAT 3 in 4.0 s, sent to node_2,")
         ),
+        // 5 columns: no row fits.
         String::new(),
     ];
     assert_eq!(output, expected.join("|") + "|");
 }
 
-/// The isolated leader node_1 keeps sending heartbeats. The new leader's lines are missing, so the lines of one of its
-/// followers are counted instead.
+/// Two leaders send heartbeats, and each gets its own row. node_1 is the isolated old leader. The input has no lines
+/// from the new leader, node_2, so its row counts the heartbeats that its follower node_3 receives.
 #[test]
 fn heartbeats_are_counted_per_leader() {
     let (mut live_rows, mut terminal_rows) = (LiveRows::new(false, None), Vec::new());
@@ -261,15 +274,15 @@ fn last_election_starts_at_its_first_timeout() {
         "23:47:01.000 node_2 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.000 s
 23:47:01.000 node_2 t1  CANDIDATE VOTE       voted for node_2 (itself): 1 of 3";
     assert_eq!(election_start(&format!("{earlier_election}{SAMPLE_LOG}")).as_deref(), timeout_line);
-    // A slow node votes in the previous election after the next winner has received its last heartbeat.
+    // A late vote in the previous election must be ignored, even if it is logged after the last heartbeat.
     let late_vote =
         "23:47:26.000 node_3 t1  FOLLOWER  TERM       t0 -> t1: node_2 is at t1; my own timer had 4.494 s left
 23:47:26.000 node_3 t1  FOLLOWER  VOTE       granted to node_2\n23:47:26.965 node_1";
     assert_eq!(election_start(&SAMPLE_LOG.replace("23:47:26.965 node_1", late_vote)).as_deref(), timeout_line);
-    // The winner has restarted and lost its buffered lines, so only a voter's lines remain.
+    // A restart of the winner would erase its log output. The election must then be found from a voter's lines alone.
     let voter_lines: Vec<&str> = SAMPLE_LOG.lines().filter(|line| line.get(13..19) == Some("node_3")).collect();
     assert_eq!(election_start(&voter_lines.join("\n")).as_deref(), Some("23:47:34.956 node_3 t1  FOLLOWER  VOTE "));
-    // The winner has received no heartbeat since it started.
+    // The winner restarted before the election. Its START line then separates the two elections, as a heartbeat would.
     let start_line = "23:47:27.900 node_1 t1  FOLLOWER  START      node_1 of 3, other settings, empty log\n";
     let log_with_restart =
         format!("{earlier_election}\n{start_line}{}", &SAMPLE_LOG[SAMPLE_LOG.find("23:47:34.955").unwrap()..]);
@@ -293,7 +306,8 @@ fn voters_term_changes_are_listed_before_their_merged_vote_row() {
     assert_eq!(LiveRows::new(false, None).push_and_render(&parse_lines(log), 80), expected);
 }
 
-/// A story (a scripted scenario) is recognised by a `hold` fault on a node whose timers are paused.
+/// A scripted scenario injects many faults, so they are merged into one row. Faults that a user injects are not merged.
+/// `watch` assumes that a script has started when a node gets a `hold` fault after a `timer off` fault.
 #[test]
 fn only_scripted_faults_are_merged_into_one_row() {
     let log = "12:00:01.000 node_1 t1  FOLLOWER  FAULT      loss 2 30%: of what this node says to node_2, 30% is lost

@@ -1,4 +1,5 @@
-//! Tracks the strings of uncommitted entries, so that a TRUNCATE row can show them. The log line only has entry IDs.
+//! Remembers the text of uncommitted log entries for `client watch`. When a node truncates its log, it prints only the
+//! IDs of the removed entries. `watch` looks up their text here, so that it can show what was removed.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,7 +9,8 @@ use raft_lab::types::{EntryId, NodeId};
 /// The maximum number of APPEND events that are tracked per node.
 const MAX_SPANS_PER_NODE: usize = 1000;
 
-/// For each node, the entries that it has appended and not committed, oldest first.
+/// For each node, the entries that it has appended but not committed, oldest first. Each [`Span`] is the range of
+/// entries from one APPEND event.
 #[derive(Default)]
 pub struct UncommittedEntries(BTreeMap<NodeId, VecDeque<Span>>);
 
@@ -24,12 +26,14 @@ impl UncommittedEntries {
         }
     }
 
-    /// Returns the range from `first` to `last` with the strings of these two entries, if APPEND lines have shown both.
+    /// Returns the range from `first` to `last`, including the text of both entries. Returns `None` if either text is
+    /// unknown.
     pub fn span(&self, first: EntryId, last: EntryId) -> Option<Span> {
         Some(Span { first, last, opening: self.find_text(first)?, closing: self.find_text(last)?, sum: None })
     }
 
-    /// An entry ID identifies the same entry on every node, so this searches the entries of all nodes.
+    /// Returns the text of the entry. A [`Span`] stores only the text of its first entry (`opening`) and its last entry
+    /// (`closing`). The spans of all nodes are searched, because an ID denotes the same entry on every node.
     fn find_text(&self, id: EntryId) -> Option<EntryText> {
         self.0.values().flatten().find_map(|span| match id {
             _ if id == span.first => Some(span.opening.clone()),

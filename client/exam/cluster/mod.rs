@@ -1,4 +1,5 @@
-//! `client cluster FILE.py`: runs a student's Python file as three nodes in real time, and serves the live web page.
+//! `client cluster FILE.py`: runs a student's Python file as three nodes in real time, and serves a web page that shows
+//! the calls between them.
 
 mod student_nodes;
 
@@ -24,7 +25,7 @@ use crate::terminal::output::{Failure, print};
 use crate::terminal::palette;
 use student_nodes::{PAGE_UPDATE_INTERVAL, StudentNodes};
 
-/// The run is checked for rule violations after this many page updates.
+/// The number of page updates between two checks for violations of Raft's rules.
 const PAGE_UPDATES_PER_RULE_CHECK: u32 = 20;
 
 pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
@@ -33,6 +34,7 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let (use_colours, python) = (palette::parse_color_flag(arguments)?, Python::require("cluster FILE")?);
     let (quit_sender, quit_receiver) = sync_channel(1);
     let quit_on_error = quit_sender.clone();
+    // `line` is `None` when the node has exited. If printing fails, for example on a closed pipe, the client quits.
     let print_output = move |node: NodeId, line: Option<&str>| {
         let prefix = format!("{node}  |");
         let prefix = if use_colours { palette::paint(node, &prefix) } else { prefix };
@@ -61,8 +63,8 @@ client  | the page of this run, for a browser: {}\n",
     print(&format!("client  | Python {version} runs {file} unchanged, as three nodes, with your permissions\n{help}"))?;
     nodes.start(&ALL_NODES, &[])?;
     let nodes_for_console = nodes.clone();
+    // The handler returns true to keep reading commands, and false to stop.
     console::listen(move |command| match command {
-        // The handler returns false to stop reading commands.
         ConsoleCommand::Quit => quit_sender.send(()).is_err(),
         ConsoleCommand::Eof => false,
         ConsoleCommand::Stop(node) if nodes_for_console.network.is_running(node) => {
@@ -78,7 +80,8 @@ client  | the page of this run, for a browser: {}\n",
     monitor_until_quit(&nodes, &source_path, &page.tape, &quit_receiver)
 }
 
-/// Shows the calls on the page, and rule violations on the page and in the terminal. Returns when the user quits.
+/// Runs until the user quits. Sends the nodes' calls and any rule violations to the web page, which reads them from
+/// `tape`. Also prints the violations to the terminal.
 fn monitor_until_quit(
     nodes: &StudentNodes,
     file: &Path,
@@ -103,7 +106,8 @@ fn monitor_until_quit(
         let history = nodes.network.history();
         let (new_violations, inactivity_violation, mut page_remark) =
             (history.check_live(now), history.check_silence(now), history.warnings());
-        // Once all nodes run the newly saved file, discard the violations of its previous version.
+        // The student may have edited the file. Once all nodes have restarted with the new version, discard the
+        // violations that were found before the edit.
         let all_run_latest_source = history.started_at.values().all(|started_at| *started_at > file_changed_at);
         drop(history);
         known_violations.retain(|(found_at, ..)| !all_run_latest_source || *found_at > file_changed_at);
@@ -116,6 +120,7 @@ fn monitor_until_quit(
             let json = page_writer.violation_json(&violation);
             known_violations.push((now, violation.message, json));
         }
+        // Inactivity is not added to `known_violations`, so the page shows it only while it lasts.
         let inactivity_json = inactivity_violation.map(|violation| page_writer.violation_json(&violation));
         let violations = known_violations.iter().map(|(.., json)| json.clone()).chain(inactivity_json).collect();
         if !ALL_NODES.iter().any(|node| nodes.network.is_running(*node)) {

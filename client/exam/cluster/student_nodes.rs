@@ -1,5 +1,5 @@
-//! Implements the buttons of the live web page for a student's nodes: append a string, inject a fault, and force a
-//! split vote.
+//! Implements the actions of the web page for a cluster that runs a student's Python file: append a log entry, inject a
+//! fault, and force a split vote.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
@@ -20,7 +20,7 @@ use crate::server::nodes::{APPEND_TIMEOUT, Nodes};
 use crate::server::pool::WriterPool;
 use crate::terminal::output::Failure;
 
-/// The interval at which new calls are sent to the page.
+/// The interval at which newly recorded calls between the nodes are sent to the web page.
 pub const PAGE_UPDATE_INTERVAL: Duration = Duration::from_millis(50);
 /// The time between two searches for the leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,8 +40,8 @@ impl StudentNodes {
         unpoisoned(self.processes.lock())
     }
 
-    /// Starts or restarts `nodes` with the current version of the file. The `candidates` get the same short election
-    /// timeout, so that they start an election first, and at the same time.
+    /// Starts or restarts `nodes` with the current version of the file. All `candidates` get the same short election
+    /// timeout, so they start an election simultaneously, before any other node does.
     pub fn start(&self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
         let mut processes = self.processes();
         nodes.iter().for_each(|node| processes.stop(*node));
@@ -84,8 +84,8 @@ impl StudentNodes {
         Ok(())
     }
 
-    /// Adds the fault to the history, and returns the lock guard. Drop the guard before calling [`Processes`], which
-    /// takes the same lock.
+    /// Adds the fault to the history, and returns the locked history. Drop the guard before calling a method of
+    /// [`Processes`], because those methods lock the history too.
     fn record_fault(&self, node: NodeId, fault: &Fault) -> MutexGuard<'_, History> {
         let mut history = self.network.history();
         history.record_disruption(self.network.clock.now(), RunEvent::Fault(node, fault.clone()));
@@ -94,8 +94,9 @@ impl StudentNodes {
 }
 
 impl Nodes for StudentNodes {
-    /// Finds the leader and sends it the string, as the lab's client does. The flag in an error is true if the string
-    /// may still be appended.
+    /// Finds the leader and asks it to append `text`, as the client in the course assignment does. On success, returns
+    /// `None`, because a student's node reports no entry ID. The `bool` in an error is true if the entry may still be
+    /// committed.
     fn append(&self, text: &Arc<str>, _: &WriterPool) -> Result<Option<EntryId>, (Failure, bool)> {
         let call_node = |node, method, params, timeout| self.network.call_node(node, method, params, timeout);
         let is_leader = |node: &NodeId| {
@@ -107,7 +108,7 @@ impl Nodes for StudentNodes {
                 let call =
                     call_node(leader, "leader_receive_log", vec![Value::Text(text.to_string())], APPEND_CALL_TIMEOUT);
                 let reason = || format!("{leader} says {}", call.response_text());
-                // Let the page receive the calls before it receives the result.
+                // Wait for a page update, so that the page shows the calls of this append before it shows the result.
                 thread::sleep(2 * PAGE_UPDATE_INTERVAL);
                 return if call.is_truthy() { Ok(None) } else { Err((Failure::Failed(reason()), true)) };
             }
@@ -121,8 +122,8 @@ impl Nodes for StudentNodes {
         faults.iter().map(|(node, faults)| (*node, apply_all(*node, faults))).collect()
     }
 
-    /// Makes node_1 and node_3 candidates at the same time, by restarting all nodes and giving these two the same
-    /// random seed.
+    /// Makes node_1 and node_3 candidates at the same time. To do so, it restarts all nodes, and gives node_1 and
+    /// node_3 the same election timeout.
     fn split_vote(&self) -> Result<String, String> {
         self.start(&ALL_NODES, &[ALL_NODES[0], ALL_NODES[2]]).map_err(|error| error.message().to_string())?;
         Ok("restarting all nodes; node_1 and node_3 get the same timeout, and both start an election in 6 to 10 s"

@@ -8,13 +8,13 @@ use crate::exam::student::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckGroup {
-    /// The check that the nodes start. If it fails, all other checks are inconclusive.
+    /// Contains only the check that the nodes start. If that check fails, all other checks are inconclusive.
     Startup,
-    /// The scenarios that the lab assignment describes.
+    /// The scenarios that the course assignment describes.
     Required,
-    /// Harder scenarios that test the same requirements.
+    /// Harder scenarios that also test the assignment's requirements.
     Advanced,
-    /// Behaviour that Raft requires but the lab does not. A failure is reported as a note and does not count.
+    /// Behaviour that Raft requires but the assignment does not. A failure is only reported as [`Grade::Note`].
     Ungraded,
 }
 
@@ -49,7 +49,7 @@ pub const CHECKS: [Check; 15] = [
 pub struct CheckOutcome {
     pub check: &'static Check,
     pub result: CheckResult,
-    /// A warning about the file that does not change the grade.
+    /// A warning about the student's file, such as a forbidden import. It does not change the grade.
     pub warning: Option<String>,
 }
 
@@ -57,6 +57,7 @@ pub struct CheckOutcome {
 pub enum Grade {
     Ok,
     Fail,
+    /// A check in [`CheckGroup::Ungraded`] failed.
     Note,
     Inconclusive,
 }

@@ -1,9 +1,10 @@
 //! `client exam`: grades a student's Python file by running it as three nodes and checking the calls between them.
 //!
-//! `submissions` finds the files, and `queue` runs the checks on them. The checks are listed in `checks` and
-//! implemented in `startup`, `three_nodes`, `same_log`, `votes` and `single_node`. They control the nodes through
-//! `trial`. `report` formats the results, and `story` shrinks the story (a script of commands) that reproduces a failed
-//! check.
+//! - `submissions` finds the files to grade, and `queue` runs the checks on a thread pool.
+//! - `checks` lists the checks. `startup`, `three_nodes`, `same_log`, `votes` and `single_node` implement them.
+//! - `trial` controls the nodes during a check. It records each step in a *story*, a script that can be replayed.
+//! - `story` shortens the story of a failed check.
+//! - `result` defines the result of a check, and `report` formats the results.
 
 mod checks;
 mod queue;
@@ -36,7 +37,7 @@ use crate::terminal::json::Json;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, combine_exit_codes, print_stdout_or_stderr};
 
-/// The version of the checks. Increment it with every change that can alter the result for a file.
+/// The version of the checks. Increment it with every change that can alter a student's results.
 const EXAM_VERSION: u32 = 5;
 const CSV_FILE: OutputFileKind =
     OutputFileKind { flag: "--csv", description: "a table of client exam", has_expected_format: report::is_exam_csv };
@@ -48,7 +49,7 @@ const HTML_FILE: OutputFileKind = OutputFileKind {
 
 pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     let checks = select_checks(arguments.value("--only"))?;
-    // `--jobs` is validated, but has no effect.
+    // `--jobs` is obsolete and has no effect. It is still accepted, and validated, for backward compatibility.
     arguments.number("--jobs", 1, 100)?;
     let mut csv_writer =
         arguments.value("--csv").map(|name| CSV_FILE.open(name.as_ref())).transpose().map_err(as_usage_error)?;
@@ -94,7 +95,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     combine_exit_codes(&exit_codes)
 }
 
-/// Writes an HTML page for each failed check that has a story. Returns the report lines that list the paths.
+/// Writes an HTML page that replays the story of each failed check. Returns one report line per page, with its path.
 fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String, Failure> {
     let (mut report_lines, file_prefix) = (String::new(), file.trim_end_matches(".py").replace(['/', '\\'], "-"));
     for CheckOutcome { check, result, .. } in results {
@@ -114,7 +115,8 @@ fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String
     Ok(report_lines)
 }
 
-/// Converts an error to exit code 2, because `client exam` reserves exit code 1 for a failed check.
+/// Converts `Failure::Failed` (exit code 1) to `Failure::Usage` (exit code 2), because `client exam` reserves exit code
+/// 1 for a failed check.
 fn as_usage_error(failure: Failure) -> Failure {
     if let Failure::Failed(reason) = failure { Failure::Usage(reason) } else { failure }
 }

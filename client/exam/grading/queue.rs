@@ -1,5 +1,5 @@
-//! Runs the exam's checks on a pool of threads. A job is one check on one student's file. Each thread has its own
-//! `World`, a simulated cluster (see `student/world/mod.rs`).
+//! Runs the autograder's checks on a pool of threads. Each job runs one check on one student's file. Each thread has
+//! its own [`StudentPlayer`], which runs the file as a simulated three-node cluster.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,9 +17,9 @@ use crate::exam::student::world::player::StudentPlayer;
 use crate::net::thread::start_thread;
 use crate::terminal::output::{Failure, ProgressLine};
 
-/// Each thread has up to 20 open files, and the open-file limit may be as low as 256.
+/// The number of threads is capped because each keeps up to 20 files open, and the OS limit may be as low as 256.
 const MAX_THREADS: usize = 8;
-/// The time budget per file for shrinking stories, the scripts that reproduce failed checks.
+/// The time that may be spent per file on shrinking stories. A *story* is a script that reproduces a failed check.
 const SHRINK_BUDGET: Duration = Duration::from_secs(2);
 /// The part of [`SHRINK_BUDGET`] that a single story may use.
 const SHRINK_BUDGET_PER_STORY: Duration = Duration::from_millis(500);
@@ -45,8 +45,8 @@ struct CheckQueue {
 struct FinishedJob {
     /// The index of the file in [`CheckQueue::files`].
     file: usize,
-    name: &'static str,
-    /// The outcomes that [`CheckQueue::run_job`] returned.
+    check_name: &'static str,
+    /// Usually one outcome. See [`CheckQueue::run_job`] for the exceptions.
     results: Vec<CheckOutcome>,
 }
 
@@ -80,6 +80,8 @@ pub fn start(
         next_job: AtomicUsize::new(0),
         result_sender,
     });
+    // Create one player on this thread, so that a failure to start Python is returned to the caller. The empty path is
+    // a placeholder: each job sets the student's file.
     let first_player = StudentPlayer::new(python, PathBuf::new())?;
     for _ in 1..threads.min(MAX_THREADS).min(job_count) {
         let (queue, python) = (queue.clone(), python.clone());
@@ -99,13 +101,14 @@ pub fn start(
 }
 
 impl ResultCollector {
-    /// Waits for all results of the file with this index, and returns them in the order of [`CHECKS`].
+    /// Waits for all results of one file, and returns them in the order of [`CHECKS`]. `file` is an index into the
+    /// `paths` that were passed to [`start`].
     pub fn wait_for(&mut self, file: usize) -> Result<Vec<CheckOutcome>, Failure> {
         while self.files[file].0 > 0 {
             let disconnected = |_| Failure::Failed("cannot run any more checks".to_string());
-            let FinishedJob { file, name, results } = self.receiver.recv().map_err(disconnected)?;
+            let FinishedJob { file, check_name, results } = self.receiver.recv().map_err(disconnected)?;
             self.finished_count += 1;
-            self.progress.show(format_args!("{} of {} checks: {name} done", self.finished_count, self.job_count));
+            self.progress.show(format_args!("{} of {} checks: {check_name} done", self.finished_count, self.job_count));
             self.files[file].0 -= 1;
             self.files[file].1.extend(results);
         }
@@ -124,7 +127,7 @@ impl CheckQueue {
             let Some(file) = self.files.get(file_index) else { return };
             player.set_file(file.path.clone());
             let results = self.run_job(file, check, &mut player);
-            if self.result_sender.send(FinishedJob { file: file_index, name: check.name, results }).is_err() {
+            if self.result_sender.send(FinishedJob { file: file_index, check_name: check.name, results }).is_err() {
                 return;
             }
         }
@@ -132,8 +135,9 @@ impl CheckQueue {
 
     /// Runs `check`, provided that the file passes the startup check.
     ///
-    /// The startup check runs once per file, in whichever job comes first. That job also returns the startup outcome,
-    /// if the startup check was selected or did not pass. The job for the startup check itself may thus return nothing.
+    /// The first job that reaches this function for a file runs the startup check on behalf of all jobs. If that check
+    /// did not pass, or the user selected it, the first job also returns its outcome. A job can therefore return two
+    /// outcomes. If `check` is the startup check and another job has already run it, this job returns none.
     fn run_job(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> Vec<CheckOutcome> {
         let (startup_check, mut results) = (&CHECKS[0], Vec::new());
         let startup_ok = *file.startup_ok.get_or_init(|| {

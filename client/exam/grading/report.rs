@@ -1,5 +1,7 @@
-//! Formats the exam results for a student's file: the text report, with the evidence for each failed check, and the CSV
-//! row. A *story* is a script of commands that reproduces a failed check in `client play`.
+//! Formats the autograder's results for a student's file, as a text report and as a CSV row. The text report includes
+//! the evidence for each failed check.
+//!
+//! A *story* is a script of commands that reproduces a failed check in `client play`.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -12,12 +14,12 @@ use crate::terminal::container::in_container;
 use crate::terminal::options::is_python_file;
 use crate::terminal::shell::{quote_word, quoted_program_name};
 
-/// The command that runs `client play` in the exam's container, as documented in client/docs/exam.md.
+/// The command that runs `client play` in the autograder's Docker container, as documented in client/docs/exam.md.
 const CONTAINER_PLAY_COMMAND: &str = "docker run --rm -it --init -p 127.0.0.1:8080:8080 -v \"${PWD}:/files:ro\" --entrypoint client \
 raft-lab-exam play --bind 0.0.0.0";
 
-/// These checks were added after the CSV columns `ok` and `findings`. Their columns come last, so that programs that
-/// read the CSV still find the older columns in the same positions.
+/// The checks whose CSV columns come last, after `ok` and `findings`. Earlier versions lack these checks. Putting them
+/// last keeps all older columns in their positions, for programs that read the CSV.
 const TRAILING_CHECK_COLUMNS: [&str; 1] = ["same-log"];
 
 pub fn format_report(name: &str, results: &[CheckOutcome]) -> String {
@@ -90,8 +92,8 @@ fn format_table(results: &[CheckOutcome]) -> String {
     text
 }
 
-/// Describes each failed check: the calls in chronological order, the violated rule with a hint, and the replay
-/// command.
+/// Describes each failed check. A description lists the relevant calls in chronological order, the violated rule, a
+/// hint, and the command that replays the failure.
 fn format_failures(results: &[CheckOutcome], file: &str) -> String {
     let mut text = String::new();
     for outcome @ CheckOutcome { check, result, .. } in results {
@@ -103,7 +105,8 @@ fn format_failures(results: &[CheckOutcome], file: &str) -> String {
             let line = format!("{:8.3}  {:<width$}", entry.at, entry.text);
             let _ = match entry.remark {
                 "" => writeln!(text, "{}", line.trim_end()),
-                // Move the remark to its own line if it would not fit in 80 columns.
+                // Move the remark to its own line if it would exceed 80 columns. The separator takes 4, which leaves
+                // 76.
                 remark if line.chars().count() + remark.len() > 76 => {
                     writeln!(text, "{}\n{:10}◀ {remark}", line.trim_end(), "")
                 }
@@ -127,7 +130,8 @@ pub fn replay_command(file: &str, story: &[String]) -> Option<String> {
     is_playable.then(|| format!("{program} {file} {story}"))
 }
 
-/// Prefixes `./` to a name that a command would mistake for a flag, or a spreadsheet for a formula.
+/// Adds the prefix `./` if a command could mistake the name for a flag, or a spreadsheet could mistake it for a
+/// formula.
 fn escape_file_name(file: &str) -> String {
     if file.starts_with(['=', '+', '-', '@']) { format!("./{file}") } else { file.to_string() }
 }
@@ -136,7 +140,7 @@ pub fn csv_header(checks: &[&Check]) -> String {
     format_csv_row(checks, ["file", "ok", "findings"].map(str::to_string), |check| check.name.to_string())
 }
 
-/// Formats a CSV row with the three fixed cells and one cell per check.
+/// Formats a CSV row. The array holds the cells that do not belong to a check. `check_cell` returns each check's cell.
 fn format_csv_row(
     checks: &[&Check],
     [file, ok_count, findings]: [String; 3],
@@ -148,14 +152,15 @@ fn format_csv_row(
     csv::format_row(&[vec![file], cells(leading_columns), vec![ok_count, findings], cells(trailing_columns)].concat())
 }
 
-/// Returns true if the text starts with a header from [`csv_header`], of this or an earlier version. A spreadsheet
-/// program may have added a byte order mark.
+/// Returns true if the text starts with a header that [`csv_header`] writes, or that an earlier version wrote. Ignores
+/// a byte order mark, which a spreadsheet program may have added.
 pub fn is_exam_csv(text: &str) -> bool {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let row = text.split_once("\r\n").and_then(|(row, _)| row.strip_prefix("file")?.split_once(",ok,findings"));
     row.is_some_and(|(leading_columns, trailing_columns)| {
         let is_check_name = |name: &str| name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-'));
         let is_trailing_column = |name: &str| name.is_empty() || TRAILING_CHECK_COLUMNS.contains(&name);
+        // After `file`, either a comma or nothing must follow. This rejects a first column such as `filename`.
         !leading_columns.starts_with(|c| c != ',')
             && leading_columns.split(',').all(is_check_name)
             && trailing_columns.split(',').all(is_trailing_column)
@@ -173,8 +178,8 @@ pub fn csv_row(checks: &[&Check], results: &[CheckOutcome], file: &str) -> Strin
     });
     let findings = findings.collect::<Vec<_>>().join("; ");
     let ok_count = count_grades(results, |grade| grade == Grade::Ok).to_string();
-    // If the nodes do not start, `results` contains the check `starts` even if it was not selected. It then has no
-    // column.
+    // Look up each outcome by name, because `results` may have one more element than `checks`. A failed startup check
+    // is in `results` even if the user did not select it.
     let outcome_of = |check: &Check| results.iter().find(|outcome| outcome.check.name == check.name);
     format_csv_row(checks, [escape_file_name(file), ok_count, findings], |check| {
         outcome_of(check).map_or(Grade::Inconclusive, CheckOutcome::grade).to_string()

@@ -1,5 +1,5 @@
-//! Defines the result of one check of the exam, the autograder for students' Python nodes. *The lab* is the course
-//! assignment.
+//! Defines the result of one check of the autograder, which tests the Raft nodes that students write in Python for a
+//! course assignment.
 
 use crate::exam::student::history::Exchange;
 use crate::exam::student::rules::EvidenceLine;
@@ -17,18 +17,20 @@ pub enum CheckError {
     Inconclusive(String),
 }
 
-/// A violation of one of the lab's rules by the student's node.
+/// Describes how the student's node violates a rule of the assignment.
 #[derive(Debug)]
 pub struct CheckFailure {
-    /// Two lines: the lab's requirement, and a hint in the form of a question.
+    /// The violated rule, in two lines. The first states the requirement. The second is a hint, phrased as a question.
     pub rule: &'static str,
     /// A description of the incorrect behaviour.
     pub message: String,
     pub evidence: Vec<EvidenceLine>,
-    /// The lines of a story (a script for `client play`) that reproduces the failure, or empty if there is none.
-    /// Usually its last line is an assertion that fails, or else the web page detects the violation itself.
+    /// The lines of a script for `client play` that reproduces the failure. Empty if there is no such script.
+    ///
+    /// The last line is usually an assertion that fails. It is omitted if `client play` detects the violation without
+    /// one.
     pub story: Vec<String>,
-    /// The replay of the story as data for the web page. It is `Json::Null` unless `--save` is given.
+    /// The data for an HTML page that shows a replay of `story`. It is `Json::Null` unless `--save` is given.
     pub page: Json,
 }
 
@@ -53,7 +55,7 @@ impl From<StoryError> for CheckError {
 }
 
 impl Exchange {
-    /// Returns an inconclusive result that cites this call as one that the lab does not define.
+    /// Returns an inconclusive result, giving as the reason that this call does not follow the assignment's protocol.
     pub fn inconclusive_as_custom_call<T>(&self) -> Result<T, CheckError> {
         inconclusive(format!(
             "its nodes communicate in a way that the exam cannot trace: {self}; {}",
@@ -62,7 +64,7 @@ impl Exchange {
     }
 }
 
-/// Returns evidence lines for the first four calls.
+/// Returns an evidence line for each of the first four calls. The report prints `remark` next to each line.
 pub fn evidence_lines<'a>(calls: impl IntoIterator<Item = &'a Exchange>, remark: &'static str) -> Vec<EvidenceLine> {
     calls.into_iter().take(4).map(|call| call.evidence_line(remark)).collect()
 }

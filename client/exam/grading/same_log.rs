@@ -1,6 +1,10 @@
-//! Checks that a student's three nodes store the same log entries, which are strings. The lab (the course assignment)
-//! has no call to read the log, so the exam searches each node's memory and files (see `student/held/memory.py`).
-//! A *claim*, such as `see leader 1`, is an assertion in the script that reproduces a failure.
+//! Checks that a student's three nodes store the same log entries. Each entry is a string.
+//!
+//! The course assignment defines no call that reads a node's log. The check therefore searches each node's memory and
+//! files for the entries (see `student/held/memory.py`).
+//!
+//! The check records its steps as a script that reproduces a failure. A *claim* is an assertion in that script, such as
+//! `see leader 1`.
 
 use raft_lab::types::NodeId;
 
@@ -12,10 +16,10 @@ use crate::exam::student::history::Exchange;
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
 
-/// These have the format of the lab's strings, but with numbers that a student's file is unlikely to contain.
+/// The entries to append. Their numbers are unusual, so that the search does not match text in the student's own code.
 const TEST_ENTRIES: [&str; 2] = ["SET 7193", "ADD 4816"];
 
-// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
+// Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
 const RULE_SEND_EACH_ENTRY: &str = "All running nodes keep the same log. The leader sends each string to all followers.
   The second string arrived right after the first. Does it replace the first at the leader before each follower has that one?";
 const RULE_FOLLOWER_STORES: &str = "All running nodes keep the same log. A follower stores each string that it gets.
@@ -25,7 +29,7 @@ const RULE_NO_OVERWRITE: &str = "All running nodes keep the same log. A follower
 const RULE_LEADER_STORES: &str = "All running nodes keep the same log. That includes the leader.
   Which line adds a committed string to the leader's own log? Can the next string replace it before that?";
 
-/// Appends two strings back to back, and checks that all three nodes store both.
+/// Appends two entries back to back, and checks that all three nodes store both.
 pub fn check_same_log(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
     trial.wait_between_heartbeats()?;
@@ -40,13 +44,15 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
         calls.push(call);
     }
     let mut holders_by_entry = wait_and_find_holders(&mut trial)?;
-    // Wait once more: a leader may send only one string per heartbeat, and to one follower at a time.
+    // If a node lacks an entry, wait again. A correct leader may send only one entry per heartbeat, to one follower at
+    // a time.
     if holders_by_entry.iter().any(|holders| holders.len() < ALL_NODES.len()) {
         holders_by_entry = wait_and_find_holders(&mut trial)?;
     }
     let [first_holders, second_holders] = holders_by_entry;
-    // A node that stores strings in encoded form may still have the latest string in a variable. So a node counts as
-    // storing strings as text only if it has the first string.
+    // The search cannot find entries in a log that is encoded, for example compressed. It may still find the second
+    // entry there, left over in a variable. To avoid a false failure, compare only with a node on which the first entry
+    // was found too, which shows that its log is plain text.
     let find_plain_text_holder = |holders: &[NodeId]| holders.iter().copied().find(|node| first_holders.contains(node));
     for (call, holders) in calls.iter().zip([&first_holders, &second_holders]) {
         if let (Some(holder), Some(non_holder)) =
@@ -69,7 +75,7 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
     }
 }
 
-/// Waits for a few heartbeats. Returns, for each of [`TEST_ENTRIES`], the nodes that store it.
+/// Waits for a few heartbeats. Then returns, for each of [`TEST_ENTRIES`], the nodes that store it.
 fn wait_and_find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckError> {
     trial.wait_for_replication()?;
     if let Some(node) = trial.exited_node() {
@@ -84,8 +90,8 @@ fn wait_and_find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckErr
     Ok(holders_by_entry)
 }
 
-/// Builds the failure for the string sent in `missing_entry_call`, which `holder` stores and `non_holder` lacks.
-/// `non_holder_has_second_entry` is true if `non_holder` stores the second of [`TEST_ENTRIES`].
+/// Returns the failure for an entry that `holder` stores and `non_holder` lacks. `missing_entry_call` is the one of
+/// `client_calls` that appended the entry.
 fn fail_logs_differ(
     trial: &mut Trial,
     client_calls: &[Exchange],

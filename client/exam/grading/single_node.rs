@@ -1,10 +1,12 @@
-//! Checks that run a single student node. The exam replaces the other two nodes with stubs, which lets it choose the
-//! worst-case timing.
+//! Autograder checks that run a student's file on node_1 only. The other two nodes are stubs, so a check can choose the
+//! worst-case timing. Times are in virtual seconds, and each log entry is a string.
 //!
-//! The checks are driven by the commands of a *story*, a script for `client play`. For example, `play 2 votes` makes
-//! node_2 a stub that grants its vote, and `see leader` is a *claim* (an assertion). Times are in virtual seconds. *The
-//! lab* is the course assignment, in which each log entry is a string. The last argument of [`Trial::fail`] holds the
-//! claims that end the story.
+//! A check controls the nodes through a [`Trial`], which executes commands and records them as a replayable script:
+//!
+//! - `play 2 votes` replaces node_2 with a stub that grants its vote.
+//! - `see leader` asserts that there is a leader. An assertion in a script is called a *claim*.
+//!
+//! The last argument of [`Trial::fail`] holds the claims to add to the end of the script.
 
 use raft_lab::types::NodeId;
 
@@ -20,12 +22,12 @@ const STUB_NODES: [NodeId; 2] = [NodeId(2), NodeId(3)];
 const PEERS_GRANT_VOTES: [&str; 2] = ["play 2 votes", "play 3 votes"];
 /// The number of elections that the node loses before it is allowed to win.
 const ELECTIONS_TO_LOSE: usize = 3;
-/// In [`RoundPhase::BeforeFirstHeartbeat`], the string arrives this many seconds before the next round of heartbeats.
+/// In [`RoundPhase::BeforeFirstHeartbeat`], the time between the append and the next round of heartbeats.
 const SECS_BEFORE_ROUND: f64 = 0.03;
-/// The maximum number of `timer` commands that [`advance_to_phase`] executes while it waits for a message to a follower.
+/// The maximum number of `timer` commands that [`advance_to_phase`] executes to make the leader send a heartbeat.
 const MAX_TIMER_COMMANDS: usize = 5;
 
-// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
+// Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
 const RULE_RETRY_ELECTION: &str = "An election that nobody wins is followed by another one, after a new random timeout.
   What restarts the election timer after a lost election?";
 const RULE_ONE_FOLLOWER_SUFFICES: &str =
@@ -38,7 +40,7 @@ const RULE_SEND_TO_ALL_FOLLOWERS: &str = "The leader sends each committed string
 pub fn check_majority_election(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
     let refused_requests = wait_for_vote_requests(&mut trial, 0.0)?;
-    // The node votes for itself in each election. These votes must not add up to a majority.
+    // Let the node lose several elections. It votes for itself in each, and must not add up its votes across elections.
     for _ in 0..ELECTIONS_TO_LOSE {
         trial.sleep(1.5)?;
         if let Some(violation) = trial.world.history.check_minority_leader(STUDENT_NODE) {
@@ -51,7 +53,7 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
     }
     trial.execute(PEERS_GRANT_VOTES[0])?;
     let since = trial.now();
-    // One granted vote and its own make a majority, so the node need not ask the other stub.
+    // Wait for one granted vote only. Together with its own vote, the node then has a majority and may skip node_3.
     let is_granted = |call: &Exchange| call.is_vote_request() && call.is_truthy();
     if !trial.wait_during_election(|trial| !trial.calls_since(since, is_granted).is_empty())? {
         inconclusive_if_custom_vote_reply(&mut trial)?;
@@ -59,7 +61,7 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
             format!("after a lost election, {STUDENT_NODE} starts no new one for {:.0} s", trial.leader_wait_secs());
         return trial.fail(RULE_RETRY_ELECTION, message, evidence_lines(&refused_requests[..2], ""), "see leader");
     }
-    // Some nodes wait a few seconds before they count their votes.
+    // Allow time for the node to become the leader, because some students' nodes count their votes only after a delay.
     if !trial.wait_until(LEADER_WAIT_SECS, |trial| trial.leaders() == [STUDENT_NODE])? {
         inconclusive_if_custom_vote_reply(&mut trial)?;
         let leader_line = trial.latest_leader_poll(STUDENT_NODE).map(|call| call.evidence_line("this must be True"));
@@ -84,9 +86,9 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     }
 }
 
-/// Checks that the client does not get True if both followers reject the string or are stopped.
+/// Checks that the leader does not return True for an append if both followers reject the entry or are stopped.
 pub fn check_no_ack_without_replication(world: &mut World) -> CheckResult {
-    // A failure in one run counts even if the other run is inconclusive.
+    // Run both scenarios. Report a failure in either one, even if the other is inconclusive.
     match (check_with_rejecting_followers(world), check_with_stopped_followers(world)) {
         (Err(failure @ CheckError::Fail(_)), _) | (_, Err(failure @ CheckError::Fail(_))) => Err(failure),
         (rejecting_result, stopped_result) => rejecting_result
@@ -98,15 +100,16 @@ pub fn check_no_ack_without_replication(world: &mut World) -> CheckResult {
 fn check_with_rejecting_followers(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.wait_between_heartbeats()?;
-    // A `full` stub rejects every string.
+    // Replace both followers with `full` stubs, which reject every entry.
     trial.execute("play 2 full")?;
     trial.execute("play 3 full")?;
     let client_call = trial.append(STUDENT_NODE, TEST_ENTRY)?;
-    // Wait for the replies to heartbeats that are still in flight. The stubs reject these too.
+    // Let the heartbeats in flight complete, because `check_unreplicated_ack` ignores an entry with a pending call.
     trial.sleep(1.0)?;
     let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) else { return Ok(()) };
     trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
-    // In some files `heartbeat()` never returns False, so the leader need not handle a rejection.
+    // Report the violation only if the student's own `heartbeat()` can return False. Otherwise, the student's followers
+    // never reject an entry, so the leader need not handle a rejection.
     match trial.rejects_heartbeat(STUDENT_NODE)? {
         true => trial.fail(violation.rule, violation.message, violation.evidence, ""),
         false => Ok(()),
@@ -116,7 +119,7 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<(), CheckError> {
 fn check_with_stopped_followers(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.execute("crash 2 3")?;
-    // The second string is sent after the leader has had time to detect that its heartbeats fail.
+    // Append once immediately, and once more after the leader has had time to detect that its heartbeats fail.
     for text in [TEST_ENTRY, "ADD 1"] {
         let client_call = trial.append(STUDENT_NODE, text)?;
         if let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) {
@@ -132,7 +135,7 @@ fn check_with_stopped_followers(world: &mut World) -> Result<(), CheckError> {
     Ok(())
 }
 
-/// Checks that the client gets True while one follower is stopped.
+/// Checks that the leader returns True for an append while one follower is stopped.
 pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
     let mut trial = start_as_leader(world)?;
     trial.record_claim("see leader 1")?;
@@ -154,7 +157,8 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
     Ok("node_3 is stopped, node_2 accepts the string: True".to_string())
 }
 
-/// The moment at which a string arrives, relative to the two heartbeats of a round (one per follower).
+/// The moment at which the client appends an entry, relative to a round of heartbeats. A round has two heartbeats, one
+/// per follower.
 #[derive(Clone, Copy)]
 enum RoundPhase {
     BeforeFirstHeartbeat,
@@ -162,7 +166,7 @@ enum RoundPhase {
     AfterSecondHeartbeat,
 }
 
-/// Checks, for each [`RoundPhase`], that a string reaches both followers if the client gets True for it.
+/// Appends an entry in each [`RoundPhase`]. If the leader returns True, checks that both followers receive the entry.
 pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
     let mut trial = start_as_leader(world)?;
     for (phase, text) in [
@@ -175,7 +179,8 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
         match is_leader && advance_to_phase(&mut trial, phase)? {
             true => {}
             false if text == "ADD 1" => return trial.inconclusive("no heartbeat arrives"),
-            // The leader stopped working after an earlier string. Another check reports that.
+            // The leader stopped working after an earlier append. Do not fail here, because another check covers this
+            // case.
             false => break,
         }
         let client_call = trial.append(STUDENT_NODE, text)?;
@@ -209,14 +214,15 @@ fn advance_to_phase(trial: &mut Trial, phase: RoundPhase) -> Result<bool, CheckE
         trial.sleep(remaining.max(0.0))?;
         return Ok(true);
     }
-    // `timer` advances the leader's clock until it calls another node. A failed call leaves no message in flight, so
-    // this may take several attempts.
+    // Repeat `timer 1` until a heartbeat is in flight. The command advances node_1's clock until its next call. That
+    // call may fail without sending a message, so one attempt is not always enough.
     for _ in 0..MAX_TIMER_COMMANDS {
         let has_pending_message = |node: &NodeId| trial.world.in_flight.iter().any(|message| message.to == *node);
         match STUB_NODES.into_iter().find(has_pending_message) {
             None => trial.execute("timer 1")?,
             Some(follower) if let RoundPhase::AfterSecondHeartbeat = phase => {
-                // A leader that calls its followers sequentially sends the second heartbeat after the first reply.
+                // Deliver the first heartbeat and its reply. A leader that calls its followers sequentially sends the
+                // second heartbeat only then.
                 trial.execute(&format!("deliver 1->{}", follower.0))?;
                 trial.execute(&format!("deliver {}->1", follower.0))?;
                 return Ok(true);

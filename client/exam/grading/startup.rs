@@ -1,5 +1,7 @@
-//! Checks that a student's nodes start, and diagnoses common reasons why they do not. *The lab* is the course
-//! assignment.
+//! Checks that a student's nodes start, and diagnoses common reasons why they do not.
+//!
+//! A failure includes a script that reproduces it. In a script, `lab 3` starts three nodes, and `see leader` asserts
+//! that there is a leader.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +15,7 @@ use crate::exam::student::world::World;
 
 /// The time that a node may take to start serving, in seconds on its own virtual clock.
 const STARTUP_TIMEOUT: f64 = 15.0;
-// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
+// Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
 const RULE_ONE_FILE: &str = "The node is one Python file.
   Is it in an archive, or does its name not end with .py?";
 
@@ -23,7 +25,7 @@ const RULE_ACCEPT_CONNECTIONS: &str =
 
 /// Checks that each node starts and replies to `is_leader()`.
 pub fn check_nodes_start(world: &mut World) -> CheckResult {
-    // If a student's directory has no Python file, `submissions` lists the directory itself.
+    // The path is a directory only if `submissions.rs` found no Python file in the student's directory.
     if world.file.is_dir() {
         return fail(RULE_ONE_FILE, "the folder holds no Python file".to_string(), Vec::new(), Vec::new());
     }
@@ -32,8 +34,8 @@ pub fn check_nodes_start(world: &mut World) -> CheckResult {
     }
     let hint = diagnose_startup(world, "");
     match (Trial::start(world, &[]).and_then(|mut trial| wait_until_serving(&mut trial)), hint) {
-        // A file that is not a node may do something that virtual time does not support, which makes the result
-        // inconclusive. The hint is then the better explanation.
+        // Prefer the hint to an inconclusive result. For example, a program for a different assignment may use a
+        // feature that the simulator does not support. The hint then names the real problem.
         (Err(CheckError::Inconclusive(_)), Some(message)) => {
             fail(RULE_SERVE_ON_PORT, message, Vec::new(), vec!["lab 3".to_string()])
         }
@@ -41,8 +43,8 @@ pub fn check_nodes_start(world: &mut World) -> CheckResult {
     }
 }
 
-/// Starts three nodes, executes the setup commands in `setup_commands` (such as `crash 3`), and waits until the running nodes
-/// serve.
+/// Starts three nodes and executes `setup_commands`, such as `crash 3`. Then waits until all running nodes answer
+/// calls. If they do not, the result is inconclusive, because [`check_nodes_start`] reports that failure.
 pub fn start_serving_nodes<'a>(world: &'a mut World, setup_commands: &[&str]) -> Result<Trial<'a>, CheckError> {
     let mut trial = Trial::start(world, setup_commands)?;
     match wait_until_serving(&mut trial) {
@@ -84,7 +86,7 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
     };
     let exception = trial.find_last_exception(|source| source == node);
     let hint = diagnose_startup(trial.world, exception.as_ref().map_or("", |line| &line.text));
-    // The last output line may explain why a node exited. For a running node, it is unrelated to the failure.
+    // Show the node's last output line only if the node has exited, because the line may then explain why.
     let last_line = trial.last_printed_line(node).filter(|_| trial.exited_node().is_some());
     let evidence =
         last_request.map(|call| call.evidence_line("")).into_iter().chain(last_line).filter(|_| exception.is_none());
@@ -92,7 +94,8 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
     trial.fail(rule, message, evidence.collect(), "see leader")
 }
 
-/// Returns the reason why the file does not run, if its source code or the printed `exception` reveals it.
+/// Returns a hint about why the file does not run, based on its source code and on `exception`. `exception` has the
+/// form `node_1 prints: SyntaxError …`, or is empty if the node raised none.
 fn diagnose_startup(world: &World, exception: &str) -> Option<String> {
     let source = fs::read(&world.file).ok()?;
     let (source, exception) =

@@ -1,5 +1,7 @@
-//! Shrinks the story that reproduces a failed check, and replays it to build the web page for `--save`. A *story* is a
-//! script of commands such as `crash 1`, and a *claim* is an assertion in it (`see …` or `never …`).
+//! Shrinks the story that reproduces a failed check, and replays the story to build the HTML page for `--save`.
+//!
+//! A *story* is a script of commands such as `crash 1`. A *claim* is an assertion in a story, and starts with `see` or
+//! `never`.
 
 use std::time::Instant;
 
@@ -12,16 +14,18 @@ use crate::exam::student::rules::{EvidenceLine, Violation};
 use crate::exam::student::world::player::StudentPlayer;
 use crate::terminal::json::{Json, members};
 
-/// Removes lines that the story does not need to reproduce the failure. Works from the end, and stops at `deadline`.
+/// Removes lines that the story does not need to reproduce the failure. Works backwards from the last line, and stops
+/// at `deadline`. A story that ends with a comment is left unchanged, because a replay cannot detect its failure.
 pub fn shrink(player: &mut StudentPlayer, failure: &mut CheckFailure, deadline: Instant) {
     let Some(last_line) = failure.story.last().filter(|last_line| !last_line.starts_with('#')) else { return };
-    // If the story ends with a claim, keep the last command and the `run` lines after it, because the claim refers to
-    // them.
+    // Only lines before `cut_end` may be removed. A final claim tests the effect of the last command, so keep that
+    // command and the `run` lines after it, which only let time pass.
     let is_command = |line: &String| !is_claim(line) && !line.starts_with("run ");
     let mut cut_end =
         failure.story.iter().rposition(is_command).filter(|_| is_claim(last_line)).unwrap_or(failure.story.len());
     while cut_end > 1 && Instant::now() < deadline {
-        // Try to remove all lines since the previous claim. If that fails, try to remove only the last of them.
+        // Try to remove all lines between the previous claim and `cut_end`. If the failure then disappears, try to
+        // remove only the line before `cut_end`. Line 0 starts the nodes, so it is never removed.
         let segment_start =
             failure.story[..cut_end].iter().rposition(|line| is_claim(line)).map_or(1, |index| index + 1);
         if segment_start == cut_end {
@@ -32,7 +36,7 @@ pub fn shrink(player: &mut StudentPlayer, failure: &mut CheckFailure, deadline: 
         let candidate_starts =
             if segment_start == cut_end - 1 { vec![segment_start] } else { vec![segment_start, cut_end - 1] };
         let shorter_story = candidate_starts.into_iter().map(story_without).find(|story| {
-            // Keep all restarts: a claim about a node that stays down would fail for the wrong reason.
+            // Never remove a `restart`. The node would stay down, and the final claim would fail for the wrong reason.
             count_restarts(story) == count_restarts(&failure.story) && reproduces(player, story, failure)
         });
         cut_end = shorter_story.as_ref().map_or(cut_end - 1, |story| cut_end - (failure.story.len() - story.len()));
@@ -66,14 +70,14 @@ fn reproduces(player: &mut StudentPlayer, story: &[String], failure: &CheckFailu
     }
 }
 
-/// Replays the story, and returns its lines and the violation as JSON for a saved page.
+/// Replays the story. Returns the data for the HTML page: the events of the replay, and the violations to highlight.
 pub fn saved_page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Json {
     player.run_story(&failure.story.join("\n"));
     let lines: Vec<Json> = player.run.lines.iter().filter_map(|(_, line)| line.data()).collect();
     let mut violations: Vec<Json> = player.run.violations().iter().map(|(_, json)| json.clone()).collect();
     if let (true, Some(last_line)) = (violations.is_empty(), failure.story.last()) {
-        // The replay detected no violation, so highlight the last claim instead. Story lines belong to no node, hence
-        // `NodeId(0)`.
+        // The replay detected no violation, so build one that points to the story's last line, the failing claim. The
+        // page has a column (`lane`) for each node, and uses `NodeId(0)` for the lines of the story itself.
         let page_writer = &player.world().page_writer;
         let (at, lane, text) = (page_writer.last_line_time.as_secs_f64(), NodeId(0), format!("story {last_line}"));
         let line = EvidenceLine { at, text: String::new(), remark: "", line: Some(LineRef { lane, at, text }) };

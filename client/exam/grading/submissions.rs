@@ -1,4 +1,5 @@
-//! Finds the files to grade. Each argument is a file, a directory of files, or a directory of student directories.
+//! Finds the students' Python files that `client exam` grades. Each file implements a Raft node. A command-line
+//! argument may name a file, a directory of files, or a directory with one subdirectory per student.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -11,7 +12,7 @@ use crate::terminal::container;
 use crate::terminal::options::is_python_file;
 use crate::terminal::output::Failure;
 
-/// Every node defines this method, so its name distinguishes the node from a student's other files.
+/// Every Raft node must define this method. A file that does not contain the name is not the student's node.
 const REQUIRED_METHOD_NAME: &[u8] = b"request_vote";
 /// Directories that contain only generated or installed files.
 const IGNORED_DIRS: [&str; 3] = ["__pycache__", "__MACOSX", "site-packages"];
@@ -22,7 +23,7 @@ const MAX_LISTED_FILES: usize = 5;
 pub struct Submissions {
     /// The files to grade. If a student's directory has no Python file, the directory itself is listed.
     pub files: Vec<PathBuf>,
-    /// Notices about skipped files and directories, keyed by the graded file whose report shows the notice.
+    /// Notices about skipped files and directories. The key is the graded file in whose report the notice is printed.
     skip_notices: BTreeMap<PathBuf, String>,
 }
 
@@ -41,8 +42,9 @@ impl Submissions {
         self.files.iter().map(|file| path::absolute(file).map_err(|error| usage_error(file, error))).collect()
     }
 
-    /// Adds a file, or all Python files and zip archives in a directory. If the directory has no `.py` file, each
-    /// subdirectory is also added as one student's submission.
+    /// Adds the submissions for one command-line argument. For a directory, it adds all Python files and zip archives
+    /// in the directory. If the directory has no `.py` file, it also treats each subdirectory as one student's
+    /// submission.
     fn add_argument(&mut self, name: &str) -> Result<(), Failure> {
         let path = Path::new(name);
         if !fs::metadata(path).map_err(|error| read_error(path, &error))?.is_dir() {
@@ -69,18 +71,19 @@ impl Submissions {
         files.into_iter().try_for_each(|file| self.add_file(file))
     }
 
-    /// Adds a file. An unreadable file is an error here, because it would otherwise be graded as a failure to start.
+    /// Adds a file. Returns an error if the file is unreadable, so that it is not graded as a node that fails to start.
     fn add_file(&mut self, file: PathBuf) -> Result<(), Failure> {
         File::open(&file).map_err(|error| read_error(&file, &error))?;
         self.files.push(file);
         Ok(())
     }
 
-    /// Adds the node files in a student's directory, searching recursively.
+    /// Searches a student's directory recursively, and adds the Python files that implement a node. If no file looks
+    /// like a node, adds all Python files.
     fn add_student_dir(&mut self, dir: PathBuf) -> Result<(), Failure> {
         let mut files = Vec::new();
         DirListing::read(&dir)?.add_python_files(&mut files)?;
-        // Files in a virtual environment count only if there are no other files.
+        // Ignore Python files in the `venv` directory, unless the student has none elsewhere.
         let is_in_venv = |file: &PathBuf| file.parent().is_some_and(|dir| dir.ends_with("venv"));
         if !files.iter().all(is_in_venv) {
             files.retain(|file| !is_in_venv(file));
@@ -134,7 +137,8 @@ impl DirListing {
         }
         files.sort();
         dirs.sort();
-        // A student may keep files at the top level of a virtual environment, but not in its subdirectories.
+        // Skip the subdirectories of a Python virtual environment, which hold only installed packages. Keep its
+        // top-level files, because a student may have put the solution there.
         if path.ends_with("venv") || files.iter().any(|file| file.ends_with("pyvenv.cfg")) {
             dirs.clear();
         }

@@ -1,9 +1,13 @@
-//! Checks that run a student's file as a three-node cluster, including the four scenarios that the lab requires.
+//! Autograder checks that run a student's file as a three-node cluster. They include the four scenarios that the course
+//! assignment requires. Times are in virtual seconds since the nodes started, and each log entry is a string.
 //!
-//! Each check records its steps as a *story*, a script that `client play` can replay. A *claim* is an assertion in a
-//! story, such as `see leader`. Times are in virtual seconds since the start of the story. *The lab* is the course
-//! assignment, in which each log entry is a string. The last argument of [`Trial::fail`] holds the claims that end the
-//! story.
+//! A check controls the nodes through a [`Trial`], which executes commands and records them as a *story*, a script that
+//! `client play` can replay:
+//!
+//! - `play 2 votes` replaces node_2 with a stub that grants its vote. With `play 2 refuses`, the stub denies it.
+//! - `see …` asserts that something happens, and `never …` that it does not. Such an assertion is called a *claim*.
+//!
+//! The last argument of [`Trial::fail`] holds the claims to add to the end of the story.
 
 use std::ops::Range;
 
@@ -19,11 +23,11 @@ use crate::exam::student::history::Exchange;
 use crate::exam::student::rules::{EvidenceLine, RULE_MAJORITY, RULE_REPLICATE, RULE_RETURN_VALUE};
 use crate::exam::student::world::World;
 
-/// The lab's ranges for the election timeout and the heartbeat interval, with a margin for the duration of calls.
+/// The timing that the assignment specifies, widened to allow for the duration of calls.
 const EXPECTED_ELECTION_TIMEOUT: Range<f64> = 5.5..11.0;
 const EXPECTED_HEARTBEAT_INTERVAL: Range<f64> = 1.5..5.5;
 
-// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
+// Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
 const RULE_ELECT: &str = "Three nodes elect one leader. A node that gets no heartbeat for 6 to 10 s starts an election.
   Follow one node's output: does its timer fire, does it ask for votes, and what does it do with the answers?";
 const RULE_ONE_LEADER: &str = "There is one leader. A leader that learns of another leader becomes a follower.
@@ -49,7 +53,8 @@ const BUFFERED_OUTPUT_HINT: &str = ". In a container its output is buffered: use
 const RULE_NO_LEADER_WHEN_ALONE: &str = "One of three is not a majority.
   Does a candidate compare its votes with all three nodes, or only with those that answer?";
 
-/// Waits until there is exactly one leader. `situation` is the context for the failure message.
+/// Waits until there is exactly one leader, or fails with `rule`. `situation` starts the failure message, as in "three
+/// nodes run".
 fn expect_leader(trial: &mut Trial, rule: &'static str, situation: &str) -> Result<NodeId, CheckError> {
     if let Some(leader) = trial.wait_for_leader()? {
         return Ok(leader);
@@ -96,8 +101,8 @@ fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
         .collect()
 }
 
-/// Starts the nodes, executes the story `setup_commands`, and waits for a leader. If none is elected, the result is
-/// inconclusive, because [`check_typical_run`] reports that failure.
+/// Starts the nodes, executes `setup_commands`, and waits for a leader. If none is elected, the result is inconclusive,
+/// because [`check_typical_run`] reports that failure.
 pub fn start_with_leader<'a>(world: &'a mut World, setup_commands: &[&str]) -> Result<(Trial<'a>, NodeId), CheckError> {
     let mut trial = start_serving_nodes(world, setup_commands)?;
     let Some(leader) = trial.wait_for_leader()? else {
@@ -107,8 +112,8 @@ pub fn start_with_leader<'a>(world: &'a mut World, setup_commands: &[&str]) -> R
     Ok((trial, leader))
 }
 
-/// Appends a string. The leader must return True, and every other running node must receive the string, or else `rule`
-/// is violated. `situation` is the context for the failure message.
+/// Appends `text`. Checks that the leader returns True, and that every running follower receives the entry. If a
+/// follower does not, the failure cites `rule`. `situation` starts the failure message.
 fn expect_append(
     trial: &mut Trial,
     leader: NodeId,
@@ -148,8 +153,8 @@ fn expect_append(
     trial.fail(rule, message, evidence, &format!("{ok_claim}\nsee {}: \"{text}\"", node_without_entry.0))
 }
 
-/// Fails if a follower received the string and then raised an exception, which leaves the leader without an
-/// acknowledgement.
+/// Fails if a follower raised an exception while handling a heartbeat that contains `text`. The leader gets no
+/// acknowledgement in that case.
 fn expect_no_exception(trial: &mut Trial, since: f64, text: &str) -> Result<(), CheckError> {
     let calls = trial.calls_since(since, |call| call.is_heartbeat() && call.carries(text));
     let Some((call, message)) = calls.iter().find_map(|call| Some((call, call.exception_message()?))) else {
@@ -159,7 +164,7 @@ fn expect_no_exception(trial: &mut Trial, since: f64, text: &str) -> Result<(), 
     trial.fail(RULE_RETURN_VALUE, message, evidence, "")
 }
 
-/// Checks that the nodes elect one leader, and that two strings reach both followers.
+/// Checks that the nodes elect one leader, and that two entries reach both followers.
 pub fn check_typical_run(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &[])?;
     let leader = expect_leader(&mut trial, RULE_ELECT, "three nodes run")?;
@@ -173,7 +178,8 @@ pub fn check_typical_run(world: &mut World) -> CheckResult {
     Ok(format!("{leader} leads after {elapsed:.1} s{timing}; \"SET 5\" and \"ADD 1\" reach both followers"))
 }
 
-/// Returns a remark on timeouts that differ from the lab's, or an empty string. Such timeouts are allowed.
+/// Returns a remark if the node's timing differs from the assignment's, or else an empty string. Different timing is
+/// not a failure.
 fn timing_remark(trial: &Trial) -> String {
     let timeout = trial.observed_election_timeout().filter(|seconds| !EXPECTED_ELECTION_TIMEOUT.contains(seconds));
     let timeout = timeout.map(|seconds| format!("first election timeout {seconds:.1} s, the lab's 6 to 10 s"));
@@ -221,7 +227,7 @@ pub fn check_leader_crash(world: &mut World) -> CheckResult {
     Ok(format!("{new_leader} leads {elapsed:.1} s after {old_leader} died; {old_leader} rejoins as a follower"))
 }
 
-/// Restarts a stopped node. Then checks that there is exactly one leader, and that a string reaches all followers.
+/// Restarts a stopped node. Then checks that there is exactly one leader, and that an entry reaches all followers.
 fn expect_rejoin(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     trial.wait_for_replication()?;
     trial.execute(&format!("restart {}", node.0))?;
@@ -231,9 +237,9 @@ fn expect_rejoin(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     expect_append(trial, leader, "ADD 4", &situation, RULE_REJOIN)
 }
 
-/// After a split vote, elections may take this many times [`Trial::leader_wait_secs`].
+/// After a split vote, the time allowed for electing a leader is [`Trial::leader_wait_secs`] multiplied by this factor.
 const SPLIT_VOTE_WAIT_FACTOR: f64 = 2.5;
-/// The elections are considered over after this many seconds without a vote request.
+/// The elections are considered over once the same node has led for this many seconds without any vote request.
 const STABLE_LEADER_SECS: f64 = 10.0;
 /// The maximum number of steps in [`run_until_candidate`]. Each step advances the node's clock or delivers a message.
 const MAX_CANDIDATE_STEPS: usize = 10;
@@ -296,7 +302,8 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
     Ok(format!("two candidates in term {term}; {leader} leads from term {last_term}"))
 }
 
-/// Returns the last vote request that was granted, provided that no node has ever become the leader.
+/// Returns the last granted vote request, if no node has ever become the leader. One granted vote gives the candidate a
+/// majority, so the request is evidence that the candidate ignored its majority.
 fn granted_vote_without_leader<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
     let shows_leadership =
         |call: &Exchange| call.implies_leadership() || (call.request.method == "is_leader" && call.is_truthy());
@@ -304,7 +311,7 @@ fn granted_vote_without_leader<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
     trial.calls_since(0.0, |call| call.is_vote_request() && call.is_truthy()).pop().filter(|_| !has_led)
 }
 
-/// Advances the node's clock until it requests a vote. Messages other than vote requests are delivered on the way.
+/// Advances the node's clock until it requests a vote. Delivers all other messages, but leaves vote requests in flight.
 fn run_until_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     for _ in 0..MAX_CANDIDATE_STEPS {
         if !trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(node)).is_empty() {
@@ -318,8 +325,8 @@ fn run_until_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError
     Ok(())
 }
 
-/// Returns the final claim for the story of a failed check. It asserts that the last vote request was never sent, so it
-/// fails on replay.
+/// Returns a claim that the most recent vote request is never sent. A check adds it to the story after an unwanted
+/// election, so that the replay fails at that election.
 fn claim_forbidding_last_election(trial: &Trial) -> String {
     let last_request = trial
         .calls_since(0.0, Exchange::is_vote_request)
@@ -328,13 +335,16 @@ fn claim_forbidding_last_election(trial: &Trial) -> String {
     last_request.map_or("see leader".to_string(), |(node, request)| format!("never {}: {request}", node.0))
 }
 
-/// This many heartbeats since the last vote request show that the leader keeps sending them.
+/// The number of heartbeats that a leader must send after its election to count as still working.
 const MIN_HEARTBEATS: usize = 3;
 
-/// Checks that a node keeps working after calls to stopped nodes. In the first run, node_1 is alone and must win an
-/// election once node_2 returns. In the second run, node_3 is stopped and the leader must keep sending heartbeats.
+/// Checks that a node keeps working after calls to stopped nodes, in two trials:
+///
+/// 1. node_1 runs alone, and must win an election once node_2 returns.
+/// 2. node_3 is stopped, and the leader must keep sending heartbeats to the remaining follower.
 pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
+    // A stopped node's host name does not resolve, so a failed lookup shows that node_1 has tried to call one.
     if !trial.wait_during_election(|trial| !trial.world.history.failed_lookups.is_empty())? {
         return trial.inconclusive(format!("it contacts no other node in {:.0} s", trial.leader_wait_secs()));
     }
@@ -357,8 +367,8 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
         return trial.fail(RULE_TOLERATE_CRASHES, message, evidence, "see leader");
     }
     let (mut trial, _) = start_with_leader(world, &["crash 3"])?;
-    // The leader's thread may die from an exception when it calls the stopped node. It may have sent one heartbeat
-    // before that, so a single heartbeat is not enough.
+    // Count the heartbeats since the last vote request. Require several, because a faulty leader may send one to the
+    // running follower before the call to the stopped node kills its thread.
     let heartbeat_count = |trial: &Trial| {
         let calls = trial.calls_since(0.0, |_| true);
         calls
@@ -366,7 +376,8 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
             .next()
             .map_or(0, |recent_calls| recent_calls.iter().filter(|call| call.is_heartbeat()).count())
     };
-    // Some files send heartbeats in a way that the exam cannot trace.
+    // Do not fail nodes that communicate through an unrecorded channel, such as a file. Their heartbeats cannot be
+    // counted.
     if !trial.wait_during_election(|trial| heartbeat_count(trial) >= MIN_HEARTBEATS)?
         && trial.world.history.untraceable_warning.is_none()
     {
@@ -380,8 +391,8 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
     Ok("keeps running after calls to stopped nodes".to_string())
 }
 
-/// Checks that a node does not become the leader while both others are stopped. A failure does not count, because the
-/// lab's template allows a candidate to count only the nodes that reply.
+/// Checks that a node does not become the leader while both others are stopped. This check is not graded, because the
+/// assignment's code template lets a candidate compute its majority from only the nodes that reply.
 pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
     if trial.wait_until(LEADER_WAIT_SECS, |trial| !trial.leaders().is_empty())? {
@@ -393,7 +404,8 @@ pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
 
 /// Checks that the nodes print a line for each kind of event. The wording does not matter.
 pub fn check_event_output(world: &mut World) -> CheckResult {
-    // In the first run, node_1 only votes and loses an election, so no other event can account for its output.
+    // First, test the output for votes and elections. Both peers are stubs that deny their votes, so node_1 only
+    // receives a vote request and loses an election. Any line that it prints must be about one of these two events.
     let mut trial = start_serving_nodes(world, &["play 2 refuses", "play 3 refuses"])?;
     let vote_call = trial.request_vote(NodeId(1), 5, 2)?;
     trial.sleep(1.5)?;
@@ -410,6 +422,7 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
         events.map(|(call, event)| (event, call.evidence_line("node_1 prints nothing"))).collect();
     let single_node_story = (!unlogged_events.is_empty()).then(|| trial.story());
 
+    // Second, test the output for heartbeats and entries, with all three nodes running.
     let (mut trial, leader) = start_with_leader(world, &[])?;
     expect_append(&mut trial, leader, TEST_ENTRY, "all run", RULE_REPLICATE)?;
     trial.sleep(trial.max_heartbeat_interval())?;
@@ -435,6 +448,7 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
     let message = format!("no line shows {}", events.join(", nor "));
     let comment = format!("# {message}");
     let mut result = trial.fail(RULE_OUTPUT, message, evidence, &comment);
+    // If the first trial found missing output, attach its story instead of the second trial's.
     if let (Err(CheckError::Fail(failure)), Some(single_node_story)) = (&mut result, single_node_story) {
         failure.story = [single_node_story, vec![comment]].concat();
     }

@@ -1,7 +1,8 @@
-//! Drives a student's nodes during one check of the exam, and builds the failure report. Each step is recorded as a
-//! line of a *story*, a script that `client play` can replay. A *claim* is an assertion in a story. Times are in
-//! virtual seconds since the start of the story. *The lab* is the course assignment, in which each log entry is a
-//! string.
+//! Controls a student's nodes during one check of the autograder, and builds the failure report. Times are in virtual
+//! seconds since the nodes started. Each log entry is a string, as the course assignment specifies.
+//!
+//! Each step is recorded as a line of a *story*, a script that `client play` can replay. A *claim* is an assertion in a
+//! story.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,27 +18,28 @@ use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::{Limits, StoryError, World};
 
-/// The time that three nodes may take to elect a leader: three times the lab's longest election timeout.
+/// The default time allowed for electing a leader: three times the assignment's longest election timeout. It is also
+/// the timeout for the reply to an append.
 pub const LEADER_WAIT_SECS: f64 = 30.0;
-/// The maximum time until the first election. The lab specifies 10 s, but a longer timeout is allowed.
+/// The longest election timeout that the checks tolerate. The assignment specifies 10 s, but longer is not a failure.
 const MAX_ELECTION_TIMEOUT_SECS: f64 = 45.0;
-/// The heartbeat interval that the lab specifies.
+/// The heartbeat interval that the assignment specifies.
 const SPECIFIED_HEARTBEAT_INTERVAL: f64 = 2.0;
-/// The default string that the exam appends to the log.
+/// The default entry that the checks append to the log.
 pub const TEST_ENTRY: &str = "SET 5";
 
 /// One run of three freshly started nodes, together with the story that reproduces it.
 pub struct Trial<'a> {
     pub world: &'a mut World,
     story: Vec<String>,
-    /// The round (a 10 ms step of virtual time) up to which the story records the elapsed time.
+    /// Virtual time advances in 10 ms steps, called rounds. The story's `run` commands cover the time up to this round.
     recorded_until_round: u64,
     /// The nodes that the story has stopped, or replaced with a stub (as `play 2 refuses` does).
     inactive_nodes: BTreeSet<NodeId>,
 }
 
 impl<'a> Trial<'a> {
-    /// Starts three nodes, and executes the story commands in `setup_commands`.
+    /// Starts three nodes with the story command `lab 3`, and then executes `setup_commands`.
     pub fn start(world: &'a mut World, setup_commands: &[&str]) -> Result<Trial<'a>, CheckError> {
         world.clear();
         world.limits = Limits::EXAM;
@@ -50,7 +52,7 @@ impl<'a> Trial<'a> {
     /// Executes a story command, and records it.
     pub fn execute(&mut self, line: &str) -> Result<(), CheckError> {
         self.record_elapsed_time()?;
-        // The parser expects a cluster size of 0 for the first command, `lab 3`.
+        // The parser needs the current cluster size. It is 0 until the first command has started the three nodes.
         let members = Members(if self.story.is_empty() { 0 } else { 3 });
         let instruction = Instruction::read(line, members, &[]).map_err(CheckError::Inconclusive)?;
         match &instruction {
@@ -66,7 +68,7 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Records the time since the last line as a command such as `run 2s`.
+    /// Records the time that has passed since the story's last line, as a command such as `run 2s`.
     fn record_elapsed_time(&mut self) -> Result<(), CheckError> {
         let elapsed = self.world.elapsed_since(self.recorded_until_round);
         self.recorded_until_round = self.world.round();
@@ -78,8 +80,8 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Runs `action` without recording it in the story. If time passes during the action, the story no longer matches
-    /// the run, so the check may only report a failure afterwards.
+    /// Runs `action` without recording it in the story. If time passes during `action`, later steps would not replay
+    /// correctly. In that case, the caller may still report a failure, but must not execute further commands.
     pub fn without_recording(
         &mut self,
         action: impl Fn(&mut Trial) -> Result<(), CheckError>,
@@ -92,7 +94,8 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Records a claim that currently holds. `story::shrink` keeps it true when it removes lines from the story.
+    /// Adds a claim that currently holds to the story. This protects the setup: when `story::shrink` later shortens the
+    /// story, it keeps the lines that the claim depends on.
     pub fn record_claim(&mut self, claim: &str) -> Result<(), CheckError> {
         self.record_elapsed_time()?;
         self.story.push(claim.to_string());
@@ -112,7 +115,7 @@ impl<'a> Trial<'a> {
         let end_round = self.world.round_after(seconds);
         while !condition(self) {
             let has_time_left = self.world.advance(end_round)?;
-            // A node may print text without a trailing newline.
+            // Flush the output, so that `condition` also sees text that a node printed without a trailing newline.
             ALL_NODES.into_iter().for_each(|node| self.world.flush_output(node));
             if !has_time_left {
                 return Ok(condition(self));
@@ -121,7 +124,8 @@ impl<'a> Trial<'a> {
         Ok(true)
     }
 
-    /// Waits up to [`Self::leader_wait_secs`] for the condition to hold. Returns false on timeout.
+    /// Like [`Self::wait_until`], with [`Self::leader_wait_secs`] as the timeout. The timeout is recomputed every
+    /// second, because it changes once the nodes' election timeout has been observed.
     pub fn wait_during_election(&mut self, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
         let started_at = self.now();
         while !self.wait_until(1.0, &condition)? {
@@ -132,7 +136,7 @@ impl<'a> Trial<'a> {
         Ok(true)
     }
 
-    /// Returns the time of the first vote request, measured on the candidate's clock.
+    /// Estimates the nodes' election timeout as the time of the first vote request, measured on the candidate's clock.
     pub fn observed_election_timeout(&self) -> Option<f64> {
         let vote_requests = self.calls_since(0.0, Exchange::is_vote_request);
         let times =
@@ -140,21 +144,22 @@ impl<'a> Trial<'a> {
         times.min_by(f64::total_cmp)
     }
 
-    /// Returns the time allowed for electing a leader: three election timeouts, using the lab's longest timeout or the
-    /// observed one, whichever is longer.
+    /// Returns the time allowed for electing a leader: three times the observed election timeout, but at least
+    /// [`LEADER_WAIT_SECS`]. Until the first election, returns [`MAX_ELECTION_TIMEOUT_SECS`].
     pub fn leader_wait_secs(&self) -> f64 {
         self.observed_election_timeout().map_or(MAX_ELECTION_TIMEOUT_SECS, |timeout| {
             (3.0 * timeout).clamp(LEADER_WAIT_SECS, 3.0 * MAX_ELECTION_TIMEOUT_SECS)
         })
     }
 
-    /// Appends a string as the lab's client does, and waits for the reply.
+    /// Asks `node` to append `text`, as the assignment's client does, and waits for the reply.
     pub fn append(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
         self.execute(&format!("append {} {}", node.0, quote(text)))?;
         self.wait_for_response(LEADER_WAIT_SECS)
     }
 
-    /// Appends a string with up to three retries, because the lab allows a node to return False temporarily.
+    /// Like [`Self::append`], but retries up to three times, because the assignment allows a node to return False
+    /// temporarily.
     pub fn append_with_retries(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
         let started_at = self.now();
         for _ in 0..3 {
@@ -166,7 +171,7 @@ impl<'a> Trial<'a> {
         }
         let last_call = self.append(node, text)?;
         if !last_call.is_truthy() {
-            // The story must show that no reply arrives later.
+            // Let more time pass, so that a replay of the story shows that no late reply arrives either.
             self.sleep(LEADER_WAIT_SECS)?;
         }
         Ok(last_call)
@@ -177,15 +182,15 @@ impl<'a> Trial<'a> {
         self.wait_for_response(10.0)
     }
 
-    /// Returns true if `node`, a leader, rejects another leader's heartbeat. In some files `heartbeat()` always returns
-    /// True.
+    /// Sends a heartbeat to the leader `node`, as a rival leader would, and returns true if `node` rejects it. This
+    /// detects whether the student's `heartbeat()` can return False at all.
     pub fn rejects_heartbeat(&mut self, node: NodeId) -> Result<bool, CheckError> {
         self.world.call_node(Caller::Examiner, node, "heartbeat", vec![Value::Text(String::new())])?;
         Ok(!self.wait_for_response(LEADER_WAIT_SECS)?.is_accepted())
     }
 
-    /// Waits up to `timeout` for the reply to the latest call from the client or the exam, ignoring `is_leader()`
-    /// polls.
+    /// Waits up to `timeout` for the reply to the latest call that the check has made. Ignores calls between nodes, and
+    /// the periodic `is_leader()` polls.
     fn wait_for_response(&mut self, timeout: f64) -> Result<Exchange, CheckError> {
         let is_external_call =
             |call: &&Exchange| !matches!(call.from, Caller::Node(_)) && call.request.method != "is_leader";
@@ -194,7 +199,7 @@ impl<'a> Trial<'a> {
         Ok(self.world.history.calls[index].clone())
     }
 
-    /// Returns the node's latest answered `is_leader()` call, if the reply is still valid.
+    /// Returns the latest `is_leader()` call that the node has answered. Returns `None` if the reply is out of date.
     pub fn latest_leader_poll(&self, node: NodeId) -> Option<&Exchange> {
         self.world.history.latest_leader_poll(node, self.now())
     }
@@ -229,8 +234,10 @@ impl<'a> Trial<'a> {
         self.world.history.peer_calls(since..).filter(|call| predicate(call)).collect()
     }
 
-    /// Returns an upper bound for the heartbeat interval. A new string can trigger an early heartbeat, so with few
-    /// measurements the result is at least 5 s, the longest interval in the lab's templates.
+    /// Returns an upper bound for the leader's heartbeat interval, based on the measured gaps between heartbeats.
+    ///
+    /// An append can trigger an early heartbeat, so a small sample may underestimate the interval. With fewer than six
+    /// gaps, the result is therefore at least 5 s, the longest interval in the assignment's code templates.
     pub fn max_heartbeat_interval(&self) -> f64 {
         let longest = self.longest_heartbeat_gap().unwrap_or_default();
         if self.heartbeat_gaps().len() < 6 { longest.max(5.0) } else { longest }.min(LEADER_WAIT_SECS / 2.0)
@@ -248,12 +255,14 @@ impl<'a> Trial<'a> {
         self.calls_since(self.now() - 40.0, Exchange::is_heartbeat).into_iter().filter_map(gap).collect()
     }
 
-    /// Waits long enough for pending strings to be replicated. The lab guarantees that no node is stopped before then.
+    /// Waits for two heartbeat intervals plus a margin, so that pending entries are replicated. Call this before
+    /// stopping a node, because the assignment promises that no node is stopped during replication.
     pub fn wait_for_replication(&mut self) -> Result<(), CheckError> {
         self.sleep(2.0 * self.max_heartbeat_interval() + 1.0)
     }
 
-    /// Waits until the leader is between two rounds of heartbeats. Only the check `mid-round` appends during a round.
+    /// Waits until the leader is between two rounds of heartbeats. Checks call this before an append, so that a race
+    /// between an append and a heartbeat fails only `mid-round`, the check for that race.
     pub fn wait_between_heartbeats(&mut self) -> Result<(), CheckError> {
         for _ in 0..50 {
             if self.is_between_heartbeats() {
@@ -266,8 +275,9 @@ impl<'a> Trial<'a> {
 
     /// Returns true if the last round of heartbeats is over and the next round is not imminent.
     ///
-    /// This needs a measured interval, because an overestimate could select a moment just before the next round. A
-    /// stopped follower can inflate the measurement, so it is capped at the lab's interval.
+    /// This uses the measured gap and not [`Self::max_heartbeat_interval`], because an overestimate could select a
+    /// moment just before the next round. A stopped follower can inflate the measured gap too, so it is capped at the
+    /// assignment's interval.
     fn is_between_heartbeats(&self) -> bool {
         let Some(interval) = self.longest_heartbeat_gap().map(|gap| gap.min(SPECIFIED_HEARTBEAT_INTERVAL)) else {
             return false;
@@ -276,14 +286,16 @@ impl<'a> Trial<'a> {
         last_heartbeat.is_some_and(|call| (0.2 * interval..0.6 * interval).contains(&(self.now() - call.at)))
     }
 
-    /// Makes the check inconclusive if no call from `since` onwards contains `text` literally, but a custom call (one
-    /// that the lab does not define) might contain it in encoded form.
+    /// Makes the check inconclusive if the nodes may have sent the entry `text` in an encoded form. That is the case if
+    /// no call after `since` contains `text` literally, and at least one of these calls is not defined by the
+    /// assignment.
     pub fn inconclusive_if_entry_encoded(&self, since: f64, text: &str) -> Result<(), CheckError> {
         self.inconclusive_if_custom_protocol()?;
         self.world.history.find_opaque_call(since.., text).map_or(Ok(()), Exchange::inconclusive_as_custom_call)
     }
 
-    /// Makes the check inconclusive if the nodes communicate in a way that the exam cannot trace or reply to.
+    /// Makes the check inconclusive if the nodes use their own protocol. They either communicate through a channel that
+    /// is not recorded, such as a shared file, or call a method that the stubs do not implement.
     fn inconclusive_if_custom_protocol(&self) -> Result<(), CheckError> {
         let history = &self.world.history;
         let is_to_stub = |call: &&Exchange| matches!(history.nodes.get(&call.to), Some(NodeState::Stub(_)));
@@ -291,20 +303,22 @@ impl<'a> Trial<'a> {
             _ if history.untraceable_warning.is_some() => {
                 inconclusive(history.untraceable_warning.clone().unwrap_or_default())
             }
-            // The node called a stub with a method that the lab does not define, so the stub has no valid reply.
             Some(call) => call.inconclusive_as_custom_call(),
             None => Ok(()),
         }
     }
 
-    /// Returns an inconclusive result. Untraceable communication takes precedence over `reason`.
+    /// Returns an inconclusive result with `reason`. If the nodes use their own protocol, reports that as the reason
+    /// instead.
     pub fn inconclusive<T>(&self, reason: impl Into<String>) -> Result<T, CheckError> {
         self.inconclusive_if_custom_protocol()?;
         inconclusive(reason)
     }
 
-    /// Returns a failure whose story ends with `claims`, one per line. The last claim must fail. Leave `claims` empty
-    /// if `rules.rs` detects the violation, because the web page then highlights it.
+    /// Returns a failure for `rule`. If the nodes use their own protocol, returns an inconclusive result instead.
+    ///
+    /// The lines of `claims` are added to the end of the story, and the last one must fail on replay. `claims` may be
+    /// empty if `rules.rs` detects the violation, because the replay then reports it without a claim.
     pub fn fail<T>(
         &mut self,
         rule: &'static str,
@@ -315,6 +329,7 @@ impl<'a> Trial<'a> {
         self.inconclusive_if_custom_protocol()?;
         self.record_elapsed_time()?;
         let (mut message, exited) = (message.into(), self.exited_node());
+        // Add a likely cause to the message: a node has exited, or a node calls the wrong port.
         let extra_cause = exited.filter(|node| !message.starts_with(&format!("{node} exits")));
         let extra_cause = extra_cause.map(|node| format!("{node} exited unexpectedly"));
         if let Some(extra_cause) = extra_cause.or_else(|| self.world.history.wrong_port_warning.clone()) {

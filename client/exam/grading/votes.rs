@@ -1,6 +1,12 @@
-//! Checks how a student's node responds to vote requests. Strings such as `play 2 refuses` (make node_2 a stub that
-//! denies its vote) and `see 1: …` (an assertion) are lines of a *story*, a script that `client play` can replay. *The
-//! lab* is the course assignment. The last argument of [`Trial::fail`] holds the assertions that end the story.
+//! Autograder checks for how a student's node responds to vote requests. Times are in virtual seconds.
+//!
+//! A check controls the nodes through a [`Trial`], which executes commands and records them as a replayable script:
+//!
+//! - `play 2 refuses` replaces node_2 with a stub that denies its vote.
+//! - `see 1: …` asserts that node_1 handles a given call, and `never 1: …` that it does not. Such an assertion is
+//!   called a *claim*.
+//!
+//! The last argument of [`Trial::fail`] holds the claims to add to the end of the script.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
@@ -14,16 +20,17 @@ use crate::exam::student::world::World;
 /// The node that runs the student's file when the other two nodes are stubs.
 pub const STUDENT_NODE: NodeId = NodeId(1);
 pub const PEERS_REFUSE_VOTES: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
-/// The number of heartbeats to wait for between an election and the exam's vote request: two per follower.
+/// The number of heartbeats that [`check_after_election`] waits for before it requests votes: two per follower.
 const HEARTBEATS_TO_AWAIT: usize = 4;
 
-// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
+// Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
 const RULE_VOTE_IN_NEW_TERM: &str = "A vote is valid for one term. In a newer term the node can vote again.
   What does request_vote() do with its stored vote when it sees a newer term?";
 const RULE_REJECT_OLD_TERM: &str = "A vote for an older term is refused.
   Does request_vote() compare the terms?";
 
-/// Requests a vote from the student's node. A reply such as a string or a list makes the check inconclusive.
+/// Requests a vote from the student's node. If the reply has an unexpected type, such as a string or a list, the check
+/// is inconclusive.
 fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange, CheckError> {
     let call = trial.request_vote(STUDENT_NODE, term, candidate)?;
     match &call.response {
@@ -35,8 +42,8 @@ fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange
     }
 }
 
-/// Starts the student's node, and obtains its vote for node_2 in term 5. This is the first vote request that it
-/// receives.
+/// Starts the student's node, and immediately requests its vote for node_2 in term 5. Returns the trial and that call.
+/// The check is inconclusive if the node denies the vote.
 fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, Exchange), CheckError> {
     let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
     let first_vote = request_vote(&mut trial, 5, 2)?;
@@ -47,8 +54,8 @@ fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, Exchange), CheckError
     }
 }
 
-/// Makes the check inconclusive if the node does not reply to vote requests as the lab specifies. Some nodes reply
-/// later with a separate call, so this waits 1 s to let [`Trial::fail`] detect that call.
+/// Sends a test vote request, and makes the check inconclusive if the reply does not have the form that the assignment
+/// specifies. Call this just before [`Trial::fail`], to avoid failing a node that uses its own protocol.
 pub fn inconclusive_if_custom_vote_reply(trial: &mut Trial) -> Result<(), CheckError> {
     if trial.exited_node().is_some() {
         return Ok(());
@@ -56,16 +63,18 @@ pub fn inconclusive_if_custom_vote_reply(trial: &mut Trial) -> Result<(), CheckE
     trial.without_recording(|trial| {
         // 99 is an arbitrary high term.
         request_vote(trial, 99, 2)?;
+        // Some nodes send their vote later, in a separate call. Wait for that call, so that `Trial::fail` detects it.
         trial.sleep(1.0)
     })
 }
 
-/// Makes the check inconclusive if the term is not the first parameter of the node's own vote requests. The exam uses
-/// the lab's parameter order, so such a node would misread the exam's requests.
+/// Makes the check inconclusive if the term is not the first parameter of the node's own vote requests. The checks call
+/// `request_vote(TERM, CANDIDATE)`, so a node that expects another order would misread their requests.
 fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
     let own_id = Value::Int(STUDENT_NODE.0 as i64);
     trial.without_recording(|trial| match wait_for_vote_requests(trial, 0.0).as_deref() {
         Ok([request, ..]) => match &request.request.params[..] {
+            // The order looks swapped only if the node's ID is the first parameter and not also the last.
             [first_param @ Value::Int(_), .., last_param] if *first_param != own_id || *last_param == own_id => Ok(()),
             _ => request.inconclusive_as_custom_call(),
         },
@@ -106,25 +115,26 @@ fn check_before_election(world: &mut World) -> CheckResult {
             );
         }
     }
-    // Both stubs deny their votes, so the node stays a candidate with only its own vote.
+    // Next, check that a candidate does not vote for another node in its own term. Wait for the node's election, in
+    // which it stays a candidate because both stubs deny their votes.
     let since = trial.now();
     let Ok(requests) = wait_for_vote_requests(&mut trial, since) else { return Ok("one vote per term".to_string()) };
     inconclusive_if_term_not_first(&mut trial)?;
     let Some(Value::Int(term)) = requests[0].request.params.first() else {
         return requests[0].inconclusive_as_custom_call();
     };
-    // The candidate may still be counting its votes.
+    // Give the candidate time to finish counting its votes.
     trial.sleep(1.0)?;
     request_vote(&mut trial, *term, 2)?;
     expect_no_double_vote(&mut trial)?;
     Ok("one vote per term; a candidate votes for itself".to_string())
 }
 
-/// Lets three nodes elect a leader and exchange a few heartbeats. Then sends each node another vote request for the
-/// same term.
+/// Lets three nodes elect a leader and exchange a few heartbeats. Then asks each node to vote for another candidate in
+/// the leader's term, and checks that no node votes twice.
 fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_serving_nodes(world, &[])?;
-    // Other checks report nodes that elect no leader or that exit.
+    // Pass if no leader is elected or a node exits, because other checks report those failures.
     let Some(leader) = trial.wait_for_leader()? else { return Ok(()) };
     let since = trial.now();
     trial.wait_until(LEADER_WAIT_SECS, |trial| {
@@ -145,7 +155,8 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     Ok(())
 }
 
-/// Waits until the node is a candidate and both stubs have replied to its vote requests. Returns these requests.
+/// Waits until the node is a candidate and both stubs have replied. Returns the completed vote requests that started at
+/// or after `since`.
 pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Exchange>, CheckError> {
     let requests = |trial: &Trial| {
         trial
@@ -162,8 +173,8 @@ pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Excha
     }
 }
 
-/// Checks that the node denies a vote for an older term. A failure does not count, because the lab's template does not
-/// require this.
+/// Checks that the node denies a vote for an older term. This check is not graded, because the assignment's code
+/// template does not require the behaviour.
 pub fn check_old_term_denied(world: &mut World) -> CheckResult {
     let (mut trial, first_vote) = start_as_voter(world)?;
     trial.record_claim("see 1: request_vote(5, 2) = True")?;

@@ -1,6 +1,8 @@
-//! Extracts students' solution links from emails, chats and spreadsheets, and scores each solution. The fragment of a
-//! link (the part after `#`) encodes a *story*, a script of commands. A *level* is a puzzle story with goals, and a
-//! *move* is a command that counts towards the score.
+//! Extracts students' solution links from emails, chats and spreadsheets, and scores each solution.
+//!
+//! A solution is a *story*: a script of commands for a simulated Raft cluster. The story is encoded in the link's
+//! fragment, the part after `#`. A *level* is a puzzle whose goals the story must reach. A *move* is a command that
+//! counts towards the score, and fewer moves are better.
 
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -33,6 +35,7 @@ struct CheckedLink {
     name: String,
     level: &'static str,
     score: Option<Score>,
+    /// The text for the result column: the score, or the reason why there is none.
     result: String,
 }
 
@@ -73,8 +76,10 @@ fn check_submission(Submission { name, fragment }: Submission) -> CheckedLink {
     CheckedLink { name, level, score, result }
 }
 
-/// Finds all links in the text, each with the student's name.
+/// Finds all links in the text, each with the student's name. The name is on the same line as the link, or else on the
+/// line above. A name without a link also becomes a submission.
 fn find_submissions(text: &str) -> Vec<Submission> {
+    // `pending_name` holds the name from a line without a link, in case the link follows on the next line.
     let (mut submissions, mut pending_name) = (Vec::new(), None::<String>);
     let (lines, is_quoted_printable) = (join_wrapped_links(text), mail::has_soft_breaks(text));
     let header_index = find_header(&lines);
@@ -92,7 +97,8 @@ fn find_submissions(text: &str) -> Vec<Submission> {
             rest = after;
         }
         surrounding_text.push(rest);
-        // An email or a chat may repeat a link in truncated form. Drop each link that is a prefix of another.
+        // An email or a chat may repeat a link in truncated form, so drop each link that is a prefix of another. In
+        // sorted order, the longer link directly follows its prefix.
         let next_in_order = |link: &str| sorted_fragments.range::<str, _>((Excluded(link), Unbounded)).next();
         fragments.retain(|link| next_in_order(link).is_none_or(|next_in_order| !next_in_order.starts_with(&**link)));
         let name = surrounding_text
@@ -105,6 +111,7 @@ fn find_submissions(text: &str) -> Vec<Submission> {
             continue;
         }
         let earlier_name = pending_name.take();
+        // This line has its own name, so the student on the line above has submitted no link.
         if let (Some(_), Some(earlier_name)) = (&name, &earlier_name) {
             submissions.push(Submission { name: earlier_name.clone(), fragment: None });
         }
@@ -116,8 +123,8 @@ fn find_submissions(text: &str) -> Vec<Submission> {
     submissions
 }
 
-/// Returns the index of the table header: a line above all links that has several cells, one of which is a common
-/// column heading. Any other line may name a student, so it must appear in the results.
+/// Returns the index of the table's header line. The header must come before all links, have several cells, and contain
+/// a common column heading. The test is strict so that a student's row is never skipped as a header.
 fn find_header(lines: &[String]) -> Option<usize> {
     const HEADINGS: [&str; 8] = ["link", "url", "solution", "submission", "id", "email", "timestamp", "matrikelnummer"];
     lines.iter().take_while(|line| next_link(line).is_none()).position(|line| {
@@ -140,8 +147,9 @@ fn join_wrapped_links(text: &str) -> Vec<String> {
             Some(_) => (1..parts.len()).take_while(is_continuation).last().unwrap_or(0),
             None => 0,
         };
-        // If a link without a name follows, the last part may instead be the next student's name. In that case, try the
-        // shorter candidate first.
+        // Choose how many lines to join: all possible continuations, or one fewer. The first choice that gives a valid
+        // story wins. If the following line has a link but no name, the last possible continuation is probably the name
+        // for that link, so try one fewer first.
         let mut continuation_counts = [max_continuations, max_continuations.saturating_sub(1)];
         if parts
             .get(max_continuations + 1)
@@ -168,7 +176,7 @@ fn decode_story(fragment: &str) -> Option<String> {
     link::decode_fragment(fragment, &[PAGE_STORIES, LEVELS])
 }
 
-/// Returns true if the current link format allows this character in a fragment.
+/// Returns true if this character can occur in an encoded story. Links from earlier versions used more characters.
 fn is_link_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || "._-".contains(c)
 }
@@ -181,7 +189,8 @@ fn ends_with_valid_story(line: &str) -> bool {
 
 /// Finds the next link. Returns the text before the link, its fragment, and the text after it.
 fn next_link(text: &str) -> Option<(&str, String, &str)> {
-    // Mail filters rewrite links as redirects, in which `#` is escaped or replaced by `*`.
+    // Find the `#` that starts the fragment. Mail filters rewrite links as redirects, so also accept `*` and the
+    // escaped forms of `#`. A match counts if an encoded story follows. Inside a URL, `#` and `%23` always count.
     let mut in_url = false;
     let fragment_start = text.match_indices([' ', ':', '#', '%', '=', '*']).find_map(|(offset, c)| {
         let rest = &text[offset..];
@@ -190,12 +199,13 @@ fn next_link(text: &str) -> Option<(&str, String, &str)> {
         let is_link = rest[separator.len()..].starts_with(STORY_PREFIX) || in_url && ["#", "%23"].contains(&separator);
         is_link.then_some(offset + separator.len())
     })?;
+    // Read the fragment. Escapes are normalised from quoted-printable (`=3B`) to percent-encoding (`%3B`).
     let (mut fragment, mut rest) = (String::new(), &text[fragment_start..]);
     while let Some(c) = rest.chars().next() {
         let hex = rest.get(1..3).filter(|hex| "%=".contains(c) && hex.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let is_legacy_char = !fragment.starts_with(STORY_PREFIX) && "+;~':!*()".contains(c);
         match hex {
-            // An encoded story never contains `__`, but some mail filters append it to the link.
+            // Some mail filters append `__` to a link. An encoded story never contains it, so the fragment ends here.
             None if rest.starts_with("__") => break,
             Some(hex) => fragment.push_str(&format!("%{hex}")),
             None if INVISIBLE_CHARS.contains(&c) => {}
@@ -206,7 +216,8 @@ fn next_link(text: &str) -> Option<(&str, String, &str)> {
     }
     let before = &text[..fragment_start];
     if !before.ends_with('#') || rest.starts_with(['_', '/']) {
-        // Skip the parameters that a mail filter has appended to the link.
+        // A mail filter has rewritten the link. Skip the parameters that it has appended, so they are not read as a
+        // name.
         rest = rest.trim_start_matches(|c: char| !c.is_whitespace() && !"\"<>)]".contains(c));
     }
     let link_start = ["http", "file:"].into_iter().filter_map(|scheme| before.find(scheme)).min();
@@ -230,7 +241,7 @@ mod tests {
     use super::*;
     use crate::stories::level::LEVELS;
 
-    /// Returns the full URL of the first level with these moves appended.
+    /// Returns the full URL of a solution to the first level. `moves` holds the solution's commands, one per line.
     fn solution_link(moves: &str) -> String {
         let (_, level) = LEVELS[0];
         format!("http://127.0.0.1:8080/#{}", link::encode_fragment(&format!("{level}{moves}")))
@@ -283,7 +294,8 @@ mod tests {
     #[test]
     fn handles_non_ascii_names_in_encoded_or_wrapped_lines() {
         let link = solution_link("timer 1\ntimer 2\ntimer 3");
-        // Joins the parts, and inserts a line break wherever the measured line would exceed `width`.
+        // Concatenates `parts`, breaking lines at `width`. `measure` returns the width of a part. `line_suffix` is
+        // added before each line break.
         let wrap = |parts: Vec<String>, measure: fn(&str) -> usize, width: usize, line_suffix: &str| {
             let (mut text, mut column) = (String::new(), 0);
             for part in parts {
