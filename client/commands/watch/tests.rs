@@ -103,6 +103,11 @@ fn parse_lines(text: &str) -> Vec<WatchedLine> {
     text.trim_start().lines().map(WatchedLine::parse).collect()
 }
 
+/// Returns a renderer without colours and without a footer.
+fn plain_renderer() -> LiveRows {
+    LiveRows::new(false, None)
+}
+
 impl LiveRows {
     fn push_and_render(&mut self, lines: &[WatchedLine], width: usize) -> String {
         lines.iter().for_each(|line| self.push(line));
@@ -133,7 +138,7 @@ fn apply_output(terminal_rows: &mut Vec<String>, output: &str) {
 
 #[test]
 fn leader_crash_and_restart_fit_on_one_screen() {
-    let (mut live_rows, mut terminal_rows) = (LiveRows::new(false, None), Vec::new());
+    let (mut live_rows, mut terminal_rows) = (plain_renderer(), Vec::new());
     apply_output(&mut terminal_rows, &live_rows.push_and_render(&parse_lines(SAMPLE_LOG), 80));
     assert_eq!(terminal_rows.join("\n") + "\n", EXPECTED_ROWS);
     assert!(terminal_rows.iter().all(|row| display_width(row) <= 80));
@@ -143,7 +148,7 @@ fn leader_crash_and_restart_fit_on_one_screen() {
 
 #[test]
 fn heartbeats_share_one_row_when_lines_arrive_one_by_one() {
-    let (mut live_rows, mut terminal_rows) = (LiveRows::new(false, None), Vec::new());
+    let (mut live_rows, mut terminal_rows) = (plain_renderer(), Vec::new());
     for line in parse_lines(SAMPLE_LOG) {
         apply_output(&mut terminal_rows, &live_rows.push_and_render(&[line], 80));
         let trailing_heartbeats = terminal_rows.iter().rev().take_while(|row| row.contains("HEARTBEAT")).count();
@@ -177,7 +182,8 @@ fn output_for_dumb_terminal_has_no_control_codes() {
 /// If the terminal becomes narrower, a row may wrap onto a second line, and overwriting it would leave stale text.
 #[test]
 fn possibly_wrapped_rows_are_not_redrawn() {
-    let (mut live_rows, mut output) = (LiveRows::new(true, None), String::new());
+    let use_colours = true;
+    let (mut live_rows, mut output) = (LiveRows::new(use_colours, None), String::new());
     let heartbeat = |second| {
         format!("12:00:0{second}.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3, node_4, node_5 #1abcd")
     };
@@ -206,7 +212,7 @@ fn possibly_wrapped_rows_are_not_redrawn() {
 /// from the new leader, node_2, so its row counts the heartbeats that its follower node_3 receives.
 #[test]
 fn heartbeats_are_counted_per_leader() {
-    let (mut live_rows, mut terminal_rows) = (LiveRows::new(false, None), Vec::new());
+    let (mut live_rows, mut terminal_rows) = (plain_renderer(), Vec::new());
     let log = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
 12:00:02.000 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_2
 12:00:03.000 node_1 t1  LEADER    HEARTBEAT  sent to nobody
@@ -251,12 +257,12 @@ fn rows_are_merged_only_without_losing_information() {
 12:00:19 node_1 F t1 FAULT healed
 12:00:29 node_2 F t1 FAULT healed
 "#;
-    assert_eq!(LiveRows::new(false, None).push_and_render(&parse_lines(log), 80), expected);
+    assert_eq!(plain_renderer().push_and_render(&parse_lines(log), 80), expected);
 }
 
-/// Renders the lines one at a time, and returns the resulting screen.
+/// Renders the lines one at a time, and returns the rows that the terminal then shows.
 fn render_line_by_line(text: &str) -> Vec<String> {
-    let (mut live_rows, mut terminal_rows) = (LiveRows::new(false, None), Vec::new());
+    let (mut live_rows, mut terminal_rows) = (plain_renderer(), Vec::new());
     parse_lines(text)
         .into_iter()
         .for_each(|line| apply_output(&mut terminal_rows, &live_rows.push_and_render(&[line], 80)));
@@ -303,7 +309,7 @@ fn voters_term_changes_are_listed_before_their_merged_vote_row() {
 12:00:07 node_2, node_3 F t1 VOTE granted to node_1
 12:00:07 node_1 L t1 STATE candidate -> leader: 2 of 3 votes
 ";
-    assert_eq!(LiveRows::new(false, None).push_and_render(&parse_lines(log), 80), expected);
+    assert_eq!(plain_renderer().push_and_render(&parse_lines(log), 80), expected);
 }
 
 /// A scripted scenario injects many faults, so they are merged into one row. Faults that a user injects are not merged.

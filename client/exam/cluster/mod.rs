@@ -28,6 +28,14 @@ use student_nodes::{PAGE_UPDATE_INTERVAL, StudentNodes};
 /// The number of page updates between two checks for violations of Raft's rules.
 const PAGE_UPDATES_PER_RULE_CHECK: u32 = 20;
 
+/// A rule violation that has already been reported.
+struct KnownViolation {
+    /// The time of detection, in seconds since the cluster started.
+    found_at: f64,
+    message: String,
+    page_json: Json,
+}
+
 pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error| Failure::Usage(format!("{file}: {error}"));
     let path = path::absolute(file).and_then(|path| fs::read(&path).map(|_| path)).map_err(usage_error)?;
@@ -89,8 +97,7 @@ fn monitor_until_quit(
     quit_receiver: &Receiver<()>,
 ) -> Result<(), Failure> {
     let mut page_writer = PageWriter::new(nodes.network.clock.started_at());
-    // Each tuple holds the detection time (seconds since the start), the message, and the JSON for the page.
-    let mut known_violations: Vec<(f64, String, Json)> = Vec::new();
+    let mut known_violations: Vec<KnownViolation> = Vec::new();
     let (mut last_source, mut file_changed_at) = (Vec::new(), 0.0);
     loop {
         for _ in 0..PAGE_UPDATES_PER_RULE_CHECK {
@@ -110,19 +117,19 @@ fn monitor_until_quit(
         // violations that were found before the edit.
         let all_run_latest_source = history.started_at.values().all(|started_at| *started_at > file_changed_at);
         drop(history);
-        known_violations.retain(|(found_at, ..)| !all_run_latest_source || *found_at > file_changed_at);
+        known_violations.retain(|known| !all_run_latest_source || known.found_at > file_changed_at);
         for violation in new_violations {
-            if known_violations.iter().any(|(_, message, _)| *message == violation.message) {
+            if known_violations.iter().any(|known| known.message == violation.message) {
                 continue;
             }
             let rule = violation.rule.replace('\n', "\nclient  | ");
             print(&format!("client  | ✗ {}\nclient  |   {rule}\n", violation.message))?;
-            let json = page_writer.violation_json(&violation);
-            known_violations.push((now, violation.message, json));
+            let page_json = page_writer.violation_json(&violation);
+            known_violations.push(KnownViolation { found_at: now, message: violation.message, page_json });
         }
         // Inactivity is not added to `known_violations`, so the page shows it only while it lasts.
         let inactivity_json = inactivity_violation.map(|violation| page_writer.violation_json(&violation));
-        let violations = known_violations.iter().map(|(.., json)| json.clone()).chain(inactivity_json).collect();
+        let violations = known_violations.iter().map(|known| known.page_json.clone()).chain(inactivity_json).collect();
         if !ALL_NODES.iter().any(|node| nodes.network.is_running(*node)) {
             page_remark = "no node is running; see their output above".to_string();
         }

@@ -50,11 +50,15 @@ struct FinishedJob {
     results: Vec<CheckOutcome>,
 }
 
+struct FileProgress {
+    unfinished_jobs: usize,
+    outcomes: Vec<CheckOutcome>,
+}
+
 /// Collects the results of all files as the workers finish them.
 pub struct ResultCollector {
     receiver: Receiver<FinishedJob>,
-    /// For each file: the number of unfinished checks, and the outcomes received so far.
-    files: Vec<(usize, Vec<CheckOutcome>)>,
+    files: Vec<FileProgress>,
     finished_count: usize,
     job_count: usize,
     progress: ProgressLine,
@@ -71,7 +75,8 @@ pub fn start(
     let queued_file = |path| QueuedFile { path, startup_ok: OnceLock::new(), shrink_budget: Mutex::new(SHRINK_BUDGET) };
     let files: Vec<QueuedFile> = paths.into_iter().map(queued_file).collect();
     let job_count = files.len() * checks.len();
-    let file_progress = files.iter().map(|_| (checks.len(), Vec::new())).collect();
+    let file_progress =
+        files.iter().map(|_| FileProgress { unfinished_jobs: checks.len(), outcomes: Vec::new() }).collect();
     let (result_sender, receiver) = channel();
     let queue = Arc::new(CheckQueue {
         files,
@@ -104,16 +109,16 @@ impl ResultCollector {
     /// Waits for all results of one file, and returns them in the order of [`CHECKS`]. `file` is an index into the
     /// `paths` that were passed to [`start`].
     pub fn wait_for(&mut self, file: usize) -> Result<Vec<CheckOutcome>, Failure> {
-        while self.files[file].0 > 0 {
+        while self.files[file].unfinished_jobs > 0 {
             let disconnected = |_| Failure::Failed("cannot run any more checks".to_string());
             let FinishedJob { file, check_name, results } = self.receiver.recv().map_err(disconnected)?;
             self.finished_count += 1;
             self.progress.show(format_args!("{} of {} checks: {check_name} done", self.finished_count, self.job_count));
-            self.files[file].0 -= 1;
-            self.files[file].1.extend(results);
+            self.files[file].unfinished_jobs -= 1;
+            self.files[file].outcomes.extend(results);
         }
         self.progress.clear();
-        let mut results = std::mem::take(&mut self.files[file].1);
+        let mut results = std::mem::take(&mut self.files[file].outcomes);
         results.sort_by_key(|result| CHECKS.iter().position(|check| check.name == result.check.name));
         Ok(results)
     }

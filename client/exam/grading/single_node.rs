@@ -44,7 +44,7 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
     for _ in 0..ELECTIONS_TO_LOSE {
         trial.sleep(1.5)?;
         if let Some(violation) = trial.world.history.check_minority_leader(STUDENT_NODE) {
-            return trial.fail(violation.rule, violation.message, violation.evidence, "");
+            return trial.fail_with_violation(violation);
         }
         let since = trial.now();
         if wait_for_vote_requests(&mut trial, since).is_err() {
@@ -53,7 +53,7 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
     }
     trial.execute(PEERS_GRANT_VOTES[0])?;
     let since = trial.now();
-    // Wait for one granted vote only. Together with its own vote, the node then has a majority and may skip node_3.
+    // Wait for node_2's vote only. With that vote and its own, the node has a majority and need not ask node_3.
     let is_granted = |call: &Exchange| call.is_vote_request() && call.is_truthy();
     if !trial.wait_during_election(|trial| !trial.calls_since(since, is_granted).is_empty())? {
         inconclusive_if_custom_vote_reply(&mut trial)?;
@@ -111,7 +111,7 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<(), CheckError> {
     // Report the violation only if the student's own `heartbeat()` can return False. Otherwise, the student's followers
     // never reject an entry, so the leader need not handle a rejection.
     match trial.rejects_heartbeat(STUDENT_NODE)? {
-        true => trial.fail(violation.rule, violation.message, violation.evidence, ""),
+        true => trial.fail_with_violation(violation),
         false => Ok(()),
     }
 }
@@ -123,7 +123,7 @@ fn check_with_stopped_followers(world: &mut World) -> Result<(), CheckError> {
     for text in [TEST_ENTRY, "ADD 1"] {
         let client_call = trial.append(STUDENT_NODE, text)?;
         if let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) {
-            return trial.fail(violation.rule, violation.message, violation.evidence, "");
+            return trial.fail_with_violation(violation);
         }
         if text == TEST_ENTRY {
             trial.wait_for_replication()?;

@@ -61,7 +61,7 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
     let localhost_violation =
         trial.active_nodes().into_iter().find_map(|node| trial.world.history.check_localhost_only(node));
     if let Some(violation) = localhost_violation {
-        return trial.fail(violation.rule, violation.message, violation.evidence, "");
+        return trial.fail_with_violation(violation);
     }
     let Some(node) = trial.exited_node().or_else(|| unresponsive_node(trial)) else {
         return Ok("each node answers is_leader()".to_string());

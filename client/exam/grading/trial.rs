@@ -15,12 +15,13 @@ use raft_lab::types::NodeId;
 use super::result::{CheckError, fail, inconclusive};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
-use crate::exam::student::rules::EvidenceLine;
+use crate::exam::student::rules::{EvidenceLine, Violation};
 use crate::exam::student::world::{Limits, StoryError, World};
 
-/// The default time allowed for electing a leader: three times the assignment's longest election timeout. It is also
-/// the timeout for the reply to an append.
+/// The default time allowed for electing a leader: three times the assignment's longest election timeout.
 pub const LEADER_WAIT_SECS: f64 = 30.0;
+/// The time that a leader may take to reply to an append or a heartbeat.
+const REPLY_TIMEOUT_SECS: f64 = 30.0;
 /// The longest election timeout that the checks tolerate. The assignment specifies 10 s, but longer is not a failure.
 const MAX_ELECTION_TIMEOUT_SECS: f64 = 45.0;
 /// The heartbeat interval that the assignment specifies.
@@ -155,7 +156,7 @@ impl<'a> Trial<'a> {
     /// Asks `node` to append `text`, as the assignment's client does, and waits for the reply.
     pub fn append(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
         self.execute(&format!("append {} {}", node.0, quote(text)))?;
-        self.wait_for_response(LEADER_WAIT_SECS)
+        self.wait_for_response(REPLY_TIMEOUT_SECS)
     }
 
     /// Like [`Self::append`], but retries up to three times, because the assignment allows a node to return False
@@ -164,7 +165,7 @@ impl<'a> Trial<'a> {
         let started_at = self.now();
         for _ in 0..3 {
             let call = self.append(node, text)?;
-            if call.is_truthy() || self.now() > started_at + LEADER_WAIT_SECS {
+            if call.is_truthy() || self.now() > started_at + REPLY_TIMEOUT_SECS {
                 return Ok(call);
             }
             self.sleep(self.max_heartbeat_interval())?;
@@ -172,7 +173,7 @@ impl<'a> Trial<'a> {
         let last_call = self.append(node, text)?;
         if !last_call.is_truthy() {
             // Let more time pass, so that a replay of the story shows that no late reply arrives either.
-            self.sleep(LEADER_WAIT_SECS)?;
+            self.sleep(REPLY_TIMEOUT_SECS)?;
         }
         Ok(last_call)
     }
@@ -186,7 +187,7 @@ impl<'a> Trial<'a> {
     /// detects whether the student's `heartbeat()` can return False at all.
     pub fn rejects_heartbeat(&mut self, node: NodeId) -> Result<bool, CheckError> {
         self.world.call_node(Caller::Examiner, node, "heartbeat", vec![Value::Text(String::new())])?;
-        Ok(!self.wait_for_response(LEADER_WAIT_SECS)?.is_accepted())
+        Ok(!self.wait_for_response(REPLY_TIMEOUT_SECS)?.is_accepted())
     }
 
     /// Waits up to `timeout` for the reply to the latest call that the check has made. Ignores calls between nodes, and
@@ -339,6 +340,11 @@ impl<'a> Trial<'a> {
         evidence.sort_by(|a, b| a.at.total_cmp(&b.at));
         let claims = claims.lines().map(str::to_string);
         fail(rule, message, evidence, self.story.iter().cloned().chain(claims).collect())
+    }
+
+    /// Like [`Self::fail`], for a violation that `rules.rs` has detected.
+    pub fn fail_with_violation<T>(&mut self, violation: Violation) -> Result<T, CheckError> {
+        self.fail(violation.rule, violation.message, violation.evidence, "")
     }
 
     /// Returns true if any output line satisfies `predicate`, which receives the node, the time and the text.

@@ -85,7 +85,7 @@ fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
 fn expect_no_double_vote(trial: &mut Trial) -> Result<(), CheckError> {
     let Some(violation) = trial.world.history.check_double_vote(STUDENT_NODE) else { return Ok(()) };
     inconclusive_if_term_not_first(trial)?;
-    trial.fail(violation.rule, violation.message, violation.evidence, "")
+    trial.fail_with_violation(violation)
 }
 
 /// Checks that a node votes at most once per term, both before and after an election.
@@ -149,7 +149,7 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     for (voter, candidate) in [(follower_a, follower_b), (follower_b, follower_a), (leader, follower_a)] {
         trial.request_vote(voter, term, candidate.0)?;
         if let Some(violation) = trial.world.history.check_double_vote(voter) {
-            return trial.fail(violation.rule, violation.message, violation.evidence, "");
+            return trial.fail_with_violation(violation);
         }
     }
     Ok(())

@@ -98,9 +98,9 @@ fn find_submissions(text: &str) -> Vec<Submission> {
         }
         surrounding_text.push(rest);
         // An email or a chat may repeat a link in truncated form, so drop each link that is a prefix of another. In
-        // sorted order, the longer link directly follows its prefix.
+        // sorted order, a longer link directly follows its prefix.
         let next_in_order = |link: &str| sorted_fragments.range::<str, _>((Excluded(link), Unbounded)).next();
-        fragments.retain(|link| next_in_order(link).is_none_or(|next_in_order| !next_in_order.starts_with(&**link)));
+        fragments.retain(|link| next_in_order(link).is_none_or(|next| !next.starts_with(&**link)));
         let name = surrounding_text
             .into_iter()
             .map(|text| extract_name(&mail::decode_name(text, is_quoted_printable)))
@@ -111,7 +111,7 @@ fn find_submissions(text: &str) -> Vec<Submission> {
             continue;
         }
         let earlier_name = pending_name.take();
-        // This line has its own name, so the student on the line above has submitted no link.
+        // If this line has its own name, the student on the line above has submitted no link.
         if let (Some(_), Some(earlier_name)) = (&name, &earlier_name) {
             submissions.push(Submission { name: earlier_name.clone(), fragment: None });
         }
