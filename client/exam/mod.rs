@@ -18,9 +18,9 @@
 //!
 //! ```text
 //! module    contains                                                     uses
-//! grading/  `client exam`: the checks, the reports, the table of grades  student, csv.rs
+//! grading/  `client exam`: the checks, the reports, the table of grades  student csv.rs
 //! cluster/  `client cluster FILE.py`: runs the nodes in real time        student
-//! play.rs   `client play FILE.py`: runs the nodes in virtual time        student, stories
+//! play.rs   `client play FILE.py`: runs the nodes in virtual time        student stories
 //! links/    `client play --check`: grades solutions to the puzzles       csv.rs
 //! student/  runs a Python file as three nodes, and records their calls   stories
 //! stories/  the built-in stories for a student's nodes                   -
