@@ -31,15 +31,15 @@ pub fn lines(text: &str) -> Vec<String> {
 
 /// Returns the width at which the first line may have been wrapped. Programs count bytes, characters or columns, which
 /// differ for a name like Jürgen. The continuation of a link is ASCII, so its length shows which measure was used.
-fn wrap_width(lines: &[&str]) -> usize {
-    let matches_next = |wrap_width: &usize| lines.get(1).is_some_and(|next| next.len() == *wrap_width);
-    [lines[0].len(), display_width(lines[0])].into_iter().find(matches_next).unwrap_or(lines[0].chars().count())
+fn guess_wrap_width(lines: &[&str]) -> usize {
+    let matches_next_line = |wrap_width: &usize| lines.get(1).is_some_and(|next| next.len() == *wrap_width);
+    [lines[0].len(), display_width(lines[0])].into_iter().find(matches_next_line).unwrap_or(lines[0].chars().count())
 }
 
 /// Decodes a quoted-printable name such as `J=C3=BCrgen`. Plain text such as `group=C1` looks like an escaped Latin-1
-/// byte, so Latin-1 is decoded only if `is_mail` is true.
-pub fn decode_name(name: &str, is_mail: bool) -> String {
-    let is_latin1 = |bytes: &[u8]| is_mail && !bytes.iter().any(|byte| (0x80..0xa0).contains(byte));
+/// byte, so Latin-1 is decoded only if `allow_latin1` is true.
+pub fn decode_name(name: &str, allow_latin1: bool) -> String {
+    let is_latin1 = |bytes: &[u8]| allow_latin1 && !bytes.iter().any(|byte| (0x80..0xa0).contains(byte));
     match String::from_utf8(decode_escaped_bytes(name.as_bytes(), b'=')) {
         Ok(text) if name.is_ascii() && !text.is_ascii() => text,
         Err(error) if name.is_ascii() && is_latin1(error.as_bytes()) => {
@@ -58,23 +58,28 @@ pub fn has_soft_breaks(text: &str) -> bool {
 /// the joined line and the number of parts. A link may also end with `=`, in which case the next line belongs to
 /// another student and must not be joined.
 fn join_quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
-    let (wrap_width, mut is_encoded, mut line) = (wrap_width(lines), true, String::new());
+    let (wrap_width, mut all_parts_encoded, mut line) = (guess_wrap_width(lines), true, String::new());
     for (index, part) in lines.iter().enumerate() {
         let next = lines.get(index + 1).copied().unwrap_or_default();
-        let content = part.strip_suffix('=').filter(|content| {
-            is_encoded &= is_quoted_printable(content, next);
-            let is_long = wrap_width >= *WRAP_WIDTHS.start();
-            let is_too_long_for_name = next.len() >= *WRAP_WIDTHS.start();
+        let text_before_break = part.strip_suffix('=').filter(|text_before_break| {
+            all_parts_encoded &= is_quoted_printable(text_before_break, next);
+            let is_first_line_long = wrap_width >= *WRAP_WIDTHS.start();
+            let next_is_too_long_for_name = next.len() >= *WRAP_WIDTHS.start();
             match index {
-                0 if starts_new_link("", content) && starts_new_link(content, next) => false,
-                0 if is_encoded && is_long && (WRAP_WIDTHS.contains(&wrap_width) || is_too_long_for_name) => true,
+                0 if starts_new_link("", text_before_break) && starts_new_link(text_before_break, next) => false,
+                0 if all_parts_encoded
+                    && is_first_line_long
+                    && (WRAP_WIDTHS.contains(&wrap_width) || next_is_too_long_for_name) =>
+                {
+                    true
+                }
                 // Some programs insert soft line breaks without encoding the text. Then all parts have equal length.
                 0 => next.len() == wrap_width && next.ends_with('='),
-                _ => is_encoded || part.len() == wrap_width && !starts_new_link(content, next),
+                _ => all_parts_encoded || part.len() == wrap_width && !starts_new_link(text_before_break, next),
             }
         });
-        line.push_str(content.unwrap_or(part));
-        if content.is_none() || next.is_empty() {
+        line.push_str(text_before_break.unwrap_or(part));
+        if text_before_break.is_none() || next.is_empty() {
             return (index > 0).then_some((line, index + 1));
         }
     }
@@ -92,16 +97,18 @@ fn is_quoted_printable(part: &str, next: &str) -> bool {
 }
 
 /// Returns true if a new link starts in `line`. A link nested in a redirect, where it follows `_`, does not count.
-/// `before` is the text that precedes the line.
-fn starts_new_link(before: &str, line: &str) -> bool {
-    let starts = ["http://", "https://"].into_iter().flat_map(|scheme| line.match_indices(scheme));
-    starts.map(|(offset, _)| if offset == 0 { before } else { &line[..offset] }).any(|before| !before.ends_with('_'))
+/// `preceding_text` is the text that precedes the line.
+fn starts_new_link(preceding_text: &str, line: &str) -> bool {
+    let link_starts = ["http://", "https://"].into_iter().flat_map(|scheme| line.match_indices(scheme));
+    link_starts
+        .map(|(offset, _)| if offset == 0 { preceding_text } else { &line[..offset] })
+        .any(|preceding_text| !preceding_text.ends_with('_'))
 }
 
 /// Joins the parts of the first line if it ends with a redirect link that was wrapped without soft line breaks. All
 /// parts but the last have equal length. Returns the joined line and the number of parts.
 fn join_wrapped_link(lines: &[&str]) -> Option<(String, usize)> {
-    let wrap_width = wrap_width(lines);
+    let wrap_width = guess_wrap_width(lines);
     let is_wrapped =
         WRAP_WIDTHS.contains(&wrap_width) || wrap_width > *WRAP_WIDTHS.end() && lines.get(1)?.len() == wrap_width;
     if !is_wrapped || !starts_new_link("", lines[0]) {
@@ -110,11 +117,12 @@ fn join_wrapped_link(lines: &[&str]) -> Option<(String, usize)> {
     let is_continuation = |index: &usize| {
         let (previous, line) = (lines[index - 1], lines[*index]);
         // A line directly above a link is the next student's name.
-        let is_name = lines.get(index + 1).is_some_and(|next| next.starts_with("http") && starts_new_link(line, next));
+        let is_student_name =
+            lines.get(index + 1).is_some_and(|next| next.starts_with("http") && starts_new_link(line, next));
         (*index == 1 || previous.len() == wrap_width)
             && !line.contains([' ', '\t'])
             && !starts_new_link(previous, line)
-            && !is_name
+            && !is_student_name
     };
     let part_count = 1 + (1..lines.len().min(MAX_WRAPPED_LINES)).take_while(is_continuation).count();
     let line = lines[..part_count].concat();
@@ -124,11 +132,11 @@ fn join_wrapped_link(lines: &[&str]) -> Option<(String, usize)> {
 /// Replaces the redirect link in `word`, if there is one, by the original link.
 fn unwrap_redirects(word: &str) -> String {
     let link = word.trim_end_matches(LINK_TERMINATORS);
-    let Some((start, inner)) = link.find("http").and_then(|start| Some((start, redirect_target(&link[start..])?)))
+    let Some((start, target)) = link.find("http").and_then(|start| Some((start, redirect_target(&link[start..])?)))
     else {
         return word.to_string();
     };
-    let innermost = std::iter::successors(Some(inner), |link| redirect_target(link)).take(MAX_NESTED_REDIRECTS).last();
+    let innermost = std::iter::successors(Some(target), |link| redirect_target(link)).take(MAX_NESTED_REDIRECTS).last();
     format!("{}{}{}", &link[..start], innermost.unwrap_or_default(), &word[link.len()..])
 }
 
@@ -136,13 +144,14 @@ fn unwrap_redirects(word: &str) -> String {
 fn redirect_target(link: &str) -> Option<String> {
     // Filters escape the `#` of the target, so a link with a literal `#` is not a redirect.
     let search_start = link.find("://").filter(|_| !link.contains('#'))? + 1;
-    let starts = ["http", "file"].into_iter().flat_map(|scheme| link[search_start..].match_indices(scheme));
-    let starts = starts.map(|(offset, _)| search_start + offset);
-    let starts = starts.filter(|offset| ["=", "=3D", "/", "__"].iter().any(|before| link[..*offset].ends_with(before)));
+    let link_starts = ["http", "file"].into_iter().flat_map(|scheme| link[search_start..].match_indices(scheme));
+    let link_starts = link_starts.map(|(offset, _)| search_start + offset);
+    let link_starts = link_starts
+        .filter(|offset| ["=", "=3D", "/", "__"].iter().any(|separator| link[..*offset].ends_with(separator)));
     // Other parameters may also contain links. Use the one with the word `story`, which marks a solution link.
-    let story_parameter =
+    let story_parameter_start =
         link.find("story").and_then(|story| link[..story].rfind('&')).filter(|_| !link.contains("/v3/__"));
-    let start = starts.filter(|offset| Some(*offset) > story_parameter).min()?;
+    let start = link_starts.filter(|offset| Some(*offset) > story_parameter_start).min()?;
     let (prefix, value) = link.split_at(start);
     if prefix.ends_with("/v3/__") {
         return Some(decode_proofpoint_v3(value));
@@ -158,9 +167,9 @@ fn redirect_target(link: &str) -> Option<String> {
 fn decode_proofpoint_v3(value: &str) -> String {
     let Some((link, rest)) = value.rsplit_once("__;") else { return value.to_string() };
     let digits: Vec<usize> = rest.chars().map_while(|digit| BASE64URL.find(digit)).collect();
-    let bit = |index: usize| (digits[index / 6] >> (5 - index % 6)) as u8 & 1;
-    let mut replacements =
-        (0..digits.len() * 6 / 8).map(|index| (0..8).fold(0, |byte, bit_index| byte << 1 | bit(8 * index + bit_index)));
+    let bit_at = |index: usize| (digits[index / 6] >> (5 - index % 6)) as u8 & 1;
+    let mut replacements = (0..digits.len() * 6 / 8)
+        .map(|index| (0..8).fold(0, |byte, bit_index| byte << 1 | bit_at(8 * index + bit_index)));
     let (mut bytes, mut rest) = (Vec::new(), link.as_bytes());
     loop {
         rest = match rest {
@@ -181,33 +190,34 @@ fn decode_proofpoint_v3(value: &str) -> String {
 pub mod tests {
     use super::*;
 
-    /// Escapes each character that is neither alphanumeric nor in `kept`, as `symbol` and two hexadecimal digits.
-    fn encode(link: &str, symbol: char, kept: &str) -> String {
-        let is_kept = |c: char| c.is_ascii_alphanumeric() || kept.contains(c);
-        link.chars().map(|c| if is_kept(c) { c.into() } else { format!("{symbol}{:02X}", c as u8) }).collect()
+    /// Escapes each character that is neither alphanumeric nor in `safe_chars`, as `escape_char` and two hexadecimal digits.
+    fn escape(link: &str, escape_char: char, safe_chars: &str) -> String {
+        let is_safe = |c: char| c.is_ascii_alphanumeric() || safe_chars.contains(c);
+        link.chars().map(|c| if is_safe(c) { c.into() } else { format!("{escape_char}{:02X}", c as u8) }).collect()
     }
 
-    fn outlook(link: &str) -> String {
-        format!("https://eur03.filter.example/?url={}&data=05,02&sdata=abc=", encode(link, '%', "._-"))
+    fn outlook_redirect(link: &str) -> String {
+        format!("https://eur03.filter.example/?url={}&data=05,02&sdata=abc=", escape(link, '%', "._-"))
     }
 
-    fn proofpoint_v2(link: &str) -> String {
-        format!("https://filter.example/v2/url?u={}&d=DwMFaQ&s=jkl&e=", encode(link, '-', "./").replace('/', "_"))
+    fn proofpoint_v2_redirect(link: &str) -> String {
+        format!("https://filter.example/v2/url?u={}&d=DwMFaQ&s=jkl&e=", escape(link, '-', "./").replace('/', "_"))
     }
 
-    fn proofpoint_v3(link: &str) -> String {
+    fn proofpoint_v3_redirect(link: &str) -> String {
         let bits: String = link.matches(['#', '%']).map(|symbol| format!("{:08b}", symbol.as_bytes()[0])).collect();
-        let digit = |bits: &[u8]| usize::from_str_radix(&format!("{:0<6}", str::from_utf8(bits).unwrap()), 2).unwrap();
-        let digits: String = bits.as_bytes().chunks(6).map(|bits| &BASE64URL[digit(bits)..][..1]).collect();
+        let digit_value =
+            |bits: &[u8]| usize::from_str_radix(&format!("{:0<6}", str::from_utf8(bits).unwrap()), 2).unwrap();
+        let digits: String = bits.as_bytes().chunks(6).map(|bits| &BASE64URL[digit_value(bits)..][..1]).collect();
         format!("https://filter.example/v3/__{}__;{digits}!!ABC$", link.replace(['#', '%'], "*"))
     }
 
     /// Returns the link as rewritten by each mail filter, and by each pair of filters.
     pub fn redirect_variants(link: &str) -> Vec<String> {
-        let filters = [outlook, proofpoint_v2, proofpoint_v3];
-        let once = filters.map(|filter| filter(link));
-        let twice = once.iter().flat_map(|link| filters.map(|filter| filter(link)));
-        twice.chain(once.clone()).collect()
+        let filters = [outlook_redirect, proofpoint_v2_redirect, proofpoint_v3_redirect];
+        let rewritten_once = filters.map(|filter| filter(link));
+        let rewritten_twice = rewritten_once.iter().flat_map(|link| filters.map(|filter| filter(link)));
+        rewritten_twice.chain(rewritten_once.clone()).collect()
     }
 
     fn wrap(line: &str, wrap_width: usize, line_suffix: &str) -> String {
@@ -224,8 +234,8 @@ pub mod tests {
             for line in redirect_variants(&link).into_iter().map(|link| format!("{name} {link}")) {
                 let quoted_printable = wrap(&line.replace('=', "=3D"), 75, "=");
                 for text in [quoted_printable, wrap(&line, 76, ""), line] {
-                    let next = format!("s2 {link}");
-                    assert_eq!(lines(&format!("{text}\n{next}")), [format!("{name} {link}"), next], "{text}");
+                    let next_line = format!("s2 {link}");
+                    assert_eq!(lines(&format!("{text}\n{next_line}")), [format!("{name} {link}"), next_line], "{text}");
                 }
             }
         }
@@ -234,7 +244,7 @@ pub mod tests {
     #[test]
     fn trailing_equals_sign_is_not_always_a_soft_break() {
         let file_link = format!("s1 https://files.example/{}", "x".repeat(40));
-        for first in [
+        for first_line in [
             "s1 =".to_string(),
             file_link.clone(),
             format!("{file_link}="),
@@ -242,8 +252,8 @@ pub mod tests {
             format!("{file_link}?key=MA="),
         ] {
             let link = "http://127.0.0.1:8080/#story.lab.3";
-            for next in [link.to_string(), outlook(link)] {
-                assert_eq!(lines(&format!("{first}\ns2,{next}")), [first.clone(), format!("s2,{link}")]);
+            for next_link in [link.to_string(), outlook_redirect(link)] {
+                assert_eq!(lines(&format!("{first_line}\ns2,{next_link}")), [first_line.clone(), format!("s2,{link}")]);
             }
         }
     }

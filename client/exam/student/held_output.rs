@@ -7,23 +7,30 @@ use raft_lab::types::NodeId;
 
 use super::history::RunEvent;
 use super::output::MAX_LINE_BYTES;
-use super::traceback::{LineKind, Traceback};
+use super::traceback::{LineKind, TracebackParser};
 
 /// The output parser for one node. Each restart of the node gets a new parser.
 pub struct HeldOutput {
     node: NodeId,
     /// The node's working directory, where it runs a copy of the student's `file`.
     home: PathBuf,
-    file: PathBuf,
+    original_file: PathBuf,
     /// Output since the last newline.
     partial_line: Vec<u8>,
-    traceback: Traceback,
+    traceback_parser: TracebackParser,
     last_exception: Option<String>,
 }
 
 impl HeldOutput {
-    pub fn new(node: NodeId, home: PathBuf, file: PathBuf) -> HeldOutput {
-        HeldOutput { node, home, file, partial_line: Vec::new(), traceback: Traceback::default(), last_exception: None }
+    pub fn new(node: NodeId, home: PathBuf, original_file: PathBuf) -> HeldOutput {
+        HeldOutput {
+            node,
+            home,
+            original_file,
+            partial_line: Vec::new(),
+            traceback_parser: TracebackParser::default(),
+            last_exception: None,
+        }
     }
 
     /// Consumes more output, and returns the events for the lines that it completes.
@@ -53,9 +60,11 @@ impl HeldOutput {
 
     /// Returns `None` if the line is empty, or is part of an unfinished traceback.
     fn parse_line(&mut self, line: &str) -> Option<RunEvent> {
-        let copy = self.home.join(self.file.file_name().unwrap_or_default()).display().to_string();
-        let text = line.replace(&copy, &self.file.display().to_string()).replace(&self.home.display().to_string(), "~");
-        match self.traceback.read(&text, &self.file) {
+        let copy_path = self.home.join(self.original_file.file_name().unwrap_or_default()).display().to_string();
+        let text = line
+            .replace(&copy_path, &self.original_file.display().to_string())
+            .replace(&self.home.display().to_string(), "~");
+        match self.traceback_parser.classify(&text, &self.original_file) {
             // Skip the "Exception in thread" header, because the exception itself follows.
             LineKind::Text if text.is_empty() || text.starts_with("Exception in thread ") => None,
             LineKind::Text => Some(RunEvent::Printed(self.node, text)),

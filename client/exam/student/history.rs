@@ -105,12 +105,12 @@ pub struct History {
     /// The time at which a split vote was last forced.
     pub split_vote_at: Option<f64>,
     /// Maps each port that a node serves besides the lab's port (`8000`, or `8000/udp`) to the real port.
-    pub ports: HashMap<(NodeId, String), u16>,
+    pub other_ports: HashMap<(NodeId, String), u16>,
     /// Maps the source port of an announced connection to its caller and callee.
     pub expected_connections: HashMap<u16, (NodeId, NodeId)>,
     /// The control connection to each node's process, with its peer port. Writing a byte terminates the process, and
     /// the connection closes when the process exits.
-    pub processes: BTreeMap<NodeId, (u16, TcpStream)>,
+    pub control_connections: BTreeMap<NodeId, (u16, TcpStream)>,
     pub calls: Vec<Exchange>,
     /// The total size of the calls between nodes since old calls were last discarded.
     pub call_bytes: usize,
@@ -138,11 +138,11 @@ impl History {
         let started_at = *self.started_at.get(&node)?;
         let recent_calls =
             self.calls.iter().rev().take_while(|call| call.at > started_at.max(now - 3.0 * IS_LEADER_TTL));
-        let mut recent_calls = recent_calls.filter(|call| call.to == node && call.request.method == "is_leader");
-        let latest_call =
-            recent_calls.find(|call| call.ended_at.is_some_and(|ended_at| ended_at > now - IS_LEADER_TTL))?;
+        let mut recent_polls = recent_calls.filter(|call| call.to == node && call.request.method == "is_leader");
+        let latest_poll =
+            recent_polls.find(|call| call.ended_at.is_some_and(|ended_at| ended_at > now - IS_LEADER_TTL))?;
         let is_serving = matches!(self.nodes.get(&node), Some(NodeState::Serving(_)));
-        (is_serving && matches!(latest_call.response, Some(MethodResponse::Value(_)))).then_some(latest_call)
+        (is_serving && matches!(latest_poll.response, Some(MethodResponse::Value(_)))).then_some(latest_poll)
     }
 
     pub fn leaders(&self, now: f64) -> Vec<NodeId> {
@@ -246,11 +246,11 @@ impl Exchange {
     }
 
     pub fn carries(&self, text: &str) -> bool {
-        self.any_text(&|content| content.contains(text))
+        self.any_string_matches(&|content| content.contains(text))
     }
 
     /// Returns true if any string in the parameters, at any depth, satisfies `predicate`.
-    pub fn any_text(&self, predicate: &dyn Fn(&str) -> bool) -> bool {
+    pub fn any_string_matches(&self, predicate: &dyn Fn(&str) -> bool) -> bool {
         fn contains_match(value: &Value, predicate: &dyn Fn(&str) -> bool) -> bool {
             match value {
                 Value::Text(content) | Value::Other(content) => predicate(content),
@@ -294,7 +294,7 @@ impl Exchange {
     }
 
     /// Returns the request line if `lane` is the caller's lane, and the response line otherwise.
-    pub fn line(&self, lane: NodeId) -> LineRef {
+    pub fn line_in_lane(&self, lane: NodeId) -> LineRef {
         if self.caller() == Some(lane) && lane != self.to { self.request_line(lane) } else { self.response_line() }
     }
 

@@ -33,17 +33,17 @@ impl HttpMessage {
         let mut bytes = Vec::new();
         let (mut length, mut closes_connection) = (BodyLength::Unknown, false);
         loop {
-            let start = bytes.len();
-            let line = append_line(source, &mut bytes, MAX_HEAD)?.to_ascii_lowercase();
+            let line_start = bytes.len();
+            let line = read_and_append_line(source, &mut bytes, MAX_HEAD)?.to_ascii_lowercase();
             match line.split_once(':') {
-                _ if !line.ends_with('\n') => return if start == 0 { Ok(None) } else { Err(truncated_error()) },
+                _ if !line.ends_with('\n') => return if line_start == 0 { Ok(None) } else { Err(truncated_error()) },
                 _ if line.trim().is_empty() => break,
                 Some(("content-length", value)) => {
                     length = value.trim().parse().map_or(BodyLength::Unknown, BodyLength::Known);
                 }
                 Some(("transfer-encoding", value)) if value.trim() == "chunked" => length = BodyLength::Chunked,
                 Some(("connection", value)) => closes_connection = value.trim() == "close",
-                _ if start > 0 => {}
+                _ if line_start > 0 => {}
                 // The start line.
                 _ => {
                     closes_connection = line.contains("http/1.0");
@@ -56,7 +56,7 @@ impl HttpMessage {
         }
         let head_len = bytes.len();
         let (body, stays_open) = match length {
-            BodyLength::Chunked => (append_chunks(source, &mut bytes)?, true),
+            BodyLength::Chunked => (read_and_append_chunks(source, &mut bytes)?, true),
             BodyLength::Known(length) => {
                 source.take(length.min(MAX_BODY) as u64).read_to_end(&mut bytes)?;
                 if bytes.len() - head_len < length {
@@ -76,7 +76,7 @@ impl HttpMessage {
 
     /// Returns the raw request without its `Accept-Encoding` header. With that header, Python's server compresses long
     /// responses, which this program cannot decode.
-    pub fn without_gzip(&self) -> Vec<u8> {
+    pub fn bytes_without_accept_encoding(&self) -> Vec<u8> {
         // A message that is not HTTP consists only of a body.
         let mut in_head = self.bytes.len() > self.body.len();
         let lines = self.bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| {
@@ -97,17 +97,17 @@ impl HttpMessage {
 }
 
 /// Reads a line, appends it to `bytes`, and returns it. Stops early when `bytes` reaches `limit`.
-fn append_line(source: &mut impl BufRead, bytes: &mut Vec<u8>, limit: usize) -> io::Result<String> {
+fn read_and_append_line(source: &mut impl BufRead, bytes: &mut Vec<u8>, limit: usize) -> io::Result<String> {
     let start = bytes.len();
     source.by_ref().take(limit.saturating_sub(start) as u64).read_until(b'\n', bytes)?;
     Ok(String::from_utf8_lossy(&bytes[start..]).into_owned())
 }
 
 /// Reads a chunked body (RFC 9112 §7.1), and appends its raw form to `bytes`. Returns the decoded body.
-fn append_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::Result<Vec<u8>> {
+fn read_and_append_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::Result<Vec<u8>> {
     let (mut body, limit) = (Vec::new(), bytes.len() + 2 * MAX_BODY);
     loop {
-        let line = append_line(source, bytes, limit)?;
+        let line = read_and_append_line(source, bytes, limit)?;
         let size = line.split(';').next().unwrap_or_default().trim();
         let size = usize::from_str_radix(size, 16).ok().filter(|size| *size <= MAX_BODY - body.len());
         let size = size.ok_or_else(truncated_error)?;
@@ -117,9 +117,9 @@ fn append_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::Result<V
         let start = bytes.len();
         source.by_ref().take(size as u64).read_to_end(bytes)?;
         body.extend_from_slice(&bytes[start..]);
-        append_line(source, bytes, limit)?;
+        read_and_append_line(source, bytes, limit)?;
     }
-    while !append_line(source, bytes, limit)?.trim().is_empty() {}
+    while !read_and_append_line(source, bytes, limit)?.trim().is_empty() {}
     Ok(body)
 }
 

@@ -26,20 +26,20 @@ use crate::terminal::output::Failure;
 const LAB_PORT: &str = "1234";
 /// In a forced split vote, the first vote requests are delayed for up to this many seconds until the other candidate
 /// has sent its own. The two timers differ by a few milliseconds, or by more on a busy machine.
-const SPLIT_VOTE_WINDOW: f64 = 0.7;
+const SPLIT_VOTE_MAX_WAIT: f64 = 0.7;
 /// The latency added to each vote request in a forced split vote. It is longer than the difference between the two
 /// timers, and shorter than any call timeout that students use.
 const SPLIT_VOTE_DELAY: Duration = Duration::from_millis(80);
 /// When the recorded calls exceed this size, the older half is discarded.
-const MAX_CALL_BYTES: usize = 16 * 1024 * 1024;
+const MAX_RECORDED_BYTES: usize = 16 * 1024 * 1024;
 /// Exceptions are dropped while this many events are queued for the web page, because a node may print them in a tight
 /// loop.
 const MAX_PENDING_EVENTS: usize = 10_000;
 
 pub struct Network {
     pub clock: Stopwatch,
-    pub directory: SocketAddr,
-    relay: SocketAddr,
+    pub directory_address: SocketAddr,
+    relay_address: SocketAddr,
     history: Mutex<History>,
 }
 
@@ -50,11 +50,16 @@ impl Network {
                 TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| Ok((listener.local_addr()?, listener)));
             result.map_err(|error| Failure::Failed(format!("cannot open a port on 127.0.0.1: {error}")))
         };
-        let (directory, directory_listener) = listen()?;
-        let (relay, relay_listener) = listen()?;
-        let network = Arc::new(Network { clock: Stopwatch::default(), directory, relay, history: Mutex::default() });
+        let (directory_address, directory_listener) = listen()?;
+        let (relay_address, relay_listener) = listen()?;
+        let network = Arc::new(Network {
+            clock: Stopwatch::default(),
+            directory_address,
+            relay_address,
+            history: Mutex::default(),
+        });
         spawn_listener("directory", &network, directory_listener, Network::handle_directory_request)?;
-        spawn_listener("relay", &network, relay_listener, Network::relay)?;
+        spawn_listener("relay", &network, relay_listener, Network::relay_connection)?;
         Ok(network)
     }
 
@@ -67,7 +72,7 @@ impl Network {
         let mut history = self.history();
         history.record_stop(node, self.clock.now());
         // A write error means that the process has already exited.
-        let _ = history.processes.remove(&node).map(|(_, mut process)| process.write_all(b"."));
+        let _ = history.control_connections.remove(&node).map(|(_, mut connection)| connection.write_all(b"."));
     }
 
     pub fn is_serving(&self, node: NodeId) -> bool {
@@ -95,7 +100,7 @@ impl Network {
     /// Stops both listener threads. A dummy connection wakes each of them from `accept`.
     pub fn shut_down(&self) {
         self.history().is_shut_down = true;
-        let _ = (TcpStream::connect(self.directory), TcpStream::connect(self.relay));
+        let _ = (TcpStream::connect(self.directory_address), TcpStream::connect(self.relay_address));
     }
 
     /// Handles a one-line request from `lab_network.py`:
@@ -110,34 +115,40 @@ impl Network {
         let mut line = String::new();
         BufReader::new(&stream).take(1000).read_line(&mut line)?;
         let words: Vec<&str> = line.split_whitespace().collect();
-        let node = |word: &str| word.parse().map(NodeId).unwrap_or(NodeId(0));
+        let parse_node = |word: &str| word.parse().map(NodeId).unwrap_or(NodeId(0));
         let parse_port = |word: &str| word.parse::<u16>().unwrap_or(0);
         let response = match words[..] {
-            ["hello", sender] => return self.watch_process(node(sender), stream),
+            ["hello", sender] => return self.watch_process(parse_node(sender), stream),
             ["call", sender, target, LAB_PORT, source_port] => {
-                let response = self.resolve(node(sender), node(target));
+                let response = self.resolve(parse_node(sender), parse_node(target));
                 if response == "there" {
-                    self.history().expected_connections.insert(parse_port(source_port), (node(sender), node(target)));
-                    return write!(&stream, "{}", self.relay.port());
+                    self.history()
+                        .expected_connections
+                        .insert(parse_port(source_port), (parse_node(sender), parse_node(target)));
+                    return write!(&stream, "{}", self.relay_address.port());
                 }
                 response.to_string()
             }
-            ["call", sender, target, port, _] => self.resolve_other_port(node(sender), node(target), port),
+            ["call", sender, target, port, _] => self.resolve_other_port(parse_node(sender), parse_node(target), port),
             ["serve", sender, LAB_PORT, port, scope] => {
-                self.history().nodes.entry(node(sender)).and_modify(|node| match (scope, &node) {
-                    ("all", _) => *node = NodeState::Serving(parse_port(port)),
+                self.history().nodes.entry(parse_node(sender)).and_modify(|state| match (scope, &state) {
+                    ("all", _) => *state = NodeState::Serving(parse_port(port)),
                     (_, NodeState::Serving(_)) => {}
-                    _ => *node = NodeState::LocalhostOnly,
+                    _ => *state = NodeState::LocalhostOnly,
                 });
                 "ok".to_string()
             }
             ["serve", sender, nominal_port, port, _] => {
-                self.history().ports.insert((node(sender), nominal_port.to_string()), parse_port(port));
+                self.history().other_ports.insert((parse_node(sender), nominal_port.to_string()), parse_port(port));
                 "ok".to_string()
             }
             ["unseen", sender, ..] => {
                 let description = words[2..].join(" ");
-                self.history().untraceable_warning.get_or_insert(format!("{} {}", node(sender), plain(&description)));
+                self.history().untraceable_warning.get_or_insert(format!(
+                    "{} {}",
+                    parse_node(sender),
+                    plain(&description)
+                ));
                 "ok".to_string()
             }
             _ => String::new(),
@@ -165,9 +176,14 @@ impl Network {
     fn resolve_other_port(&self, sender: NodeId, target: NodeId, port: &str) -> String {
         let mut history = self.history();
         // The reply to a datagram is addressed to the sender's real port.
-        let known_real_port =
-            port.trim_end_matches("/udp").parse().ok().filter(|port| history.ports.values().any(|real| real == port));
-        let Some(real_port) = history.ports.get(&(target, port.to_string())).copied().or(known_real_port) else {
+        let port_if_already_actual = port
+            .trim_end_matches("/udp")
+            .parse()
+            .ok()
+            .filter(|port| history.other_ports.values().any(|actual| actual == port));
+        let Some(actual_port) =
+            history.other_ports.get(&(target, port.to_string())).copied().or(port_if_already_actual)
+        else {
             history
                 .wrong_port_warning
                 .get_or_insert(format!("{sender} calls port {port}; the lab requires {LAB_PORT}"));
@@ -177,25 +193,25 @@ impl Network {
             let warning = || format!("{sender} calls port {port} of {target}, which the live page cannot show");
             history.untraceable_warning.get_or_insert_with(warning);
         }
-        real_port.to_string()
+        actual_port.to_string()
     }
 
     /// Stores the control connection of a process, and blocks until the process exits.
     fn watch_process(&self, node: NodeId, mut stream: TcpStream) -> io::Result<()> {
         let port = stream.peer_addr()?.port();
-        self.history().processes.insert(node, (port, stream.try_clone()?));
+        self.history().control_connections.insert(node, (port, stream.try_clone()?));
         let result = stream.read(&mut [0]);
         let mut history = self.history();
         // The node may have been restarted in the meantime.
-        if history.processes.get(&node).is_some_and(|(latest_port, _)| *latest_port == port) {
-            history.processes.remove(&node);
+        if history.control_connections.get(&node).is_some_and(|(latest_port, _)| *latest_port == port) {
+            history.control_connections.remove(&node);
             history.record_stop(node, self.clock.now());
         }
         result.map(drop)
     }
 
     /// Forwards and records the calls on one connection.
-    fn relay(&self, stream: TcpStream) -> io::Result<()> {
+    fn relay_connection(&self, stream: TcpStream) -> io::Result<()> {
         let endpoints = self.history().expected_connections.remove(&stream.peer_addr()?.port());
         let Some((from, to)) = endpoints else { return Ok(()) };
         let mut source = BufReader::new(&stream);
@@ -203,14 +219,14 @@ impl Network {
             let mut exchange = self.record_call(Caller::Node(from), to, message.to_method_call(), message.bytes.len());
             let fault = self.history().link_faults.get(&(from, to)).copied();
             if exchange.is_vote_request() {
-                self.delay_vote(from);
+                self.delay_vote_request(from);
             }
             if let Some(LinkFault::Delay(delay)) = fault {
                 thread::sleep(delay);
             }
             let response = match fault {
                 Some(LinkFault::Cut) => Err(io::ErrorKind::ConnectionRefused.into()),
-                _ => self.forward(to, &message.without_gzip(), None),
+                _ => self.forward(to, &message.bytes_without_accept_encoding(), None),
             };
             self.record_response(&mut exchange, &response);
             let response = response?;
@@ -222,14 +238,15 @@ impl Network {
         Ok(())
     }
 
-    /// Delays a vote request during a forced split vote. See [`SPLIT_VOTE_WINDOW`] and [`SPLIT_VOTE_DELAY`].
-    fn delay_vote(&self, sender: NodeId) {
-        let Some(since) = self.history().split_vote_at else { return };
+    /// Delays a vote request during a forced split vote. See [`SPLIT_VOTE_MAX_WAIT`] and [`SPLIT_VOTE_DELAY`].
+    fn delay_vote_request(&self, sender: NodeId) {
+        let Some(split_vote_at) = self.history().split_vote_at else { return };
         let must_wait = || {
             let history = self.history();
-            let mut votes = history.peer_calls(since..).filter(|call| call.is_vote_request());
-            let first_vote_at = votes.clone().next().map_or(0.0, |call| call.at);
-            self.clock.now() < first_vote_at + SPLIT_VOTE_WINDOW && !votes.any(|call| call.from != Caller::Node(sender))
+            let mut vote_requests = history.peer_calls(split_vote_at..).filter(|call| call.is_vote_request());
+            let first_request_at = vote_requests.clone().next().map_or(0.0, |call| call.at);
+            self.clock.now() < first_request_at + SPLIT_VOTE_MAX_WAIT
+                && !vote_requests.any(|call| call.from != Caller::Node(sender))
         };
         while must_wait() {
             thread::sleep(Duration::from_millis(1));
@@ -257,16 +274,16 @@ impl Network {
     }
 
     /// Records the start of a call.
-    fn record_call(&self, from: Caller, to: NodeId, call: MethodCall, bytes: usize) -> Exchange {
+    fn record_call(&self, from: Caller, to: NodeId, request: MethodCall, size: usize) -> Exchange {
         let mut history = self.history();
-        history.call_bytes += bytes;
-        if history.call_bytes > MAX_CALL_BYTES {
+        history.call_bytes += size;
+        if history.call_bytes > MAX_RECORDED_BYTES {
             let half = history.calls.len() / 2;
             history.calls.drain(..half);
             history.call_bytes = 0;
         }
         let (at, number) = (self.clock.now(), history.calls.last().map_or(0, |call| call.number + 1));
-        let exchange = Exchange { number, at, from, to, request: call, ended_at: None, response: None };
+        let exchange = Exchange { number, at, from, to, request, ended_at: None, response: None };
         history.calls.push(exchange.clone());
         history.events.push((at, RunEvent::CallStarted(number)));
         exchange
@@ -293,14 +310,14 @@ fn spawn_listener(
     handler: fn(&Network, TcpStream) -> io::Result<()>,
 ) -> Result<(), Failure> {
     let network = network.clone();
-    let accept = move || {
+    let accept_loop = move || {
         for stream in listener.incoming().flatten().take_while(|_| !network.is_shut_down()) {
             let network = network.clone();
             // If the thread cannot start or `handler` fails, the connection is simply closed.
             let _ = start_thread(name, move || handler(&network, stream));
         }
     };
-    start_thread(name, accept).map(drop)
+    start_thread(name, accept_loop).map(drop)
 }
 
 #[cfg(test)]
@@ -310,7 +327,7 @@ mod tests {
     #[test]
     fn warns_about_calls_to_other_ports() {
         let network = Network::open().unwrap();
-        network.history().ports.insert((NodeId(2), "5000".to_string()), 49152);
+        network.history().other_ports.insert((NodeId(2), "5000".to_string()), 49152);
         assert_eq!(network.resolve_other_port(NodeId(1), NodeId(2), "5000"), "49152");
         network.shut_down();
         let warnings = network.history().warnings();
@@ -324,7 +341,7 @@ mod tests {
     fn limits_pending_exception_events() {
         let network = Network::open().unwrap();
         let exception = "KeyError: ".repeat(100);
-        for _ in 0..2 * MAX_CALL_BYTES / exception.len() {
+        for _ in 0..2 * MAX_RECORDED_BYTES / exception.len() {
             network.record_exception(NodeId(1), PrintedException { text: exception.clone(), ends_thread: false });
         }
         network.shut_down();

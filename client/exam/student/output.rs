@@ -9,7 +9,7 @@ use raft_lab::text::{plain, unpoisoned};
 use raft_lab::types::NodeId;
 
 use super::network::Network;
-use super::traceback::{LineKind, PrintedException, Traceback};
+use super::traceback::{LineKind, PrintedException, TracebackParser};
 
 /// Longer lines are split.
 pub const MAX_LINE_BYTES: usize = 2_000;
@@ -20,18 +20,18 @@ pub type LineHandler = Box<dyn Fn(NodeId, Option<&str>) + Send + Sync>;
 
 pub struct Output {
     handler: LineHandler,
-    tracebacks: Mutex<BTreeMap<NodeId, Traceback>>,
+    traceback_parsers: Mutex<BTreeMap<NodeId, TracebackParser>>,
     last_line: Mutex<String>,
 }
 
 impl Output {
     pub fn new(handler: LineHandler) -> Output {
-        Output { handler, tracebacks: Mutex::default(), last_line: Mutex::default() }
+        Output { handler, traceback_parsers: Mutex::default(), last_line: Mutex::default() }
     }
 
-    /// Reads a node's output until it ends. The node runs a copy of the student's file, so the path `copy` is replaced
-    /// by `original` in each line.
-    pub fn read(&self, node: NodeId, source: impl Read, (copy, original): (&str, &str), network: &Network) {
+    /// Reads a node's output until it ends. The node runs a copy of the student's file, so the path `copy_path` is replaced
+    /// by `original_path` in each line.
+    pub fn read(&self, node: NodeId, source: impl Read, (copy_path, original_path): (&str, &str), network: &Network) {
         let mut source = BufReader::new(source);
         loop {
             let mut line = Vec::new();
@@ -40,15 +40,15 @@ impl Output {
             if line.is_empty() {
                 return (self.handler)(node, None);
             }
-            let text = String::from_utf8_lossy(&line).replace(copy, original);
-            self.handle_line(node, text.trim_end(), Path::new(original), network);
+            let text = String::from_utf8_lossy(&line).replace(copy_path, original_path);
+            self.handle_line(node, text.trim_end(), Path::new(original_path), network);
         }
     }
 
     fn handle_line(&self, node: NodeId, text: &str, file: &Path, network: &Network) {
         // `plain` prevents control characters in the output from reaching the terminal.
         let line = plain(text);
-        let kind = unpoisoned(self.tracebacks.lock()).entry(node).or_default().read(text, file);
+        let kind = unpoisoned(self.traceback_parsers.lock()).entry(node).or_default().classify(text, file);
         if kind != LineKind::LibraryCode {
             (self.handler)(node, Some(&line));
         }

@@ -17,9 +17,9 @@ use crate::page::note::{self, Outcome};
 use crate::terminal::json::{Json, Members, members};
 
 /// Identical calls from one node within this many seconds share a line, such as a heartbeat to both followers.
-const CALL_WINDOW: f64 = 1.0;
+const REPEATED_CALL_WINDOW: f64 = 1.0;
 /// Identical exceptions of one node within this many seconds share a line.
-const EXCEPTION_WINDOW: f64 = 30.0;
+const REPEATED_EXCEPTION_WINDOW: f64 = 30.0;
 /// The number of most recently appended strings that are searched for in calls.
 const MAX_TRACKED_STRINGS: usize = 100;
 const FOLLOWER: &str = "FOLLOWER";
@@ -41,22 +41,22 @@ struct ClockSample {
 impl Clocks {
     pub fn set(&mut self, node: NodeId, at: f64, local: f64) {
         let samples = self.0.entry(node).or_default();
-        let next = samples.last().map_or(local, |last| last.displayed + 0.001);
-        samples.push(ClockSample { at, local, displayed: local.max(next) });
+        let min_displayed = samples.last().map_or(local, |last| last.displayed + 0.001);
+        samples.push(ClockSample { at, local, displayed: local.max(min_displayed) });
     }
 
-    fn sample(&self, node: NodeId, at: f64) -> Option<&ClockSample> {
+    fn latest_sample(&self, node: NodeId, at: f64) -> Option<&ClockSample> {
         let samples = self.0.get(&node)?;
         samples[..samples.partition_point(|sample| sample.at <= at)].last()
     }
 
     /// Converts the history time `at` to the node's own clock.
     pub fn local(&self, node: NodeId, at: f64) -> f64 {
-        self.sample(node, at).map_or(at, |sample| sample.local)
+        self.latest_sample(node, at).map_or(at, |sample| sample.local)
     }
 
-    fn displayed(&self, node: NodeId, at: f64) -> f64 {
-        self.sample(node, at).map_or(at, |sample| sample.displayed)
+    fn displayed_time(&self, node: NodeId, at: f64) -> f64 {
+        self.latest_sample(node, at).map_or(at, |sample| sample.displayed)
     }
 }
 
@@ -105,35 +105,40 @@ impl PageWriter {
                 RunEvent::CallEnded(number) => {
                     let Some(call) = history.call_mut(number) else { continue };
                     self.on_call_ended(call);
-                    let failed = || Outcome::Failed(format!("{} says {}", call.to, call.response_text()));
-                    self.push_client_line(call, if call.is_truthy() { Outcome::Done(None) } else { failed() });
+                    let failure = || Outcome::Failed(format!("{} says {}", call.to, call.response_text()));
+                    self.push_client_line(call, if call.is_truthy() { Outcome::Done(None) } else { failure() });
                 }
                 RunEvent::ResponseLost(number) => {
                     history.call_mut(number).into_iter().for_each(|call| self.on_response_lost(call, at));
                 }
                 RunEvent::Silent(node, text) => {
-                    self.push(at, node, &format!("{node} {text}"), members! { kind: "silent", text: &*text });
+                    self.push_line(at, node, &format!("{node} {text}"), members! { kind: "silent", text: &*text });
                 }
                 RunEvent::Printed(node, text) => {
-                    self.push(at, node, &format!("{node} prints {text}"), members! { kind: "printed", text: &*text });
+                    self.push_line(
+                        at,
+                        node,
+                        &format!("{node} prints {text}"),
+                        members! { kind: "printed", text: &*text },
+                    );
                 }
                 RunEvent::Started(node) => {
                     self.lanes.remove(&node);
                     self.last_shown.retain(|(other, _), _| *other != node);
                     let (no_entry, needs) = (EntryId::default(), vec![self.cause_at(&format!("start of {node}"), at)]);
-                    let is_held = self.is_held();
-                    let data = members! { kind: "start", lab: true, held: is_held, size: 3, low: 0, high: 0,
+                    let is_virtual_time = self.is_virtual_time();
+                    let data = members! { kind: "start", lab: true, held: is_virtual_time, size: 3, low: 0, high: 0,
                     faults: true, newDisk: true, snapshot: no_entry, last: no_entry, needs: needs };
-                    self.push(at, node, &format!("{node} starts"), data);
+                    self.push_line(at, node, &format!("{node} starts"), data);
                 }
                 RunEvent::Stopped(node) => {
-                    let at = self.wall_time(self.clocks.displayed(node, at));
-                    self.lines.push(note::node_disconnected(at, node, &note::process_exited("has exited")));
+                    let stopped_at = self.wall_time(self.clocks.displayed_time(node, at));
+                    self.lines.push(note::node_disconnected(stopped_at, node, &note::process_exited("has exited")));
                 }
                 RunEvent::Raised(node, PrintedException { text, .. }) => {
-                    if !self.is_repeat(node, RepeatKind::PrintedException, &text, at) {
+                    if !self.deduplicate(node, RepeatKind::PrintedException, &text, at) {
                         let data = members! { kind: "raised", call: &*cut(&text, 200), words: "" };
-                        self.push(at, node, &format!("{node} prints {text}"), data);
+                        self.push_line(at, node, &format!("{node} prints {text}"), data);
                     }
                 }
                 RunEvent::Fault(node, fault) => {
@@ -141,7 +146,7 @@ impl PageWriter {
                     data.extend(
                         members! { needs: fault_causes(&fault, node, millis_of_day(self.wall_time(at))).to_vec() },
                     );
-                    self.push(at, node, &format!("{node} fault: {fault}"), data);
+                    self.push_line(at, node, &format!("{node} fault: {fault}"), data);
                 }
             }
         }
@@ -150,15 +155,15 @@ impl PageWriter {
 
     /// Converts a violation to JSON for the page, with references to the first and the last line of its evidence.
     pub fn violation_json(&self, Violation { rule, message, evidence }: &Violation) -> Json {
-        let lines: Vec<_> = evidence.iter().filter_map(|line| line.line.as_ref()).collect();
-        let text = |line_ref: &&LineRef| {
-            let at = self.wall_time(self.clocks.displayed(line_ref.lane, line_ref.at));
+        let lines: Vec<_> = evidence.iter().filter_map(|evidence| evidence.line.as_ref()).collect();
+        let format_line = |line_ref: &&LineRef| {
+            let at = self.wall_time(self.clocks.displayed_time(line_ref.lane, line_ref.at));
             Json::string(format_args!("{} {}", TimeOfDay(at), line_ref.text))
         };
-        let earlier = lines.first().filter(|_| lines.len() > 1).map(text);
+        let earlier = lines.first().filter(|_| lines.len() > 1).map(format_line);
         let (property, question) = rule.split_once('\n').unwrap_or((rule, ""));
         let property = property.split(". ").next().unwrap_or_default().trim_end_matches('.');
-        members! { property: property, why: &**message, line: lines.last().map(text), earlier: earlier,
+        members! { property: property, why: &**message, line: lines.last().map(format_line), earlier: earlier,
         question: question.trim() }
         .into()
     }
@@ -174,18 +179,18 @@ impl PageWriter {
         cause_link(name, at, at)
     }
 
-    fn lane(&mut self, node: NodeId) -> &mut Lane {
+    fn lane_mut(&mut self, node: NodeId) -> &mut Lane {
         self.lanes.entry(node).or_insert(Lane { node: node.0, term: 0, role: FOLLOWER })
     }
 
-    fn push(&mut self, at: f64, node: NodeId, text: &str, data: Members) {
-        let (lane, time) = (*self.lane(node), self.wall_time(self.clocks.displayed(node, at)));
+    fn push_line(&mut self, at: f64, node: NodeId, text: &str, data: Members) {
+        let (lane, time) = (*self.lane_mut(node), self.wall_time(self.clocks.displayed_time(node, at)));
         self.last_line_time = time;
         self.lines.push(TapeLine::synthetic(time, lane, text, data));
     }
 
     /// Returns the longest appended string that this call carries, in quotes, or an empty string if there is none.
-    fn quoted_string(&self, call: &Exchange) -> String {
+    fn quote_carried_string(&self, call: &Exchange) -> String {
         let carried_strings = self.appended_strings.iter().filter(|text| !text.is_empty() && call.carries(text));
         carried_strings.max_by_key(|text| text.len()).map_or(String::new(), |text| quote(&cut(text, 120)))
     }
@@ -196,21 +201,21 @@ impl PageWriter {
         self.push_client_line(call, Outcome::Pending);
         let Some(from) = call.caller().filter(|_| call.request.method != "is_leader") else { return };
         let LineRef { at, text, .. } = call.request_line(from);
-        if self.is_repeat(from, RepeatKind::Call, &text, at) {
+        if self.deduplicate(from, RepeatKind::Call, &text, at) {
             return;
         }
-        let quoted_string = self.quoted_string(call);
+        let quoted_string = self.quote_carried_string(call);
         // The page's script defines these kinds: a vote request, an empty heartbeat, and a call with a string.
         let kind = match (call.is_vote_request(), quoted_string.is_empty()) {
             (true, _) => "voteSelf",
             (_, true) => "beatSent",
             _ => "passes",
         };
-        let lane = self.lane(from);
+        let lane = self.lane_mut(from);
         if call.is_vote_request() {
             (lane.role, lane.term) = ("CANDIDATE", lane.term.max(requested_term(call)));
         } else if call.implies_leadership() && std::mem::replace(&mut lane.role, "LEADER") != "LEADER" {
-            self.push(at, from, &format!("{from} leads"), members! { kind: "state", call: "leads" });
+            self.push_line(at, from, &format!("{from} leads"), members! { kind: "state", call: "leads" });
         }
         let sent_at_millis = millis_of_day(self.wall_time(at));
         let needs =
@@ -218,12 +223,14 @@ impl PageWriter {
         // Responses up to 60 s later are linked to this line.
         let data = members! { kind: kind, call: &*call.request_text(), words: &*quoted_string, votes: 1,
         shows: vec![cause_link(&text, sent_at_millis, sent_at_millis + 60_000)], needs: needs };
-        self.push(at, from, &text, data);
+        self.push_line(at, from, &text, data);
     }
 
-    fn is_repeat(&mut self, node: NodeId, kind: RepeatKind, text: &str, at: f64) -> bool {
-        let (window, at) =
-            (if kind == RepeatKind::Call { CALL_WINDOW } else { EXCEPTION_WINDOW }, self.clocks.displayed(node, at));
+    fn deduplicate(&mut self, node: NodeId, kind: RepeatKind, text: &str, at: f64) -> bool {
+        let (window, at) = (
+            if kind == RepeatKind::Call { REPEATED_CALL_WINDOW } else { REPEATED_EXCEPTION_WINDOW },
+            self.clocks.displayed_time(node, at),
+        );
         let is_repeat = self
             .last_shown
             .get(&(node, kind))
@@ -238,16 +245,16 @@ impl PageWriter {
         let exception = call.exception_message();
         if call.request.method == "is_leader" && exception.is_none() {
             // Nodes are polled every second, so show the reply only when the node becomes the leader.
-            if call.is_truthy() && std::mem::replace(&mut self.lane(call.to).role, "LEADER") != "LEADER" {
+            if call.is_truthy() && std::mem::replace(&mut self.lane_mut(call.to).role, "LEADER") != "LEADER" {
                 let LineRef { at, text, .. } = call.response_line();
-                self.push(at, call.to, &text, members! { kind: "state", call: "leads" });
+                self.push_line(at, call.to, &text, members! { kind: "state", call: "leads" });
             }
             return;
         }
-        let quoted_string = self.quoted_string(call);
+        let quoted_string = self.quote_carried_string(call);
         let (from, to) = (call.caller(), call.to);
         let LineRef { at, text, .. } = call.response_line();
-        if exception.is_some() && self.is_repeat(to, RepeatKind::FaultResponse, &text, at) {
+        if exception.is_some() && self.deduplicate(to, RepeatKind::FaultResponse, &text, at) {
             return;
         }
         let cause = match from {
@@ -266,7 +273,7 @@ impl PageWriter {
             (_, _, true) => "beatHeard",
             _ => "took",
         };
-        let lane = self.lane(to);
+        let lane = self.lane_mut(to);
         if kind == "granted" {
             (lane.role, lane.term) = (FOLLOWER, lane.term.max(requested_term(call)));
         } else if from.is_some() && call.implies_leadership() && call.is_accepted() {
@@ -274,17 +281,17 @@ impl PageWriter {
         }
         let data = members! { kind: kind, call: &*response, peer: from.map_or(0, |from| from.0), words: &*quoted_string,
         yes: if from.is_some() { call.is_accepted() } else { call.is_truthy() }, needs: vec![cause] };
-        self.push(at, to, &text, data);
+        self.push_line(at, to, &text, data);
     }
 
     /// Adds the line for a client request to held nodes. In real time, the web server adds this line instead.
     fn push_client_line(&mut self, call: &Exchange, outcome: Outcome) {
-        if let Some(text) = call.appended_text().filter(|_| call.from == Caller::Client && self.is_held()) {
+        if let Some(text) = call.appended_text().filter(|_| call.from == Caller::Client && self.is_virtual_time()) {
             self.lines.push(note::append(self.last_line_time, &quote(&cut(text, 120)), outcome));
         }
     }
 
-    fn is_held(&self) -> bool {
+    fn is_virtual_time(&self) -> bool {
         !self.clocks.0.is_empty()
     }
 
@@ -293,7 +300,7 @@ impl PageWriter {
         let Some(from) = call.caller() else { return };
         let text = format!("{} of {}: no answer", call.request_text(), call.to);
         let data = members! { kind: "passes", call: &*text, peer: call.to, words: "" };
-        self.push(at, from, &format!("{from} {text}"), data);
+        self.push_line(at, from, &format!("{from} {text}"), data);
     }
 }
 

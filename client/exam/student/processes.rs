@@ -96,10 +96,10 @@ impl Processes {
     pub fn start(&mut self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
         let deadline = Instant::now() + PYTHON_START_TIMEOUT;
         for node in nodes {
-            self.launch(*node)?;
+            self.spawn_node(*node)?;
         }
         // Each process connects once it has loaded its modules, and then waits for its seed before it runs the file.
-        while !nodes.iter().all(|node| self.network.history().processes.contains_key(node)) {
+        while !nodes.iter().all(|node| self.network.history().control_connections.contains_key(node)) {
             let exited = nodes.iter().find(|node| self.has_exited(**node));
             if exited.is_some() || Instant::now() > deadline {
                 exited.into_iter().for_each(|node| self.stop(*node));
@@ -111,10 +111,11 @@ impl Processes {
         self.network.clock.start();
         let (mut history, now) = (self.network.history(), self.network.clock.now());
         for node in nodes {
-            if let Some((_, process)) = history.processes.get_mut(node) {
+            if let Some((_, connection)) = history.control_connections.get_mut(node) {
                 // Sending the seed (`-` for none) starts the file, and any later byte terminates the node. A write
                 // error means that the process has already exited.
-                let _ = process.write_all(if candidates.contains(node) { SHORT_TIMEOUT_SEED } else { "-" }.as_bytes());
+                let _ =
+                    connection.write_all(if candidates.contains(node) { SHORT_TIMEOUT_SEED } else { "-" }.as_bytes());
             }
             history.started_at.insert(*node, now);
             history.record_disruption(now, RunEvent::Started(*node));
@@ -123,15 +124,15 @@ impl Processes {
         Ok(())
     }
 
-    fn launch(&mut self, node: NodeId) -> Result<(), Failure> {
+    fn spawn_node(&mut self, node: NodeId) -> Result<(), Failure> {
         let start_error = |error| spawn_error(&format!("python3 for {node}"), &error);
-        let (pipe_reader, writer) = pipe().map_err(start_error)?;
+        let (pipe_reader, pipe_writer) = pipe().map_err(start_error)?;
         // The directory is kept across restarts, so that a node finds the files that it wrote earlier.
         let home = self.temp_dir.path.join(node.to_string()).join("lab");
-        let copy = home.join(self.file.file_name().unwrap_or_default());
-        fs::create_dir_all(&home).and_then(|()| fs::write(&copy, fs::read(&self.file)?)).map_err(start_error)?;
+        let file_copy = home.join(self.file.file_name().unwrap_or_default());
+        fs::create_dir_all(&home).and_then(|()| fs::write(&file_copy, fs::read(&self.file)?)).map_err(start_error)?;
         let mut command = Command::new(&self.python.program);
-        command.arg(&copy).arg(node.0.to_string()).current_dir(&home);
+        command.arg(&file_copy).arg(node.0.to_string()).current_dir(&home);
         command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
         let source_dir = self.file.parent().unwrap_or(&home).as_os_str();
         let variables: [(&str, OsString); 13] = [
@@ -148,15 +149,15 @@ impl Processes {
             ("RAFT_LAB_FOLDER", self.temp_dir.path.clone().into()),
             ("RAFT_LAB_BESIDE", source_dir.into()),
             ("RAFT_LAB_ID", node.0.to_string().into()),
-            ("RAFT_LAB_DIRECTORY", self.network.directory.port().to_string().into()),
+            ("RAFT_LAB_DIRECTORY", self.network.directory_address.port().to_string().into()),
         ];
         command.envs(variables).envs([NO_PROXY]).stdin(Stdio::null());
-        command.stdout(writer.try_clone().map_err(start_error)?).stderr(writer);
+        command.stdout(pipe_writer.try_clone().map_err(start_error)?).stderr(pipe_writer);
         self.network.history().nodes.insert(node, NodeState::Starting);
         let child = command.spawn().map_err(start_error)?;
         self.running.insert(node, child);
         let (network, output) = (self.network.clone(), self.output.clone());
-        let paths = (copy.display().to_string(), self.file.display().to_string());
+        let paths = (file_copy.display().to_string(), self.file.display().to_string());
         start_thread("output", move || output.read(node, pipe_reader, (&paths.0, &paths.1), &network)).map(drop)
     }
 

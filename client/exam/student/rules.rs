@@ -16,7 +16,7 @@ const MAX_HEARTBEAT_INTERVAL: f64 = 5.0;
 /// The time for which a message may still be in flight.
 const DELIVERY_MARGIN: f64 = 1.0;
 /// The number of most recent client calls that [`History::check_story`] checks.
-const MAX_CHECKED_STRINGS: usize = 10;
+const MAX_CHECKED_CLIENT_CALLS: usize = 10;
 /// Running nodes call each other at least this often, with either heartbeats or vote requests.
 const MAX_SILENCE: f64 = 25.0;
 
@@ -29,7 +29,8 @@ const RULE_SELF_VOTE: &str = "A candidate votes for itself: that is its one vote
   Does request_vote() look at the vote that the node gave to itself? Is that vote cleared when the election ends?";
 pub const RULE_MAJORITY: &str = "A candidate becomes the leader with a majority: two of three votes, including its own.
   Which answers of request_vote() does the candidate count, and what does it compare the count with?";
-const RULE_ACK_COMMIT: &str = "The client gets True only when the entry is committed: when a majority has accepted it.
+const RULE_ACK_AFTER_COMMIT: &str =
+    "The client gets True only when the entry is committed: when a majority has accepted it.
   Does leader_receive_log() look at what the followers answered?";
 const RULE_COMMIT_NEEDS_FOLLOWER: &str =
     "The client gets True only when the entry is committed: when two of the three nodes have it.
@@ -66,7 +67,7 @@ pub struct Violation {
 
 impl Exchange {
     pub fn evidence_line(&self, remark: &'static str) -> EvidenceLine {
-        EvidenceLine { at: self.at, text: self.to_string(), remark, line: Some(self.line(self.to)) }
+        EvidenceLine { at: self.at, text: self.to_string(), remark, line: Some(self.line_in_lane(self.to)) }
     }
 }
 
@@ -98,12 +99,12 @@ impl Violation {
     where
         P: IntoIterator<Item = (&'a Exchange, &'static str)>,
     {
-        let line = |(call, remark): (&Exchange, _)| {
+        let to_evidence_line = |(call, remark): (&Exchange, _)| {
             // For a client call, the evidence is the reply, so use the time of the reply.
             let at = call.ended_at.filter(|_| call.from == Caller::Client).unwrap_or(call.at);
-            EvidenceLine { at, line: Some(call.line(node)), ..call.evidence_line(remark) }
+            EvidenceLine { at, line: Some(call.line_in_lane(node)), ..call.evidence_line(remark) }
         };
-        Some(Violation { rule, message, evidence: evidence.into_iter().map(line).collect() })
+        Some(Violation { rule, message, evidence: evidence.into_iter().map(to_evidence_line).collect() })
     }
 }
 
@@ -122,31 +123,33 @@ impl History {
         let granted = calls.clone().filter(|call| call.to == node && !is_from_node(call) && call.is_truthy());
         let votes = granted.filter_map(|call| Some((call, parse_vote_request(call)?)));
         let votes: Vec<_> = votes.filter(|(_, (_, candidate))| *candidate != node).collect();
-        for (index, (second, (term, candidate))) in votes.iter().enumerate() {
-            let first = votes[..index]
+        for (index, (second_vote, (term, candidate))) in votes.iter().enumerate() {
+            let first_vote = votes[..index]
                 .iter()
                 .find(|(_, (other_term, other_candidate))| other_term == term && other_candidate != candidate);
-            if let Some((first, _)) = first {
-                let calls_between = self.peer_calls(first.at..).take_while(|call| call.at < second.at);
+            if let Some((first_vote, _)) = first_vote {
+                let calls_between = self.peer_calls(first_vote.at..).take_while(|call| call.at < second_vote.at);
                 let heartbeat =
                     calls_between.filter(|call| call.to == node).find(|call| call.request.method == "heartbeat");
                 let rule = if heartbeat.is_some() { RULE_KEEP_VOTE } else { RULE_ONE_VOTE };
-                let evidence = [(*first, "its vote")].into_iter().chain(heartbeat.map(|heartbeat| (heartbeat, "")));
-                let evidence = evidence.chain([(*second, "the second: must be False")]);
+                let evidence =
+                    [(*first_vote, "its vote")].into_iter().chain(heartbeat.map(|heartbeat| (heartbeat, "")));
+                let evidence = evidence.chain([(*second_vote, "the second: must be False")]);
                 return Violation::new(node, rule, format!("{node} votes twice in term {term}"), evidence);
             }
-            let requests =
+            let own_requests =
                 calls.clone().filter(|call| is_from_node(call) && parse_vote_request(call) == Some((*term, node)));
             // Some candidates vote for themselves by calling their own `request_vote()`, possibly after the other
             // nodes.
-            let has_voted = |call: &Exchange| match call.to == node {
-                true => call.is_truthy() && call.ended_at < Some(second.at),
+            let implies_self_vote = |call: &Exchange| match call.to == node {
+                true => call.is_truthy() && call.ended_at < Some(second_vote.at),
                 false => call.ended_at.is_some(),
             };
-            if let Some(earlier) = requests.clone().find(|call| call.at < second.at)
-                && requests.clone().all(has_voted)
+            if let Some(own_request) = own_requests.clone().find(|call| call.at < second_vote.at)
+                && own_requests.clone().all(implies_self_vote)
             {
-                let evidence = [(earlier, "as a candidate, it has voted for itself"), (*second, "this must be False")];
+                let evidence =
+                    [(own_request, "as a candidate, it has voted for itself"), (*second_vote, "this must be False")];
                 let message = format!("{node} is a candidate in term {term}, but votes for another node");
                 return Violation::new(node, RULE_SELF_VOTE, message, evidence);
             }
@@ -158,27 +161,28 @@ impl History {
     /// last request.
     pub fn check_minority_leader(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
-        let is_to_others = |call: &&Exchange| call.from == Caller::Node(node) && call.to != node;
-        let reports_leader =
+        let is_sent_to_peer = |call: &&Exchange| call.from == Caller::Node(node) && call.to != node;
+        let confirms_leadership =
             |call: &Exchange| call.to == node && call.request.method == "is_leader" && call.is_truthy();
-        let leader_call = calls
+        let leadership_call = calls
             .clone()
-            .find(|call| reports_leader(call) || (is_to_others(call) && call.request.method == "heartbeat"))?;
+            .find(|call| confirms_leadership(call) || (is_sent_to_peer(call) && call.request.method == "heartbeat"))?;
         // The node may start another election before it replies to `is_leader()`, so use the time of the reply.
-        let leader_since = if reports_leader(leader_call) { leader_call.ended_at? } else { leader_call.at };
-        let requests = calls.filter(is_to_others).filter(|call| call.is_vote_request() && call.at < leader_since);
+        let leader_since =
+            if confirms_leadership(leadership_call) { leadership_call.ended_at? } else { leadership_call.at };
+        let requests = calls.filter(is_sent_to_peer).filter(|call| call.is_vote_request() && call.at < leader_since);
         let last_request = &requests.clone().last()?.request;
         let last_requests: Vec<_> = requests.clone().filter(|call| call.request == *last_request).collect();
         let is_refused = |call: &&Exchange| {
             let is_refusal = matches!(call.response, Some(MethodResponse::Value(Value::Bool(false) | Value::Int(0))));
             is_refusal && call.ended_at < Some(leader_since)
         };
-        let asked_both = last_requests.iter().any(|call| call.to != last_requests[0].to);
-        if !asked_both || !last_requests.iter().all(is_refused) || requests.clone().any(Exchange::is_truthy) {
+        let asked_both_peers = last_requests.iter().any(|call| call.to != last_requests[0].to);
+        if !asked_both_peers || !last_requests.iter().all(is_refused) || requests.clone().any(Exchange::is_truthy) {
             return None;
         }
-        let remark = if leader_call.to == node { "this must be False" } else { "only a leader does this" };
-        let evidence = last_requests.into_iter().map(|call| (call, "refused")).chain([(leader_call, remark)]);
+        let remark = if leadership_call.to == node { "this must be False" } else { "only a leader does this" };
+        let evidence = last_requests.into_iter().map(|call| (call, "refused")).chain([(leadership_call, remark)]);
         Violation::new(node, RULE_MAJORITY, format!("{node} leads, though both others refused"), evidence)
     }
 
@@ -193,25 +197,26 @@ impl History {
     /// communicating in an untraceable way.
     pub fn check_silence(&self, now: f64) -> Option<Violation> {
         let since = now - MAX_SILENCE;
-        let running = self.nodes.values().filter(|node| !matches!(node, NodeState::Stopped)).count();
-        let is_traceable = self.untraceable_warning.is_none() && self.wrong_port_warning.is_none();
+        let running_count = self.nodes.values().filter(|node| !matches!(node, NodeState::Stopped)).count();
+        let is_all_traffic_recorded = self.untraceable_warning.is_none() && self.wrong_port_warning.is_none();
         let is_undisrupted = self.last_disruption_at < since && self.failed_lookups.last().is_none_or(|at| *at < since);
-        let is_silent = running > 1 && is_traceable && is_undisrupted && self.peer_calls(since..).next().is_none();
-        let message = format!("{running} nodes are running, but none has called another for {MAX_SILENCE} s");
+        let is_silent =
+            running_count > 1 && is_all_traffic_recorded && is_undisrupted && self.peer_calls(since..).next().is_none();
+        let message = format!("{running_count} nodes are running, but none has called another for {MAX_SILENCE} s");
         is_silent.then(|| Violation { rule: RULE_ELECTION_TIMEOUT, message, evidence: Vec::new() })
     }
 
     /// Returns a custom call that may contain `text` in encoded form. Returns `None` if there is no custom call in the
     /// time range, or if any call in it contains `text` literally.
-    pub fn find_opaque_call(&self, since: RangeFrom<f64>, text: &str) -> Option<&Exchange> {
-        let custom_call = self.peer_calls(since.clone()).find(|call| call.is_custom())?;
-        (!self.peer_calls(since).any(|call| call.carries(text))).then_some(custom_call)
+    pub fn find_opaque_call(&self, time_range: RangeFrom<f64>, text: &str) -> Option<&Exchange> {
+        let custom_call = self.peer_calls(time_range.clone()).find(|call| call.is_custom())?;
+        (!self.peer_calls(time_range).any(|call| call.carries(text))).then_some(custom_call)
     }
 
     /// Returns the calls between two different nodes that started in the time range.
-    pub fn peer_calls(&self, since: RangeFrom<f64>) -> impl Iterator<Item = &Exchange> + Clone {
+    pub fn peer_calls(&self, time_range: RangeFrom<f64>) -> impl Iterator<Item = &Exchange> + Clone {
         // The calls are sorted by start time.
-        let first = self.calls.partition_point(|call| call.at < since.start);
+        let first = self.calls.partition_point(|call| call.at < time_range.start);
         self.calls[first..].iter().filter(|call| matches!(call.from, Caller::Node(from) if from != call.to))
     }
 
@@ -222,12 +227,14 @@ impl History {
         if calls_with_string.iter().any(|call| call.is_accepted() || call.ended_at.is_none()) {
             return None;
         }
-        let is_stopped =
+        let is_leader_or_stopped =
             |(node, state): (&NodeId, &NodeState)| *node == client_call.to || matches!(state, NodeState::Stopped);
         let (rule, reason) = match calls_with_string.is_empty() {
-            true if self.nodes.iter().all(is_stopped) => (RULE_COMMIT_NEEDS_FOLLOWER, "both followers are stopped"),
+            true if self.nodes.iter().all(is_leader_or_stopped) => {
+                (RULE_COMMIT_NEEDS_FOLLOWER, "both followers are stopped")
+            }
             true => (RULE_REPLICATE, "no follower accepted the string"),
-            false => (RULE_ACK_COMMIT, "no follower accepted the string"),
+            false => (RULE_ACK_AFTER_COMMIT, "no follower accepted the string"),
         };
         let evidence = calls_with_string
             .into_iter()
@@ -246,7 +253,7 @@ impl History {
 
     /// Returns the violations of a run in real time.
     pub fn check_live(&self, now: f64) -> Vec<Violation> {
-        self.check_nodes().chain(self.check_newest_string(now)).collect()
+        self.check_nodes().chain(self.check_latest_append(now)).collect()
     }
 
     fn check_nodes(&self) -> impl Iterator<Item = Violation> {
@@ -261,23 +268,25 @@ impl History {
     /// Returns the violations of a story (a scripted run in virtual time). The story decides when each message arrives,
     /// so no time limits apply.
     pub fn check_story(&self) -> Vec<Violation> {
-        let client_calls = self.calls.iter().rev().filter(|call| call.from == Caller::Client).take(MAX_CHECKED_STRINGS);
-        let is_traceable = |call: &&Exchange| call.appended_text().is_some_and(|text| self.is_traceable(call, text));
-        let check_missed_delivery = |append: &Exchange| {
+        let client_calls =
+            self.calls.iter().rev().filter(|call| call.from == Caller::Client).take(MAX_CHECKED_CLIENT_CALLS);
+        let has_trackable_string =
+            |call: &&Exchange| call.appended_text().is_some_and(|text| self.can_track_string(call, text));
+        let check_all_followers = |append: &Exchange| {
             // Check delivery only if no node has been started, stopped or faulted since the append.
-            let others =
+            let followers =
                 self.started_at.keys().filter(|node| **node != append.to && self.last_disruption_at < append.at);
-            others.copied().find_map(|node| self.check_delivery(append, node, f64::INFINITY))
+            followers.copied().find_map(|node| self.check_missed_delivery(append, node, f64::INFINITY))
         };
         let string_violations = client_calls
-            .filter(is_traceable)
-            .filter_map(|call| self.check_unreplicated_ack(call).or_else(|| check_missed_delivery(call)));
+            .filter(has_trackable_string)
+            .filter_map(|call| self.check_unreplicated_ack(call).or_else(|| check_all_followers(call)));
         let localhost_violations = self.started_at.keys().filter_map(|node| self.check_localhost_only(*node));
         localhost_violations.chain(self.check_nodes()).chain(string_violations).collect()
     }
 
     /// Returns true if the string would be visible in the recorded calls when the leader forwards it.
-    fn is_traceable(&self, client_call: &Exchange, text: &str) -> bool {
+    fn can_track_string(&self, client_call: &Exchange, text: &str) -> bool {
         is_simple_string(text)
             && self.untraceable_warning.is_none()
             && self.find_opaque_call(client_call.at.., text).is_none()
@@ -285,7 +294,7 @@ impl History {
 
     /// Checks the replication of the client's latest string, but only if it followed a quiet period: for
     /// [`MAX_HEARTBEAT_INTERVAL`], no other append was pending and no node was started, stopped or faulted.
-    fn check_newest_string(&self, now: f64) -> Option<Violation> {
+    fn check_latest_append(&self, now: f64) -> Option<Violation> {
         let mut appends =
             self.calls.iter().rev().filter(|call| call.from == Caller::Client && call.appended_text().is_some());
         let append = appends.next()?;
@@ -296,7 +305,7 @@ impl History {
         }
         // A call with the string may still be in flight, or may belong to an earlier append of the same string.
         let is_repeated = appends.any(|call| call.carries(text));
-        if now <= append.ended_at? + DELIVERY_MARGIN || is_repeated || !self.is_traceable(append, text) {
+        if now <= append.ended_at? + DELIVERY_MARGIN || is_repeated || !self.can_track_string(append, text) {
             return None;
         }
         let leader = Caller::Node(append.to);
@@ -307,12 +316,12 @@ impl History {
             return None;
         }
         self.check_unreplicated_ack(append)
-            .or_else(|| followers.into_iter().find_map(|node| self.check_delivery(append, node, now)))
+            .or_else(|| followers.into_iter().find_map(|node| self.check_missed_delivery(append, node, now)))
     }
 
     /// Detects that `node` missed a committed string: since the client got True, the leader has sent the node at least
     /// two heartbeats, and no call has carried the string.
-    fn check_delivery(&self, append: &Exchange, node: NodeId, now: f64) -> Option<Violation> {
+    fn check_missed_delivery(&self, append: &Exchange, node: NodeId, now: f64) -> Option<Violation> {
         let text = append.appended_text().filter(|_| append.is_truthy())?;
         let calls = self.peer_calls(append.at..).filter(|call| call.to == node);
         let heartbeats: Vec<_> =
@@ -335,17 +344,23 @@ impl History {
     pub fn warnings(&self) -> String {
         let died_since_start =
             |(node, at): &(&NodeId, &f64)| self.started_at.get(node).is_some_and(|started| started < at);
-        let dead_thread = self.thread_died_at.iter().find(died_since_start);
-        let dead_thread = dead_thread.map(|(node, _)| format!("a thread of {node} died from an exception"));
+        let dead_thread_warning = self.thread_died_at.iter().find(died_since_start);
+        let dead_thread_warning =
+            dead_thread_warning.map(|(node, _)| format!("a thread of {node} died from an exception"));
         let custom_call = self.peer_calls(0.0..).find(|call| call.is_custom() && call.ended_at.is_some());
         let custom_call = custom_call
             .map(|call| format!("its nodes use their own calls, like {call} ({})", call.expected_signature()));
-        let untraceable = self
+        let skipped_checks_warning = self
             .untraceable_warning
             .clone()
             .or(custom_call)
             .map(|reason| format!("{reason}: some checks are not possible"));
-        dead_thread.into_iter().chain(untraceable).chain(self.forbidden_imports()).collect::<Vec<_>>().join("; ")
+        dead_thread_warning
+            .into_iter()
+            .chain(skipped_checks_warning)
+            .chain(self.forbidden_imports())
+            .collect::<Vec<_>>()
+            .join("; ")
     }
 
     /// Returns a warning if the file imports third-party packages that happen to be installed on this machine.

@@ -13,29 +13,29 @@ use crate::exam::student::history::RunEvent;
 ///   The response `-` means none, and `Fault` means an exception. In a string, `_` stands for a space.
 /// - `TIME start NODE`
 /// - `TIME pause NODE SECONDS`
-fn violations(script: &str) -> Vec<String> {
+fn find_violations(script: &str) -> Vec<String> {
     let mut history = History::default();
     let parse_node = |word: &str| NodeId(word.parse().unwrap_or_else(|_| panic!("invalid node ID: {word}")));
     let parse_value = |word: &str| match word {
         "True" | "False" => Value::Bool(word == "True"),
         _ => word.parse().map_or_else(|_| Value::Text(word.trim_matches('\'').replace('_', " ")), Value::Int),
     };
-    let starts = ["0 start 1", "0 start 2", "0 start 3"];
+    let start_lines = ["0 start 1", "0 start 2", "0 start 3"];
     let mut now = 0.0;
-    for line in starts.into_iter().chain(script.lines().map(str::trim).filter(|line| !line.is_empty())) {
+    for line in start_lines.into_iter().chain(script.lines().map(str::trim).filter(|line| !line.is_empty())) {
         let words: Vec<&str> = line.split(' ').collect();
         let (time, end_time) = words[0].split_once('-').unwrap_or((words[0], ""));
         now = time.parse().unwrap_or_else(|_| panic!("invalid time in line: {line}"));
         let ended_at = Some(end_time.parse().unwrap_or(now + 0.1));
-        if let [_, "start", id] = words[..] {
-            history.started_at.insert(parse_node(id), now);
-            history.nodes.insert(parse_node(id), NodeState::Serving(1));
-            history.record_disruption(now, RunEvent::Started(parse_node(id)));
+        if let [_, "start", node] = words[..] {
+            history.started_at.insert(parse_node(node), now);
+            history.nodes.insert(parse_node(node), NodeState::Serving(1));
+            history.record_disruption(now, RunEvent::Started(parse_node(node)));
             continue;
         }
-        if let [_, "pause", id, lasts] = words[..] {
+        if let [_, "pause", node, lasts] = words[..] {
             let lasts = Duration::from_secs(lasts.parse().unwrap());
-            history.record_disruption(now, RunEvent::Fault(parse_node(id), Fault::Pause { lasts }));
+            history.record_disruption(now, RunEvent::Fault(parse_node(node), Fault::Pause { lasts }));
             continue;
         }
         let ([from, to], equals_index) =
@@ -110,7 +110,7 @@ fn detects_violations() {
             "the client gets True for \"SET 5\", but node_3 never receives it",
         ),
     ] {
-        assert_eq!(violations(script), [message], "{script}");
+        assert_eq!(find_violations(script), [message], "{script}");
     }
 }
 
@@ -162,6 +162,6 @@ fn accepts_correct_runs() {
         // The leader returns False to the client.
         format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = False"),
     ] {
-        assert_eq!(violations(&script), [""; 0], "{script}");
+        assert_eq!(find_violations(&script), [""; 0], "{script}");
     }
 }

@@ -44,7 +44,7 @@ pub enum LineKind {
 
 /// The state of the traceback parser. Other threads may print between the lines of a traceback.
 #[derive(Default)]
-pub struct Traceback {
+pub struct TracebackParser {
     /// Whether the last traceback line was [`LineKind::StudentCode`], or `None` outside a traceback.
     in_student_code: Option<bool>,
     /// The innermost location in the student's code so far, such as ` (line 45, in beats)`.
@@ -54,63 +54,63 @@ pub struct Traceback {
     in_group: bool,
 }
 
-impl Traceback {
-    /// Classifies the next line of a node's output. `file` is the student's file.
-    pub fn read(&mut self, line: &str, file: &Path) -> LineKind {
-        let indented = line.strip_prefix("  ").unwrap_or_default().trim_start();
-        let after_margin = indented.strip_prefix("| ");
-        let is_group = after_margin
+impl TracebackParser {
+    /// Classifies the next line of a node's output. `student_file` is the student's file.
+    pub fn classify(&mut self, line: &str, student_file: &Path) -> LineKind {
+        let unindented = line.strip_prefix("  ").unwrap_or_default().trim_start();
+        let after_margin = unindented.strip_prefix("| ");
+        let is_group_summary = after_margin
             .is_some_and(|text| text.trim_end_matches("s)").trim_end_matches(')').ends_with(" sub-exception"));
-        if is_group || indented.ends_with("Exception Group Traceback (most recent call last):") {
+        if is_group_summary || unindented.ends_with("Exception Group Traceback (most recent call last):") {
             // Report only the exceptions inside the group, not the group itself.
             (self.in_group, self.in_student_code) = (true, Some(true));
             return LineKind::StudentCode;
         }
         match after_margin {
-            Some(after_margin) if self.in_group => self.read_without_margin(after_margin, file),
-            None if self.in_group && (indented == "|" || indented.starts_with("+-")) => {
+            Some(after_margin) if self.in_group => self.classify_without_margin(after_margin, student_file),
+            None if self.in_group && (unindented == "|" || unindented.starts_with("+-")) => {
                 // A separator with a number starts the next exception, which has no traceback if it was never raised.
-                self.in_student_code = indented.contains(|c: char| c.is_ascii_digit()).then_some(true);
+                self.in_student_code = unindented.contains(|c: char| c.is_ascii_digit()).then_some(true);
                 self.location.clear();
                 LineKind::StudentCode
             }
             _ => {
                 self.in_group &= self.in_student_code.is_some();
-                self.read_without_margin(line, file)
+                self.classify_without_margin(line, student_file)
             }
         }
     }
 
     /// Classifies a line from which the margin of an exception group, if any, has been removed.
-    fn read_without_margin(&mut self, line: &str, file: &Path) -> LineKind {
-        let location = line.strip_prefix("  File \"").and_then(|rest| rest.split_once("\", line "));
-        match (self.in_student_code, location) {
+    fn classify_without_margin(&mut self, line: &str, student_file: &Path) -> LineKind {
+        let frame = line.strip_prefix("  File \"").and_then(|rest| rest.split_once("\", line "));
+        match (self.in_student_code, frame) {
             _ if line.ends_with("Traceback (most recent call last):") => {
                 (self.in_student_code, self.location) = (Some(true), String::new());
             }
             // Only a syntax error has a frame without a traceback header, and that frame names no function. Any other
             // frame outside a traceback is ordinary output.
-            (None, Some((_, position))) if position.contains(", in ") => return self.read_text(line),
+            (None, Some((_, position))) if position.contains(", in ") => return self.classify_as_text(line),
             (_, Some((path, position))) => {
-                let in_student_code = in_student_code(Path::new(path), file);
+                let in_student_code = is_student_code(Path::new(path), student_file);
                 if in_student_code {
                     self.location = format!(" (line {position})");
                 }
                 self.in_student_code = Some(in_student_code);
             }
             (Some(_), None) if line.starts_with("  ") => {}
-            (Some(_), None) if is_exception(line) => {
+            (Some(_), None) if starts_with_exception_name(line) => {
                 self.in_student_code = None;
-                let end = line.find(": ").unwrap_or(line.len());
-                let text = format!("{}{}{}", &line[..end], std::mem::take(&mut self.location), &line[end..]);
+                let name_end = line.find(": ").unwrap_or(line.len());
+                let text = format!("{}{}{}", &line[..name_end], std::mem::take(&mut self.location), &line[name_end..]);
                 return LineKind::Exception(PrintedException { text, ends_thread: self.ends_thread });
             }
-            _ => return self.read_text(line),
+            _ => return self.classify_as_text(line),
         }
         if self.in_student_code == Some(true) { LineKind::StudentCode } else { LineKind::LibraryCode }
     }
 
-    fn read_text(&mut self, line: &str) -> LineKind {
+    fn classify_as_text(&mut self, line: &str) -> LineKind {
         // `Exception in thread Thread-1 (beats):` precedes only the first of several chained tracebacks. So
         // `ends_thread` must survive the separator "During handling of the above exception, another exception
         // occurred:".
@@ -123,17 +123,17 @@ impl Traceback {
     }
 }
 
-/// Returns true if `location` is the student's file or a module under its directory. Python itself may be installed in
+/// Returns true if `path` is the student's file or a module under its directory. Python itself may be installed in
 /// that directory, and is excluded.
-fn in_student_code(location: &Path, file: &Path) -> bool {
-    let relative = file.parent().and_then(|dir| location.strip_prefix(dir).ok());
+fn is_student_code(path: &Path, student_file: &Path) -> bool {
+    let relative = student_file.parent().and_then(|dir| path.strip_prefix(dir).ok());
     let is_library_component = |component: &str| component.starts_with("python3") || component == "lab_network.py";
     relative
         .is_some_and(|relative| !relative.iter().any(|component| is_library_component(&component.to_string_lossy())))
 }
 
 /// Returns true if the line starts with an exception name, such as `xmlrpc.client.Fault` or `main.<locals>.TooLate`.
-fn is_exception(line: &str) -> bool {
+fn starts_with_exception_name(line: &str) -> bool {
     let name = line.split(": ").next().unwrap_or_default();
     name.starts_with(|c: char| c.is_alphabetic() || c == '_')
         && name.chars().all(|c| c.is_alphanumeric() || "_.<>".contains(c))
@@ -148,9 +148,9 @@ mod tests {
     /// Returns the lines that are not library frames, and the exceptions. An exception that ends its thread has the
     /// suffix `!`.
     fn parse_output(output: &str) -> (Vec<&str>, Vec<String>) {
-        let (mut traceback, mut shown_lines, mut exceptions) = (Traceback::default(), Vec::new(), Vec::new());
+        let (mut parser, mut shown_lines, mut exceptions) = (TracebackParser::default(), Vec::new(), Vec::new());
         for line in output.lines() {
-            let kind = traceback.read(line, Path::new(FILE));
+            let kind = parser.classify(line, Path::new(FILE));
             shown_lines.extend((kind != LineKind::LibraryCode).then_some(line));
             if let LineKind::Exception(PrintedException { text, ends_thread }) = kind {
                 exceptions.push(format!("{text}{}", if ends_thread { "!" } else { "" }));
@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn reports_exception_with_student_location() {
-        for (exception, text) in [
+        for (exception, expected) in [
             ("socket.gaierror: [Errno -2] Name", "socket.gaierror (line 3, in call): [Errno -2] Name"),
             ("xmlrpc.client.Fault: <Fault 1: \"x\">", "xmlrpc.client.Fault (line 3, in call): <Fault 1: \"x\">"),
             ("main.<locals>.Größe", "main.<locals>.Größe (line 3, in call)"),
@@ -182,7 +182,7 @@ mod tests {
             let mut output = shown_lines.to_vec();
             output.insert(1, library_frame);
             output.insert(7, library_frame);
-            assert_eq!(parse_output(&output.join("\n")), (shown_lines.to_vec(), vec![text.to_string()]));
+            assert_eq!(parse_output(&output.join("\n")), (shown_lines.to_vec(), vec![expected.to_string()]));
         }
     }
 

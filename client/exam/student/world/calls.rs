@@ -15,7 +15,7 @@ use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
 use crate::exam::student::http_message::HttpMessage;
 
 /// Represents bytes that are not XML-RPC as a call, for display.
-fn raw_call(method: &str, bytes: &[u8]) -> MethodCall {
+fn bytes_as_call(method: &str, bytes: &[u8]) -> MethodCall {
     MethodCall { method: method.to_string(), params: vec![Value::Text(String::from_utf8_lossy(bytes).into_owned())] }
 }
 
@@ -32,20 +32,20 @@ impl World {
             Some(state) => *state,
         };
         let Some(port) = port else { return "there".to_string() };
-        let is_open = match state {
+        let is_listening = match state {
             NodeState::Stub(_) => port == LAB_PORT,
             NodeState::LocalhostOnly if port == LAB_PORT && caller != target => false,
             // The second part of the key is `is_udp`.
             _ => self.nodes[&target].ports.contains_key(&(port, false)),
         };
-        if is_open {
+        if is_listening {
             return format!("there {}", 2 * self.connect(Caller::Node(caller), pid, target, port));
         }
         if port != LAB_PORT {
             // All nodes run the same file. If the caller serves this port, the node behind the stub would serve it too.
-            let is_served_by_stub =
+            let is_port_hidden_by_stub =
                 matches!(state, NodeState::Stub(_)) && self.nodes[&caller].ports.contains_key(&(port, false));
-            let warning = if is_served_by_stub {
+            let warning = if is_port_hidden_by_stub {
                 &mut self.history.untraceable_warning
             } else {
                 &mut self.history.wrong_port_warning
@@ -104,21 +104,29 @@ impl World {
         let Some(&HeldConnection { from: Caller::Node(from), to, .. }) = self.connections.get(&connection_id) else {
             return Ok(());
         };
-        let call = self.record_call(Caller::Node(from), to, message.to_method_call(), Some((from, at)));
-        self.send(HeldMessage::new(from, to, MessageKind::Call, call, connection_id, message.without_gzip()))
+        let call_number = self.record_call(Caller::Node(from), to, message.to_method_call(), Some((from, at)));
+        self.send(HeldMessage::new(
+            from,
+            to,
+            MessageKind::Call,
+            call_number,
+            connection_id,
+            message.bytes_without_accept_encoding(),
+        ))
     }
 
     fn on_response(&mut self, connection_id: u64, at: f64, message: HttpMessage) -> Result<(), StoryError> {
         let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
         let (from, to) = (connection.from, connection.to);
-        let Some(call) = connection.pending_calls.pop_front() else {
+        let Some(call_number) = connection.pending_calls.pop_front() else {
             let (Caller::Node(caller), false) = (from, connection.requests.is_closed) else { return Ok(()) };
-            let call = self.record_call(Caller::Node(to), caller, raw_call("send", &message.bytes), Some((to, at)));
+            let call_number =
+                self.record_call(Caller::Node(to), caller, bytes_as_call("send", &message.bytes), Some((to, at)));
             return self.send(HeldMessage::new(
                 to,
                 caller,
                 MessageKind::Unsolicited,
-                call,
+                call_number,
                 connection_id,
                 message.bytes,
             ));
@@ -126,13 +134,13 @@ impl World {
         let raw_response = || MethodResponse::Value(Value::Other(String::from_utf8_lossy(&message.body).into_owned()));
         let response = MethodResponse::read(&message.body).unwrap_or_else(|_| raw_response());
         let caller_closed = connection.requests.is_closed;
-        self.record_response(call, Some(response), Some((to, at)));
+        self.record_response(call_number, Some(response), Some((to, at)));
         let Caller::Node(from) = from else { return Ok(()) };
         if caller_closed {
             return Ok(());
         }
         let kind = MessageKind::Response { keep_alive: message.keep_alive };
-        self.send(HeldMessage::new(to, from, kind, call, connection_id, message.bytes))
+        self.send(HeldMessage::new(to, from, kind, call_number, connection_id, message.bytes))
     }
 
     /// Handles the closing of one end. The other end is notified once no message is in flight on the connection.
@@ -198,11 +206,18 @@ impl World {
     }
 
     /// Records the end of a call, with or without a response.
-    fn record_response(&mut self, call: usize, response: Option<MethodResponse>, local_time: Option<(NodeId, f64)>) {
+    fn record_response(
+        &mut self,
+        call_number: usize,
+        response: Option<MethodResponse>,
+        local_time: Option<(NodeId, f64)>,
+    ) {
         let at = self.next_event_time(local_time);
-        let Some(exchange) = self.history.call_mut(call).filter(|call| call.ended_at.is_none()) else { return };
+        let Some(exchange) = self.history.call_mut(call_number).filter(|exchange| exchange.ended_at.is_none()) else {
+            return;
+        };
         (exchange.response, exchange.ended_at) = (response, Some(at));
-        self.history.events.push((at, RunEvent::CallEnded(call)));
+        self.history.events.push((at, RunEvent::CallEnded(call_number)));
     }
 
     fn send(&mut self, mut message: HeldMessage) -> Result<(), StoryError> {
@@ -247,9 +262,13 @@ impl World {
     fn deliver_to_caller(&mut self, message: &HeldMessage, keep_alive: bool) {
         let HeldMessage { connection: connection_id, to, .. } = *message;
         let Some(connection) = self.connections.get(&connection_id) else { return };
-        let (caller_pid, is_closed) = (connection.caller_pid, connection.responses.is_closed);
+        let (caller_pid, callee_closed) = (connection.caller_pid, connection.responses.is_closed);
         self.enqueue(to, caller_pid, &format!("hear {} {}", 2 * connection_id, message.bytes.len()), &message.bytes);
-        self.notify_closed(connection_id, !keep_alive || (is_closed && !self.has_in_flight(connection_id, to)), false);
+        self.notify_closed(
+            connection_id,
+            !keep_alive || (callee_closed && !self.has_in_flight(connection_id, to)),
+            false,
+        );
     }
 
     fn deliver_call(&mut self, message: HeldMessage) -> Result<(), StoryError> {
@@ -276,7 +295,7 @@ impl World {
         let value = match exchange.request.method.as_str() {
             "request_vote" => behaviour != StubBehaviour::Refuses,
             "is_leader" => false,
-            _ => behaviour != StubBehaviour::Full || !exchange.any_text(&|text| !text.is_empty()),
+            _ => behaviour != StubBehaviour::Full || !exchange.any_string_matches(&|text| !text.is_empty()),
         };
         let response = MethodResponse::Value(Value::Bool(value));
         let reply = HttpMessage::new("HTTP/1.0 200 OK", &response.encode());
@@ -329,9 +348,9 @@ impl World {
     /// Returns the peer from which `node` is awaiting a response.
     pub fn awaited_node(&self, node: NodeId) -> Option<NodeId> {
         let is_waiting = |(connection_id, connection): &(&u64, &HeldConnection)| {
-            let is_open = !connection.pending_calls.is_empty()
+            let has_open_call = !connection.pending_calls.is_empty()
                 || self.in_flight.iter().any(|message| message.connection == **connection_id);
-            connection.from == Caller::Node(node) && !connection.requests.is_closed && is_open
+            connection.from == Caller::Node(node) && !connection.requests.is_closed && has_open_call
         };
         // A datagram may be either a request or a response.
         let mut datagrams = self.in_flight.iter().filter(|message| matches!(message.kind, MessageKind::Datagram(_)));
@@ -347,9 +366,9 @@ impl World {
     /// from node_1 to node_3.
     pub fn first_non_vote_message(&self) -> Option<String> {
         let calls = &self.history.calls;
-        let is_request =
+        let is_vote_request =
             |message: &HeldMessage| message.kind == MessageKind::Call && calls[message.call].is_vote_request();
-        let index = self.in_flight.iter().position(|message| !is_request(message))?;
+        let index = self.in_flight.iter().position(|message| !is_vote_request(message))?;
         let HeldMessage { from, to, .. } = self.in_flight[index];
         let on_same_link = self.in_flight[..=index].iter().filter(|message| (message.from, message.to) == (from, to));
         Some(format!("{}->{}.{}", from.0, to.0, on_same_link.count()))
@@ -357,8 +376,8 @@ impl World {
 
     /// Cuts the links, and drops the messages that are in flight on them.
     pub fn cut(&mut self, links: &[Direction]) {
-        for (id, fault) in self.cuts.cut(links) {
-            self.record_disruption(id, RunEvent::Fault(id, fault));
+        for (node, fault) in self.cuts.cut(links) {
+            self.record_disruption(node, RunEvent::Fault(node, fault));
         }
         let is_cut = |message: &mut HeldMessage| links.contains(&(message.from, message.to));
         let dropped: Vec<HeldMessage> = self.in_flight.extract_if(.., is_cut).collect();
@@ -367,8 +386,8 @@ impl World {
 
     /// Restores the links.
     pub fn heal(&mut self, links: &[Direction]) {
-        for (id, fault) in self.cuts.heal(links) {
-            self.record_disruption(id, RunEvent::Fault(id, fault));
+        for (node, fault) in self.cuts.heal(links) {
+            self.record_disruption(node, RunEvent::Fault(node, fault));
         }
     }
 
@@ -381,9 +400,9 @@ impl World {
     ) -> Result<(), StoryError> {
         self.charge_bytes(data.len())?;
         let now = self.node(from).now;
-        let call = self.record_call(Caller::Node(from), to, raw_call("datagram", &data), Some((from, now)));
+        let call_number = self.record_call(Caller::Node(from), to, bytes_as_call("datagram", &data), Some((from, now)));
         // A datagram has no connection, so its connection ID is 0.
-        self.send(HeldMessage::new(from, to, MessageKind::Datagram(ports), call, 0, data))
+        self.send(HeldMessage::new(from, to, MessageKind::Datagram(ports), call_number, 0, data))
     }
 
     /// Calls a node as the client or the examiner. The call is delivered immediately.
@@ -394,13 +413,13 @@ impl World {
         method: &str,
         params: Vec<Value>,
     ) -> Result<(), StoryError> {
-        let call = MethodCall { method: method.to_string(), params };
-        let message = HttpMessage::new("POST /RPC2 HTTP/1.0", &call.encode());
+        let request = MethodCall { method: method.to_string(), params };
+        let message = HttpMessage::new("POST /RPC2 HTTP/1.0", &request.encode());
         let now = self.node(to).now;
-        let call = self.record_call(caller, to, call, Some((to, now)));
+        let call_number = self.record_call(caller, to, request, Some((to, now)));
         // The caller is not a node, so its process ID is 0.
-        let connection = self.connect(caller, 0, to, LAB_PORT);
-        let message = HeldMessage::new(to, to, MessageKind::Call, call, connection, message.bytes);
+        let connection_id = self.connect(caller, 0, to, LAB_PORT);
+        let message = HeldMessage::new(to, to, MessageKind::Call, call_number, connection_id, message.bytes);
         self.deliver_call(message)?;
         if method == "is_leader" {
             return self.settle();
