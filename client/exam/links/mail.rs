@@ -15,8 +15,10 @@ const BASE64URL: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz012
 /// The characters that end a redirect link in an email, a table or a web page.
 const LINK_TERMINATORS: [char; 7] = [' ', '\t', '"', '<', '>', ')', ']'];
 
-/// Returns the non-empty lines of the text, with wrapped lines joined and each redirect replaced by the original link.
+/// Returns the non-empty lines of the text. Wrapped lines are joined, and each redirect is replaced by the original
+/// link.
 pub fn lines(text: &str) -> Vec<String> {
+    // Strip the indentation, and the `>` characters that quote a line in a reply.
     let lines = text.split(['\r', '\n']).map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end());
     let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
     let (mut joined, mut rest) = (Vec::new(), &lines[..]);
@@ -29,16 +31,21 @@ pub fn lines(text: &str) -> Vec<String> {
     joined
 }
 
-/// Returns the width at which the first line may have been wrapped. Programs count bytes, characters or columns, which
-/// differ for a name like Jürgen. The continuation of a link is ASCII, so its length shows which measure was used.
+/// Returns the width of the first line, as measured by the program that may have wrapped it.
+///
+/// Programs count bytes, columns or characters, and these counts differ for a name like Jürgen. The continuation of a
+/// link is ASCII, so a full second line shows the true width. Therefore choose the count that equals the length of the
+/// second line, and default to the character count.
 fn guess_wrap_width(lines: &[&str]) -> usize {
     let matches_next_line = |wrap_width: &usize| lines.get(1).is_some_and(|next| next.len() == *wrap_width);
     [lines[0].len(), display_width(lines[0])].into_iter().find(matches_next_line).unwrap_or(lines[0].chars().count())
 }
 
-/// Decodes a quoted-printable name such as `J=C3=BCrgen`. Plain text such as `group=C1` looks like an escaped Latin-1
-/// byte, so Latin-1 is decoded only if `allow_latin1` is true.
+/// Decodes a quoted-printable name such as `J=C3=BCrgen`. Names in UTF-8 are always decoded. Names in Latin-1 are
+/// decoded only if `allow_latin1` is true, because plain text such as `group=C1` also looks like an escaped Latin-1
+/// byte.
 pub fn decode_name(name: &str, allow_latin1: bool) -> String {
+    // Bytes 0x80 to 0x9f are control characters in Latin-1, so they do not occur in a name.
     let is_latin1 = |bytes: &[u8]| allow_latin1 && !bytes.iter().any(|byte| (0x80..0xa0).contains(byte));
     match String::from_utf8(decode_escaped_bytes(name.as_bytes(), b'=')) {
         Ok(text) if name.is_ascii() && !text.is_ascii() => text,
@@ -54,27 +61,35 @@ pub fn has_soft_breaks(text: &str) -> bool {
     text.lines().any(|line| line.ends_with('=') && WRAP_WIDTHS.contains(&line.len()))
 }
 
-/// Joins the parts of the first line if it has soft line breaks, where each part but the last ends with `=`. Returns
-/// the joined line and the number of parts. A link may also end with `=`, in which case the next line belongs to
-/// another student and must not be joined.
+/// Joins `lines[0]` with the following lines if quoted-printable soft line breaks (a trailing `=`) connect them.
+/// Returns the joined line and the number of lines consumed.
+///
+/// A trailing `=` may also be the last character of a link. The next line then belongs to another student, and must not
+/// be joined.
 fn join_quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
     let (wrap_width, mut all_parts_encoded, mut line) = (guess_wrap_width(lines), true, String::new());
     for (index, part) in lines.iter().enumerate() {
         let next = lines.get(index + 1).copied().unwrap_or_default();
+        // This is `None` unless `part` ends with a soft line break.
         let text_before_break = part.strip_suffix('=').filter(|text_before_break| {
             all_parts_encoded &= is_quoted_printable(text_before_break, next);
             let is_first_line_long = wrap_width >= *WRAP_WIDTHS.start();
             let next_is_too_long_for_name = next.len() >= *WRAP_WIDTHS.start();
             match index {
+                // A new link starts in both lines, so they belong to different students.
                 0 if starts_new_link("", text_before_break) && starts_new_link(text_before_break, next) => false,
+                // Accept valid quoted-printable of a usual width. Accept a wider line only if the next line is too long
+                // to be the next student's name.
                 0 if all_parts_encoded
                     && is_first_line_long
                     && (WRAP_WIDTHS.contains(&wrap_width) || next_is_too_long_for_name) =>
                 {
                     true
                 }
-                // Some programs insert soft line breaks without encoding the text. Then all parts have equal length.
+                // Some programs insert soft line breaks without encoding the text. Recognise this by a second line that
+                // has the same length and also ends with `=`.
                 0 => next.len() == wrap_width && next.ends_with('='),
+                // After the first line, unencoded text continues only if it has the full width and no new link follows.
                 _ => all_parts_encoded || part.len() == wrap_width && !starts_new_link(text_before_break, next),
             }
         });
@@ -86,18 +101,20 @@ fn join_quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
     None
 }
 
-/// Returns true if `part` could be quoted-printable. That encoding writes each literal `=` as `=3D`, including the `=`
-/// after a URL parameter such as `?url` or `&e`.
+/// Returns true if `part` could be quoted-printable text before a soft line break. `next` is the following line.
 fn is_quoted_printable(part: &str, next: &str) -> bool {
     let is_hex_digit = |digit: &u8| matches!(digit, b'0'..=b'9' | b'A'..=b'F');
     let has_valid_escapes =
         part.split('=').skip(1).all(|escape| escape.bytes().take(2).filter(is_hex_digit).count() == 2);
+    // If `part` ends with a URL parameter such as `?url`, the trailing `=` may belong to the URL. Treat it as a soft
+    // line break only if `next` contains `=3D`, which is how quoted-printable writes a literal `=`.
     let ends_with_parameter = part.trim_end_matches(|symbol: char| symbol.is_ascii_alphabetic()).ends_with(['?', '&']);
     has_valid_escapes && (!ends_with_parameter || next.contains("=3D"))
 }
 
-/// Returns true if a new link starts in `line`. A link nested in a redirect, where it follows `_`, does not count.
-/// `preceding_text` is the text that precedes the line.
+/// Returns true if a new link starts in `line`. A link that directly follows `_` is not new, because the Proofpoint
+/// mail filter embeds the original link in its redirect as `…/v3/__https://…`. If the link is at the start of `line`,
+/// the `_` would be at the end of `preceding_text`.
 fn starts_new_link(preceding_text: &str, line: &str) -> bool {
     let link_starts = ["http://", "https://"].into_iter().flat_map(|scheme| line.match_indices(scheme));
     link_starts
@@ -105,8 +122,9 @@ fn starts_new_link(preceding_text: &str, line: &str) -> bool {
         .any(|preceding_text| !preceding_text.ends_with('_'))
 }
 
-/// Joins the parts of the first line if it ends with a redirect link that was wrapped without soft line breaks. All
-/// parts but the last have equal length. Returns the joined line and the number of parts.
+/// Joins `lines[0]` with the following lines if it ends with a redirect link that was wrapped without soft line breaks.
+/// Returns the joined line and the number of lines consumed. Wrapping is recognised by the line lengths: all lines but
+/// the last are equally long.
 fn join_wrapped_link(lines: &[&str]) -> Option<(String, usize)> {
     let wrap_width = guess_wrap_width(lines);
     let is_wrapped =
@@ -144,11 +162,13 @@ fn unwrap_redirects(word: &str) -> String {
 fn redirect_target(link: &str) -> Option<String> {
     // Filters escape the `#` of the target, so a link with a literal `#` is not a redirect.
     let search_start = link.find("://").filter(|_| !link.contains('#'))? + 1;
+    // Find the links that are embedded in `link`. Each follows one of the separators below.
     let link_starts = ["http", "file"].into_iter().flat_map(|scheme| link[search_start..].match_indices(scheme));
     let link_starts = link_starts.map(|(offset, _)| search_start + offset);
     let link_starts = link_starts
         .filter(|offset| ["=", "=3D", "/", "__"].iter().any(|separator| link[..*offset].ends_with(separator)));
-    // Other parameters may also contain links. Use the one with the word `story`, which marks a solution link.
+    // A redirect may have several parameters that contain links. A link to a solution contains the word `story`, so
+    // skip the parameters before the one that contains that word.
     let story_parameter_start =
         link.find("story").and_then(|story| link[..story].rfind('&')).filter(|_| !link.contains("/v3/__"));
     let start = link_starts.filter(|offset| Some(*offset) > story_parameter_start).min()?;
@@ -162,10 +182,12 @@ fn redirect_target(link: &str) -> Option<String> {
     decode_escapes(value.as_bytes(), b'%').filter(|link| link.contains("://"))
 }
 
-/// Decodes version 3 of the Proofpoint filter's format: `LINK__;CHARACTERS!!…`, where CHARACTERS is in base64url. In
-/// LINK, `*` is a placeholder for the next of these characters, `**A` for the next two, `**B` for three, and so on.
+/// Decodes version 3 of the Proofpoint filter's format: `LINK__;CHARACTERS!!…`. The filter moves special characters
+/// from LINK to CHARACTERS, which it encodes in base64url. In LINK, `*` stands for the next character from CHARACTERS,
+/// `**A` for the next two, `**B` for the next three, and so on.
 fn decode_proofpoint_v3(value: &str) -> String {
     let Some((link, rest)) = value.rsplit_once("__;") else { return value.to_string() };
+    // Decode the base64url digits, which hold 6 bits each, into bytes.
     let digits: Vec<usize> = rest.chars().map_while(|digit| BASE64URL.find(digit)).collect();
     let bit_at = |index: usize| (digits[index / 6] >> (5 - index % 6)) as u8 & 1;
     let mut replacements = (0..digits.len() * 6 / 8)
@@ -190,7 +212,8 @@ fn decode_proofpoint_v3(value: &str) -> String {
 pub mod tests {
     use super::*;
 
-    /// Escapes each character that is neither alphanumeric nor in `safe_chars`, as `escape_char` and two hexadecimal digits.
+    /// Replaces each character by `escape_char` and two hexadecimal digits, except for letters, digits and
+    /// `safe_chars`.
     fn escape(link: &str, escape_char: char, safe_chars: &str) -> String {
         let is_safe = |c: char| c.is_ascii_alphanumeric() || safe_chars.contains(c);
         link.chars().map(|c| if is_safe(c) { c.into() } else { format!("{escape_char}{:02X}", c as u8) }).collect()

@@ -1,4 +1,4 @@
-//! `client play --check`: grades students' solutions to the levels (the puzzles of `client play`). Students submit
+//! Implements `client play --check`, which grades students' solutions to the puzzles of `client play`. Students submit
 //! their solutions as links.
 
 mod check;
@@ -16,11 +16,13 @@ use crate::terminal::output::{Failure, print};
 /// The maximum size of the input file.
 const MAX_LIST_BYTES: u64 = 16 * 1024 * 1024;
 
+/// Grades the links in `file`, and prints the results as a table.
 pub fn check_links(file: &str, as_csv: bool) -> Result<(), Failure> {
     print(&check::format_table(&read_list(file)?, as_csv))
 }
 
-/// Reads the list of links from a file, or from standard input for `-`. Links are ASCII, so any encoding is accepted.
+/// Reads the list of students and links from `file`, or from standard input if `file` is `-`. The input may be in
+/// UTF-8, UTF-16 or Latin-1.
 fn read_list(file: &str) -> Result<String, Failure> {
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
     let input: Box<dyn Read> =
@@ -35,7 +37,7 @@ fn read_list(file: &str) -> Result<String, Failure> {
             "{file} is empty; expected one line per student, with the name and the link"
         )));
     }
-    // Older programs save names in Latin-1.
+    // Fall back to Latin-1, which older programs use, if the text is not valid UTF-8. Strip any byte order mark.
     let from_latin1 = |error: FromUtf8Error| error.into_bytes().into_iter().map(char::from).collect();
     Ok(String::from_utf8(text).unwrap_or_else(from_latin1).trim_start_matches('\u{feff}').to_string())
 }

@@ -1,5 +1,5 @@
-//! Parses the output of a held node (one that runs in virtual time) into printed lines and exceptions. `output.rs` does
-//! the same for nodes that run in real time.
+//! Parses the output of a student's Python node into printed lines and exceptions. This module is for nodes that run in
+//! virtual time. `output.rs` is for nodes that run in real time.
 
 use std::path::PathBuf;
 
@@ -12,8 +12,9 @@ use super::traceback::{LineKind, TracebackParser};
 /// The output parser for one node. Each restart of the node gets a new parser.
 pub struct HeldOutput {
     node: NodeId,
-    /// The node's working directory, where it runs a copy of the student's `file`.
+    /// The node's working directory, which contains the copy of the student's file that the node runs.
     home: PathBuf,
+    /// The student's file.
     original_file: PathBuf,
     /// Output since the last newline.
     partial_line: Vec<u8>,
@@ -33,7 +34,7 @@ impl HeldOutput {
         }
     }
 
-    /// Consumes more output, and returns the events for the lines that it completes.
+    /// Appends `data` to the buffered output, and returns the events for all complete lines.
     pub fn feed(&mut self, data: &[u8]) -> Vec<RunEvent> {
         let mut text = std::mem::take(&mut self.partial_line);
         text.extend_from_slice(data);
@@ -60,6 +61,7 @@ impl HeldOutput {
 
     /// Returns `None` if the line is empty, or is part of an unfinished traceback.
     fn parse_line(&mut self, line: &str) -> Option<RunEvent> {
+        // Hide the temporary paths: show the student's file instead of its copy, and `~` instead of `home`.
         let copy_path = self.home.join(self.original_file.file_name().unwrap_or_default()).display().to_string();
         let text = line
             .replace(&copy_path, &self.original_file.display().to_string())

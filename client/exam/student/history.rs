@@ -1,6 +1,9 @@
 //! Records the history of a run of a student's nodes: calls, starts, stops and injected faults. Times are in seconds
-//! since the start of the run. The nodes run either in real time, or in virtual time under the control of a *story* (a
-//! script of commands). *The lab* is the course assignment, in which each log entry is a string.
+//! since the start of the run.
+//!
+//! The nodes implement a course assignment: a simplified Raft in Python, whose log entries are strings. They run either
+//! in real time or in virtual time. In virtual time, a script of commands controls them. This script is called a
+//! *story*.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -23,9 +26,9 @@ const IS_LEADER_TTL: f64 = 3.0;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
     Node(NodeId),
-    /// The lab's client, which appends strings.
+    /// The client, which appends strings to the replicated log.
     Client,
-    /// The exam or a story, which polls `is_leader()` and requests votes on behalf of other nodes.
+    /// The autograder or a story. Both poll `is_leader()`, and request votes on behalf of other nodes.
     Examiner,
 }
 
@@ -48,7 +51,7 @@ pub struct Exchange {
 pub enum NodeState {
     Stopped,
     Starting,
-    /// The node serves the lab's port (1234). Contains the real port on this machine.
+    /// The node is listening. Contains the local port that stands in for port 1234, which the assignment requires.
     Serving(u16),
     /// The node listens only on localhost, so other containers could not reach it.
     LocalhostOnly,
@@ -63,25 +66,26 @@ pub enum LinkFault {
     Delay(Duration),
 }
 
+/// An event in the history. The `usize` in a variant is the [`Exchange::number`] of a call.
 #[derive(Clone, Debug)]
 pub enum RunEvent {
-    /// A call started. In all variants, a `usize` is an [`Exchange::number`].
     CallStarted(usize),
     /// A call ended, with or without a response.
     CallEnded(usize),
     Started(NodeId),
     Stopped(NodeId),
     Fault(NodeId, Fault),
+    /// A node printed the traceback of an exception.
     Raised(NodeId, PrintedException),
     /// A node printed a line that is not part of a traceback. Recorded only in virtual time.
     Printed(NodeId, String),
-    /// A node in virtual time made no call for a long time. Contains the message to display.
+    /// A virtual-time node made no call for a long time. Contains the message to display.
     Silent(NodeId, String),
     /// The response was dropped, or the caller stopped waiting for it.
     ResponseLost(usize),
 }
 
-/// Identifies a line on the web page by its lane (the column of a node), its time and its text.
+/// Identifies a line on the web page. The page shows one column of lines per node, called a *lane*.
 #[derive(Clone, Debug)]
 pub struct LineRef {
     pub lane: NodeId,
@@ -102,21 +106,22 @@ pub struct History {
     pub last_disruption_at: f64,
     /// The active link faults, keyed by sender and receiver.
     pub link_faults: BTreeMap<(NodeId, NodeId), LinkFault>,
-    /// The time at which a split vote was last forced.
+    /// The time at which two nodes were last made to start an election simultaneously, to force a split vote.
     pub split_vote_at: Option<f64>,
-    /// Maps each port that a node serves besides the lab's port (`8000`, or `8000/udp`) to the real port.
+    /// The ports other than 1234 on which the nodes listen. The key is the node and the port that it requested, such as
+    /// `8000` or `8000/udp`. The value is the local port that stands in for the requested one.
     pub other_ports: HashMap<(NodeId, String), u16>,
-    /// Maps the source port of an announced connection to its caller and callee.
+    /// The connections that nodes are about to open. Maps the source port to the caller and the callee.
     pub expected_connections: HashMap<u16, (NodeId, NodeId)>,
-    /// The control connection to each node's process, with its peer port. Writing a byte terminates the process, and
-    /// the connection closes when the process exits.
+    /// The control connection to each node's process, with the port number at the process's end. Writing a byte to the
+    /// connection terminates the process. The connection closes when the process exits.
     pub control_connections: BTreeMap<NodeId, (u16, TcpStream)>,
     pub calls: Vec<Exchange>,
     /// The total size of the calls between nodes since old calls were last discarded.
     pub call_bytes: usize,
     /// The times at which a node tried to resolve the name of an unreachable node.
     pub failed_lookups: Vec<f64>,
-    /// Set if a node calls a port that is not the lab's port and that no node serves.
+    /// Set if a node calls a port other than 1234 on which the callee does not listen.
     pub wrong_port_warning: Option<String>,
     /// Set if the nodes exchange data in a way that is not recorded, such as through a shared file.
     pub untraceable_warning: Option<String>,
@@ -132,10 +137,11 @@ impl History {
         self.calls.get_mut(index)
     }
 
-    /// Returns the latest answered `is_leader()` call to the node, unless the reply has expired or the node no longer
-    /// serves.
+    /// Returns the latest `is_leader()` call that the node has answered. Returns `None` if the reply has expired, or if
+    /// the node is no longer listening.
     pub fn latest_leader_poll(&self, node: NodeId, now: f64) -> Option<&Exchange> {
         let started_at = *self.started_at.get(&node)?;
+        // A reply expires relative to the end of its call. Search three times as far back, to include slow calls.
         let recent_calls =
             self.calls.iter().rev().take_while(|call| call.at > started_at.max(now - 3.0 * IS_LEADER_TTL));
         let mut recent_polls = recent_calls.filter(|call| call.to == node && call.request.method == "is_leader");
@@ -145,6 +151,7 @@ impl History {
         (is_serving && matches!(latest_poll.response, Some(MethodResponse::Value(_)))).then_some(latest_poll)
     }
 
+    /// Returns the nodes whose latest reply to `is_leader()` is true and has not expired.
     pub fn leaders(&self, now: f64) -> Vec<NodeId> {
         let nodes = self.started_at.keys().copied();
         nodes.filter(|node| self.latest_leader_poll(*node, now).is_some_and(Exchange::is_truthy)).collect()
@@ -174,8 +181,8 @@ impl Exchange {
         }
     }
 
-    /// Returns true if the response is truthy in Python, so that `if node.request_vote(…):` treats it as a granted
-    /// vote.
+    /// Returns true if the response is truthy in Python. A student's `if node.request_vote(…):` treats any truthy
+    /// response as a granted vote.
     pub fn is_truthy(&self) -> bool {
         matches!(&self.response, Some(MethodResponse::Value(value)) if value.is_true())
     }
@@ -185,12 +192,13 @@ impl Exchange {
         matches!(&self.response, Some(MethodResponse::Value(value)) if *value != Value::Bool(false))
     }
 
-    /// Returns true if the method returned None, which Python's server reports as a fault unless `allow_none=True`.
+    /// Returns true if the method returned None. Python's XML-RPC server reports None as a fault, unless it was created
+    /// with `allow_none=True`.
     pub fn returned_none(&self) -> bool {
         matches!(&self.response, Some(MethodResponse::Fault(reason)) if reason.contains("cannot marshal None"))
     }
 
-    /// Returns a description if the method raised an exception, which the caller receives as `xmlrpc.client.Fault`.
+    /// If the response is an XML-RPC fault, returns a description of the error for the student.
     pub fn exception_message(&self) -> Option<String> {
         let Some(MethodResponse::Fault(reason)) = &self.response else { return None };
         let (method, to) = (&self.request.method, self.to);
@@ -213,19 +221,19 @@ impl Exchange {
         !self.is_vote_request() && self.request.method != "is_leader"
     }
 
-    /// Returns true if only a leader makes this kind of call. A node that accepts it is a follower.
+    /// Returns true if only a leader makes this kind of call.
     pub fn implies_leadership(&self) -> bool {
         let name = self.request.method.to_lowercase();
         name.contains("heartbeat") || name.contains("append")
     }
 
-    /// Returns true if the lab's template defines this method.
+    /// Returns true if the assignment's code template defines the called method.
     pub fn is_lab_method(&self) -> bool {
         ["request_vote", "heartbeat", "is_leader", "leader_receive_log"].contains(&self.request.method.as_str())
     }
 
-    /// Returns true if the call differs from the lab's template. The exam can then neither reply to it nor reliably
-    /// find a string in it.
+    /// Returns true if the method, the parameters or the return type differ from the assignment's code template. The
+    /// autograder cannot generate a reply to a custom call, and cannot reliably find a log entry in its parameters.
     pub fn is_custom(&self) -> bool {
         let is_standard = match self.request.method.as_str() {
             "request_vote" => self.request.params.len() == 2,
@@ -236,7 +244,7 @@ impl Exchange {
             || matches!(self.response, Some(MethodResponse::Value(Value::List(_) | Value::Struct(_) | Value::Other(_))))
     }
 
-    /// Describes the signature that the lab specifies for this call.
+    /// Describes the signature that the assignment specifies for this call.
     pub fn expected_signature(&self) -> &'static str {
         match self.request.method.as_str() {
             "request_vote" => "the lab's call is request_vote(TERM, CANDIDATE), and returns True or False",
@@ -245,6 +253,7 @@ impl Exchange {
         }
     }
 
+    /// Returns true if any string in the parameters contains `text`.
     pub fn carries(&self, text: &str) -> bool {
         self.any_string_matches(&|content| content.contains(text))
     }
@@ -282,7 +291,7 @@ impl Exchange {
         cut(&text, MAX_SHOWN_CHARS)
     }
 
-    /// Returns the page line that shows only the request. It is in the caller's lane.
+    /// Returns the page line that shows only the request. `lane` is the caller.
     pub fn request_line(&self, lane: NodeId) -> LineRef {
         LineRef { lane, at: self.at, text: format!("{lane} {}", self.request_text()) }
     }

@@ -10,7 +10,7 @@ pub struct HttpMessage {
     pub bytes: Vec<u8>,
     /// The body, with any chunked encoding removed.
     pub body: Vec<u8>,
-    /// More messages may follow on the same connection.
+    /// True if more messages may follow on the same connection.
     pub keep_alive: bool,
 }
 
@@ -43,8 +43,9 @@ impl HttpMessage {
                 }
                 Some(("transfer-encoding", value)) if value.trim() == "chunked" => length = BodyLength::Chunked,
                 Some(("connection", value)) => closes_connection = value.trim() == "close",
+                // Ignore all other headers.
                 _ if line_start > 0 => {}
-                // The start line.
+                // The first line is the request line or the status line. HTTP/1.0 closes the connection by default.
                 _ => {
                     closes_connection = line.contains("http/1.0");
                     // Responses with status 204 or 304 have no body.
@@ -74,10 +75,11 @@ impl HttpMessage {
         Ok(Some(HttpMessage { bytes, body, keep_alive: stays_open && !closes_connection }))
     }
 
-    /// Returns the raw request without its `Accept-Encoding` header. With that header, Python's server compresses long
-    /// responses, which this program cannot decode.
+    /// Returns the raw request without its `Accept-Encoding` header. That header would make Python's server compress
+    /// long responses, and this program cannot decompress them.
     pub fn bytes_without_accept_encoding(&self) -> Vec<u8> {
-        // A message that is not HTTP consists only of a body.
+        // Nodes may also send data that is not HTTP. It is stored with `bytes` equal to `body`, and has no head to
+        // filter.
         let mut in_head = self.bytes.len() > self.body.len();
         let lines = self.bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| {
             in_head &= !line.trim_ascii().is_empty();
@@ -86,7 +88,8 @@ impl HttpMessage {
         lines.flatten().copied().collect()
     }
 
-    /// Parses the request as an XML-RPC call. Any other request is represented as a call such as `POST /vote(BODY)`.
+    /// Parses the request as an XML-RPC call. For any other HTTP request, returns a call with the request line as its
+    /// method name and the body as its parameter, such as `POST /vote(BODY)`.
     pub fn to_method_call(&self) -> MethodCall {
         MethodCall::read(&self.body).unwrap_or_else(|_| {
             let request_line = self.bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
@@ -96,7 +99,7 @@ impl HttpMessage {
     }
 }
 
-/// Reads a line, appends it to `bytes`, and returns it. Stops early when `bytes` reaches `limit`.
+/// Reads a line, appends it to `bytes`, and returns it. Stops early if the length of `bytes` reaches `limit`.
 fn read_and_append_line(source: &mut impl BufRead, bytes: &mut Vec<u8>, limit: usize) -> io::Result<String> {
     let start = bytes.len();
     source.by_ref().take(limit.saturating_sub(start) as u64).read_until(b'\n', bytes)?;
@@ -105,6 +108,7 @@ fn read_and_append_line(source: &mut impl BufRead, bytes: &mut Vec<u8>, limit: u
 
 /// Reads a chunked body (RFC 9112 §7.1), and appends its raw form to `bytes`. Returns the decoded body.
 fn read_and_append_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::Result<Vec<u8>> {
+    // The limit is doubled to leave room for the chunk headers.
     let (mut body, limit) = (Vec::new(), bytes.len() + 2 * MAX_BODY);
     loop {
         let line = read_and_append_line(source, bytes, limit)?;
@@ -117,8 +121,10 @@ fn read_and_append_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io:
         let start = bytes.len();
         source.by_ref().take(size as u64).read_to_end(bytes)?;
         body.extend_from_slice(&bytes[start..]);
+        // Consume the line break after the chunk.
         read_and_append_line(source, bytes, limit)?;
     }
+    // Consume the trailer fields, up to the empty line.
     while !read_and_append_line(source, bytes, limit)?.trim().is_empty() {}
     Ok(body)
 }

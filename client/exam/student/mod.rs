@@ -1,12 +1,16 @@
-//! Runs a student's unmodified Python file as three nodes, and checks the calls between them.
+//! Runs a student's unmodified Python file as three nodes, and checks the calls between them. There are two modes.
 //!
-//! - Real time, for `client cluster`: `processes` starts the nodes, each of which loads `lab_network.py` before the
-//!   student's file. `network` relays their calls, and `output` reads their output.
-//! - Virtual time, for `client play` and `client exam`: the nodes are *held*, meaning that their time advances only on
-//!   a command of a *story* (a script). `world` controls them, each loads the Python modules in `held/` before the
-//!   student's file, and `held_output` reads their output.
-//! - Both modes: `http_message` parses HTTP, and `traceback` parses exceptions. `history` records the run, `rules`
-//!   checks it, and `page_writer` converts it for the web page.
+//! `client cluster` runs the nodes in real time:
+//! - `processes` starts the nodes. Each node loads `lab_network.py` before the student's file.
+//! - `network` relays the nodes' calls, and `output` reads their output.
+//!
+//! `client play` and `client exam` run the nodes in virtual time, which advances only when a script commands it:
+//! - `world` controls the nodes. Each node loads the Python package `held` before the student's file.
+//! - `virtual_time_output` reads the nodes' output.
+//!
+//! Both modes use the remaining modules:
+//! - `http_message` parses HTTP, and `traceback` parses Python exceptions.
+//! - `history` records the run, `rules` checks it, and `page_writer` converts it for the web page.
 
 mod held_output;
 pub mod history;

@@ -1,8 +1,8 @@
 //! Relays and records the calls between a student's nodes when they run in real time.
 //!
-//! Before a node opens a connection, its `lab_network.py` sends the name of the callee to the *directory*, a small name
-//! service. The connection itself goes to the *relay*. As in the lab, the name of a stopped node does not resolve. *The
-//! lab* is the course assignment.
+//! Each node loads `lab_network.py`, which intercepts its sockets. Before a node connects to another node, it looks up
+//! the callee's name in the *directory service*. The directory service returns the port of the *relay*, a proxy that
+//! forwards and records the calls. As in Docker, the name of a stopped node does not resolve.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -22,18 +22,18 @@ use super::traceback::PrintedException;
 use crate::net::thread::start_thread;
 use crate::terminal::output::Failure;
 
-/// The port on which the lab requires each node to listen.
+/// The port on which the lab assignment requires each node to listen.
 const LAB_PORT: &str = "1234";
-/// In a forced split vote, the first vote requests are delayed for up to this many seconds until the other candidate
-/// has sent its own. The two timers differ by a few milliseconds, or by more on a busy machine.
+/// The maximum number of seconds for which [`Network::delay_vote_request`] waits for the second candidate. The two
+/// candidates' timers expire a few milliseconds apart, or further apart on a busy machine.
 const SPLIT_VOTE_MAX_WAIT: f64 = 0.7;
-/// The latency added to each vote request in a forced split vote. It is longer than the difference between the two
+/// The latency added to each vote request in a forced split vote. It is longer than the gap between the two candidates'
 /// timers, and shorter than any call timeout that students use.
 const SPLIT_VOTE_DELAY: Duration = Duration::from_millis(80);
 /// When the recorded calls exceed this size, the older half is discarded.
 const MAX_RECORDED_BYTES: usize = 16 * 1024 * 1024;
-/// Exceptions are dropped while this many events are queued for the web page, because a node may print them in a tight
-/// loop.
+/// Further exceptions are dropped once the queue of events for the web page reaches this length. A node may print
+/// exceptions in a tight loop.
 const MAX_PENDING_EVENTS: usize = 10_000;
 
 pub struct Network {
@@ -71,7 +71,7 @@ impl Network {
     pub fn stop(&self, node: NodeId) {
         let mut history = self.history();
         history.record_stop(node, self.clock.now());
-        // A write error means that the process has already exited.
+        // Any byte tells the process to exit. Ignore a write error, which means that it has already exited.
         let _ = history.control_connections.remove(&node).map(|(_, mut connection)| connection.write_all(b"."));
     }
 
@@ -105,10 +105,11 @@ impl Network {
 
     /// Handles a one-line request from `lab_network.py`:
     /// - `hello 1`: a process of node_1 has started.
-    /// - `call 1 2 1234 49152`: node_1 calls port 1234 of node_2 from port 49152. Port 0 means a name lookup only.
-    /// - `serve 1 1234 49153 all`: node_1 listens on port 49153 in place of 1234. The last word is `own` if it listens
-    ///   only on localhost.
-    /// - `unseen 1 sends …`: node_1 communicates in a way that the live page cannot show.
+    /// - `call 1 2 1234 49152`: node_1 calls port 1234 of node_2, from source port 49152. A source port of 0 means that
+    ///   node_1 only looks up the name.
+    /// - `serve 1 1234 49153 all`: node_1 has requested port 1234, and actually listens on port 49153. The last word is
+    ///   `own` instead of `all` if it listens only on localhost.
+    /// - `unseen 1 DESCRIPTION`: node_1 communicates in a way that is not recorded, such as through a shared file.
     ///
     /// A UDP port is written as `1234/udp`.
     fn handle_directory_request(&self, stream: TcpStream) -> io::Result<()> {
@@ -171,11 +172,12 @@ impl Network {
         }
     }
 
-    /// Resolves a port other than [`LAB_PORT`] to the real port, or returns `refused`. Such a connection bypasses the
-    /// relay.
+    /// Handles a call to a port other than [`LAB_PORT`]. Returns the port on which `target` actually listens, or
+    /// `refused`. The caller connects directly to the returned port, so the relay does not record the call.
     fn resolve_other_port(&self, sender: NodeId, target: NodeId, port: &str) -> String {
         let mut history = self.history();
-        // The reply to a datagram is addressed to the sender's real port.
+        // A node replies to a UDP datagram at the datagram's source port. That is already an actual port, so accept it
+        // without translation.
         let port_if_already_actual = port
             .trim_end_matches("/udp")
             .parse()
@@ -202,7 +204,8 @@ impl Network {
         self.history().control_connections.insert(node, (port, stream.try_clone()?));
         let result = stream.read(&mut [0]);
         let mut history = self.history();
-        // The node may have been restarted in the meantime.
+        // If the node has been restarted in the meantime, the stored connection belongs to its new process. Keep that
+        // connection, and do not record a stop.
         if history.control_connections.get(&node).is_some_and(|(latest_port, _)| *latest_port == port) {
             history.control_connections.remove(&node);
             history.record_stop(node, self.clock.now());
@@ -238,7 +241,8 @@ impl Network {
         Ok(())
     }
 
-    /// Delays a vote request during a forced split vote. See [`SPLIT_VOTE_MAX_WAIT`] and [`SPLIT_VOTE_DELAY`].
+    /// Delays a vote request if the user has forced a split vote. The request waits until the other candidate has also
+    /// sent one, so that each candidate has voted for itself before it is asked for its vote.
     fn delay_vote_request(&self, sender: NodeId) {
         let Some(split_vote_at) = self.history().split_vote_at else { return };
         let must_wait = || {
@@ -254,7 +258,7 @@ impl Network {
         thread::sleep(SPLIT_VOTE_DELAY);
     }
 
-    /// Calls a node as the lab's client does, and waits up to `timeout` for the response.
+    /// Calls a node in the role of the client, and waits up to `timeout` for the response.
     pub fn call_node(&self, to: NodeId, method: &str, params: Vec<Value>, timeout: Duration) -> Exchange {
         let call = MethodCall { method: method.to_string(), params };
         let message = HttpMessage::new("POST /RPC2 HTTP/1.0", &call.encode());
@@ -273,7 +277,7 @@ impl Network {
         HttpMessage::read(&mut BufReader::new(stream))?.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
 
-    /// Records the start of a call.
+    /// Records the start of a call. `size` is the size of the request in bytes.
     fn record_call(&self, from: Caller, to: NodeId, request: MethodCall, size: usize) -> Exchange {
         let mut history = self.history();
         history.call_bytes += size;
@@ -302,7 +306,8 @@ impl Network {
     }
 }
 
-/// Starts a thread that accepts connections and runs `handler` for each in a new thread. All threads are named `name`.
+/// Starts a thread that accepts connections. Each connection gets its own thread, which runs `handler`. All threads are
+/// named `name`.
 fn spawn_listener(
     name: &'static str,
     network: &Arc<Network>,

@@ -1,4 +1,4 @@
-//! Reads, line by line, the output of a student's Python nodes when they run in real time.
+//! Reads the output of a student's Python nodes line by line. This module is for nodes that run in real time.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
@@ -14,8 +14,8 @@ use super::traceback::{LineKind, PrintedException, TracebackParser};
 /// Longer lines are split.
 pub const MAX_LINE_BYTES: usize = 2_000;
 
-/// Receives each line that a node prints, except traceback frames in Python's standard library. Receives `None` at the
-/// end of the output.
+/// A callback for each line that a node prints. It is not called for traceback frames in Python's standard library. It
+/// is called with `None` at the end of the output.
 pub type LineHandler = Box<dyn Fn(NodeId, Option<&str>) + Send + Sync>;
 
 pub struct Output {
@@ -29,8 +29,8 @@ impl Output {
         Output { handler, traceback_parsers: Mutex::default(), last_line: Mutex::default() }
     }
 
-    /// Reads a node's output until it ends. The node runs a copy of the student's file, so the path `copy_path` is replaced
-    /// by `original_path` in each line.
+    /// Reads a node's output until it ends. The node runs a temporary copy of the student's file. To hide the copy from
+    /// the student, `copy_path` is replaced by `original_path` in each line.
     pub fn read(&self, node: NodeId, source: impl Read, (copy_path, original_path): (&str, &str), network: &Network) {
         let mut source = BufReader::new(source);
         loop {
@@ -46,7 +46,7 @@ impl Output {
     }
 
     fn handle_line(&self, node: NodeId, text: &str, file: &Path, network: &Network) {
-        // `plain` prevents control characters in the output from reaching the terminal.
+        // Escape control characters, so that they cannot affect the terminal.
         let line = plain(text);
         let kind = unpoisoned(self.traceback_parsers.lock()).entry(node).or_default().classify(text, file);
         if kind != LineKind::LibraryCode {

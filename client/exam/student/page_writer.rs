@@ -1,6 +1,11 @@
-//! Converts the events of a student's nodes into lines for the web page, which shows one *lane* (column) per node. The
-//! nodes run either in real time, or are *held*: they run in virtual time, and each has its own clock. A *string* is a
-//! log entry that the client appends.
+//! Converts the events of a student's nodes into lines for the web page. The page shows one column of lines per node,
+//! called a *lane*. The nodes run either in real time or in virtual time. In virtual time, each node has its own clock.
+//! The client appends strings to the nodes' replicated log.
+//!
+//! Each line has JSON members, whose names the page's JavaScript defines:
+//! - `kind` is the type of the line, `call` is the text to display, and `words` is the appended string, if any.
+//! - `shows` and `needs` are lists of keys. The page draws an arrow from a line that has a key in `shows` to each line
+//!   that has the same key in `needs`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,15 +21,16 @@ use crate::page::line::{Lane, TapeLine, cause_link, fault_causes, fault_members,
 use crate::page::note::{self, Outcome};
 use crate::terminal::json::{Json, Members, members};
 
-/// Identical calls from one node within this many seconds share a line, such as a heartbeat to both followers.
+/// Identical calls from one node within this many seconds are shown as one line. For example, the heartbeats to both
+/// followers are merged.
 const REPEATED_CALL_WINDOW: f64 = 1.0;
-/// Identical exceptions of one node within this many seconds share a line.
+/// Identical exceptions of one node within this many seconds are shown as one line.
 const REPEATED_EXCEPTION_WINDOW: f64 = 30.0;
-/// The number of most recently appended strings that are searched for in calls.
+/// The maximum length of [`PageWriter::appended_strings`].
 const MAX_TRACKED_STRINGS: usize = 100;
 const FOLLOWER: &str = "FOLLOWER";
 
-/// Maps history time to each held node's own clock. Empty for nodes that run in real time.
+/// Converts times in the [`History`] to each virtual-time node's own clock. Empty if the nodes run in real time.
 #[derive(Default)]
 pub struct Clocks(BTreeMap<NodeId, Vec<ClockSample>>);
 
@@ -33,12 +39,13 @@ struct ClockSample {
     at: f64,
     /// The time on the node's own clock.
     local: f64,
-    /// The time shown on the page. It equals `local`, but is at least 1 ms later than the node's previous sample,
-    /// because the page identifies a line by its time and text.
+    /// The time shown on the page. It is `local`, increased if necessary to be 1 ms later than the node's previous
+    /// sample. The page identifies a line by its time and text, so the times must be distinct.
     displayed: f64,
 }
 
 impl Clocks {
+    /// Records that the node's own clock showed `local` at the history time `at`.
     pub fn set(&mut self, node: NodeId, at: f64, local: f64) {
         let samples = self.0.entry(node).or_default();
         let min_displayed = samples.last().map_or(local, |last| last.displayed + 0.001);
@@ -68,9 +75,9 @@ pub struct PageWriter {
     /// The wall-clock time at which the run started.
     start_time: Duration,
     lanes: BTreeMap<NodeId, Lane>,
-    /// The text and the time of the last line shown, per node and kind.
+    /// The text and the time of the last line of each [`RepeatKind`] in each node's lane.
     last_shown: BTreeMap<(NodeId, RepeatKind), (String, f64)>,
-    /// The strings that the client has appended most recently.
+    /// The strings that the client has appended most recently. Calls between nodes are searched for these strings.
     appended_strings: Vec<String>,
     lines: Vec<TapeLine>,
 }
@@ -85,7 +92,8 @@ enum RepeatKind {
     PrintedException,
 }
 
-/// Builds the verdict for the page from a remark and the results of [`PageWriter::violation_json`].
+/// Builds the result of the rule checks for the page. Each of the `violations` comes from
+/// [`PageWriter::violation_json`].
 pub fn verdict_json(violations: Vec<Json>, remark: &str) -> Json {
     members! { lab: true, judged: true, broken: violations, remark: remark }.into()
 }
@@ -127,6 +135,8 @@ impl PageWriter {
                     self.last_shown.retain(|(other, _), _| *other != node);
                     let (no_entry, needs) = (EntryId::default(), vec![self.cause_at(&format!("start of {node}"), at)]);
                     let is_virtual_time = self.is_virtual_time();
+                    // The page expects the same members as for the start of a Rust node. Those that do not apply to a
+                    // student's node get dummy values. `held` means virtual time.
                     let data = members! { kind: "start", lab: true, held: is_virtual_time, size: 3, low: 0, high: 0,
                     faults: true, newDisk: true, snapshot: no_entry, last: no_entry, needs: needs };
                     self.push_line(at, node, &format!("{node} starts"), data);
@@ -161,6 +171,8 @@ impl PageWriter {
             Json::string(format_args!("{} {}", TimeOfDay(at), line_ref.text))
         };
         let earlier = lines.first().filter(|_| lines.len() > 1).map(format_line);
+        // A rule has two lines: a requirement, and a hint in the form of a question. The page uses the first sentence
+        // of the requirement as the title (`property`).
         let (property, question) = rule.split_once('\n').unwrap_or((rule, ""));
         let property = property.split(". ").next().unwrap_or_default().trim_end_matches('.');
         members! { property: property, why: &**message, line: lines.last().map(format_line), earlier: earlier,
@@ -172,8 +184,7 @@ impl PageWriter {
         self.start_time + Duration::from_secs_f64(at)
     }
 
-    /// Returns a named cause at time `at`. The page draws an arrow from the line that `shows` a cause to each line that
-    /// `needs` it.
+    /// Returns a key for the `needs` member. It refers to the event `name` at time `at`.
     fn cause_at(&self, name: &str, at: f64) -> Json {
         let at = millis_of_day(self.wall_time(at));
         cause_link(name, at, at)
@@ -205,7 +216,7 @@ impl PageWriter {
             return;
         }
         let quoted_string = self.quote_carried_string(call);
-        // The page's script defines these kinds: a vote request, an empty heartbeat, and a call with a string.
+        // `voteSelf` is a vote request, `beatSent` an empty heartbeat, and `passes` a call with an appended string.
         let kind = match (call.is_vote_request(), quoted_string.is_empty()) {
             (true, _) => "voteSelf",
             (_, true) => "beatSent",
@@ -220,12 +231,13 @@ impl PageWriter {
         let sent_at_millis = millis_of_day(self.wall_time(at));
         let needs =
             Vec::from_iter((!quoted_string.is_empty()).then(|| cause_link(format!("append {quoted_string}"), 0, 0)));
-        // Responses up to 60 s later are linked to this line.
+        // The key in `shows` is valid for 60 s, so that the page draws an arrow to each response in that period.
         let data = members! { kind: kind, call: &*call.request_text(), words: &*quoted_string, votes: 1,
         shows: vec![cause_link(&text, sent_at_millis, sent_at_millis + 60_000)], needs: needs };
         self.push_line(at, from, &text, data);
     }
 
+    /// Returns true if the line repeats a recent one, and should be skipped. Otherwise records the line as shown.
     fn deduplicate(&mut self, node: NodeId, kind: RepeatKind, text: &str, at: f64) -> bool {
         let (window, at) = (
             if kind == RepeatKind::Call { REPEATED_CALL_WINDOW } else { REPEATED_EXCEPTION_WINDOW },
@@ -258,14 +270,15 @@ impl PageWriter {
             return;
         }
         let cause = match from {
-            // There is no response and the callee may be down, so the line goes in the caller's lane.
+            // Show a missing response in the caller's lane, because the callee may be down.
             Some(_) if call.response.is_none() => return self.on_response_lost(call, at),
             Some(from) => self.cause_at(&call.request_line(from).text, call.at),
+            // The call came from the client, so the arrow starts at the client's `append` line.
             None => cause_link(format!("append {quoted_string}"), 0, 0),
         };
         let response = call.response_text();
         let response = if from.is_some() { response } else { format!("{} = {response}", call.request_text()) };
-        // `beatHeard` is an accepted empty heartbeat, and `took` is any other response to a heartbeat or an append.
+        // `beatHeard` means that the node accepted an empty heartbeat. `took` covers all remaining responses.
         let kind = match (call.is_vote_request(), call.is_truthy(), quoted_string.is_empty() && call.is_accepted()) {
             _ if exception.is_some() => "raised",
             (true, true, _) => "granted",
@@ -284,13 +297,15 @@ impl PageWriter {
         self.push_line(at, to, &text, data);
     }
 
-    /// Adds the line for a client request to held nodes. In real time, the web server adds this line instead.
+    /// Adds a line that shows the client's append and its outcome. Does nothing in real time, where the web server adds
+    /// the line.
     fn push_client_line(&mut self, call: &Exchange, outcome: Outcome) {
         if let Some(text) = call.appended_text().filter(|_| call.from == Caller::Client && self.is_virtual_time()) {
             self.lines.push(note::append(self.last_line_time, &quote(&cut(text, 120)), outcome));
         }
     }
 
+    /// Only virtual-time nodes have their own clocks, so any clock sample implies virtual time.
     fn is_virtual_time(&self) -> bool {
         !self.clocks.0.is_empty()
     }

@@ -1,5 +1,5 @@
-//! Starts, pauses and stops a student's nodes when they run in real time. As in a container, each node is a process
-//! with its own directory and its own copy of the student's file.
+//! Starts, pauses and stops a student's nodes when they run in real time. Each node is a process. To imitate a
+//! container, each gets its own directory and its own copy of the student's file.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -22,7 +22,8 @@ use crate::net::temp_dir::TempDir;
 use crate::net::thread::{spawn_error, start_thread};
 use crate::terminal::output::Failure;
 
-/// Python runs `sitecustomize.py` before the student's file. If `lab_network` fails to load, the process exits.
+/// The contents of `sitecustomize.py`, which Python runs before the student's file. It loads `lab_network.py`, which
+/// redirects the node's sockets. If that fails, the process exits.
 const SITECUSTOMIZE_PY: &str = "try:
     import lab_network
 except BaseException:
@@ -34,7 +35,8 @@ const LAB_NETWORK_PY: &str = include_str!("lab_network.py");
 const PYTHON_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// A seed for Python's `random` that makes a node's first election timeout short.
 const SHORT_TIMEOUT_SEED: &str = "31";
-/// Without this variable, `urllib` on macOS uses the system's proxies. Looking them up can also crash a forked process.
+/// The environment variable that disables HTTP proxies. Without it, `urllib` on macOS would use the system's proxies,
+/// and the proxy lookup could crash a forked process.
 pub const NO_PROXY: (&str, &str) = ("no_proxy", "*");
 
 pub struct Python {
@@ -43,7 +45,8 @@ pub struct Python {
 }
 
 impl Python {
-    /// Finds `python3`, or returns an error that explains the alternatives. `command` is named in the error.
+    /// Finds `python3`. If it is unavailable, the error says that the subcommand `command` needs it, and suggests
+    /// alternatives.
     pub fn require(command: &str) -> Result<Arc<Python>, Failure> {
         let reason = match cfg!(unix) {
             true => "needs python3, which is not in PATH; install it, or use the container of client/docs/exam.md",
@@ -53,10 +56,10 @@ impl Python {
         python.ok_or_else(|| Failure::Usage(format!("{command} {reason}")))
     }
 
-    /// Queries `python3` for its version and its real path, because `python3` itself may be a wrapper script.
+    /// Asks `python3` for its version and the path of its executable. The `python3` in `PATH` may be a wrapper script.
     fn find() -> Option<Python> {
         let script = "import sys; print(sys.version.split()[0]); print(sys.executable)";
-        // `-S` skips the start-up hooks of installed packages, which can take longer than Python itself.
+        // `-S` saves time by skipping the start-up hooks of installed packages, which can be slow.
         let output = Command::new("python3").args(["-S", "-c", script]).stdin(Stdio::null()).output().ok()?;
         let text = String::from_utf8(output.stdout).ok()?;
         let (version, program) = text.trim_end().split_once('\n')?;
@@ -91,14 +94,15 @@ impl Processes {
         Ok(Processes { python, file, network, output, running, temp_dir })
     }
 
-    /// Starts `nodes` simultaneously. The `candidates` get the same short election timeout, so that they start an
-    /// election first, and at the same time.
+    /// Starts `nodes` simultaneously. The nodes in `candidates` get the same short election timeout. They therefore
+    /// start an election at the same time, before the other nodes do.
     pub fn start(&mut self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
         let deadline = Instant::now() + PYTHON_START_TIMEOUT;
         for node in nodes {
             self.spawn_node(*node)?;
         }
-        // Each process connects once it has loaded its modules, and then waits for its seed before it runs the file.
+        // Wait until each process has loaded its modules and opened its control connection. The process then blocks
+        // until it receives a random seed, so that all nodes can start the student's file together.
         while !nodes.iter().all(|node| self.network.history().control_connections.contains_key(node)) {
             let exited = nodes.iter().find(|node| self.has_exited(**node));
             if exited.is_some() || Instant::now() > deadline {
@@ -112,8 +116,8 @@ impl Processes {
         let (mut history, now) = (self.network.history(), self.network.clock.now());
         for node in nodes {
             if let Some((_, connection)) = history.control_connections.get_mut(node) {
-                // Sending the seed (`-` for none) starts the file, and any later byte terminates the node. A write
-                // error means that the process has already exited.
+                // Send the seed, or `-` for no seed, which makes the process run the student's file. Ignore a write
+                // error, which means that the process has already exited.
                 let _ =
                     connection.write_all(if candidates.contains(node) { SHORT_TIMEOUT_SEED } else { "-" }.as_bytes());
             }
@@ -147,8 +151,10 @@ impl Processes {
             ("PYTHONIOENCODING", "utf-8".into()),
             ("TMPDIR", home.clone().into()),
             ("RAFT_LAB_FOLDER", self.temp_dir.path.clone().into()),
+            // `lab_network.py` adds this directory to the import path, for modules next to the student's file.
             ("RAFT_LAB_BESIDE", source_dir.into()),
             ("RAFT_LAB_ID", node.0.to_string().into()),
+            // The port of the directory service, which resolves node names (see `network.rs`).
             ("RAFT_LAB_DIRECTORY", self.network.directory_address.port().to_string().into()),
         ];
         command.envs(variables).envs([NO_PROXY]).stdin(Stdio::null());
@@ -164,8 +170,7 @@ impl Processes {
     pub fn stop(&mut self, node: NodeId) {
         self.network.stop(node);
         let Some(mut child) = self.running.remove(&node) else { return };
-        // The node terminates its child processes and then exits. If it has not exited after 1 s, only its main process
-        // is killed.
+        // Give the node 1 s to terminate its child processes and exit. Then kill its main process as a fallback.
         let deadline = Instant::now() + Duration::from_secs(1);
         while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(2));
@@ -176,6 +181,7 @@ impl Processes {
     /// Pauses the node and its child processes. The standard library cannot send SIGSTOP and SIGCONT, so a shell sends
     /// them. The shell has its own process group, so that it survives Ctrl-C and always resumes the node.
     pub fn pause(&self, node: NodeId, duration: Duration) -> Result<(), Failure> {
+        // Each node leads its own process group, so the group ID equals its process ID.
         let Some(process_group) = self.running.get(&node).map(Child::id) else { return Ok(()) };
         let mut shell = Command::new("sh");
         shell.arg("-c").arg(format!(
@@ -202,8 +208,8 @@ impl Drop for Processes {
     }
 }
 
-/// Returns true if Python may need this environment variable to start, for example if it was loaded with Environment
-/// Modules. All other variables are removed, as in a container.
+/// Returns true if Python may need this environment variable to start. For example, a Python from `module load` may
+/// need `LD_LIBRARY_PATH`. Nodes inherit no other variables, because a container would not have them.
 pub fn is_required_env_var(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     ["PATH", "PYTHONHOME"].contains(&&*name) || ["LD_", "DYLD_"].iter().any(|prefix| name.starts_with(prefix))

@@ -1,7 +1,8 @@
-//! Detects violations of the lab's rules by a student's nodes, for both the exam (the autograder) and the web page. A
-//! violation is reported only if the recorded calls leave no doubt. Times are in seconds since the start of the run. A
-//! *custom* call is one that differs from the lab's template. *The lab* is the course assignment, in which each log
-//! entry is a string.
+//! Detects rule violations by a student's nodes, for both the autograder and the web page. A violation is reported only
+//! if the recorded calls leave no doubt. Times are in seconds since the start of the run.
+//!
+//! The rules come from a course assignment: a simplified Raft in Python, whose log entries are strings. A call is
+//! *custom* if it differs from the assignment's code template.
 
 use std::collections::BTreeSet;
 use std::ops::RangeFrom;
@@ -11,16 +12,16 @@ use raft_lab::types::NodeId;
 
 use super::history::{Caller, Exchange, History, LineRef, NodeState};
 
-/// The longest heartbeat interval in the lab's templates.
+/// The longest heartbeat interval in the assignment's code templates.
 const MAX_HEARTBEAT_INTERVAL: f64 = 5.0;
-/// The time for which a message may still be in flight.
+/// The maximum time that a message is assumed to be in flight.
 const DELIVERY_MARGIN: f64 = 1.0;
-/// The number of most recent client calls that [`History::check_story`] checks.
+/// The number of most recent client calls that [`History::check_virtual_time_run`] checks.
 const MAX_CHECKED_CLIENT_CALLS: usize = 10;
-/// Running nodes call each other at least this often, with either heartbeats or vote requests.
+/// Correct nodes exchange a heartbeat or a vote request at least once in this many seconds.
 const MAX_SILENCE: f64 = 25.0;
 
-// Each rule has two lines: the lab's requirement, and a hint in the form of a question.
+// Each rule has two lines: the assignment's requirement, and a hint in the form of a question.
 const RULE_ONE_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
   Look at what request_vote() remembers: the candidate, or the term in which it voted?";
 const RULE_KEEP_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
@@ -53,7 +54,7 @@ pub struct EvidenceLine {
     pub text: String,
     /// An annotation that is printed next to the line.
     pub remark: &'static str,
-    /// The corresponding line on the page.
+    /// The corresponding line on the web page.
     pub line: Option<LineRef>,
 }
 
@@ -71,30 +72,31 @@ impl Exchange {
     }
 }
 
-/// Returns true if the string has only ASCII letters, digits and single spaces between words. A node may alter other
-/// characters before it forwards the string.
+/// Returns true if the string has only ASCII letters, digits and single spaces between words. Only simple strings can
+/// be searched for in calls, because a node may strip or escape other characters before it forwards a string.
 fn is_simple_string(text: &str) -> bool {
     text.split(' ').all(|word| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric()))
 }
 
-/// Returns the term and the candidate if the call matches the lab's `request_vote(TERM, CANDIDATE)`.
+/// Returns the term and the candidate if the call matches the assignment's `request_vote(TERM, CANDIDATE)`.
 fn parse_vote_request(call: &Exchange) -> Option<(i64, NodeId)> {
     let [Value::Int(term), Value::Int(candidate)] = call.request.params[..] else { return None };
     let candidate = NodeId(u64::try_from(candidate).ok()?);
     let is_boolean = match call.response {
         None | Some(MethodResponse::Value(Value::Bool(_) | Value::Int(0 | 1))) => true,
-        // For the examiner's requests, any integer counts as a boolean, as in Python: only 0 is a refusal.
+        // If the autograder sent the request, accept any integer as a boolean. As in Python, only 0 means false.
         Some(MethodResponse::Value(Value::Int(_))) => call.from == Caller::Examiner,
         _ => false,
     };
-    // If a node swaps the parameters, the second parameter is not its own ID, and the call is ignored. The examiner may
-    // name any node as the candidate.
+    // Require the second parameter to be the caller's own ID. This excludes nodes that swap the two parameters, whose
+    // terms would be misread. The autograder is exempt, because it requests votes on behalf of other nodes.
     let is_from_candidate = call.from == Caller::Examiner || call.from == Caller::Node(candidate);
     (call.is_vote_request() && is_boolean && is_from_candidate).then_some((term, candidate))
 }
 
 impl Violation {
-    /// Builds a violation by `node`, and always returns `Some`. The page highlights the calls in that node's column.
+    /// Builds a violation by `node`. `evidence` yields calls with their remarks. The page highlights the calls in the
+    /// column of `node`.
     fn new<'a, P>(node: NodeId, rule: &'static str, message: String, evidence: P) -> Option<Violation>
     where
         P: IntoIterator<Item = (&'a Exchange, &'static str)>,
@@ -128,6 +130,8 @@ impl History {
                 .iter()
                 .find(|(_, (other_term, other_candidate))| other_term == term && other_candidate != candidate);
             if let Some((first_vote, _)) = first_vote {
+                // If a heartbeat arrived between the two votes, it probably cleared the stored vote. Give a hint about
+                // that.
                 let calls_between = self.peer_calls(first_vote.at..).take_while(|call| call.at < second_vote.at);
                 let heartbeat =
                     calls_between.filter(|call| call.to == node).find(|call| call.request.method == "heartbeat");
@@ -139,8 +143,9 @@ impl History {
             }
             let own_requests =
                 calls.clone().filter(|call| is_from_node(call) && parse_vote_request(call) == Some((*term, node)));
-            // Some candidates vote for themselves by calling their own `request_vote()`, possibly after the other
-            // nodes.
+            // A request to another node implies that the candidate has voted for itself. But some candidates cast their
+            // own vote by calling their own `request_vote()`, possibly after calling the other nodes. That call counts
+            // only if it returned True before `second_vote`.
             let implies_self_vote = |call: &Exchange| match call.to == node {
                 true => call.is_truthy() && call.ended_at < Some(second_vote.at),
                 false => call.ended_at.is_some(),
@@ -157,17 +162,18 @@ impl History {
         None
     }
 
-    /// Detects a node that becomes the leader although it has never received a vote, and both other nodes refused its
-    /// last request.
+    /// Detects a node that becomes the leader without a majority: it has never received a vote, and both other nodes
+    /// refused its last request.
     pub fn check_minority_leader(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
         let is_sent_to_peer = |call: &&Exchange| call.from == Caller::Node(node) && call.to != node;
         let confirms_leadership =
             |call: &Exchange| call.to == node && call.request.method == "is_leader" && call.is_truthy();
+        // Find the first call that shows the node acting as the leader.
         let leadership_call = calls
             .clone()
             .find(|call| confirms_leadership(call) || (is_sent_to_peer(call) && call.request.method == "heartbeat"))?;
-        // The node may start another election before it replies to `is_leader()`, so use the time of the reply.
+        // For `is_leader()`, use the time of the reply. The node may have won an election while the call was pending.
         let leader_since =
             if confirms_leadership(leadership_call) { leadership_call.ended_at? } else { leadership_call.at };
         let requests = calls.filter(is_sent_to_peer).filter(|call| call.is_vote_request() && call.at < leader_since);
@@ -186,6 +192,7 @@ impl History {
         Violation::new(node, RULE_MAJORITY, format!("{node} leads, though both others refused"), evidence)
     }
 
+    /// Detects a call to the node that failed with an exception since the node's last start.
     fn check_exceptions(&self, node: NodeId) -> Option<Violation> {
         let since = *self.started_at.get(&node)?;
         let mut calls = self.calls.iter().filter(|call| call.to == node && call.at >= since);
@@ -193,8 +200,8 @@ impl History {
         Violation::new(node, RULE_RETURN_VALUE, message, [(call, "")])
     }
 
-    /// Detects that several nodes are running but have made no calls for [`MAX_SILENCE`]. Returns `None` if they may be
-    /// communicating in an untraceable way.
+    /// Detects that several nodes are running, but have made no calls for [`MAX_SILENCE`] seconds. Returns `None` if
+    /// they may be communicating in a way that is not recorded.
     pub fn check_silence(&self, now: f64) -> Option<Violation> {
         let since = now - MAX_SILENCE;
         let running_count = self.nodes.values().filter(|node| !matches!(node, NodeState::Stopped)).count();
@@ -265,15 +272,15 @@ impl History {
             .flatten()
     }
 
-    /// Returns the violations of a story (a scripted run in virtual time). The story decides when each message arrives,
-    /// so no time limits apply.
+    /// Returns the violations of a run in virtual time. No time limits apply, because a script decides when each
+    /// message arrives.
     pub fn check_story(&self) -> Vec<Violation> {
         let client_calls =
             self.calls.iter().rev().filter(|call| call.from == Caller::Client).take(MAX_CHECKED_CLIENT_CALLS);
         let has_trackable_string =
             |call: &&Exchange| call.appended_text().is_some_and(|text| self.can_track_string(call, text));
         let check_all_followers = |append: &Exchange| {
-            // Check delivery only if no node has been started, stopped or faulted since the append.
+            // Check the followers only if there has been no node start, node stop or injected fault since the append.
             let followers =
                 self.started_at.keys().filter(|node| **node != append.to && self.last_disruption_at < append.at);
             followers.copied().find_map(|node| self.check_missed_delivery(append, node, f64::INFINITY))
@@ -285,15 +292,15 @@ impl History {
         localhost_violations.chain(self.check_nodes()).chain(string_violations).collect()
     }
 
-    /// Returns true if the string would be visible in the recorded calls when the leader forwards it.
+    /// Returns true if `text` would be visible in the recorded calls when the leader forwards it.
     fn can_track_string(&self, client_call: &Exchange, text: &str) -> bool {
         is_simple_string(text)
             && self.untraceable_warning.is_none()
             && self.find_opaque_call(client_call.at.., text).is_none()
     }
 
-    /// Checks the replication of the client's latest string, but only if it followed a quiet period: for
-    /// [`MAX_HEARTBEAT_INTERVAL`], no other append was pending and no node was started, stopped or faulted.
+    /// Checks the replication of the client's latest string. The check runs only if the [`MAX_HEARTBEAT_INTERVAL`]
+    /// seconds before the append were quiet: no other pending append, node start, node stop or injected fault.
     fn check_latest_append(&self, now: f64) -> Option<Violation> {
         let mut appends =
             self.calls.iter().rev().filter(|call| call.from == Caller::Client && call.appended_text().is_some());
@@ -303,11 +310,13 @@ impl History {
         if previous_ended_at >= quiet_since || self.last_disruption_at >= quiet_since || !self.link_faults.is_empty() {
             return None;
         }
-        // A call with the string may still be in flight, or may belong to an earlier append of the same string.
+        // Skip the check if the string may still be in flight. Also skip it if the client has appended the same string
+        // before, because the calls for the two appends would be indistinguishable.
         let is_repeated = appends.any(|call| call.carries(text));
         if now <= append.ended_at? + DELIVERY_MARGIN || is_repeated || !self.can_track_string(append, text) {
             return None;
         }
+        // Only the nodes that accepted a heartbeat shortly before the append are expected to receive the string.
         let leader = Caller::Node(append.to);
         let heartbeats = self.peer_calls(quiet_since - MAX_HEARTBEAT_INTERVAL..).take_while(|call| call.at < append.at);
         let heartbeats = heartbeats.filter(|call| call.from == leader && call.is_heartbeat() && call.is_accepted());
@@ -319,8 +328,8 @@ impl History {
             .or_else(|| followers.into_iter().find_map(|node| self.check_missed_delivery(append, node, now)))
     }
 
-    /// Detects that `node` missed a committed string: since the client got True, the leader has sent the node at least
-    /// two heartbeats, and no call has carried the string.
+    /// Detects that `node` missed a committed string. This is the case if no call has carried the string to `node`,
+    /// although the leader has sent it at least two heartbeats since the client got True.
     fn check_missed_delivery(&self, append: &Exchange, node: NodeId, now: f64) -> Option<Violation> {
         let text = append.appended_text().filter(|_| append.is_truthy())?;
         let calls = self.peer_calls(append.at..).filter(|call| call.to == node);
@@ -363,7 +372,8 @@ impl History {
             .join("; ")
     }
 
-    /// Returns a warning if the file imports third-party packages that happen to be installed on this machine.
+    /// Returns a warning if the student's file imports third-party packages. The assignment forbids them, but the
+    /// import succeeds if they are installed on this machine.
     pub fn forbidden_imports(&self) -> Option<String> {
         let names = self.external_imports.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         (!names.is_empty()).then(|| format!("it imports {names}: {STDLIB_ONLY_HINT}"))

@@ -1,4 +1,4 @@
-//! Tests the detection of rule violations by a student's nodes (`rules.rs`), using scripted call histories.
+//! Tests `rules.rs`, which detects rule violations by a student's nodes. Each test case is a scripted history of calls.
 
 use std::time::Duration;
 
@@ -9,10 +9,13 @@ use super::*;
 use crate::exam::student::history::RunEvent;
 
 /// Returns the violation messages for a scripted run. All nodes start at second 0. Each line has one of these forms:
-/// - `TIME FROM>TO METHOD ARGUMENTS = RESPONSE`: a call that takes 0.1 s, or that ends at END if TIME is `START-END`.
-///   The response `-` means none, and `Fault` means an exception. In a string, `_` stands for a space.
-/// - `TIME start NODE`
-/// - `TIME pause NODE SECONDS`
+/// - `TIME FROM>TO METHOD ARGUMENTS = RESPONSE`: a call.
+/// - `TIME start NODE`: the node restarts.
+/// - `TIME pause NODE SECONDS`: the node is paused.
+///
+/// A call takes 0.1 s, unless TIME has the form `START-END`. RESPONSE is `-` for no response, or `Fault` for an
+/// exception. In a quoted string, `_` stands for a space. The arguments of `request_vote` are the term and the
+/// candidate.
 fn find_violations(script: &str) -> Vec<String> {
     let mut history = History::default();
     let parse_node = |word: &str| NodeId(word.parse().unwrap_or_else(|_| panic!("invalid node ID: {word}")));
@@ -29,6 +32,7 @@ fn find_violations(script: &str) -> Vec<String> {
         let ended_at = Some(end_time.parse().unwrap_or(now + 0.1));
         if let [_, "start", node] = words[..] {
             history.started_at.insert(parse_node(node), now);
+            // The port number does not matter.
             history.nodes.insert(parse_node(node), NodeState::Serving(1));
             history.record_disruption(now, RunEvent::Started(parse_node(node)));
             continue;
@@ -78,13 +82,13 @@ fn detects_violations() {
             &format!("{ELECTION_WON}32 client>1 is_leader = True"),
             "3 nodes are running, but none has called another for 25 s",
         ),
-        // Python treats any non-zero number as true.
+        // The reply 5 grants the vote, because Python treats any non-zero number as true.
         ("7 exam>1 request_vote 5 2 = 5\n8 exam>1 request_vote 5 3 = 5", "node_1 votes twice in term 5"),
         (
             "7 1>1 request_vote 1 1 = True\n7 1>2 request_vote 1 1 = False\n8 3>1 request_vote 1 3 = True",
             "node_1 is a candidate in term 1, but votes for another node",
         ),
-        // node_1 asks node_2 twice, with swapped parameters: the candidate comes first, then the term.
+        // The violation is detected even though node_1 swaps the two arguments and asks node_2 twice.
         (
             "7 1>2 request_vote 1 5 = False\n7 1>3 request_vote 1 5 = False\n7.2 1>2 request_vote 1 5 = False
             8 1>2 heartbeat '' = True",
@@ -119,42 +123,44 @@ fn accepts_correct_runs() {
     let after_append = |rest: &str| format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = True\n{rest}");
     for script in [
         ELECTION_WON.to_string(),
-        // The next two runs are silent, but for less than 25 s after a restart or a pause. In the first run, the
-        // exception precedes the restart of node_2 and no longer counts.
+        // The exception does not count, because node_2 has restarted since. The silence after the restart is shorter
+        // than the limit of 25 s.
         "8 1>2 heartbeat 1 '' = Fault\n16 start 2\n38 client>1 is_leader = True".to_string(),
+        // Silence is measured from the end of the pause, so it is shorter than the limit of 25 s.
         format!("{ELECTION_WON}12 pause 1 20\n40 client>1 is_leader = True"),
-        // node_2 restarts and loses its vote, which the lab allows.
+        // node_2 forgets its vote when it restarts, which the assignment allows.
         "7 1>2 request_vote 1 1 = True\n8 start 2\n9 3>2 request_vote 1 3 = True".to_string(),
         // The same candidate asks twice, and a different candidate asks in the next term.
         "7 1>2 request_vote 1 1 = True\n8 1>2 request_vote 1 1 = True\n9 3>2 request_vote 2 3 = True".to_string(),
-        // The parameters are swapped: the candidate comes first, then the term.
+        // The candidates swap the two arguments, so the term is unknown and the votes are not checked.
         "7 1>2 request_vote 1 5 = True\n8 3>2 request_vote 3 5 = True".to_string(),
-        // node_1 requests its own vote with a call, but only after it has voted for node_3.
+        // node_1 votes for itself by calling its own `request_vote()`. It has already voted for node_3, so it correctly
+        // refuses.
         "7 1>2 request_vote 1 1 = False\n7 3>1 request_vote 1 3 = True\n8 1>1 request_vote 1 1 = False".to_string(),
-        // node_3 does not reply. The lab's template allows a candidate to count only the nodes that reply.
+        // node_3 does not reply. The assignment allows a candidate to count only the nodes that reply.
         "7 1>2 request_vote 1 1 = False\n7 1>3 request_vote 1 1 = -\n8 1>2 heartbeat '' = True".to_string(),
         // node_1 receives `is_leader()`, is paused, and wins a new election before it replies.
         "7 1>2 request_vote 1 1 = False\n7 1>3 request_vote 1 1 = False\n8-14 client>1 is_leader = True
         13 1>2 request_vote 2 1 = True"
             .to_string(),
-        // node_1 was the leader before, and only a node's first election win is checked.
+        // node_1 leads after two refusals. This is not reported, because only a node's first election win is checked.
         format!(
             "{ELECTION_WON}20 1>2 request_vote 3 1 = False\n20 1>3 request_vote 3 1 = False\n21 1>2 heartbeat '' = True"
         ),
         // node_3 receives the string but rejects it.
         after_append("14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = False\n16 1>3 heartbeat '' = True"),
-        // node_3 restarted just before the append.
+        // node_3 restarted just before the append, so replication is not checked.
         format!("{ELECTION_WON}13 start 3\n14 client>1 leader_receive_log 'SET_5' = True"),
-        // node_3 has received only one heartbeat since the append.
+        // node_3 has received only one heartbeat since the append. The next heartbeat may still carry the string.
         after_append("14 1>2 heartbeat 'SET_5' = True\n16 1>3 heartbeat '' = True"),
-        // A node was paused when the string was appended.
+        // node_3 was paused during the append, so replication is not checked.
         format!(
             "{ELECTION_WON}9 pause 3 8\n15 client>1 leader_receive_log 'SET_5' = True\n15 1>2 heartbeat 'SET_5' = True"
         ) + "\n18 1>3 heartbeat '' = True\n20 1>3 heartbeat '' = True",
         // The leader strips trailing spaces.
         after_append("").replace("'SET_5'", "'SET_5_'")
             + "14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = True",
-        // The string may be encoded in a custom call: here it is "SET 5" in Base64.
+        // The leader forwards the string with its own method and encoding. `U0VUIDU=` is "SET 5" in Base64.
         after_append("14 1>2 append 'U0VUIDU=' = True\n14 1>3 append 'U0VUIDU=' = True"),
         // The followers may already have the string from an earlier append.
         format!("{ELECTION_WON}9 client>1 leader_receive_log 'SET_5' = True\n9 1>2 heartbeat 'SET_5' = True")

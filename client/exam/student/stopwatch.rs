@@ -1,4 +1,4 @@
-//! The clock for nodes that run in real time. It counts seconds since the first node started.
+//! The clock for a student's nodes when they run in real time. It counts the seconds since the first node started.
 
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -16,7 +16,7 @@ impl Stopwatch {
         self.started_at.get_or_init(|| (Instant::now(), unix_time()));
     }
 
-    /// Returns the start time as the time since the Unix epoch.
+    /// Returns the start time, measured from the Unix epoch.
     pub fn started_at(&self) -> Duration {
         self.started_at.get().map_or(Duration::ZERO, |(_, unix_time)| *unix_time)
     }

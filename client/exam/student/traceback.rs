@@ -9,7 +9,7 @@
 //! socket.gaierror: [Errno -2] Name or service not known
 //! ```
 //!
-//! An exception group, as raised by `asyncio.TaskGroup`, has one traceback per exception, each with a left margin:
+//! `asyncio.TaskGroup` raises exception groups. A group has one traceback per exception, and a left margin of `|`:
 //!
 //! ```text
 //!   | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)
@@ -45,20 +45,22 @@ pub enum LineKind {
 /// The state of the traceback parser. Other threads may print between the lines of a traceback.
 #[derive(Default)]
 pub struct TracebackParser {
-    /// Whether the last traceback line was [`LineKind::StudentCode`], or `None` outside a traceback.
+    /// `None` outside a traceback. Otherwise true if the last traceback line was [`LineKind::StudentCode`].
     in_student_code: Option<bool>,
     /// The innermost location in the student's code so far, such as ` (line 45, in beats)`.
     location: String,
+    /// True after the header `Exception in thread …:`, which shows that the next exception was not caught.
     ends_thread: bool,
     /// True inside an exception group, where each line has a left margin.
     in_group: bool,
 }
 
 impl TracebackParser {
-    /// Classifies the next line of a node's output. `student_file` is the student's file.
+    /// Classifies the next line of a node's output.
     pub fn classify(&mut self, line: &str, student_file: &Path) -> LineKind {
         let unindented = line.strip_prefix("  ").unwrap_or_default().trim_start();
         let after_margin = unindented.strip_prefix("| ");
+        // The summary line of a group ends with `(1 sub-exception)` or `(N sub-exceptions)`.
         let is_group_summary = after_margin
             .is_some_and(|text| text.trim_end_matches("s)").trim_end_matches(')').ends_with(" sub-exception"));
         if is_group_summary || unindented.ends_with("Exception Group Traceback (most recent call last):") {
@@ -69,27 +71,30 @@ impl TracebackParser {
         match after_margin {
             Some(after_margin) if self.in_group => self.classify_without_margin(after_margin, student_file),
             None if self.in_group && (unindented == "|" || unindented.starts_with("+-")) => {
-                // A separator with a number starts the next exception, which has no traceback if it was never raised.
+                // A numbered separator starts the next exception, so treat it like a traceback header. The real header
+                // is missing if the exception was created but never raised.
                 self.in_student_code = unindented.contains(|c: char| c.is_ascii_digit()).then_some(true);
                 self.location.clear();
                 LineKind::StudentCode
             }
             _ => {
+                // A line without a margin ends the group, unless another thread printed it in the middle of a
+                // traceback.
                 self.in_group &= self.in_student_code.is_some();
                 self.classify_without_margin(line, student_file)
             }
         }
     }
 
-    /// Classifies a line from which the margin of an exception group, if any, has been removed.
+    /// Classifies a line that does not have the left margin of an exception group.
     fn classify_without_margin(&mut self, line: &str, student_file: &Path) -> LineKind {
         let frame = line.strip_prefix("  File \"").and_then(|rest| rest.split_once("\", line "));
         match (self.in_student_code, frame) {
             _ if line.ends_with("Traceback (most recent call last):") => {
                 (self.in_student_code, self.location) = (Some(true), String::new());
             }
-            // Only a syntax error has a frame without a traceback header, and that frame names no function. Any other
-            // frame outside a traceback is ordinary output.
+            // Treat a frame without a traceback header as ordinary output if it names a function. A frame that names no
+            // function belongs to a syntax error, which Python prints without a header.
             (None, Some((_, position))) if position.contains(", in ") => return self.classify_as_text(line),
             (_, Some((path, position))) => {
                 let in_student_code = is_student_code(Path::new(path), student_file);
@@ -98,6 +103,7 @@ impl TracebackParser {
                 }
                 self.in_student_code = Some(in_student_code);
             }
+            // An indented line is the source code of the current frame, so the state does not change.
             (Some(_), None) if line.starts_with("  ") => {}
             (Some(_), None) if starts_with_exception_name(line) => {
                 self.in_student_code = None;
@@ -110,10 +116,10 @@ impl TracebackParser {
         if self.in_student_code == Some(true) { LineKind::StudentCode } else { LineKind::LibraryCode }
     }
 
+    /// Returns [`LineKind::Text`], and updates `ends_thread` from the line.
     fn classify_as_text(&mut self, line: &str) -> LineKind {
-        // `Exception in thread Thread-1 (beats):` precedes only the first of several chained tracebacks. So
-        // `ends_thread` must survive the separator "During handling of the above exception, another exception
-        // occurred:".
+        // Python prints `Exception in thread Thread-1 (beats):` only once for a chain of tracebacks. The lines between
+        // chained tracebacks are empty or end with a colon, so such lines must not reset `ends_thread`.
         if line.ends_with(':') {
             self.ends_thread |= line.contains("Exception in thread ");
         } else if self.in_student_code.is_none() && !line.is_empty() {
@@ -123,8 +129,8 @@ impl TracebackParser {
     }
 }
 
-/// Returns true if `path` is the student's file or a module under its directory. Python itself may be installed in
-/// that directory, and is excluded.
+/// Returns true if `path` is the student's file, or a module under the same directory. Python's own files do not count,
+/// even if Python is installed under that directory.
 fn is_student_code(path: &Path, student_file: &Path) -> bool {
     let relative = student_file.parent().and_then(|dir| path.strip_prefix(dir).ok());
     let is_library_component = |component: &str| component.starts_with("python3") || component == "lab_network.py";
@@ -145,8 +151,8 @@ mod tests {
 
     const FILE: &str = "/home/jane/node.py";
 
-    /// Returns the lines that are not library frames, and the exceptions. An exception that ends its thread has the
-    /// suffix `!`.
+    /// Returns the lines that are not library frames, and the exceptions. Appends `!` to each exception that ends its
+    /// thread.
     fn parse_output(output: &str) -> (Vec<&str>, Vec<String>) {
         let (mut parser, mut shown_lines, mut exceptions) = (TracebackParser::default(), Vec::new(), Vec::new());
         for line in output.lines() {
@@ -172,6 +178,7 @@ mod tests {
                 "    node.heartbeat('')",
                 "    ^^^^^^^^^^^^^^^^^^",
                 "  File \"/home/jane/my \"calls\"/call.py\", line 3, in call",
+                // Another thread prints in the middle of the traceback.
                 "hears node 2: True",
                 exception,
                 "Leader: 3",

@@ -1,9 +1,13 @@
-//! Routes calls between *held* nodes: a student's nodes that run in virtual time, controlled by a *story* (a script of
-//! commands). Each message stays in flight until the story delivers or drops it.
+//! Routes calls between a student's nodes when they run in virtual time. A script of commands, called a *story*,
+//! controls the nodes. Each message stays in flight until the story delivers or drops it.
 //!
-//! Processes receive one-line commands, which `held/network.py` handles: `come` (incoming connection), `hear` (data),
-//! `datagram`, `close` and `lose` (timeout). In these commands, the caller's end of a connection is numbered `2 *
-//! connection_id`, and the callee's end `2 * connection_id + 1`.
+//! This module notifies a node's process of network events with one-line commands. The Python package `held` handles
+//! them inside the process:
+//! - `come`: there is an incoming connection.
+//! - `hear`: data has arrived on a connection.
+//! - `datagram`: a UDP datagram has arrived.
+//! - `close`: the other end has closed a connection.
+//! - `lose`: a connection has timed out.
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::play::{Direction, StubBehaviour};
@@ -20,8 +24,11 @@ fn bytes_as_call(method: &str, bytes: &[u8]) -> MethodCall {
 }
 
 impl World {
-    /// Resolves `target` for a process, and connects to it if `port` is given. Returns the reply for `held/network.py`:
-    /// `gone` (unknown name), `refused`, or `there` with the caller's end of the new connection, if any.
+    /// Resolves the name of `target` for process `pid` of node `caller`. Also connects to `target` if `port` is given.
+    /// Returns one of these replies for the process:
+    /// - `gone`: the name is unknown.
+    /// - `refused`: the connection is refused.
+    /// - `there`: the name is known. If a connection was opened, the ID of the caller's end follows.
     pub fn resolve(&mut self, caller: NodeId, pid: u32, target: NodeId, port: Option<u16>) -> String {
         let is_cut = caller != target && self.cuts.contains(&(caller, target));
         let state = match self.history.nodes.get(&target).filter(|_| !is_cut) {
@@ -35,14 +42,16 @@ impl World {
         let is_listening = match state {
             NodeState::Stub(_) => port == LAB_PORT,
             NodeState::LocalhostOnly if port == LAB_PORT && caller != target => false,
-            // The second part of the key is `is_udp`.
+            // The key is `(port, is_udp)`.
             _ => self.nodes[&target].ports.contains_key(&(port, false)),
         };
         if is_listening {
             return format!("there {}", 2 * self.connect(Caller::Node(caller), pid, target, port));
         }
         if port != LAB_PORT {
-            // All nodes run the same file. If the caller serves this port, the node behind the stub would serve it too.
+            // A stub is a fake node with fixed replies, and listens only on `LAB_PORT`. All nodes run the same file, so
+            // if the caller listens on `port`, the node that the stub replaces would too. In that case, warn that the
+            // calls cannot be recorded, not that the port is wrong.
             let is_port_hidden_by_stub =
                 matches!(state, NodeState::Stub(_)) && self.nodes[&caller].ports.contains_key(&(port, false));
             let warning = if is_port_hidden_by_stub {
@@ -55,14 +64,15 @@ impl World {
         "refused".to_string()
     }
 
+    /// Creates a connection, and returns its ID.
     fn connect(&mut self, from: Caller, caller_pid: u32, to: NodeId, port: u16) -> u64 {
         self.counters.last_id += 1;
         self.connections.insert(self.counters.last_id, HeldConnection::new(from, caller_pid, to, port));
         self.counters.last_id
     }
 
-    /// Assigns the connection to the process that serves its port, unless it is already assigned. Returns the process
-    /// ID.
+    /// Assigns the connection to the callee's process that listens on its port, unless it is already assigned. Returns
+    /// the ID of that process.
     pub fn accept(&mut self, connection_id: u64) -> Option<u32> {
         let connection =
             self.connections.get_mut(&connection_id).filter(|connection| !connection.responses.is_closed)?;
@@ -77,7 +87,8 @@ impl World {
         Some(pid)
     }
 
-    /// Handles bytes sent from one end of a connection. Empty `data` means that this end has been closed.
+    /// Handles bytes sent from one end of a connection. Empty `data` means that the sender has closed its end. `at` is
+    /// the time on the sender's clock.
     pub fn on_data(&mut self, connection_id: u64, from_callee: bool, at: f64, data: &[u8]) -> Result<(), StoryError> {
         self.charge_bytes(data.len())?;
         let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
@@ -119,6 +130,7 @@ impl World {
         let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
         let (from, to) = (connection.from, connection.to);
         let Some(call_number) = connection.pending_calls.pop_front() else {
+            // The callee sent data without a request. Record the data as a call in the opposite direction.
             let (Caller::Node(caller), false) = (from, connection.requests.is_closed) else { return Ok(()) };
             let call_number =
                 self.record_call(Caller::Node(to), caller, bytes_as_call("send", &message.bytes), Some((to, at)));
@@ -152,7 +164,7 @@ impl World {
             let open_calls: Vec<usize> = connection.pending_calls.drain(..).collect();
             open_calls.into_iter().for_each(|call| self.record_response(call, None, None));
         } else {
-            // The caller has stopped waiting for its responses.
+            // The caller has stopped waiting, so record the responses to its open calls as lost.
             let calls = in_flight.filter(|message| message.kind == MessageKind::Call).map(|message| message.call);
             let open_calls: Vec<usize> = connection.pending_calls.iter().copied().chain(calls).collect();
             let at = self.next_event_time(None);
@@ -187,8 +199,8 @@ impl World {
         }
     }
 
-    /// Records the start of a call, and returns its number. `local_time` holds the calling or receiving node and the
-    /// time on its clock.
+    /// Records the start of a call, and returns its number. `local_time` is the node on which the event happens, and
+    /// the time on that node's clock.
     pub fn record_call(
         &mut self,
         from: Caller,
@@ -198,7 +210,7 @@ impl World {
     ) -> usize {
         let (at, number) = (self.next_event_time(local_time), self.history.calls.len());
         self.history.calls.push(Exchange { number, at, from, to, request, ended_at: None, response: None });
-        // The web page shows the examiner's calls only once they have a response.
+        // For the autograder's own calls, the web page shows only the response, so omit the start event.
         if from != Caller::Examiner {
             self.history.events.push((at, RunEvent::CallStarted(number)));
         }
@@ -220,6 +232,7 @@ impl World {
         self.history.events.push((at, RunEvent::CallEnded(call_number)));
     }
 
+    /// Puts the message in flight, or drops it if its link is cut.
     fn send(&mut self, mut message: HeldMessage) -> Result<(), StoryError> {
         self.counters.last_id += 1;
         (message.id, message.arrival_round) = (self.counters.last_id, self.counters.rounds + 1);
@@ -238,6 +251,7 @@ impl World {
         match message.kind {
             MessageKind::Datagram(DatagramPorts { from, to: port }) => {
                 let (now, pid) = (self.node(to).now, self.node(to).ports.get(&(port, true)).copied());
+                // A datagram has no response. Record True in its place if a process receives the datagram.
                 self.record_response(call, pid.map(|_| MethodResponse::Value(Value::Bool(true))), Some((to, now)));
                 if let Some(pid) = pid {
                     let header = format!("datagram {port} {} {from} {length}", message.from.0);
@@ -251,6 +265,7 @@ impl World {
             }
             MessageKind::Unsolicited => {
                 let now = self.node(to).now;
+                // Unsolicited data has no response. Record True in its place, and keep the connection open.
                 self.record_response(call, Some(MethodResponse::Value(Value::Bool(true))), Some((to, now)));
                 self.deliver_to_caller(&message, true);
                 Ok(())
@@ -290,11 +305,13 @@ impl World {
         Ok(())
     }
 
+    /// Replies on behalf of a stub, which is a fake node with fixed replies.
     fn send_stub_response(&mut self, message: &HeldMessage, behaviour: StubBehaviour) -> Result<(), StoryError> {
         let Some(exchange) = self.history.call_mut(message.call) else { return Ok(()) };
         let value = match exchange.request.method.as_str() {
             "request_vote" => behaviour != StubBehaviour::Refuses,
             "is_leader" => false,
+            // A `Full` stub accepts only empty heartbeats. Other stubs accept all remaining calls.
             _ => behaviour != StubBehaviour::Full || !exchange.any_string_matches(&|text| !text.is_empty()),
         };
         let response = MethodResponse::Value(Value::Bool(value));
@@ -325,7 +342,7 @@ impl World {
         for connection_id in self.connections.keys().copied().collect::<Vec<_>>() {
             let Some(connection) = self.connections.get_mut(&connection_id) else { continue };
             if pids.contains(&connection.caller_pid) {
-                // Messages that the process sent before it exited may still arrive.
+                // Keep the connection, because messages that the process sent before it exited may still arrive.
                 (connection.caller_pid, connection.requests.is_closed) = (0, true);
                 self.notify_closed(connection_id, false, true);
             } else if pids.contains(&connection.callee_pid) {
@@ -335,7 +352,7 @@ impl World {
         }
     }
 
-    /// Returns true if the node has received a call, other than `is_leader()`, to which it has not yet responded.
+    /// Returns true if the node has received a call and has not yet responded. Calls to `is_leader()` do not count.
     pub fn has_unanswered_call(&self, node: NodeId) -> bool {
         let mut open_calls = self
             .connections
@@ -352,7 +369,7 @@ impl World {
                 || self.in_flight.iter().any(|message| message.connection == **connection_id);
             connection.from == Caller::Node(node) && !connection.requests.is_closed && has_open_call
         };
-        // A datagram may be either a request or a response.
+        // A datagram may be a request or a response, so count datagrams in both directions.
         let mut datagrams = self.in_flight.iter().filter(|message| matches!(message.kind, MessageKind::Datagram(_)));
         let peer_of = |&HeldMessage { from, to, .. }| (from == node).then_some(to).or((to == node).then_some(from));
         self.connections
@@ -362,8 +379,8 @@ impl World {
             .or_else(|| datagrams.find_map(peer_of))
     }
 
-    /// Returns the first in-flight message that is not a vote request, in story syntax: `1->3.2` is the second message
-    /// from node_1 to node_3.
+    /// Returns the first in-flight message that is not a vote request. The result uses the syntax of stories, in which
+    /// `1->3.2` is the second message from node_1 to node_3.
     pub fn first_non_vote_message(&self) -> Option<String> {
         let calls = &self.history.calls;
         let is_vote_request =
@@ -405,7 +422,7 @@ impl World {
         self.send(HeldMessage::new(from, to, MessageKind::Datagram(ports), call_number, 0, data))
     }
 
-    /// Calls a node as the client or the examiner. The call is delivered immediately.
+    /// Calls a node as the client or the autograder. The call is delivered immediately.
     pub fn call_node(
         &mut self,
         caller: Caller,
