@@ -71,30 +71,25 @@ fn join_quoted_printable(lines: &[&str]) -> Option<(String, usize)> {
     for (index, part) in lines.iter().enumerate() {
         let next = lines.get(index + 1).copied().unwrap_or_default();
         // This is `None` unless `part` ends with a soft line break.
-        let text_before_break = part.strip_suffix('=').filter(|text_before_break| {
-            all_parts_encoded &= is_quoted_printable(text_before_break, next);
-            let is_first_line_long = wrap_width >= *WRAP_WIDTHS.start();
+        let part_without_break = part.strip_suffix('=').filter(|text| {
+            all_parts_encoded &= is_quoted_printable(text, next);
+            // Accept an unusually wide line only if the next line is too long to be the next student's name.
             let next_is_too_long_for_name = next.len() >= *WRAP_WIDTHS.start();
+            let is_plausible_width =
+                WRAP_WIDTHS.contains(&wrap_width) || wrap_width > *WRAP_WIDTHS.end() && next_is_too_long_for_name;
             match index {
                 // A new link starts in both lines, so they belong to different students.
-                0 if starts_new_link("", text_before_break) && starts_new_link(text_before_break, next) => false,
-                // Accept valid quoted-printable of a usual width. Accept a wider line only if the next line is too long
-                // to be the next student's name.
-                0 if all_parts_encoded
-                    && is_first_line_long
-                    && (WRAP_WIDTHS.contains(&wrap_width) || next_is_too_long_for_name) =>
-                {
-                    true
-                }
+                0 if starts_new_link("", text) && starts_new_link(text, next) => false,
+                0 if all_parts_encoded && is_plausible_width => true,
                 // Some programs insert soft line breaks without encoding the text. Recognise this by a second line that
                 // has the same length and also ends with `=`.
                 0 => next.len() == wrap_width && next.ends_with('='),
                 // After the first line, unencoded text continues only if it has the full width and no new link follows.
-                _ => all_parts_encoded || part.len() == wrap_width && !starts_new_link(text_before_break, next),
+                _ => all_parts_encoded || part.len() == wrap_width && !starts_new_link(text, next),
             }
         });
-        line.push_str(text_before_break.unwrap_or(part));
-        if text_before_break.is_none() || next.is_empty() {
+        line.push_str(part_without_break.unwrap_or(part));
+        if part_without_break.is_none() || next.is_empty() {
             return (index > 0).then_some((line, index + 1));
         }
     }

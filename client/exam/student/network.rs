@@ -123,9 +123,8 @@ impl Network {
             ["call", sender, target, LAB_PORT, source_port] => {
                 let response = self.resolve(parse_node(sender), parse_node(target));
                 if response == "there" {
-                    self.history()
-                        .expected_connections
-                        .insert(parse_port(source_port), (parse_node(sender), parse_node(target)));
+                    let endpoints = (parse_node(sender), parse_node(target));
+                    self.history().expected_connections.insert(parse_port(source_port), endpoints);
                     return write!(&stream, "{}", self.relay_address.port());
                 }
                 response.to_string()
@@ -139,17 +138,13 @@ impl Network {
                 });
                 "ok".to_string()
             }
-            ["serve", sender, nominal_port, port, _] => {
-                self.history().other_ports.insert((parse_node(sender), nominal_port.to_string()), parse_port(port));
+            ["serve", sender, requested_port, port, _] => {
+                self.history().other_ports.insert((parse_node(sender), requested_port.to_string()), parse_port(port));
                 "ok".to_string()
             }
             ["unseen", sender, ..] => {
-                let description = words[2..].join(" ");
-                self.history().untraceable_warning.get_or_insert(format!(
-                    "{} {}",
-                    parse_node(sender),
-                    plain(&description)
-                ));
+                let warning = format!("{} {}", parse_node(sender), plain(&words[2..].join(" ")));
+                self.history().untraceable_warning.get_or_insert(warning);
                 "ok".to_string()
             }
             _ => String::new(),

@@ -123,12 +123,8 @@ impl PageWriter {
                     self.push_line(at, node, &format!("{node} {text}"), members! { kind: "silent", text: &*text });
                 }
                 RunEvent::Printed(node, text) => {
-                    self.push_line(
-                        at,
-                        node,
-                        &format!("{node} prints {text}"),
-                        members! { kind: "printed", text: &*text },
-                    );
+                    let data = members! { kind: "printed", text: &*text };
+                    self.push_line(at, node, &format!("{node} prints {text}"), data);
                 }
                 RunEvent::Started(node) => {
                     self.lanes.remove(&node);
@@ -239,10 +235,8 @@ impl PageWriter {
 
     /// Returns true if the line repeats a recent one, and should be skipped. Otherwise records the line as shown.
     fn deduplicate(&mut self, node: NodeId, kind: RepeatKind, text: &str, at: f64) -> bool {
-        let (window, at) = (
-            if kind == RepeatKind::Call { REPEATED_CALL_WINDOW } else { REPEATED_EXCEPTION_WINDOW },
-            self.clocks.displayed_time(node, at),
-        );
+        let window = if kind == RepeatKind::Call { REPEATED_CALL_WINDOW } else { REPEATED_EXCEPTION_WINDOW };
+        let at = self.clocks.displayed_time(node, at);
         let is_repeat = self
             .last_shown
             .get(&(node, kind))

@@ -97,7 +97,7 @@ fn parse_vote_request(call: &Exchange) -> Option<(i64, NodeId)> {
 impl Violation {
     /// Builds a violation by `node`. `evidence` yields calls with their remarks. The page highlights the calls in the
     /// column of `node`.
-    fn new<'a, P>(node: NodeId, rule: &'static str, message: String, evidence: P) -> Option<Violation>
+    fn new<'a, P>(node: NodeId, rule: &'static str, message: String, evidence: P) -> Violation
     where
         P: IntoIterator<Item = (&'a Exchange, &'static str)>,
     {
@@ -106,7 +106,7 @@ impl Violation {
             let at = call.ended_at.filter(|_| call.from == Caller::Client).unwrap_or(call.at);
             EvidenceLine { at, line: Some(call.line_in_lane(node)), ..call.evidence_line(remark) }
         };
-        Some(Violation { rule, message, evidence: evidence.into_iter().map(to_evidence_line).collect() })
+        Violation { rule, message, evidence: evidence.into_iter().map(to_evidence_line).collect() }
     }
 }
 
@@ -139,7 +139,7 @@ impl History {
                 let evidence =
                     [(*first_vote, "its vote")].into_iter().chain(heartbeat.map(|heartbeat| (heartbeat, "")));
                 let evidence = evidence.chain([(*second_vote, "the second: must be False")]);
-                return Violation::new(node, rule, format!("{node} votes twice in term {term}"), evidence);
+                return Some(Violation::new(node, rule, format!("{node} votes twice in term {term}"), evidence));
             }
             let own_requests =
                 calls.clone().filter(|call| is_from_node(call) && parse_vote_request(call) == Some((*term, node)));
@@ -156,7 +156,7 @@ impl History {
                 let evidence =
                     [(own_request, "as a candidate, it has voted for itself"), (*second_vote, "this must be False")];
                 let message = format!("{node} is a candidate in term {term}, but votes for another node");
-                return Violation::new(node, RULE_SELF_VOTE, message, evidence);
+                return Some(Violation::new(node, RULE_SELF_VOTE, message, evidence));
             }
         }
         None
@@ -189,7 +189,7 @@ impl History {
         }
         let remark = if leadership_call.to == node { "this must be False" } else { "only a leader does this" };
         let evidence = last_requests.into_iter().map(|call| (call, "refused")).chain([(leadership_call, remark)]);
-        Violation::new(node, RULE_MAJORITY, format!("{node} leads, though both others refused"), evidence)
+        Some(Violation::new(node, RULE_MAJORITY, format!("{node} leads, though both others refused"), evidence))
     }
 
     /// Detects a call to the node that failed with an exception since the node's last start.
@@ -197,7 +197,7 @@ impl History {
         let since = *self.started_at.get(&node)?;
         let mut calls = self.calls.iter().filter(|call| call.to == node && call.at >= since);
         let (call, message) = calls.find_map(|call| Some((call, call.exception_message()?)))?;
-        Violation::new(node, RULE_RETURN_VALUE, message, [(call, "")])
+        Some(Violation::new(node, RULE_RETURN_VALUE, message, [(call, "")]))
     }
 
     /// Detects that several nodes are running, but have made no calls for [`MAX_SILENCE`] seconds. Returns `None` if
@@ -248,7 +248,7 @@ impl History {
             .take(4)
             .map(|call| (call, ""))
             .chain([(client_call, "this must not be True")]);
-        Violation::new(client_call.to, rule, format!("the client gets True, although {reason}"), evidence)
+        Some(Violation::new(client_call.to, rule, format!("the client gets True, although {reason}"), evidence))
     }
 
     /// Detects a node that listens only on localhost, where other containers could not reach it.
@@ -341,21 +341,17 @@ impl History {
             return None;
         }
         let evidence = [(append, "committed, says the leader"), (first, "without it"), (second, "without it")];
-        Violation::new(
-            node,
-            RULE_REPLICATE,
-            format!("the client gets True for \"{text}\", but {node} never receives it"),
-            evidence,
-        )
+        let message = format!("the client gets True for \"{text}\", but {node} never receives it");
+        Some(Violation::new(node, RULE_REPLICATE, message, evidence))
     }
 
-    /// Returns the warnings for the page: reasons why the nodes may not work, or cannot be checked.
+    /// Returns the warnings for the web page, joined by semicolons. They explain why the nodes may not work, or why
+    /// they cannot be checked.
     pub fn warnings(&self) -> String {
         let died_since_start =
             |(node, at): &(&NodeId, &f64)| self.started_at.get(node).is_some_and(|started| started < at);
-        let dead_thread_warning = self.thread_died_at.iter().find(died_since_start);
-        let dead_thread_warning =
-            dead_thread_warning.map(|(node, _)| format!("a thread of {node} died from an exception"));
+        let dead_thread = self.thread_died_at.iter().find(died_since_start);
+        let dead_thread_warning = dead_thread.map(|(node, _)| format!("a thread of {node} died from an exception"));
         let custom_call = self.peer_calls(0.0..).find(|call| call.is_custom() && call.ended_at.is_some());
         let custom_call = custom_call
             .map(|call| format!("its nodes use their own calls, like {call} ({})", call.expected_signature()));
@@ -364,12 +360,8 @@ impl History {
             .clone()
             .or(custom_call)
             .map(|reason| format!("{reason}: some checks are not possible"));
-        dead_thread_warning
-            .into_iter()
-            .chain(skipped_checks_warning)
-            .chain(self.forbidden_imports())
-            .collect::<Vec<_>>()
-            .join("; ")
+        let warnings = [dead_thread_warning, skipped_checks_warning, self.forbidden_imports()];
+        warnings.into_iter().flatten().collect::<Vec<_>>().join("; ")
     }
 
     /// Returns a warning if the student's file imports third-party packages. The assignment forbids them, but the

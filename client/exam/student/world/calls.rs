@@ -23,6 +23,16 @@ fn bytes_as_call(method: &str, bytes: &[u8]) -> MethodCall {
     MethodCall { method: method.to_string(), params: vec![Value::Text(String::from_utf8_lossy(bytes).into_owned())] }
 }
 
+/// Returns the ID by which the caller's process refers to its end of the connection.
+fn caller_end(connection_id: u64) -> u64 {
+    2 * connection_id
+}
+
+/// Returns the ID by which the callee's process refers to its end of the connection.
+fn callee_end(connection_id: u64) -> u64 {
+    2 * connection_id + 1
+}
+
 impl World {
     /// Resolves the name of `target` for process `pid` of node `caller`. Also connects to `target` if `port` is given.
     /// Returns one of these replies for the process:
@@ -46,7 +56,7 @@ impl World {
             _ => self.nodes[&target].ports.contains_key(&(port, false)),
         };
         if is_listening {
-            return format!("there {}", 2 * self.connect(Caller::Node(caller), pid, target, port));
+            return format!("there {}", caller_end(self.connect(Caller::Node(caller), pid, target, port)));
         }
         if port != LAB_PORT {
             // A stub is a fake node with fixed replies, and listens only on `LAB_PORT`. All nodes run the same file, so
@@ -77,13 +87,15 @@ impl World {
         let connection =
             self.connections.get_mut(&connection_id).filter(|connection| !connection.responses.is_closed)?;
         let HeldConnection { from, to, port, callee_pid, .. } = *connection;
+        // Process ID 0 means that the connection is unassigned.
         if callee_pid != 0 {
             return Some(callee_pid);
         }
         let pid = *self.nodes.get(&to)?.ports.get(&(port, false))?;
         connection.callee_pid = pid;
+        // Node ID 0 stands for the client or the autograder.
         let from = if let Caller::Node(from) = from { from.0 } else { 0 };
-        self.enqueue(to, pid, &format!("come {} {from} {port}", 2 * connection_id + 1), b"");
+        self.enqueue(to, pid, &format!("come {} {from} {port}", callee_end(connection_id)), b"");
         Some(pid)
     }
 
@@ -116,14 +128,8 @@ impl World {
             return Ok(());
         };
         let call_number = self.record_call(Caller::Node(from), to, message.to_method_call(), Some((from, at)));
-        self.send(HeldMessage::new(
-            from,
-            to,
-            MessageKind::Call,
-            call_number,
-            connection_id,
-            message.bytes_without_accept_encoding(),
-        ))
+        let bytes = message.bytes_without_accept_encoding();
+        self.send(HeldMessage::new(from, to, MessageKind::Call, call_number, connection_id, bytes))
     }
 
     fn on_response(&mut self, connection_id: u64, at: f64, message: HttpMessage) -> Result<(), StoryError> {
@@ -134,14 +140,8 @@ impl World {
             let (Caller::Node(caller), false) = (from, connection.requests.is_closed) else { return Ok(()) };
             let call_number =
                 self.record_call(Caller::Node(to), caller, bytes_as_call("send", &message.bytes), Some((to, at)));
-            return self.send(HeldMessage::new(
-                to,
-                caller,
-                MessageKind::Unsolicited,
-                call_number,
-                connection_id,
-                message.bytes,
-            ));
+            let kind = MessageKind::Unsolicited;
+            return self.send(HeldMessage::new(to, caller, kind, call_number, connection_id, message.bytes));
         };
         let raw_response = || MethodResponse::Value(Value::Other(String::from_utf8_lossy(&message.body).into_owned()));
         let response = MethodResponse::read(&message.body).unwrap_or_else(|_| raw_response());
@@ -155,7 +155,8 @@ impl World {
         self.send(HeldMessage::new(to, from, kind, call_number, connection_id, message.bytes))
     }
 
-    /// Handles the closing of one end. The other end is notified once no message is in flight on the connection.
+    /// Handles the closing of one end of a connection. That end is notified immediately. The other end is notified
+    /// only when no message is in flight on the connection.
     fn on_close(&mut self, connection_id: u64, by_callee: bool) {
         let in_flight = self.in_flight.iter().filter(|message| message.connection == connection_id);
         let is_drained = in_flight.clone().next().is_none();
@@ -170,7 +171,12 @@ impl World {
             let at = self.next_event_time(None);
             self.history.events.extend(open_calls.into_iter().map(|call| (at, RunEvent::ResponseLost(call))));
         }
-        self.notify_closed(connection_id, !by_callee || is_drained, by_callee || is_drained);
+        if !by_callee || is_drained {
+            self.notify_caller_of_close(connection_id);
+        }
+        if by_callee || is_drained {
+            self.notify_callee_of_close(connection_id);
+        }
         if is_drained {
             self.connections.retain(|id, connection| {
                 *id != connection_id || !connection.requests.is_closed || !connection.responses.is_closed
@@ -183,20 +189,16 @@ impl World {
         self.in_flight.iter().any(|message| message.connection == connection_id && message.to == to)
     }
 
-    /// Notifies the caller, the callee, or both that the connection is closed.
-    fn notify_closed(&mut self, connection_id: u64, at_caller: bool, at_callee: bool) {
-        let Some(&HeldConnection { from, to, caller_pid, callee_pid, .. }) = self.connections.get(&connection_id)
-        else {
-            return;
-        };
-        if let Caller::Node(from) = from
-            && at_caller
-        {
-            self.enqueue(from, caller_pid, &format!("close {}", 2 * connection_id), b"");
+    fn notify_caller_of_close(&mut self, connection_id: u64) {
+        let Some(&HeldConnection { from, caller_pid, .. }) = self.connections.get(&connection_id) else { return };
+        if let Caller::Node(from) = from {
+            self.enqueue(from, caller_pid, &format!("close {}", caller_end(connection_id)), b"");
         }
-        if at_callee {
-            self.enqueue(to, callee_pid, &format!("close {}", 2 * connection_id + 1), b"");
-        }
+    }
+
+    fn notify_callee_of_close(&mut self, connection_id: u64) {
+        let Some(&HeldConnection { to, callee_pid, .. }) = self.connections.get(&connection_id) else { return };
+        self.enqueue(to, callee_pid, &format!("close {}", callee_end(connection_id)), b"");
     }
 
     /// Records the start of a call, and returns its number. `local_time` is the node on which the event happens, and
@@ -249,12 +251,12 @@ impl World {
         let HeldMessage { to, call, .. } = message;
         let length = message.bytes.len();
         match message.kind {
-            MessageKind::Datagram(DatagramPorts { from, to: port }) => {
+            MessageKind::Datagram(DatagramPorts { from: source_port, to: port }) => {
                 let (now, pid) = (self.node(to).now, self.node(to).ports.get(&(port, true)).copied());
                 // A datagram has no response. Record True in its place if a process receives the datagram.
                 self.record_response(call, pid.map(|_| MethodResponse::Value(Value::Bool(true))), Some((to, now)));
                 if let Some(pid) = pid {
-                    let header = format!("datagram {port} {} {from} {length}", message.from.0);
+                    let header = format!("datagram {port} {} {source_port} {length}", message.from.0);
                     self.enqueue(to, pid, &header, &message.bytes);
                 }
                 Ok(())
@@ -278,12 +280,11 @@ impl World {
         let HeldMessage { connection: connection_id, to, .. } = *message;
         let Some(connection) = self.connections.get(&connection_id) else { return };
         let (caller_pid, callee_closed) = (connection.caller_pid, connection.responses.is_closed);
-        self.enqueue(to, caller_pid, &format!("hear {} {}", 2 * connection_id, message.bytes.len()), &message.bytes);
-        self.notify_closed(
-            connection_id,
-            !keep_alive || (callee_closed && !self.has_in_flight(connection_id, to)),
-            false,
-        );
+        let header = format!("hear {} {}", caller_end(connection_id), message.bytes.len());
+        self.enqueue(to, caller_pid, &header, &message.bytes);
+        if !keep_alive || (callee_closed && !self.has_in_flight(connection_id, to)) {
+            self.notify_caller_of_close(connection_id);
+        }
     }
 
     fn deliver_call(&mut self, message: HeldMessage) -> Result<(), StoryError> {
@@ -295,13 +296,15 @@ impl World {
         let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
         let Some(pid) = pid else {
             self.record_response(call, None, None);
-            self.notify_closed(connection_id, true, false);
+            self.notify_caller_of_close(connection_id);
             return Ok(());
         };
         connection.pending_calls.push_back(call);
         let caller_closed = connection.requests.is_closed && !self.has_in_flight(connection_id, to);
-        self.enqueue(to, pid, &format!("hear {} {}", 2 * connection_id + 1, message.bytes.len()), &message.bytes);
-        self.notify_closed(connection_id, false, caller_closed);
+        self.enqueue(to, pid, &format!("hear {} {}", callee_end(connection_id), message.bytes.len()), &message.bytes);
+        if caller_closed {
+            self.notify_callee_of_close(connection_id);
+        }
         Ok(())
     }
 
@@ -311,7 +314,7 @@ impl World {
         let value = match exchange.request.method.as_str() {
             "request_vote" => behaviour != StubBehaviour::Refuses,
             "is_leader" => false,
-            // A `Full` stub accepts only empty heartbeats. Other stubs accept all remaining calls.
+            // A `Full` stub rejects any call that carries a log entry, which is a non-empty string.
             _ => behaviour != StubBehaviour::Full || !exchange.any_string_matches(&|text| !text.is_empty()),
         };
         let response = MethodResponse::Value(Value::Bool(value));
@@ -330,10 +333,10 @@ impl World {
             MessageKind::Response { .. } => self.history.events.push((at, RunEvent::ResponseLost(message.call))),
             _ => self.record_response(message.call, None, None),
         }
-        self.notify_closed(message.connection, false, true);
+        self.notify_callee_of_close(message.connection);
         let connection = self.connections.remove(&message.connection);
         if let Some(HeldConnection { from: Caller::Node(from), caller_pid, .. }) = connection {
-            self.enqueue(from, caller_pid, &format!("lose {}", 2 * message.connection), b"");
+            self.enqueue(from, caller_pid, &format!("lose {}", caller_end(message.connection)), b"");
         }
     }
 
@@ -342,9 +345,9 @@ impl World {
         for connection_id in self.connections.keys().copied().collect::<Vec<_>>() {
             let Some(connection) = self.connections.get_mut(&connection_id) else { continue };
             if pids.contains(&connection.caller_pid) {
-                // Keep the connection, because messages that the process sent before it exited may still arrive.
+                // Do not remove the connection, because the process's last messages may still be in flight.
                 (connection.caller_pid, connection.requests.is_closed) = (0, true);
-                self.notify_closed(connection_id, false, true);
+                self.notify_callee_of_close(connection_id);
             } else if pids.contains(&connection.callee_pid) {
                 (connection.callee_pid, connection.responses.is_closed) = (0, true);
                 self.on_close(connection_id, true);
@@ -438,6 +441,7 @@ impl World {
         let connection_id = self.connect(caller, 0, to, LAB_PORT);
         let message = HeldMessage::new(to, to, MessageKind::Call, call_number, connection_id, message.bytes);
         self.deliver_call(message)?;
+        // `is_leader()` must be answered without advancing the node's clock. Other calls get extra ticks.
         if method == "is_leader" {
             return self.settle();
         }
