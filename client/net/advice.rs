@@ -15,42 +15,43 @@ use crate::terminal::options::{Audience, Options};
 pub struct Unreachable {
     pub stopped: Vec<NodeId>,
     /// The nodes whose requests timed out, which suggests that they are paused.
-    silent: Vec<NodeId>,
+    timed_out: Vec<NodeId>,
 }
 
 impl Unreachable {
     pub fn new(failures: impl IntoIterator<Item = (NodeId, NoAnswerKind)>) -> Unreachable {
-        let (mut stopped, mut silent) = (Vec::new(), Vec::new());
+        let (mut stopped, mut timed_out) = (Vec::new(), Vec::new());
         for (node, kind) in failures {
             stopped.extend(kind.is_stopped().then_some(node));
-            silent.extend((kind == NoAnswerKind::Silent).then_some(node));
+            timed_out.extend((kind == NoAnswerKind::Silent).then_some(node));
         }
-        Unreachable { stopped, silent }
+        Unreachable { stopped, timed_out }
     }
 
     /// Returns instructions for resuming the silent nodes, or `None` if there are none.
     pub fn unpause_hint(&self, runner: Runner) -> Option<String> {
         let action = match runner {
-            Runner::Compose => runner.action_hint("unpause", &self.silent),
+            Runner::Compose => runner.action_hint("unpause", &self.timed_out),
             Runner::ClientCluster => "use `kill -CONT`".to_string(),
         };
-        Some(format!("If {} paused, {action}, or wait until the `pause` fault ends", nodes_with_verb(&self.silent)?))
+        Some(format!("If {} paused, {action}, or wait until the `pause` fault ends", nodes_with_verb(&self.timed_out)?))
     }
 
     /// Returns instructions for starting or resuming all unreachable nodes, or `None` if there are none.
-    fn hint(&self, runner: Runner) -> Option<String> {
+    fn recovery_hint(&self, runner: Runner) -> Option<String> {
         let start_hint = nodes_with_verb(&self.stopped)
             .map(|subject| format!("If {subject} stopped, {}", runner.start_hint(&self.stopped)));
         join_sentences([start_hint, self.unpause_hint(runner)])
     }
 
-    /// Like [`Unreachable::hint`], for a cluster in which a node has lost data. After a backup was restored, starting a
+    /// Like [`Unreachable::recovery_hint`], for a cluster in which a node has lost data. After a backup was restored, starting a
     /// node that has an older copy of the data can be harmful (see `client/docs/data.md`).
     pub fn hint_after_data_loss(&self, runner: Runner, statuses: &[&NodeStatus]) -> Option<String> {
-        let may_be_restored = statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
-        match may_be_restored && !self.stopped.is_empty() {
+        let may_have_restored_backup =
+            statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
+        match may_have_restored_backup && !self.stopped.is_empty() {
             true => Some(format!("Unless you have just restored a backup, {}", runner.start_hint(&self.stopped))),
-            false => self.hint(runner),
+            false => self.recovery_hint(runner),
         }
     }
 }
@@ -89,15 +90,15 @@ pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&
     let (runner, size, stopped) = (options.runner(), options.cluster.size() as usize, &unreachable.stopped);
     let general_help = "help: a majority of the nodes must be running and connected";
     // The number of stopped nodes that must be started to get a majority.
-    let missing_count = majority(size).saturating_sub(size - stopped.len());
-    let start_hint = runner.start_hint(&stopped[..missing_count]);
+    let start_count = majority(size).saturating_sub(size - stopped.len());
+    let start_hint = runner.start_hint(&stopped[..start_count]);
     // Removing injected faults can help only if a majority of the nodes is reachable and has not lost data.
-    let damaged_count =
+    let data_loss_count =
         untrusted_nodes(statuses).len() + statuses.iter().filter(|status| status.has_missing_entry()).count();
-    let heal =
-        (stopped.len() + unreachable.silent.len() + damaged_count + majority(size) <= size).then(|| heal_hint(runner));
-    let with_hints = |first: String, hint| join_sentences([Some(first), hint, heal]).unwrap_or_default();
-    match (missing_count, runner) {
+    let heal_advice = (stopped.len() + unreachable.timed_out.len() + data_loss_count + majority(size) <= size)
+        .then(|| heal_hint(runner));
+    let with_hints = |first: String, hint| join_sentences([Some(first), hint, heal_advice]).unwrap_or_default();
+    match (start_count, runner) {
         _ if options.audience == Audience::Http => format!("{general_help}; see GET /admin/cluster"),
         _ if let Some(problem) = describe_data_loss(statuses) => {
             let details = match statuses.iter().any(|status| status.has_missing_entry()) {
@@ -106,7 +107,7 @@ pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&
             };
             with_hints(format!("help: {problem}; see {details}"), unreachable.hint_after_data_loss(runner, statuses))
         }
-        _ if !unreachable.silent.is_empty() => with_hints(general_help.into(), unreachable.hint(runner)),
+        _ if !unreachable.timed_out.is_empty() => with_hints(general_help.into(), unreachable.recovery_hint(runner)),
         (0, _) => with_hints(general_help.into(), None),
         (_, Runner::Compose) if stopped.len() == size => {
             "help: no node is reachable. If the cluster is stopped, run `docker compose up -d`".into()
@@ -134,7 +135,7 @@ mod tests {
     use crate::terminal::options::DEFAULT_TIMEOUT;
 
     #[test]
-    fn help_for_silent_containers_suggests_unpause() {
+    fn help_suggests_unpause_after_timeout() {
         let cluster = Cluster::of_size(3).unwrap();
         let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
         let unreachable = Unreachable::new([(NodeId(2), NoAnswerKind::Silent), (NodeId(3), NoAnswerKind::NoSuchName)]);

@@ -15,7 +15,7 @@ use crate::net::thread::start_thread;
 
 /// The minimum socket timeout. The standard library rejects a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
-const IPV6_HINT: &str = "the name has only IPv6 addresses, but without --listen a node listens on 0.0.0.0";
+const IPV6_ONLY_HINT: &str = "the name has only IPv6 addresses, but without --listen a node listens on 0.0.0.0";
 
 pub struct Connection {
     lines: LineReader<Stream>,
@@ -33,9 +33,11 @@ impl Connection {
         let timeout = timeout.max(MIN_TIMEOUT);
         let deadline = Instant::now() + timeout;
         let addresses = resolve(address, timeout)?;
-        let is_ipv6_name = !address.starts_with('[') && addresses.iter().all(SocketAddr::is_ipv6);
+        let is_ipv6_only_name = !address.starts_with('[') && addresses.iter().all(SocketAddr::is_ipv6);
         let socket = connect(addresses, deadline).map_err(|error| match error.why {
-            NoAnswerKind::Refused if is_ipv6_name => NoAnswer { words: format!("{error} ({IPV6_HINT})"), ..error },
+            NoAnswerKind::Refused if is_ipv6_only_name => {
+                NoAnswer { words: format!("{error} ({IPV6_ONLY_HINT})"), ..error }
+            }
             _ => error,
         })?;
         let lines = LineReader::new(Stream::new(socket, timeout));
@@ -118,8 +120,8 @@ fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStrea
     let mut errors = Vec::new();
     for address in &addresses {
         // A remote address may never respond, so the remaining time is divided among the remaining addresses.
-        let share_count = if address.ip().is_loopback() { 1 } else { addresses.len() - errors.len() };
-        let timeout = deadline.saturating_duration_since(Instant::now()) / share_count as u32;
+        let attempts_left = if address.ip().is_loopback() { 1 } else { addresses.len() - errors.len() };
+        let timeout = deadline.saturating_duration_since(Instant::now()) / attempts_left as u32;
         match TcpStream::connect_timeout(address, timeout.max(MIN_TIMEOUT)) {
             Ok(socket) => return Ok(socket),
             Err(error) => errors.push(classify_error(&error)),

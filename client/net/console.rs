@@ -33,7 +33,7 @@ pub enum ConsoleCommand {
 /// Spawns a thread that reads commands from standard input, and calls `on_command` for each until it returns false.
 pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> Result<(), Failure> {
     start_thread("console", move || {
-        let mut input: Box<dyn BufRead> = match Terminal::open() {
+        let mut input: Box<dyn BufRead> = match ForegroundTerminal::open() {
             Some(terminal) => Box::new(BufReader::new(terminal)),
             None => Box::new(io::stdin().lock()),
         };
@@ -52,21 +52,21 @@ pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> R
 /// A reader that reads the terminal only while this program is the foreground job. In the background, for example after
 /// Ctrl-Z and `bg`, a read would suspend the program and its nodes (SIGTTIN). The foreground job is detected only on
 /// Linux. On macOS, the program is suspended until `fg`.
-struct Terminal(File);
+struct ForegroundTerminal(File);
 
-impl Terminal {
+impl ForegroundTerminal {
     /// Returns `None` if standard input is not a terminal.
-    fn open() -> Option<Terminal> {
+    fn open() -> Option<ForegroundTerminal> {
         let mut options = File::options();
         // O_NONBLOCK: during a blocking read, the program could not detect that it was moved to the background.
         #[cfg(target_os = "linux")]
         std::os::unix::fs::OpenOptionsExt::custom_flags(&mut options, 0o4000);
         let terminal = io::stdin().is_terminal().then(|| options.read(true).open("/dev/tty"));
-        terminal?.ok().map(Terminal)
+        terminal?.ok().map(ForegroundTerminal)
     }
 }
 
-impl Read for Terminal {
+impl Read for ForegroundTerminal {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         loop {
             if !in_background() {

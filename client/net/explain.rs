@@ -10,7 +10,7 @@ use raft_lab::types::{NodeId, majority};
 use crate::net::advice::{Unreachable, majority_help, nodes_with_verb, status_help};
 use crate::terminal::options::{Audience, Options};
 
-const NOT_FOUND: &str = "not found at any address of the cluster";
+const NODE_NOT_FOUND: &str = "not found at any address of the cluster";
 
 /// Describes the reason for the current wait, and lists the unreachable nodes.
 pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
@@ -20,11 +20,11 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
     let reports_leader = |endpoint: &Endpoint<C>| endpoint.status().is_some_and(|status| status.leader.is_some());
     let reason = match (route.whom, route.slow_disk()) {
         (_, Some(node)) => return format!("the disk of {node} is slow"),
-        (Target::Anybody, _) if is_not_ready(route) => "no node is ready yet",
-        (Target::One(_), _) if is_not_ready(route) => "the node is not ready yet",
+        (Target::Anybody, _) if has_unready_node(route) => "no node is ready yet",
+        (Target::One(_), _) if has_unready_node(route) => "the node is not ready yet",
         (Target::Anybody | Target::One(_), _) => "no answer yet",
         _ if is_leader_busy(route) => "the leader is busy",
-        _ if is_unconfirmed(route) => "not confirmed yet",
+        _ if is_unconfirmed_by_leader(route) => "not confirmed yet",
         _ if stopped.is_empty() && route.endpoints().all.iter().any(reports_leader) => "no answer yet from the leader",
         _ => "no leader yet",
     };
@@ -35,11 +35,14 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
 /// user's address list is not ordered by node id.
 fn unreachable_nodes<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str, NoAnswerKind)> {
     let members = || cluster.members().zip(&route.endpoints().all);
-    let in_order = members().all(|((node, _), endpoint)| endpoint.node.is_none_or(|actual| actual == node));
+    let is_ordered_by_id =
+        members().all(|((node, _), endpoint)| endpoint.node.is_none_or(|reported_id| reported_id == node));
     let is_connected = |endpoint: &Endpoint<C>| route.address() == Some(&endpoint.address) && !endpoint.has_failed();
     let unanswered = members().filter(|(_, endpoint)| endpoint.status().is_none() && !is_connected(endpoint));
     unanswered
-        .map(|((node, address), endpoint)| (in_order.then_some(node), address, endpoint_problem(route, endpoint).why))
+        .map(|((node, address), endpoint)| {
+            (is_ordered_by_id.then_some(node), address, endpoint_problem(route, endpoint).why)
+        })
         .collect()
 }
 
@@ -54,7 +57,7 @@ pub fn rejection_error<C>(route: &Route<C>, reason: &str) -> String {
 /// Formats the error for a request that has timed out. It lists the problem at each address, and suggests a fix.
 pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
     if let (Target::One(node), false) = (route.whom, route.retries) {
-        return node_down_error(route, node, options);
+        return single_node_error(route, node, options);
     }
     let (separator, help_separator) = match options.audience {
         Audience::Terminal => ("\n  ", "\n"),
@@ -72,19 +75,21 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
     let statuses: Vec<_> = route.endpoints().all.iter().filter_map(Endpoint::status).collect();
     let no_majority_help = || majority_help(options, &unreachable, &statuses);
     let size = options.cluster.size() as usize;
-    let not_ready_help = || match majority(size) + unreachable.stopped.len() > size {
+    let majority_or_status_help = || match majority(size) + unreachable.stopped.len() > size {
         true => no_majority_help(),
         false => status_help(options),
     };
     let unpause_hint =
         |node| Unreachable::new(failures().filter(|(other, _)| *other == node)).unpause_hint(options.runner());
     let (outcome, help) = match route.whom {
-        Target::Anybody if is_not_ready(route) => ("no node was ready".to_string(), not_ready_help()),
-        Target::One(node) if is_not_ready(route) => (format!("{node} was not ready"), not_ready_help()),
+        Target::Anybody if has_unready_node(route) => ("no node was ready".to_string(), majority_or_status_help()),
+        Target::One(node) if has_unready_node(route) => (format!("{node} was not ready"), majority_or_status_help()),
         Target::Leader | Target::OneAsLeader(_) if is_leader_busy(route) => {
-            ("the leader is busy, and did not accept the request".to_string(), not_ready_help())
+            ("the leader is busy, and did not accept the request".to_string(), majority_or_status_help())
         }
-        Target::Leader if is_unconfirmed(route) => ("the leader did not answer".to_string(), no_majority_help()),
+        Target::Leader if is_unconfirmed_by_leader(route) => {
+            ("the leader did not answer".to_string(), no_majority_help())
+        }
         Target::Leader => ("no leader was found".to_string(), no_majority_help()),
         Target::Anybody => {
             let hint =
@@ -110,7 +115,7 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
     let overload_help = problems.iter().find_map(|(_, problem)| problem.why.help());
     let help = overload_help.or(slow_disk_help.as_deref()).unwrap_or(&help);
     let problem_list: String = match problems.is_empty() {
-        true => format!("{separator}{NOT_FOUND}"),
+        true => format!("{separator}{NODE_NOT_FOUND}"),
         false => problems
             .iter()
             .map(|(endpoint, problem)| {
@@ -122,13 +127,13 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
 }
 
 /// Formats the error for a request that only `node` may serve, and that is not retried.
-fn node_down_error<C>(route: &Route<C>, node: NodeId, options: &Options) -> String {
+fn single_node_error<C>(route: &Route<C>, node: NodeId, options: &Options) -> String {
     match route.endpoints().possible_endpoints(node).first() {
         Some(endpoint) if options.cluster.address(node) == Some(&endpoint.address) => {
             endpoint_problem(route, endpoint).words
         }
         Some(endpoint) => endpoint_problem(route, endpoint).prepend_address(&endpoint.address).words,
-        None => NOT_FOUND.to_string(),
+        None => NODE_NOT_FOUND.to_string(),
     }
 }
 
@@ -177,7 +182,7 @@ fn endpoint_problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
 }
 
 /// Returns true if a node is running, but could not serve the read from its local copy.
-fn is_not_ready<C>(route: &Route<C>) -> bool {
+fn has_unready_node<C>(route: &Route<C>) -> bool {
     let is_skipped = |endpoint| route.whom == Target::Anybody && has_conflicting_log(endpoint);
     relevant_endpoints(route).into_iter().any(|endpoint| endpoint.why_not_ready().is_some() || is_skipped(endpoint))
 }
@@ -191,7 +196,7 @@ fn has_conflicting_log<C>(endpoint: &Endpoint<C>) -> bool {
 }
 
 /// Returns true if a leader has left the request unanswered.
-fn is_unconfirmed<C>(route: &Route<C>) -> bool {
+fn is_unconfirmed_by_leader<C>(route: &Route<C>) -> bool {
     let is_unconfirmed = |endpoint: &Endpoint<C>| endpoint_problem(route, endpoint).why == NoAnswerKind::Unconfirmed;
     route.waits_for_leader() || route.endpoints().all.iter().any(is_unconfirmed)
 }

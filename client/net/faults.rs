@@ -39,8 +39,9 @@ pub fn parse_groups(options: &Options, command: &str, words: &[String]) -> Resul
 pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<NodeId>>, Failure> {
     let mut groups = parse_groups(options, "partition", words)?;
     let is_listed = |node: &NodeId| groups.iter().any(|group| group.contains(node));
-    let rest: Vec<NodeId> = options.cluster.members().map(|(node, _)| node).filter(|node| !is_listed(node)).collect();
-    groups.extend(Some(rest).filter(|rest| !rest.is_empty()));
+    let unlisted: Vec<NodeId> =
+        options.cluster.members().map(|(node, _)| node).filter(|node| !is_listed(node)).collect();
+    groups.extend(Some(unlisted).filter(|unlisted| !unlisted.is_empty()));
     if words.is_empty() || groups.len() < 2 {
         let message = "partition expects at least two groups, like 1,2 3,4,5; all other nodes form one more group";
         return Err(Failure::Usage(message.to_string()));
@@ -110,7 +111,7 @@ mod tests {
     }
 
     /// Parses a partition of five nodes, and formats its groups separated by `|`.
-    fn format_groups(words: &[&str]) -> Result<String, String> {
+    fn format_partition(words: &[&str]) -> Result<String, String> {
         let words: Vec<String> = words.iter().map(ToString::to_string).collect();
         match parse_partition(&options(5), &words) {
             Ok(groups) => Ok(groups.iter().map(|group| join_nodes(group)).collect::<Vec<_>>().join(" | ")),
@@ -121,9 +122,9 @@ mod tests {
 
     #[test]
     fn partition_puts_each_node_in_one_group() {
-        assert_eq!(format_groups(&["1,2", "3,4,5"]).as_deref(), Ok("node_1, node_2 | node_3, node_4, node_5"));
-        assert_eq!(format_groups(&["node_2"]).as_deref(), Ok("node_2 | node_1, node_3, node_4, node_5"));
-        assert_eq!(format_groups(&["1", "2"]).as_deref(), Ok("node_1 | node_2 | node_3, node_4, node_5"));
+        assert_eq!(format_partition(&["1,2", "3,4,5"]).as_deref(), Ok("node_1, node_2 | node_3, node_4, node_5"));
+        assert_eq!(format_partition(&["node_2"]).as_deref(), Ok("node_2 | node_1, node_3, node_4, node_5"));
+        assert_eq!(format_partition(&["1", "2"]).as_deref(), Ok("node_1 | node_2 | node_3, node_4, node_5"));
     }
 
     #[test]
@@ -137,9 +138,9 @@ mod tests {
             (&["1,2,3,4,5"], "at least two groups"),
         ] {
             assert!(
-                format_groups(words).is_err_and(|error| error.contains(expected)),
+                format_partition(words).is_err_and(|error| error.contains(expected)),
                 "{words:?}: {:?}",
-                format_groups(words)
+                format_partition(words)
             );
         }
     }

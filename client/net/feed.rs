@@ -28,7 +28,7 @@ pub const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A batch ends when no item arrives for this long. Related lines from different nodes arrive a few milliseconds apart,
 /// so they are sorted in the same batch.
-const BATCH_INTERVAL: Duration = Duration::from_millis(30);
+const BATCH_QUIET_PERIOD: Duration = Duration::from_millis(30);
 /// A batch also ends once it has this many items, or after [`MAX_BATCH_TIME`].
 pub const MAX_BATCH_LEN: usize = 10_000;
 const MAX_BATCH_TIME: Duration = Duration::from_millis(300);
@@ -72,7 +72,7 @@ struct Watcher {
     /// The node id. Initially it comes from the user's address list, and later from the node's reply.
     node: NodeId,
     /// The node id in the most recent reply from this address.
-    last_responder: NodeId,
+    last_reported_id: NodeId,
     address: String,
     /// Whether to send the backlog as [`FeedItem::Line`] items instead of one [`FeedItem::Backlog`].
     send_backlog: bool,
@@ -81,10 +81,10 @@ struct Watcher {
     last_line_at: Instant,
     idle_timeout: Duration,
     /// The duration of the last connection attempt.
-    connect_time: Duration,
+    last_connect_duration: Duration,
     /// The last connection state that was sent: `true` for [`FeedItem::Disconnected`], `false` for
     /// [`FeedItem::Connected`], and `None` before either.
-    is_disconnected: Option<bool>,
+    reported_disconnected: Option<bool>,
 }
 
 /// The reason why streaming from a node has stopped.
@@ -101,17 +101,17 @@ impl From<NoAnswer> for StopReason {
 
 impl Watcher {
     fn new(node: NodeId, address: &str, send_backlog: bool, idle_timeout: Duration) -> Watcher {
-        let (address, last_line_at, connect_time) = (address.to_string(), Instant::now(), Duration::ZERO);
+        let (address, last_line_at, last_connect_duration) = (address.to_string(), Instant::now(), Duration::ZERO);
         Watcher {
             node,
-            last_responder: node,
+            last_reported_id: node,
             address,
             send_backlog,
             last_line: String::new(),
             last_line_at,
             idle_timeout,
-            connect_time,
-            is_disconnected: None,
+            last_connect_duration,
+            reported_disconnected: None,
         }
     }
 
@@ -121,7 +121,7 @@ impl Watcher {
                 // The connection was idle, or the node id has changed. Reconnect immediately.
                 Ok(()) => {}
                 Err(StopReason::Disconnected(error)) => {
-                    if self.is_disconnected.replace(true) != Some(true)
+                    if self.reported_disconnected.replace(true) != Some(true)
                         && sender.send(FeedItem::Disconnected(self.node, error)).is_err()
                     {
                         return;
@@ -136,18 +136,18 @@ impl Watcher {
     /// Connects to the node, and forwards its lines until the connection is idle for too long or an error occurs.
     fn stream_lines(&mut self, sender: &SyncSender<FeedItem<impl From<String>>>) -> Result<(), StopReason> {
         let started_at = Instant::now();
-        let subscription = self.subscribe(next_attempt_timeout(self.connect_time).min(DEFAULT_TIMEOUT));
-        self.connect_time = started_at.elapsed();
+        let subscription = self.subscribe(next_attempt_timeout(self.last_connect_duration).min(DEFAULT_TIMEOUT));
+        self.last_connect_duration = started_at.elapsed();
         let (mut connection, response) = subscription?;
         let backlog_len = match response {
             // Docker may reassign the address to another node while the client connects. A new node id is therefore
             // accepted only if two consecutive connections report it.
-            Answer::Watching { node, .. } if ![self.node, self.last_responder].contains(&node) => {
-                self.last_responder = node;
+            Answer::Watching { node, .. } if ![self.node, self.last_reported_id].contains(&node) => {
+                self.last_reported_id = node;
                 return Ok(());
             }
             Answer::Watching { node, past } => {
-                (self.node, self.last_responder) = (node, node);
+                (self.node, self.last_reported_id) = (node, node);
                 past
             }
             other => return Err(StopReason::Disconnected(other.to_string().into())),
@@ -168,11 +168,11 @@ impl Watcher {
             sender.send(FeedItem::Backlog(std::mem::take(&mut lines))).map_err(|_| StopReason::ReceiverDropped)?;
         }
         // If the node kept running while it was disconnected, the start of the backlog has already been sent.
-        let already_sent = lines.iter().rposition(|line| *line == self.last_line).map_or(0, |index| index + 1);
-        for line in lines.drain(already_sent..) {
+        let already_sent_count = lines.iter().rposition(|line| *line == self.last_line).map_or(0, |index| index + 1);
+        for line in lines.drain(already_sent_count..) {
             self.forward_line(line, sender)?;
         }
-        if self.is_disconnected.replace(false) != Some(false) {
+        if self.reported_disconnected.replace(false) != Some(false) {
             sender.send(FeedItem::Connected(self.node)).map_err(|_| StopReason::ReceiverDropped)?;
         }
         // A node without a majority may log nothing for minutes. The timeout therefore grows: it is at least the time
@@ -191,7 +191,7 @@ impl Watcher {
         loop {
             let mut connection = Connection::open(&self.address, timeout).map_err(|error| {
                 // The node may not have started yet. In that case, its whole backlog will be new.
-                (self.send_backlog, self.last_responder) = (true, self.node);
+                (self.send_backlog, self.last_reported_id) = (true, self.node);
                 error.append_address(&self.address)
             })?;
             match connection.request(&Request::Watch { past, marks }, timeout)? {
@@ -230,7 +230,7 @@ pub fn receive_batch<T>(receiver: &Receiver<T>, timeout: Duration) -> Option<Vec
     batch.extend(receiver.try_iter().take(MAX_BATCH_LEN));
     while batch.len() < MAX_BATCH_LEN && started_at.elapsed() < MAX_BATCH_TIME {
         let prev_len = batch.len();
-        thread::sleep(BATCH_INTERVAL);
+        thread::sleep(BATCH_QUIET_PERIOD);
         batch.extend(receiver.try_iter().take(MAX_BATCH_LEN));
         if batch.len() == prev_len {
             break;
@@ -317,16 +317,18 @@ mod tests {
     #[test]
     fn reconnects_to_silent_node_without_repeating_lines() {
         let heartbeat =
-            |time| format!("12:00:00.00{time} node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1\n");
+            |millis| format!("12:00:00.00{millis} node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1\n");
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         thread::spawn(move || {
             let mut open_streams = Vec::new();
             // One tuple per connection: the backlog length, the heartbeat lines to send, and a final error.
-            for (past, lines, suffix) in [(1, 1..=2, ""), (3, 1..=3, "error busy too many watch\n"), (4, 1..=4, "")] {
+            for (backlog_len, lines, error_line) in
+                [(1, 1..=2, ""), (3, 1..=3, "error busy too many watch\n"), (4, 1..=4, "")]
+            {
                 let mut stream = listener.accept().unwrap().0;
                 let lines: String = lines.map(heartbeat).collect();
-                let text = format!("ok watching node_2 past={past}\n{lines}{suffix}");
+                let text = format!("ok watching node_2 past={backlog_len}\n{lines}{error_line}");
                 stream.write_all(text.as_bytes()).unwrap();
                 // Simulate a network failure: the connection stays open, but no more data arrives.
                 open_streams.push(stream);
@@ -381,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn late_starting_node_is_streamed_from_first_line() {
+    fn watcher_sends_all_lines_of_node_that_starts_late() {
         let (sender, items) = sync_channel::<FeedItem>(10);
         // Nothing listens on port 1.
         let mut watcher = Watcher::new(NodeId(1), "127.0.0.1:1", false, IDLE_TIMEOUT);

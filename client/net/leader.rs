@@ -26,7 +26,7 @@ use crate::terminal::output::{Failure, print_stderr};
 const REPORT_DELAY: Duration = Duration::from_secs(1);
 /// A wait reason is printed only after it has been unchanged for this long. This hides transient reasons, such as "no
 /// answer yet from the leader" at the end of an election.
-const DEBOUNCE: Duration = Duration::from_millis(400);
+const WAIT_REASON_DEBOUNCE: Duration = Duration::from_millis(400);
 /// A thread cannot block on a socket and a channel at the same time. While it waits for a reply, it checks for probe
 /// results at this interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -171,8 +171,8 @@ impl ClusterConnection {
 
     /// Runs the probe in a detached thread, or in the current thread if spawning fails.
     fn start_probe(&mut self, probe: Probe) {
-        let (sender, thread_probe) = (self.probe_channel.0.clone(), probe.clone());
-        if start_thread("probe", move || _ = sender.send((thread_probe.clone(), run_probe(&thread_probe)))).is_err() {
+        let (sender, probe_copy) = (self.probe_channel.0.clone(), probe.clone());
+        if start_thread("probe", move || _ = sender.send((probe_copy.clone(), run_probe(&probe_copy)))).is_err() {
             let result = run_probe(&probe);
             self.on_probe_result((probe, result));
         }
@@ -183,14 +183,17 @@ impl ClusterConnection {
     fn report_waiting(&mut self, exchange: &impl Exchange) {
         let now = self.now();
         let waited = self.route.waited(now);
-        if self.is_quiet || !(REPORT_DELAY - DEBOUNCE..self.options.timeout).contains(&waited) || self.is_answering() {
+        if self.is_quiet
+            || !(REPORT_DELAY - WAIT_REASON_DEBOUNCE..self.options.timeout).contains(&waited)
+            || self.is_answering()
+        {
             return;
         }
         let reason = explain::wait_reason(&self.route, &self.options.cluster);
         if reason != self.wait_reason.0 {
             self.wait_reason = (reason.clone(), now);
         }
-        if now < self.wait_reason.1 + DEBOUNCE {
+        if now < self.wait_reason.1 + WAIT_REASON_DEBOUNCE {
             return;
         }
         let timeout_note = self.printed_messages.is_empty().then(|| match self.retries_forever {
@@ -216,14 +219,14 @@ impl ClusterConnection {
 }
 
 fn run_probe(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
-    let open = || {
+    let connect = || {
         connect_with_status(&probe.address, probe.timeout()).map(|(connection, status)| Probed {
             connection,
             status,
             syncing: None,
         })
     };
-    let mut probed = open()?;
+    let mut probed = connect()?;
     if !probe.asks_disk {
         return Ok(probed);
     }
@@ -231,6 +234,6 @@ fn run_probe(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
         Ok(Answer::Disk { syncing }) => Ok(Probed { syncing: Some(syncing), ..probed }),
         Err(error) if error.why == NoAnswerKind::Silent => Err(error),
         // An older node does not support the `disk` request and closes the connection, so reconnect.
-        _ => open(),
+        _ => connect(),
     }
 }

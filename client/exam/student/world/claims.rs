@@ -12,7 +12,7 @@ use raft_lab::types::field::named_node;
 use super::{StoryError, World};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CallClaim {
+pub struct StudentClaim {
     /// True for a `never` claim, which requires that no line matches.
     never: bool,
     /// The nodes that must each have a matching line, or `None` if any node will do.
@@ -27,44 +27,50 @@ enum Pattern {
     /// A call with an optional response, in the form that [`normalize_call`] returns.
     Call(String),
     /// The node returns True from `is_leader()`, or makes a call that only a leader makes.
-    Leads,
+    HasLed,
     /// There is currently exactly one leader. If a node is given, it must be that leader.
-    Leader(Option<NodeId>),
+    CurrentLeader(Option<NodeId>),
     /// The node currently stores this string, in memory or in a file.
-    Has(String),
+    Stores(String),
     /// The client has appended this quoted string, such as `"SET 5"`. The flag states whether the reply was True.
-    Append(String, bool),
+    ClientAppend(String, bool),
 }
 
 const SYNTAX_HINT: &str = "write `leads`, a call like `request_vote(1, 2) = True`, quoted text, or `has \"SET 5\"`";
 
-impl ReadClaim for CallClaim {
-    fn read(never: bool, text: &str, members: Members, _: Option<&[Arc<str>]>) -> Result<CallClaim, String> {
+impl ReadClaim for StudentClaim {
+    fn read(never: bool, text: &str, members: Members, _: Option<&[Arc<str>]>) -> Result<StudentClaim, String> {
         if let ["leader", node @ ..] = &text.split_whitespace().collect::<Vec<_>>()[..] {
             return match (never, node) {
                 (true, _) => {
                     Err("`leader` checks only the current state: write `see leader` or `never 1: leads`".to_string())
                 }
-                (_, []) => Ok(CallClaim { never, sources: None, pattern: Pattern::Leader(None) }),
-                _ => Ok(CallClaim { never, sources: None, pattern: Pattern::Leader(Some(members.one_node(node)?)) }),
+                (_, []) => Ok(StudentClaim { never, sources: None, pattern: Pattern::CurrentLeader(None) }),
+                _ => Ok(StudentClaim {
+                    never,
+                    sources: None,
+                    pattern: Pattern::CurrentLeader(Some(members.one_node(node)?)),
+                }),
             };
         }
         // The node names end at the first colon, unless that colon is inside a call or a quoted text.
-        let (before, after) = text.split_once(':').unwrap_or(("", text));
-        let names: Vec<&str> = before.split([',', ' ', '\t']).filter(|word| !word.is_empty()).collect();
+        let (before_colon, after_colon) = text.split_once(':').unwrap_or(("", text));
+        let names: Vec<&str> = before_colon.split([',', ' ', '\t']).filter(|word| !word.is_empty()).collect();
         let (sources, pattern) = match names[..] {
-            ["*"] => (Some(members.all()), parse_pattern(after)?),
-            ["client"] => (None, parse_append(after)?),
+            ["*"] => (Some(members.all()), parse_pattern(after_colon)?),
+            ["client"] => (None, parse_append(after_colon)?),
             ["judge"] => return Err("not needed with Python nodes: the page highlights violations itself".to_string()),
-            [first, ..] if named_node(first).is_some() => (Some(members.some_nodes(&names)?), parse_pattern(after)?),
+            [first, ..] if named_node(first).is_some() => {
+                (Some(members.some_nodes(&names)?), parse_pattern(after_colon)?)
+            }
             _ => (None, parse_pattern(text)?),
         };
-        if matches!(pattern, Pattern::Has(_)) && (never || sources.is_none()) {
+        if matches!(pattern, Pattern::Stores(_)) && (never || sources.is_none()) {
             return Err(
                 "`has` checks only the current state of given nodes: write `see 2 3: has \"SET 5\"`".to_string()
             );
         }
-        Ok(CallClaim { never, sources, pattern })
+        Ok(StudentClaim { never, sources, pattern })
     }
 }
 
@@ -72,12 +78,12 @@ impl ReadClaim for CallClaim {
 fn parse_pattern(text: &str) -> Result<Pattern, String> {
     let text = text.trim();
     if text == "leads" {
-        return Ok(Pattern::Leads);
+        return Ok(Pattern::HasLed);
     }
     if let Some(quoted) = text.strip_prefix("has ") {
         let string = unquote(quoted.trim()).ok().filter(|string| !string.is_empty());
         let error = || "expected a string in quotation marks: has \"SET 5\"".to_string();
-        return string.map(|string| Pattern::Has(string.into_owned())).ok_or_else(error);
+        return string.map(|string| Pattern::Stores(string.into_owned())).ok_or_else(error);
     }
     let quoted_text = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|text| !text.is_empty());
     if let Some(quoted_text) = quoted_text {
@@ -99,7 +105,7 @@ fn parse_pattern(text: &str) -> Result<Pattern, String> {
 fn parse_append(text: &str) -> Result<Pattern, String> {
     let (request, reply) = text.trim().rsplit_once(' ').unwrap_or((text, ""));
     match (request.strip_prefix("append "), reply) {
-        (Some(string), "ok" | "unknown") => Ok(Pattern::Append(string.trim().to_string(), reply == "ok")),
+        (Some(string), "ok" | "unknown") => Ok(Pattern::ClientAppend(string.trim().to_string(), reply == "ok")),
         _ => {
             Err("with Python nodes, the reply is `ok` or `unknown`: write `see client: append \"SET 5\" ok`"
                 .to_string())
@@ -109,9 +115,9 @@ fn parse_append(text: &str) -> Result<Pattern, String> {
 
 /// Normalises a call for comparison: converts single quotes to double quotes, and removes whitespace outside strings.
 fn normalize_call(text: &str) -> String {
-    let mut strings = Strings::default();
+    let mut string_tracker = Strings::default();
     let text = text.replace('\'', "\"");
-    text.chars().filter(|c| strings.step(*c) || !c.is_whitespace()).collect()
+    text.chars().filter(|c| string_tracker.step(*c) || !c.is_whitespace()).collect()
 }
 
 /// Splits a line such as `12:00:07.000 node_1 request_vote(1, 1)` into its node and its text. The node is `None` for
@@ -130,9 +136,9 @@ impl Pattern {
         match self {
             Pattern::Text(text) => line.contains(text),
             Pattern::Call(call) => normalize_call(line).contains(call),
-            Pattern::Leader(_) | Pattern::Has(_) => false,
-            Pattern::Leads => line == "leads" || (line.starts_with("is_leader() = ") && !line.contains(": ")),
-            Pattern::Append(string, is_ok) => {
+            Pattern::CurrentLeader(_) | Pattern::Stores(_) => false,
+            Pattern::HasLed => line == "leads" || (line.starts_with("is_leader() = ") && !line.contains(": ")),
+            Pattern::ClientAppend(string, is_ok) => {
                 // `asked` marks an append that is still pending.
                 let reply = line.strip_prefix(&format!("append {string}: "));
                 reply.is_some_and(|reply| reply != "asked" && (reply == "ok") == *is_ok)
@@ -144,17 +150,17 @@ impl Pattern {
     /// response.
     fn is_near_match(&self, line: &str) -> bool {
         match self {
-            Pattern::Text(_) | Pattern::Leads | Pattern::Leader(_) | Pattern::Has(_) => false,
+            Pattern::Text(_) | Pattern::HasLed | Pattern::CurrentLeader(_) | Pattern::Stores(_) => false,
             Pattern::Call(call) => line.contains(call.split('(').next().unwrap_or_default()),
-            Pattern::Append(string, _) => line.contains(&**string),
+            Pattern::ClientAppend(string, _) => line.contains(&**string),
         }
     }
 }
 
-impl CallClaim {
+impl StudentClaim {
     /// Checks a `has` claim by searching the nodes' memory and files. Returns `None` for any other kind of claim.
-    pub fn check_memory(&self, world: &mut World) -> Result<Option<Finding>, StoryError> {
-        let Pattern::Has(string) = &self.pattern else { return Ok(None) };
+    pub fn check_stored_string(&self, world: &mut World) -> Result<Option<Finding>, StoryError> {
+        let Pattern::Stores(string) = &self.pattern else { return Ok(None) };
         for node in self.sources.iter().flatten() {
             if !world.has_string(*node, string)? {
                 let reason = match world.node(*node).is_running() {
@@ -169,22 +175,24 @@ impl CallClaim {
 
     /// Checks the claim against all lines so far and the current `leaders`.
     pub fn check<'a>(&self, lines: impl Iterator<Item = &'a str>, leaders: &[NodeId]) -> Finding {
-        if let Pattern::Leader(node) = self.pattern {
+        if let Pattern::CurrentLeader(node) = self.pattern {
             return match leaders {
                 [leader] if node.is_none_or(|node| node == *leader) => Finding::Holds(Vec::new()),
                 [] => Finding::Broken(Vec::new(), "there is no leader now".to_string()),
                 [leader] => Finding::Broken(Vec::new(), format!("now {leader} leads")),
-                all => Finding::Broken(Vec::new(), format!("now {} nodes lead", all.len())),
+                leaders => Finding::Broken(Vec::new(), format!("now {} nodes lead", leaders.len())),
             };
         }
         let mut unmatched_sources = match &self.sources {
             Some(nodes) => nodes.iter().copied().map(Some).collect(),
             None => vec![None],
         };
-        let is_client = matches!(self.pattern, Pattern::Append(..));
+        let is_about_client = matches!(self.pattern, Pattern::ClientAppend(..));
         let (mut matching_lines, mut nearest) = (Vec::new(), None);
         for (index, line) in lines.enumerate() {
-            let Some((node, text)) = split_line(line).filter(|(node, _)| node.is_none() == is_client) else { continue };
+            let Some((node, text)) = split_line(line).filter(|(node, _)| node.is_none() == is_about_client) else {
+                continue;
+            };
             let source = node.filter(|_| self.sources.is_some());
             let Some(position) = unmatched_sources.iter().position(|unmatched| *unmatched == source) else { continue };
             match self.pattern.matches(text) {
@@ -208,7 +216,7 @@ impl CallClaim {
 mod tests {
     use super::*;
 
-    const RUN_LINES: [&str; 7] = [
+    const TRACE: [&str; 7] = [
         "00:00:00.000 story lab 3",
         "00:00:07.100 node_1 request_vote(1, 1)",
         "00:00:00.200 node_2 request_vote(1, 1) = True",
@@ -218,12 +226,12 @@ mod tests {
         "00:00:07.500 node_1 is_leader() = True",
     ];
 
-    fn parse_claim(never: bool, text: &str) -> Result<CallClaim, String> {
-        CallClaim::read(never, text, Members(3), None)
+    fn parse_claim(never: bool, text: &str) -> Result<StudentClaim, String> {
+        StudentClaim::read(never, text, Members(3), None)
     }
 
     #[test]
-    fn claims_match_calls_and_texts() {
+    fn claim_finds_matching_lines() {
         for (text, lines) in [
             ("2: request_vote(1,1) = True", vec![2]),
             ("1 : request_vote(1, 1)", vec![1]),
@@ -235,7 +243,7 @@ mod tests {
             ("1: leads", vec![6]),
         ] {
             let claim = parse_claim(false, text).unwrap();
-            assert_eq!(claim.check(RUN_LINES.into_iter(), &[]), Finding::Holds(lines), "{text}");
+            assert_eq!(claim.check(TRACE.into_iter(), &[]), Finding::Holds(lines), "{text}");
         }
     }
 
@@ -247,7 +255,7 @@ mod tests {
             ("*: \"SET 5\"", missing(Some(NodeId(2)), None)),
             ("client: append \"SET 5\" unknown", missing(None, Some(4))),
         ] {
-            assert_eq!(parse_claim(false, text).unwrap().check(RUN_LINES.into_iter(), &[]), finding, "{text}");
+            assert_eq!(parse_claim(false, text).unwrap().check(TRACE.into_iter(), &[]), finding, "{text}");
         }
     }
 
@@ -255,7 +263,7 @@ mod tests {
     fn leader_claim_requires_exactly_one_leader() {
         let failure_reason = |text, leaders: &[u64]| {
             let leaders: Vec<NodeId> = leaders.iter().copied().map(NodeId).collect();
-            parse_claim(false, text).unwrap().check(RUN_LINES.into_iter(), &leaders).why(|line| RUN_LINES[line])
+            parse_claim(false, text).unwrap().check(TRACE.into_iter(), &leaders).why(|line| TRACE[line])
         };
         assert_eq!((failure_reason("leader", &[2]), failure_reason("leader 2", &[2])), (None, None));
         assert_eq!(failure_reason("leader 1", &[2]).as_deref(), Some("now node_2 leads"));
@@ -265,23 +273,17 @@ mod tests {
 
     #[test]
     fn never_claim_fails_only_on_matching_line() {
-        assert_eq!(parse_claim(true, "3: \"SET 5\"").unwrap().check(RUN_LINES.into_iter(), &[]), Finding::Came(5));
+        assert_eq!(parse_claim(true, "3: \"SET 5\"").unwrap().check(TRACE.into_iter(), &[]), Finding::Came(5));
+        assert_eq!(parse_claim(true, "\"rint\"").unwrap().check(TRACE.into_iter(), &[]), Finding::Holds(Vec::new()));
+        assert_eq!(parse_claim(true, "\"SET5\"").unwrap().check(TRACE.into_iter(), &[]), Finding::Holds(Vec::new()));
         assert_eq!(
-            parse_claim(true, "\"rint\"").unwrap().check(RUN_LINES.into_iter(), &[]),
-            Finding::Holds(Vec::new())
-        );
-        assert_eq!(
-            parse_claim(true, "\"SET5\"").unwrap().check(RUN_LINES.into_iter(), &[]),
-            Finding::Holds(Vec::new())
-        );
-        assert_eq!(
-            parse_claim(true, "2: \"SET 5\"").unwrap().check(RUN_LINES.into_iter(), &[]),
+            parse_claim(true, "2: \"SET 5\"").unwrap().check(TRACE.into_iter(), &[]),
             Finding::Holds(Vec::new())
         );
     }
 
     #[test]
-    fn rejects_invalid_claims_with_a_hint() {
+    fn invalid_claim_is_rejected_with_hint() {
         for (text, reason) in [
             ("2: COMMIT", "COMMIT is not allowed in a claim about Python nodes: write `leads`, a call like"),
             ("1: LEADER STATE", "LEADER is not allowed"),

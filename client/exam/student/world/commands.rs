@@ -4,9 +4,9 @@ use raft_lab::http::xml_rpc::Value;
 use raft_lab::play::{Instruction, Members, Messages, network};
 use raft_lab::types::{Command, NodeId};
 
-use super::claims::CallClaim;
+use super::claims::StudentClaim;
 use super::connections::HeldMessage;
-use super::limits::MAX_STEPS_PER_INSTANT;
+use super::limits::LIVELOCK_LIMIT;
 use super::{RESPONSE_TICKS, StoryError, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RunEvent};
@@ -14,25 +14,25 @@ use crate::exam::student::history::{Caller, NodeState, RunEvent};
 /// The maximum time by which the command `timer` advances a node's clock.
 const MAX_TIMER_SECONDS: f64 = 60.0;
 
-fn invalid<T>(reason: impl Into<String>) -> Result<T, StoryError> {
+fn reject_line<T>(reason: impl Into<String>) -> Result<T, StoryError> {
     Err(StoryError::InvalidLine(reason.into()))
 }
 
 fn unsupported<T>(reason: &str) -> Result<T, StoryError> {
-    invalid(format!("not possible with Python nodes: {reason}"))
+    reject_line(format!("not possible with Python nodes: {reason}"))
 }
 
 impl World {
-    pub fn execute(&mut self, instruction: &Instruction<CallClaim>) -> Result<(), StoryError> {
+    pub fn execute(&mut self, instruction: &Instruction<StudentClaim>) -> Result<(), StoryError> {
         match instruction {
             // Narration, quiz questions and assertions do not affect the nodes.
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) => {}
             Instruction::Lab { size: 3, pre_vote: None, bug: None } => self.start(&ALL_NODES)?,
             Instruction::Lab { .. } => {
-                return invalid("Python nodes always run as three nodes, without settings: write `lab 3`");
+                return reject_line("Python nodes always run as three nodes, without settings: write `lab 3`");
             }
-            Instruction::Timer(node) => self.run_until_call(*node)?,
-            Instruction::Run(time) => self.run(*time)?,
+            Instruction::Timer(node) => self.execute_timer(*node)?,
+            Instruction::Run(duration) => self.run_for(*duration)?,
             Instruction::DeliverAll => self.deliver_all()?,
             Instruction::Deliver(messages) => {
                 self.take_messages(messages)?.into_iter().try_for_each(|message| self.deliver_and_run(message))?;
@@ -43,12 +43,12 @@ impl World {
             Instruction::Crash(nodes) => {
                 let is_down = |node: &&NodeId| matches!(self.history.nodes.get(node), Some(NodeState::Stopped));
                 if let Some(node) = nodes.iter().find(is_down) {
-                    return invalid(format!("{node} is already down"));
+                    return reject_line(format!("{node} is already down"));
                 }
                 nodes.iter().for_each(|node| self.stop(*node));
             }
             Instruction::Restart(nodes) => match nodes.iter().find(|node| self.node(**node).is_running()) {
-                Some(node) => return invalid(format!("{node} is already running")),
+                Some(node) => return reject_line(format!("{node} is already running")),
                 None => self.start(nodes)?,
             },
             Instruction::Cut(links) => self.cut(links),
@@ -58,7 +58,7 @@ impl World {
                 self.cut(cut_links);
             }
             Instruction::Vote(node, term, candidate) => {
-                self.ensure_running(*node)?;
+                self.check_running(*node)?;
                 let [term, candidate] = [*term, candidate.0].map(|number| Value::Int(number as i64));
                 self.call_node(Caller::Examiner, *node, "request_vote", vec![term, candidate])?;
             }
@@ -67,7 +67,7 @@ impl World {
             Instruction::Snapshot(_) => return unsupported("they have no snapshots"),
             Instruction::Read(..) => return unsupported("the lab has no call for reading"),
             Instruction::Write(node, Command::Append { text, .. }) => {
-                self.ensure_running(*node)?;
+                self.check_running(*node)?;
                 self.call_node(Caller::Client, *node, "leader_receive_log", vec![Value::Text(text.to_string())])?;
             }
             Instruction::Write(..) => return unsupported("they have one log, and no keys"),
@@ -82,25 +82,25 @@ impl World {
         self.poll_leaders()
     }
 
-    pub fn ensure_running(&mut self, id: NodeId) -> Result<(), StoryError> {
+    pub fn check_running(&mut self, id: NodeId) -> Result<(), StoryError> {
         let is_running = self.node(id).is_running();
         match self.history.nodes.get(&id) {
             Some(NodeState::Stub(_)) => {
-                invalid(format!("{id} is a stub in this story; `restart {}` starts your node", id.0))
+                reject_line(format!("{id} is a stub in this story; `restart {}` starts your node", id.0))
             }
-            _ if !is_running => invalid(format!("{id} is down")),
+            _ if !is_running => reject_line(format!("{id} is down")),
             _ => Ok(()),
         }
     }
 
     /// Advances the node's clock until it calls another node.
-    fn run_until_call(&mut self, id: NodeId) -> Result<(), StoryError> {
-        self.ensure_running(id)?;
-        let end = self.node(id).now + MAX_TIMER_SECONDS;
-        self.run_node(id, end, true)?;
-        if !self.node(id).has_called && self.node(id).now >= end {
-            let suffix = self.awaited_node(id).map_or(String::new(), |other| format!(": it waits for {other}"));
-            self.record(id, end, RunEvent::Silent(id, format!("calls nobody for {MAX_TIMER_SECONDS} s{suffix}")));
+    fn execute_timer(&mut self, id: NodeId) -> Result<(), StoryError> {
+        self.check_running(id)?;
+        let deadline = self.node(id).now + MAX_TIMER_SECONDS;
+        self.run_node(id, deadline, true)?;
+        if !self.node(id).has_called_peer && self.node(id).now >= deadline {
+            let suffix = self.awaited_node(id).map_or(String::new(), |peer| format!(": it waits for {peer}"));
+            self.record(id, deadline, RunEvent::Silent(id, format!("calls nobody for {MAX_TIMER_SECONDS} s{suffix}")));
         }
         Ok(())
     }
@@ -113,14 +113,14 @@ impl World {
 
     /// Delivers all messages, including those that are sent in response.
     fn deliver_all(&mut self) -> Result<(), StoryError> {
-        for _ in 0..MAX_STEPS_PER_INSTANT {
+        for _ in 0..LIVELOCK_LIMIT {
             if self.in_flight.is_empty() {
                 return Ok(());
             }
             let next = self.in_flight.remove(0);
             self.deliver_and_run(next)?;
         }
-        abort_run(format!("messages are still in flight after {MAX_STEPS_PER_INSTANT} deliveries"))
+        abort_run(format!("messages are still in flight after {LIVELOCK_LIMIT} deliveries"))
     }
 
     fn take_messages(&mut self, (links, position): &Messages) -> Result<Vec<HeldMessage>, StoryError> {

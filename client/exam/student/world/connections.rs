@@ -89,15 +89,15 @@ pub struct HeldMessage {
 impl ByteStream {
     /// Removes and returns the next complete message. If the buffered bytes are not HTTP, they count as one message.
     pub fn next_message(&mut self) -> Option<HttpMessage> {
-        let head = self.bytes.windows(4).position(|part| part == b"\r\n\r\n").unwrap_or(self.bytes.len());
-        let head = String::from_utf8_lossy(&self.bytes[..head]).to_ascii_lowercase();
+        let head_len = self.bytes.windows(4).position(|part| part == b"\r\n\r\n").unwrap_or(self.bytes.len());
+        let head = String::from_utf8_lossy(&self.bytes[..head_len]).to_ascii_lowercase();
         let has_length = ["\ncontent-length:", "\ntransfer-encoding:"].iter().any(|name| head.contains(name));
         let message = match head.lines().next()? {
-            first if !first.contains("http/1") => {
+            first_line if !first_line.contains("http/1") => {
                 HttpMessage { bytes: self.bytes.clone(), body: self.bytes.clone(), keep_alive: true }
             }
             // A response without a length ends when the connection closes.
-            first if first.starts_with("http/") && !has_length && !self.is_closed => return None,
+            first_line if first_line.starts_with("http/") && !has_length && !self.is_closed => return None,
             _ => HttpMessage::read(&mut &self.bytes[..]).ok()??,
         };
         self.bytes.drain(..message.bytes.len());

@@ -29,7 +29,7 @@ pub struct ControlListener {
     /// The password that a process must send in its first message.
     pub token: String,
     /// Accepted connections that no call to [`wait_for`](Self::wait_for) has requested yet.
-    unclaimed: Vec<ControlConnection>,
+    accepted: Vec<ControlConnection>,
 }
 
 impl ControlListener {
@@ -37,15 +37,15 @@ impl ControlListener {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let (port, token) = (listener.local_addr()?.port(), format!("{:016x}", Random::from_os().next_u64()));
-        Ok(ControlListener { listener, port, token, unclaimed: Vec::new() })
+        Ok(ControlListener { listener, port, token, accepted: Vec::new() })
     }
 
     /// Waits until the process `pid` has connected.
     pub fn wait_for(&mut self, pid: u32) -> io::Result<ControlConnection> {
         let started_at = Instant::now();
         loop {
-            if let Some(index) = self.unclaimed.iter().position(|connection| connection.pid == pid) {
-                return Ok(self.unclaimed.swap_remove(index));
+            if let Some(index) = self.accepted.iter().position(|connection| connection.pid == pid) {
+                return Ok(self.accepted.swap_remove(index));
             }
             match self.listener.accept() {
                 Ok((stream, _)) => {
@@ -63,7 +63,7 @@ impl ControlListener {
                         && token == self.token
                     {
                         socket::set_read_timeout(&connection.stream, Some(READ_TIMEOUT));
-                        self.unclaimed.push(ControlConnection { pid, ..connection });
+                        self.accepted.push(ControlConnection { pid, ..connection });
                     }
                 }
                 Err(_) if started_at.elapsed() > CONNECT_TIMEOUT => return Err(io::ErrorKind::TimedOut.into()),
@@ -78,9 +78,9 @@ impl ControlListener {
 pub enum ProcessMessage {
     /// The first message: the token and the process ID.
     Hello(String, u32),
-    /// All threads are blocked until a message arrives or `next_timer` expires. `has_called` is true if the node has
+    /// All threads are blocked until a message arrives or `next_timer` expires. `has_called_peer` is true if the node has
     /// called another node. `made_progress` is true if a thread has run since the previous `Idle`.
-    Idle { now: f64, next_timer: Option<f64>, has_called: bool, made_progress: bool },
+    Idle { now: f64, next_timer: Option<f64>, has_called_peer: bool, made_progress: bool },
     /// Data written to standard output or standard error.
     Output { at: f64, data: Vec<u8> },
     /// The program flushed its output, so its lines would appear immediately in a container.
@@ -94,9 +94,9 @@ pub enum ProcessMessage {
     /// The program accepted its first connection on the lab's port (1234).
     Accepted,
     /// The program opened this end of a connection, and is waiting before it sends any data.
-    Connected { end: u64 },
+    Connected { endpoint: u64 },
     /// Data sent from this end of a connection. Empty `data` means that the process closed the connection.
-    Sent { end: u64, at: f64, data: Vec<u8> },
+    Sent { endpoint: u64, at: f64, data: Vec<u8> },
     /// A datagram to another node.
     Datagram { to: NodeId, ports: DatagramPorts, data: Vec<u8> },
     /// The result of searching the process's memory and files for a string.
@@ -106,9 +106,9 @@ pub enum ProcessMessage {
     /// The process has started a child process with this ID.
     Forked(u32),
     /// A query whether the child process with this ID has exited. The ID 0 means any child.
-    PollChild(u32),
+    ReapChild(u32),
     /// The node exchanges data in a way that cannot be recorded. Contains a description.
-    Untraceable(String),
+    UnrecordedCommunication(String),
     /// The node did something that virtual time does not support. Contains a description.
     Unsupported(String),
     /// The process has exited.
@@ -180,10 +180,10 @@ fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
     let node = |word: &str| word.parse().ok().map(NodeId);
     Some(match *words {
         ["hello", token, pid] => ProcessMessage::Hello(token.to_string(), pid.parse().ok()?),
-        ["idle", now, next_timer, has_called, made_progress] => ProcessMessage::Idle {
+        ["idle", now, next_timer, has_called_peer, made_progress] => ProcessMessage::Idle {
             now: now.parse().ok()?,
             next_timer: next_timer.parse().ok(),
-            has_called: has_called == "1",
+            has_called_peer: has_called_peer == "1",
             made_progress: made_progress == "1",
         },
         ["prints", at, _] => ProcessMessage::Output { at: at.parse().ok()?, data },
@@ -195,17 +195,19 @@ fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
         }
         ["closes", port, kind] => ProcessMessage::PortClosed { port: port.parse().ok()?, is_udp: kind == "udp" },
         ["accepts"] => ProcessMessage::Accepted,
-        ["connects", end] => ProcessMessage::Connected { end: end.parse().ok()? },
+        ["connects", endpoint] => ProcessMessage::Connected { endpoint: endpoint.parse().ok()? },
         ["has", found] => ProcessMessage::SearchResult(found == "1"),
         ["imports", module] => ProcessMessage::Imported(module.to_string()),
-        ["sent", end, at, _] => ProcessMessage::Sent { end: end.parse().ok()?, at: at.parse().ok()?, data },
+        ["sent", endpoint, at, _] => {
+            ProcessMessage::Sent { endpoint: endpoint.parse().ok()?, at: at.parse().ok()?, data }
+        }
         ["datagram", target, to, from, _] => {
             let ports = DatagramPorts { from: from.parse().ok()?, to: to.parse().ok()? };
             ProcessMessage::Datagram { to: node(target)?, ports, data }
         }
         ["forked", pid] => ProcessMessage::Forked(pid.parse().ok()?),
-        ["ended", pid] => ProcessMessage::PollChild(pid.parse().ok()?),
-        ["unseen", ..] => ProcessMessage::Untraceable(words[1..].join(" ")),
+        ["ended", pid] => ProcessMessage::ReapChild(pid.parse().ok()?),
+        ["unseen", ..] => ProcessMessage::UnrecordedCommunication(words[1..].join(" ")),
         ["unheld", ..] => ProcessMessage::Unsupported(words[1..].join(" ")),
         _ => return None,
     })

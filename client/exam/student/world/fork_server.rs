@@ -12,13 +12,13 @@ use crate::net::temp_dir::TempDir;
 use crate::net::thread::spawn_error;
 use crate::terminal::output::Failure;
 
-macro_rules! files {
+macro_rules! embed_modules {
     ($($name:literal)*) => { &[$((concat!("held/", $name), include_str!(concat!("../held/", $name)))),*] };
 }
 
 /// The names and sources of the Python modules that implement virtual time. Each node loads them before the student's
 /// file.
-const HELD_MODULES: &[(&str, &str)] = files! { "__init__.py" "control.py" "fork_server.py" "memory.py" "network.py" "node.py" "processes.py" "turns.py" "waits.py" };
+const VIRTUAL_TIME_MODULES: &[(&str, &str)] = embed_modules! { "__init__.py" "control.py" "fork_server.py" "memory.py" "network.py" "node.py" "processes.py" "turns.py" "waits.py" };
 /// Loads these modules in an interpreter that a node spawns with `multiprocessing`.
 const SITECUSTOMIZE_PY: &str = "import os
 if 'HELD' in os.environ:
@@ -34,19 +34,20 @@ const SEED_ENV_VAR: &str = "HELD_SEED";
 const SUPPORTED_VERSIONS: &str = "3.6 to 3.14";
 
 pub struct ForkServer {
-    python: Child,
+    process: Child,
     /// The server's standard input. Closing it terminates all nodes.
-    commands: Option<ChildStdin>,
-    responses: BufReader<ChildStdout>,
+    stdin: Option<ChildStdin>,
+    stdout: BufReader<ChildStdout>,
     pub temp_dir: TempDir,
 }
 
 impl ForkServer {
     pub fn start(python: &Arc<Python>) -> Result<ForkServer, Failure> {
         let temp_dir = TempDir::new()?;
-        let write = |(name, text): &(&str, &str)| fs::write(temp_dir.path.join(name), text);
-        let write_result = fs::create_dir(temp_dir.path.join("held"))
-            .and_then(|()| HELD_MODULES.iter().chain([&("sitecustomize.py", SITECUSTOMIZE_PY)]).try_for_each(write));
+        let write_module = |(name, text): &(&str, &str)| fs::write(temp_dir.path.join(name), text);
+        let write_result = fs::create_dir(temp_dir.path.join("held")).and_then(|()| {
+            VIRTUAL_TIME_MODULES.iter().chain([&("sitecustomize.py", SITECUSTOMIZE_PY)]).try_for_each(write_module)
+        });
         write_result.map_err(|error| Failure::Failed(format!("{}: {error}", temp_dir.path.display())))?;
         let mut command = Command::new(&python.program);
         command.args(["-S", "-c", "from held import fork_server; fork_server.main()"]);
@@ -69,10 +70,10 @@ impl ForkServer {
         // shadow one of them.
         command.env("PYTHONPATH", &temp_dir.path).current_dir(&temp_dir.path);
         let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let mut python = spawned.map_err(|error| spawn_error("python3", &error))?;
-        let (commands, responses) = (python.stdin.take(), python.stdout.take().map(BufReader::new));
-        let Some(responses) = responses else { return Err(Failure::Failed("python3 has no output".to_string())) };
-        let mut fork_server = ForkServer { python, commands, responses, temp_dir };
+        let mut process = spawned.map_err(|error| spawn_error("python3", &error))?;
+        let (stdin, stdout) = (process.stdin.take(), process.stdout.take().map(BufReader::new));
+        let Some(stdout) = stdout else { return Err(Failure::Failed("python3 has no output".to_string())) };
+        let mut fork_server = ForkServer { process, stdin, stdout, temp_dir };
         let response = fork_server.read_response().unwrap_or_default();
         match response.strip_prefix("lacks ") {
             _ if response == "ready" => Ok(fork_server),
@@ -82,7 +83,7 @@ impl ForkServer {
             ))),
             None => {
                 let mut stderr_text = String::new();
-                let _ = fork_server.python.stderr.take().map(|mut stderr| stderr.read_to_string(&mut stderr_text));
+                let _ = fork_server.process.stderr.take().map(|mut stderr| stderr.read_to_string(&mut stderr_text));
                 let last_line = stderr_text.lines().last().unwrap_or("it exited without output");
                 Err(Failure::Failed(format!(
                     "python3 does not start: {last_line}. Install Python {SUPPORTED_VERSIONS}"
@@ -108,20 +109,20 @@ impl ForkServer {
     }
 
     fn send(&mut self, line: &str) -> io::Result<()> {
-        let commands = self.commands.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
-        commands.write_all(line.as_bytes())
+        let stdin = self.stdin.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+        stdin.write_all(line.as_bytes())
     }
 
     fn read_response(&mut self) -> io::Result<String> {
         let mut line = String::new();
-        self.responses.read_line(&mut line)?;
+        self.stdout.read_line(&mut line)?;
         Ok(line.trim_end().to_string())
     }
 }
 
 impl Drop for ForkServer {
     fn drop(&mut self) {
-        self.commands = None;
-        let _ = self.python.wait();
+        self.stdin = None;
+        let _ = self.process.wait();
     }
 }

@@ -9,7 +9,7 @@ const MAX_TURNS: usize = 100_000;
 const MAX_IN_FLIGHT: usize = 1_000;
 /// The maximum number of deliveries or turns while no time passes. Beyond this, the nodes are assumed to be in a
 /// livelock.
-pub const MAX_STEPS_PER_INSTANT: usize = 10_000;
+pub const LIVELOCK_LIMIT: usize = 10_000;
 
 impl World {
     /// Charges work that this program does for the story as an equivalent number of turns, and checks all limits.
@@ -25,13 +25,13 @@ impl World {
     }
 
     pub fn check_limits(&self) -> Result<(), StoryError> {
-        let Limits { bytes: max_bytes, prints: max_prints } = self.limits;
+        let Limits { max_bytes, max_output_writes } = self.limits;
         let reason = match &self.counters {
             Counters { bytes, .. } if *bytes > max_bytes => {
                 format!("the nodes send and print more than {} MB: print less, or add a sleep", max_bytes / MB)
             }
-            Counters { prints, .. } if *prints > max_prints => {
-                format!("the nodes print more than {max_prints} times: print less, or add a sleep")
+            Counters { output_writes, .. } if *output_writes > max_output_writes => {
+                format!("the nodes print more than {max_output_writes} times: print less, or add a sleep")
             }
             Counters { turns, .. } if *turns > MAX_TURNS => {
                 "the story takes too long: shorten its `run` commands".to_string()

@@ -43,9 +43,9 @@ use crate::terminal::output::Failure;
 
 /// The minimum time between two events in the history, in seconds. It is tiny because a node may print thousands of
 /// lines.
-const EVENT_SPACING: f64 = 1e-6;
+const MIN_EVENT_GAP_SECONDS: f64 = 1e-6;
 /// The step, in seconds, by which a node's clock advances while the node is starting or has a call to respond to.
-const TICK: f64 = 0.05;
+const TICK_SECONDS: f64 = 0.05;
 /// The maximum number of ticks that a node may take to respond after a message has arrived.
 const RESPONSE_TICKS: usize = 20;
 const MB: usize = 1024 * 1024;
@@ -70,20 +70,20 @@ fn abort_run<T>(reason: impl fmt::Display) -> Result<T, StoryError> {
 
 /// One of the student's nodes. Its clock does not advance on its own while it is stopped.
 #[derive(Default)]
-pub struct HeldNode {
+pub struct VirtualTimeNode {
     /// The time on the node's own clock, in seconds.
     pub now: f64,
     /// The number of seconds by which the node's clock is ahead of the shared clock.
     clock_offset: f64,
     /// True if the node has called another node since the start of the last [`World::run_node`].
-    pub has_called: bool,
+    pub has_called_peer: bool,
     /// The control connections to the node's processes. As in a container, all processes exit when the first one does.
     /// An element is `None` while [`World::wait_until_idle`] is using the connection.
     processes: Vec<Option<ControlConnection>>,
     /// Child processes that have exited, but that their parents have not yet reaped.
     exited_pids: Vec<u32>,
     /// The queued messages for each process ID, which are sent when the process next runs.
-    inbox: BTreeMap<u32, Vec<u8>>,
+    inboxes: BTreeMap<u32, Vec<u8>>,
     /// Maps `(port, is_udp)` to the ID of the process that serves the port.
     ports: BTreeMap<(u16, bool), u32>,
     start_count: u64,
@@ -96,7 +96,7 @@ pub struct HeldNode {
     output: Option<HeldOutput>,
 }
 
-impl HeldNode {
+impl VirtualTimeNode {
     pub fn is_running(&self) -> bool {
         !self.processes.is_empty()
     }
@@ -110,15 +110,15 @@ impl HeldNode {
 /// Limits on the traffic and the output of the nodes in one story.
 #[derive(Clone, Copy)]
 pub struct Limits {
-    bytes: usize,
+    max_bytes: usize,
     /// The maximum number of writes to the output. Their number costs more CPU time than their size does.
-    prints: usize,
+    max_output_writes: usize,
 }
 
 impl Limits {
     /// The limits for the web page. The size limit is low because the page displays every line.
-    pub const PAGE: Limits = Limits { bytes: 2 * MB, prints: usize::MAX };
-    pub const EXAM: Limits = Limits { bytes: 64 * MB, prints: 50_000 };
+    pub const PAGE: Limits = Limits { max_bytes: 2 * MB, max_output_writes: usize::MAX };
+    pub const EXAM: Limits = Limits { max_bytes: 64 * MB, max_output_writes: 50_000 };
 }
 
 /// Cumulative counters since the start of the story.
@@ -131,7 +131,7 @@ struct Counters {
     /// The last ID assigned to a connection or a message.
     last_id: u64,
     bytes: usize,
-    prints: usize,
+    output_writes: usize,
     /// The number of times that a process has been resumed.
     turns: usize,
 }
@@ -145,7 +145,7 @@ pub struct World {
     pub file: PathBuf,
     /// The sequence number of the current story. Each story has its own directory.
     story_number: u64,
-    nodes: BTreeMap<NodeId, HeldNode>,
+    nodes: BTreeMap<NodeId, VirtualTimeNode>,
     pub history: History,
     pub page_writer: PageWriter,
     pub in_flight: Vec<HeldMessage>,
@@ -195,14 +195,15 @@ impl World {
         self.fork_server.temp_dir.path.join(self.story_number.to_string())
     }
 
-    pub fn node(&mut self, id: NodeId) -> &mut HeldNode {
+    pub fn node(&mut self, id: NodeId) -> &mut VirtualTimeNode {
         self.nodes.entry(id).or_default()
     }
 
     /// Returns the reason why all nodes have exited, or `None` if any node is still running.
     pub fn exit_reason(&self) -> Option<&str> {
         let exception = self.nodes.values().find_map(|node| node.output.as_ref()?.last_exception());
-        (!self.nodes.values().any(HeldNode::is_running)).then(|| exception.unwrap_or("its nodes exit immediately"))
+        (!self.nodes.values().any(VirtualTimeNode::is_running))
+            .then(|| exception.unwrap_or("its nodes exit immediately"))
     }
 
     /// Returns the time on the shared clock, in seconds since the start of the story. No future event has an earlier
@@ -229,7 +230,7 @@ impl World {
     /// its clock.
     fn next_event_time(&mut self, local_time: Option<(NodeId, f64)>) -> f64 {
         self.counters.last_event_at =
-            rounds_to_seconds(self.counters.rounds).max(self.counters.last_event_at + EVENT_SPACING);
+            rounds_to_seconds(self.counters.rounds).max(self.counters.last_event_at + MIN_EVENT_GAP_SECONDS);
         if let Some((node, now)) = local_time {
             self.page_writer.clocks.set(node, self.counters.last_event_at, now);
         }
@@ -249,9 +250,9 @@ impl World {
     }
 
     /// Records output of the node. `now` is the time on the node's clock.
-    fn feed_output(&mut self, id: NodeId, now: f64, data: &[u8]) {
+    fn record_output_bytes(&mut self, id: NodeId, now: f64, data: &[u8]) {
         for event in self.node(id).output.as_mut().map(|output| output.feed(data)).unwrap_or_default() {
-            self.record_output(id, now, event);
+            self.record_output_event(id, now, event);
         }
     }
 
@@ -259,11 +260,11 @@ impl World {
     pub fn flush_output(&mut self, id: NodeId) {
         let node = self.node(id);
         if let (now, Some(event)) = (node.now, node.output.as_mut().and_then(HeldOutput::flush)) {
-            self.record_output(id, now, event);
+            self.record_output_event(id, now, event);
         }
     }
 
-    fn record_output(&mut self, id: NodeId, now: f64, event: RunEvent) {
+    fn record_output_event(&mut self, id: NodeId, now: f64, event: RunEvent) {
         let ends_thread = matches!(&event, RunEvent::Raised(_, exception) if exception.ends_thread);
         self.record(id, now, event);
         if ends_thread {

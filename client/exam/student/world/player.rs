@@ -9,7 +9,7 @@ use raft_lab::play::network::{InFlight, MessageLog};
 use raft_lab::play::{CommandHelp, Instruction, Line, Story, read_story};
 use raft_lab::text::cut;
 
-use super::claims::CallClaim;
+use super::claims::StudentClaim;
 use super::connections::MessageKind;
 use super::version::file_version;
 use super::{StoryError, World};
@@ -26,13 +26,13 @@ use crate::terminal::output::Failure;
 
 /// For the run-time limit in `limits.rs`, checking a claim against this many lines costs as much as resuming a process
 /// once.
-const LINES_PER_TURN: usize = 100;
+const TRACE_LINES_PER_TURN: usize = 100;
 /// The maximum displayed length of a message.
-const MAX_SHOWN_CHARS: usize = 160;
+const MAX_MESSAGE_CHARS: usize = 160;
 
 /// The results of the story so far.
 #[derive(Default)]
-pub struct Run {
+pub struct StoryResults {
     /// The lines for the page, each with the step that caused it.
     pub lines: Vec<(usize, TapeLine)>,
     /// All messages, including those that are no longer in flight.
@@ -47,7 +47,7 @@ pub struct Run {
     is_invalid: bool,
 }
 
-impl Run {
+impl StoryResults {
     pub fn violations(&self) -> &[(Violation, Json)] {
         if self.is_invalid { &[] } else { &self.violations }
     }
@@ -59,15 +59,15 @@ pub struct StudentPlayer {
     /// The [`file_version`] at the start of the story.
     version: String,
     /// The story lines that have been executed.
-    executed: Vec<String>,
-    pub run: Run,
+    executed_lines: Vec<String>,
+    pub run: StoryResults,
 }
 
 impl StudentPlayer {
     pub fn new(python: &Arc<Python>, file: PathBuf) -> Result<StudentPlayer, Failure> {
         let world = World::new(python, file)?;
-        let (version, executed, run) = (String::new(), Vec::new(), Run::default());
-        Ok(StudentPlayer { world, version, executed, run })
+        let (version, executed_lines, run) = (String::new(), Vec::new(), StoryResults::default());
+        Ok(StudentPlayer { world, version, executed_lines, run })
     }
 
     /// Sets the student's file for subsequent stories.
@@ -87,20 +87,20 @@ impl StudentPlayer {
 
     /// Plays the story. If it extends the previous story, only the new lines are executed.
     pub fn run_story(&mut self, text: &str) {
-        let Story { lines, wrong } = read_story::<CallClaim>(text);
+        let Story { lines, wrong: parse_error } = read_story::<StudentClaim>(text);
         let version = file_version(&self.world.file);
-        let is_continuation = self.executed.len() <= lines.len()
-            && self.executed.iter().zip(&lines).all(|(executed, line)| *executed == line.words)
+        let is_continuation = self.executed_lines.len() <= lines.len()
+            && self.executed_lines.iter().zip(&lines).all(|(executed, line)| *executed == line.words)
             && version == self.version;
         // Start over after an error, because the failed line may have been partly executed.
         if !is_continuation || self.run.error.is_some() {
             self.world.clear();
-            (self.version, self.run) = (version, Run::default());
-            self.executed.clear();
+            (self.version, self.run) = (version, StoryResults::default());
+            self.executed_lines.clear();
         }
-        let executed = self.executed.len();
-        for (step, line) in (executed + 1..).zip(&lines[executed..]) {
-            if let Err(error) = self.step(step, line) {
+        let executed_count = self.executed_lines.len();
+        for (step, line) in (executed_count + 1..).zip(&lines[executed_count..]) {
+            if let Err(error) = self.execute_line(step, line) {
                 self.run.error = Some(match error {
                     StoryError::InvalidLine(reason) => line.error_message(&reason),
                     StoryError::InvalidRun(reason) => {
@@ -112,22 +112,22 @@ impl StudentPlayer {
                 });
                 return;
             }
-            self.executed.push(line.words.clone());
+            self.executed_lines.push(line.words.clone());
         }
-        self.run.error = wrong;
+        self.run.error = parse_error;
     }
 
-    fn step(&mut self, step: usize, line: &Line<CallClaim>) -> Result<(), StoryError> {
+    fn execute_line(&mut self, step: usize, line: &Line<StudentClaim>) -> Result<(), StoryError> {
         let at = self.world.page_writer.last_line_time;
         if let Instruction::Claim(claim) = &line.says {
-            self.world.charge_turns(self.run.lines.len() / LINES_PER_TURN)?;
+            self.world.charge_turns(self.run.lines.len() / TRACE_LINES_PER_TURN)?;
             let (line_text, lines) = (|index: usize| self.run.lines[index].1.text(), self.run.lines.iter());
-            let finding = claim.check_memory(&mut self.world)?;
+            let finding = claim.check_stored_string(&mut self.world)?;
             let finding =
                 finding.unwrap_or_else(|| claim.check(lines.map(|(_, line)| line.text()), &self.world.leaders()));
             self.run.failed_claims.extend(finding.why(line_text).map(|reason| (step, line.error_message(&reason))));
-            let claim = claim_line(at, &line.words, &finding, line_text);
-            self.run.lines.push((step, claim));
+            let result_line = claim_line(at, &line.words, &finding, line_text);
+            self.run.lines.push((step, result_line));
             return Ok(());
         }
         self.run.lines.push((step, story_line(at, &line.words)));
@@ -136,7 +136,7 @@ impl StudentPlayer {
             self.run.lines.pop();
             return Err(StoryError::InvalidLine(reason));
         }
-        self.collect_events(step);
+        self.collect_results(step);
         if matches!(line.says, Instruction::Lab { .. })
             && result.is_ok()
             && let Some(reason) = self.world.exit_reason()
@@ -147,12 +147,12 @@ impl StudentPlayer {
     }
 
     /// Adds the new events and messages to the run, and checks for rule violations.
-    fn collect_events(&mut self, step: usize) {
+    fn collect_results(&mut self, step: usize) {
         let (world, run) = (&mut self.world, &mut self.run);
         ALL_NODES.into_iter().for_each(|node| world.flush_output(node));
         run.lines.extend(world.page_writer.drain_lines(&mut world.history).into_iter().map(|line| (step, line)));
         for violation in world.history.check_story() {
-            if run.violations.iter().all(|(known, _)| known.message != violation.message) {
+            if run.violations.iter().all(|(reported, _)| reported.message != violation.message) {
                 let json = world.page_writer.violation_json(&violation);
                 run.violations.push((violation, json));
             }
@@ -162,7 +162,7 @@ impl StudentPlayer {
                 MessageKind::Response { .. } => format!("{} = {}", call.request_text(), call.response_text()),
                 _ => call.request_text(),
             });
-            cut(&text, MAX_SHOWN_CHARS)
+            cut(&text, MAX_MESSAGE_CHARS)
         });
     }
 

@@ -9,8 +9,8 @@ use raft_lab::types::NodeId;
 
 use super::connections::{HeldMessage, LAB_PORT, ROUND_SECONDS, rounds_to_seconds};
 use super::control::{ControlConnection, ProcessMessage};
-use super::limits::MAX_STEPS_PER_INSTANT;
-use super::{HeldNode, StoryError, TICK, World, abort_run};
+use super::limits::LIVELOCK_LIMIT;
+use super::{StoryError, TICK_SECONDS, VirtualTimeNode, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState};
 
@@ -22,41 +22,42 @@ const LEADER_POLL_ROUNDS: u64 = 100;
 impl World {
     /// Lets all nodes process their delivered messages, without advancing time.
     pub fn settle(&mut self) -> Result<(), StoryError> {
-        for _ in 0..MAX_STEPS_PER_INSTANT {
-            let Some((id, node)) = self.nodes.iter().find(|(_, node)| !node.inbox.is_empty()) else { return Ok(()) };
+        for _ in 0..LIVELOCK_LIMIT {
+            let Some((id, node)) = self.nodes.iter().find(|(_, node)| !node.inboxes.is_empty()) else { return Ok(()) };
             self.run_node(*id, node.now, false)?;
         }
-        abort_run(format!("the nodes are still busy after {MAX_STEPS_PER_INSTANT} turns"))
+        abort_run(format!("the nodes are still busy after {LIVELOCK_LIMIT} turns"))
     }
 
-    /// Advances the node's clock to `limit`. With `stop_on_call`, stops early when the node calls another node.
-    pub fn run_node(&mut self, id: NodeId, limit: f64, stop_on_call: bool) -> Result<(), StoryError> {
-        self.node(id).has_called = false;
-        for _ in 0..MAX_STEPS_PER_INSTANT {
+    /// Advances the node's clock to `deadline`. With `stop_on_call`, stops early when the node calls another node.
+    pub fn run_node(&mut self, id: NodeId, deadline: f64, stop_on_call: bool) -> Result<(), StoryError> {
+        self.node(id).has_called_peer = false;
+        for _ in 0..LIVELOCK_LIMIT {
             let node = self.node(id);
-            let (now, process_count, is_paused) = (node.now, node.processes.len(), stop_on_call && node.has_called);
-            let limit = if is_paused { now } else { limit };
+            let (now, process_count, is_paused) =
+                (node.now, node.processes.len(), stop_on_call && node.has_called_peer);
+            let deadline = if is_paused { now } else { deadline };
             // If the node has several processes, they run one at a time, and time advances only when all are idle.
-            let mut progressed = false;
+            let mut made_progress = false;
             for index in 0..process_count {
-                self.resume_process(id, index, if process_count == 1 { limit } else { now }, stop_on_call);
-                progressed |= self.wait_until_idle(id, index)? && process_count > 1;
+                self.resume_process(id, index, if process_count == 1 { deadline } else { now }, stop_on_call);
+                made_progress |= self.wait_until_idle(id, index)? && process_count > 1;
             }
-            if self.deliver_loopback(id)? || progressed || self.node(id).processes.len() != process_count {
+            if self.deliver_loopback(id)? || made_progress || self.node(id).processes.len() != process_count {
                 continue;
             }
             let node = self.node(id);
-            let is_due = node.next_timer().is_some_and(|due| due <= limit) && process_count > 1;
-            if is_due && !(stop_on_call && node.has_called) {
+            let is_timer_due = node.next_timer().is_some_and(|timer| timer <= deadline) && process_count > 1;
+            if is_timer_due && !(stop_on_call && node.has_called_peer) {
                 node.now = node.now.max(node.next_timer().unwrap_or_default());
                 continue;
             }
-            if node.is_running() && !(stop_on_call && node.has_called) {
-                node.now = node.now.max(limit);
+            if node.is_running() && !(stop_on_call && node.has_called_peer) {
+                node.now = node.now.max(deadline);
             }
             return Ok(());
         }
-        abort_run(format!("{id} is still busy after {MAX_STEPS_PER_INSTANT} turns"))
+        abort_run(format!("{id} is still busy after {LIVELOCK_LIMIT} turns"))
     }
 
     /// Delivers the messages that the node has sent to itself. Returns true if the node has messages to process.
@@ -64,16 +65,16 @@ impl World {
         let is_loopback = |message: &mut HeldMessage| message.from == id && message.to == id;
         let messages: Vec<HeldMessage> = self.in_flight.extract_if(.., is_loopback).collect();
         messages.into_iter().try_for_each(|message| self.deliver(message))?;
-        Ok(!self.node(id).inbox.is_empty())
+        Ok(!self.node(id).inboxes.is_empty())
     }
 
-    /// Sends the process its queued messages, and lets it run until its clock reaches `limit`.
-    fn resume_process(&mut self, id: NodeId, index: usize, limit: f64, stop_on_call: bool) {
+    /// Sends the process its queued messages, and lets it run until its clock reaches `deadline`.
+    fn resume_process(&mut self, id: NodeId, index: usize, deadline: f64, stop_on_call: bool) {
         self.counters.turns += 1;
         let node = self.node(id);
         if let Some(Some(process)) = node.processes.get_mut(index) {
-            process.send(&node.inbox.remove(&process.pid).unwrap_or_default());
-            process.send_line(&format!("go {:?} {limit:?} {}", node.now, u8::from(stop_on_call)));
+            process.send(&node.inboxes.remove(&process.pid).unwrap_or_default());
+            process.send_line(&format!("go {:?} {deadline:?} {}", node.now, u8::from(stop_on_call)));
         }
     }
 
@@ -81,7 +82,7 @@ impl World {
     /// progress or exited.
     pub fn wait_until_idle(&mut self, id: NodeId, index: usize) -> Result<bool, StoryError> {
         let Some(mut process) = self.node(id).processes.get_mut(index).and_then(Option::take) else { return Ok(false) };
-        let is_alive = self.serve_process(id, &mut process);
+        let is_alive = self.handle_process_messages(id, &mut process);
         let (pid, made_progress) = (process.pid, process.made_progress);
         let node = self.node(id);
         node.processes[index] = Some(process);
@@ -91,7 +92,7 @@ impl World {
         } else if !is_alive {
             node.processes.remove(index);
             node.exited_pids.push(pid);
-            node.inbox.remove(&pid);
+            node.inboxes.remove(&pid);
             node.ports.retain(|_, owner_pid| *owner_pid != pid);
             self.close_connections_of(&[pid]);
         }
@@ -99,14 +100,14 @@ impl World {
     }
 
     /// Handles the messages from a process until it is idle or exits. Returns true if it is still running.
-    fn serve_process(&mut self, id: NodeId, process: &mut ControlConnection) -> Result<bool, StoryError> {
+    fn handle_process_messages(&mut self, id: NodeId, process: &mut ControlConnection) -> Result<bool, StoryError> {
         loop {
             self.check_limits()?;
             match process.receive() {
-                ProcessMessage::Idle { now, next_timer, has_called, made_progress } => {
+                ProcessMessage::Idle { now, next_timer, has_called_peer, made_progress } => {
                     (process.next_timer, process.made_progress) = (next_timer, made_progress);
                     let node = self.node(id);
-                    (node.now, node.has_called) = (node.now.max(now), node.has_called || has_called);
+                    (node.now, node.has_called_peer) = (node.now.max(now), node.has_called_peer || has_called_peer);
                     return Ok(true);
                 }
                 ProcessMessage::Exited | ProcessMessage::Hello(..) | ProcessMessage::SearchResult(_) => {
@@ -114,19 +115,21 @@ impl World {
                 }
                 ProcessMessage::Unsupported(reason) => return abort_run(format!("{id} {reason}")),
                 ProcessMessage::Output { at, data } => {
-                    self.counters.prints += 1;
+                    self.counters.output_writes += 1;
                     self.charge_bytes(data.len())?;
-                    self.feed_output(id, at, &data);
+                    self.record_output_bytes(id, at, &data);
                 }
                 ProcessMessage::Flushed => self.node(id).has_flushed = true,
                 ProcessMessage::Accepted => self.node(id).has_accepted_connection = true,
                 ProcessMessage::Imported(module) => _ = self.history.external_imports.insert(plain(&module)),
                 // The ends of connection N are numbered 2N (caller) and 2N + 1 (callee).
-                ProcessMessage::Connected { end } => _ = self.accept(end / 2),
-                ProcessMessage::Untraceable(description) => {
+                ProcessMessage::Connected { endpoint } => _ = self.accept(endpoint / 2),
+                ProcessMessage::UnrecordedCommunication(description) => {
                     self.history.untraceable_warning.get_or_insert(format!("{id} {}", plain(&description)));
                 }
-                ProcessMessage::Sent { end, at, data } => self.on_data(end / 2, end % 2 == 1, at, &data)?,
+                ProcessMessage::Sent { endpoint, at, data } => {
+                    self.on_data(endpoint / 2, endpoint % 2 == 1, at, &data)?
+                }
                 ProcessMessage::Datagram { to, ports, data } => self.send_datagram(id, to, ports, data)?,
                 ProcessMessage::Listening { port, is_udp, is_local } => {
                     if (port, is_udp) == (LAB_PORT, false) {
@@ -147,7 +150,7 @@ impl World {
                     self.wait_until_idle(id, index)?;
                     process.send_line("ok");
                 }
-                ProcessMessage::PollChild(child) => {
+                ProcessMessage::ReapChild(child) => {
                     let exited = &mut self.node(id).exited_pids;
                     let index = exited.iter().position(|exited| child == 0 || *exited == child);
                     process.send_line(&index.map_or(0, |index| exited.remove(index)).to_string());
@@ -157,9 +160,9 @@ impl World {
     }
 
     /// Advances time for all nodes. Each message arrives in the round after it was sent.
-    pub fn run(&mut self, duration: Duration) -> Result<(), StoryError> {
-        let end = self.round_after(duration.as_secs_f64());
-        while self.advance(end)? {}
+    pub fn run_for(&mut self, duration: Duration) -> Result<(), StoryError> {
+        let end_round = self.round_after(duration.as_secs_f64());
+        while self.advance(end_round)? {}
         Ok(())
     }
 
@@ -177,44 +180,50 @@ impl World {
         Duration::from_millis(10 * (self.counters.rounds - round))
     }
 
-    /// Advances time through the next round that has an event, but stops at the start of round `end`. Returns false
-    /// once `end` is reached. One long run gives the same result as several short runs.
-    pub fn advance(&mut self, end: u64) -> Result<bool, StoryError> {
-        let now = self.counters.rounds;
-        for node in self.nodes.values_mut().filter(|node| node.now != rounds_to_seconds(now) + node.clock_offset) {
-            node.clock_offset = node.now - rounds_to_seconds(now);
+    /// Advances time through the next round that has an event, but stops at the start of round `end_round`. Returns false
+    /// once `end_round` is reached. One long run gives the same result as several short runs.
+    pub fn advance(&mut self, end_round: u64) -> Result<bool, StoryError> {
+        let current_round = self.counters.rounds;
+        for node in
+            self.nodes.values_mut().filter(|node| node.now != rounds_to_seconds(current_round) + node.clock_offset)
+        {
+            node.clock_offset = node.now - rounds_to_seconds(current_round);
         }
         let timer_round =
-            |node: &HeldNode| Some(((node.next_timer()? - node.clock_offset) / ROUND_SECONDS + EPSILON) as u64);
+            |node: &VirtualTimeNode| Some(((node.next_timer()? - node.clock_offset) / ROUND_SECONDS + EPSILON) as u64);
         let timers = self.nodes.values().filter_map(timer_round);
-        let next_event =
-            timers.chain(self.in_flight.iter().map(|message| message.arrival_round)).map(|round| round.max(now)).min();
-        let next_poll = now.next_multiple_of(LEADER_POLL_ROUNDS);
-        let next = next_event.map_or(next_poll, |next_event| next_event.min(next_poll));
-        if next >= end {
-            self.set_round(end.max(now));
+        let next_event = timers
+            .chain(self.in_flight.iter().map(|message| message.arrival_round))
+            .map(|round| round.max(current_round))
+            .min();
+        let next_poll = current_round.next_multiple_of(LEADER_POLL_ROUNDS);
+        let round_to_run = next_event.map_or(next_poll, |next_event| next_event.min(next_poll));
+        if round_to_run >= end_round {
+            self.advance_clocks_to(end_round.max(current_round));
             return Ok(false);
         }
-        self.set_round(next);
+        self.advance_clocks_to(round_to_run);
         // Remove one message at a time, because a connection closes as soon as it has no message in flight.
-        while let Some(index) = self.in_flight.iter().position(|message| message.arrival_round <= next) {
+        while let Some(index) = self.in_flight.iter().position(|message| message.arrival_round <= round_to_run) {
             let message = self.in_flight.remove(index);
             self.deliver(message)?;
         }
-        if next == next_poll {
+        if round_to_run == next_poll {
             self.poll_leaders()?;
         }
-        let is_busy = |node: &HeldNode| !node.inbox.is_empty() || timer_round(node).is_some_and(|round| round <= next);
-        let busy = self.nodes.iter().filter(|(_, node)| is_busy(node));
+        let has_work = |node: &VirtualTimeNode| {
+            !node.inboxes.is_empty() || timer_round(node).is_some_and(|round| round <= round_to_run)
+        };
+        let busy_nodes = self.nodes.iter().filter(|(_, node)| has_work(node));
         // Each busy node runs until just before the next round.
-        let busy: Vec<_> = busy.map(|(id, node)| (*id, node.now + 0.99 * ROUND_SECONDS)).collect();
-        self.run_concurrently(&busy)?;
-        self.set_round(next + 1);
+        let busy_nodes: Vec<_> = busy_nodes.map(|(id, node)| (*id, node.now + 0.99 * ROUND_SECONDS)).collect();
+        self.run_concurrently(&busy_nodes)?;
+        self.advance_clocks_to(round_to_run + 1);
         Ok(true)
     }
 
     /// Advances all clocks to the start of `round`.
-    fn set_round(&mut self, round: u64) {
+    fn advance_clocks_to(&mut self, round: u64) {
         self.counters.rounds = round;
         for node in self.nodes.values_mut() {
             node.now = node.now.max(rounds_to_seconds(round) + node.clock_offset);
@@ -226,14 +235,14 @@ impl World {
     fn run_concurrently(&mut self, nodes: &[(NodeId, f64)]) -> Result<(), StoryError> {
         let (single_process, multi_process): (Vec<_>, Vec<_>) =
             nodes.iter().partition(|(id, _)| self.nodes[id].processes.len() == 1);
-        single_process.iter().for_each(|(id, limit)| self.resume_process(*id, 0, *limit, false));
-        for (id, limit) in single_process {
+        single_process.iter().for_each(|(id, deadline)| self.resume_process(*id, 0, *deadline, false));
+        for (id, deadline) in single_process {
             self.wait_until_idle(id, 0)?;
             if self.deliver_loopback(id)? {
-                self.run_node(id, limit, false)?;
+                self.run_node(id, deadline, false)?;
             }
         }
-        multi_process.into_iter().try_for_each(|(id, limit)| self.run_node(id, limit, false))
+        multi_process.into_iter().try_for_each(|(id, deadline)| self.run_node(id, deadline, false))
     }
 
     /// Lets all nodes process their delivered messages. A node that has a call to respond to, and is not itself
@@ -245,7 +254,7 @@ impl World {
                 let node = self.node(id);
                 node.response_ticks -= 1;
                 let now = node.now;
-                self.run_node(id, now + TICK, true)?;
+                self.run_node(id, now + TICK_SECONDS, true)?;
                 self.settle()?;
             }
         }

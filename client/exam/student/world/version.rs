@@ -5,26 +5,27 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// The maximum number of Python modules that are checked besides the student's file.
-const MAX_FILES: usize = 1_000;
+const MAX_MODULES: usize = 1_000;
 
 /// Returns a fingerprint that changes whenever the student's file or one of the modules is saved.
 pub fn file_version(file: &Path) -> String {
-    let mut fingerprint = fs::metadata(file).map_or(String::new(), file_stamp);
+    let mut fingerprint = fs::metadata(file).map_or(String::new(), file_fingerprint);
     let dir = file.parent().unwrap_or(Path::new("."));
-    let packages = entries(dir).filter(|path| path.join("__init__.py").is_file());
-    let modules = entries(dir).chain(packages.flat_map(|package| entries(&package)));
-    let modules = modules.filter(|path| path.extension().is_some_and(|extension| extension == "py")).take(MAX_FILES);
-    let mut stamps: Vec<String> = modules.filter_map(|path| fs::metadata(path).ok().map(file_stamp)).collect();
-    stamps.sort();
-    fingerprint.extend(stamps);
+    let packages = dir_entries(dir).filter(|path| path.join("__init__.py").is_file());
+    let modules = dir_entries(dir).chain(packages.flat_map(|package| dir_entries(&package)));
+    let modules = modules.filter(|path| path.extension().is_some_and(|extension| extension == "py")).take(MAX_MODULES);
+    let mut module_fingerprints: Vec<String> =
+        modules.filter_map(|path| fs::metadata(path).ok().map(file_fingerprint)).collect();
+    module_fingerprints.sort();
+    fingerprint.extend(module_fingerprints);
     fingerprint
 }
 
-fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+fn dir_entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path())
 }
 
-fn file_stamp(metadata: Metadata) -> String {
+fn file_fingerprint(metadata: Metadata) -> String {
     let modified_at =
         metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or(Duration::ZERO);
     format!("{:x}.{:x} ", modified_at.as_nanos(), metadata.len())
