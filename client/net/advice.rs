@@ -1,4 +1,4 @@
-//! Suggests what to do if the cluster cannot serve a request.
+//! Builds the hints that tell the user what to do if the cluster cannot serve a request.
 
 use std::fmt::Display;
 
@@ -11,8 +11,10 @@ use crate::net::status::untrusted_nodes;
 use crate::terminal::container::Runner;
 use crate::terminal::options::{Audience, Options};
 
-/// The nodes that have not replied. Any of them may in fact be running, but disconnected from the network.
+/// The nodes that have not replied, grouped by the likely cause. The cause is a guess: a node that is disconnected from
+/// the network can appear in either group.
 pub struct Unreachable {
+    /// The nodes that refused the connection or whose names do not resolve, which suggests that they are stopped.
     pub stopped: Vec<NodeId>,
     /// The nodes whose requests timed out, which suggests that they are paused.
     timed_out: Vec<NodeId>,
@@ -28,7 +30,7 @@ impl Unreachable {
         Unreachable { stopped, timed_out }
     }
 
-    /// Returns instructions for resuming the silent nodes, or `None` if there are none.
+    /// Returns instructions for unpausing the nodes that timed out, or `None` if there are none.
     pub fn unpause_hint(&self, runner: Runner) -> Option<String> {
         let action = match runner {
             Runner::Compose => runner.action_hint("unpause", &self.timed_out),
@@ -44,8 +46,9 @@ impl Unreachable {
         join_sentences([start_hint, self.unpause_hint(runner)])
     }
 
-    /// Like [`Unreachable::recovery_hint`], for a cluster in which a node has lost data. After a backup was restored, starting a
-    /// node that has an older copy of the data can be harmful (see `client/docs/data.md`).
+    /// Like [`Unreachable::recovery_hint`], but for a cluster in which a node has lost data. If `statuses` suggest that
+    /// the user has restored a backup, the hint includes a caveat. Starting a node with an older copy of the data can
+    /// then be harmful (see `client/docs/data.md`).
     pub fn hint_after_data_loss(&self, runner: Runner, statuses: &[&NodeStatus]) -> Option<String> {
         let may_have_restored_backup =
             statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
@@ -69,8 +72,8 @@ pub fn nodes_with_verb(nodes: &[impl Display]) -> Option<String> {
     (!nodes.is_empty()).then(|| format!("{} {}", join_with_and(nodes), if nodes.len() == 1 { "is" } else { "are" }))
 }
 
-/// Describes the nodes whose lost or conflicting data keeps them from fully participating in elections or commits.
-/// Returns `None` if there are none.
+/// Describes the nodes that have lost data or have a conflicting log. These nodes cannot fully take part in elections
+/// and commits. Returns `None` if there are none.
 pub fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
     let nodes_where = |has_problem: fn(&NodeStatus) -> bool| {
         statuses.iter().filter(|status| has_problem(status)).map(|status| status.node).collect()
@@ -92,7 +95,7 @@ pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&
     // The number of stopped nodes that must be started to get a majority.
     let start_count = majority(size).saturating_sub(size - stopped.len());
     let start_hint = runner.start_hint(&stopped[..start_count]);
-    // Removing injected faults can help only if a majority of the nodes is reachable and has not lost data.
+    // Suggest removing injected faults only if that can help: a majority must be reachable and have intact data.
     let data_loss_count =
         untrusted_nodes(statuses).len() + statuses.iter().filter(|status| status.has_missing_entry()).count();
     let heal_advice = (stopped.len() + unreachable.timed_out.len() + data_loss_count + majority(size) <= size)

@@ -21,9 +21,9 @@ pub struct Connection {
     lines: LineReader<Stream>,
     /// The bytes that [`Connection::poll`] has not written yet.
     write_buf: VecDeque<u8>,
-    /// The length of the incomplete next line at the last call of [`Connection::partial_line_grew`].
+    /// The number of buffered bytes of an incomplete line, as last seen by [`Connection::partial_line_grew`].
     partial_len: usize,
-    /// The timeout for short requests. It equals the timeout that was passed to [`Connection::open`].
+    /// The timeout that was passed to [`Connection::open`]. Callers reuse it for requests that should finish quickly.
     pub request_timeout: Duration,
 }
 
@@ -66,6 +66,7 @@ impl Connection {
                 Err(error) => return Err(classify_error(&error)),
             }
         }
+        // If some bytes are still unsent, wait only briefly, so that the next call can send them soon.
         let timeout = if self.write_buf.is_empty() { timeout } else { MIN_TIMEOUT };
         self.receive_line(timeout)?.map(decode).transpose()
     }
@@ -100,8 +101,8 @@ impl Connection {
         std::mem::replace(&mut self.partial_len, self.lines.buffered().len()) < self.partial_len
     }
 
-    /// Returns true if the connection is open and has no unread data. Check this before sending a new request, which
-    /// would otherwise get no reply, or the reply to an earlier request.
+    /// Returns true if the connection is open and has no unread data. Check this before reusing a connection. A closed
+    /// connection would give no reply, and unread data would be mistaken for the reply.
     pub fn is_idle(&mut self) -> bool {
         self.lines.stream().is_idle() && !self.has_line()
     }
@@ -113,13 +114,14 @@ impl Connection {
     }
 }
 
-/// Connects to the first reachable address. Tries IPv4 first, because by default a node listens only on IPv4, and
-/// Windows takes 2 s to refuse a connection.
+/// Connects to the first reachable address. Tries IPv4 first, because by default a node listens only on IPv4. Trying
+/// IPv6 first would waste 2 s on Windows, which is slow to refuse a connection.
 fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStream, NoAnswer> {
     addresses.sort_by_key(SocketAddr::is_ipv6);
     let mut errors = Vec::new();
     for address in &addresses {
-        // A remote address may never respond, so the remaining time is divided among the remaining addresses.
+        // A remote address may never respond, so it gets only an equal share of the remaining time. A loopback address
+        // gets all of the remaining time.
         let attempts_left = if address.ip().is_loopback() { 1 } else { addresses.len() - errors.len() };
         let timeout = deadline.saturating_duration_since(Instant::now()) / attempts_left as u32;
         match TcpStream::connect_timeout(address, timeout.max(MIN_TIMEOUT)) {
@@ -169,7 +171,8 @@ fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer
     // The send fails only if this function has already timed out.
     start_thread("resolve", move || sender.send(name.to_socket_addrs().map(Iterator::collect)))
         .map_err(|failure| failure.message().to_string())?;
-    // Docker forwards the lookup of a stopped container's name to the host's name server, which may not respond.
+    // A timeout may mean that the container is stopped. Docker then forwards the lookup to the host's name server,
+    // which may not respond.
     let words = "name lookup timed out (stopped, disconnected, or a slow name server)".to_string();
     receiver
         .recv_timeout(timeout)

@@ -30,7 +30,8 @@ pub enum ConsoleCommand {
     Eof,
 }
 
-/// Spawns a thread that reads commands from standard input, and calls `on_command` for each until it returns false.
+/// Spawns a thread that reads commands from standard input, and passes each to `on_command`. The thread exits when
+/// `on_command` returns false or the input ends.
 pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> Result<(), Failure> {
     start_thread("console", move || {
         let mut input: Box<dyn BufRead> = match ForegroundTerminal::open() {
@@ -49,16 +50,18 @@ pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> R
     .map(drop)
 }
 
-/// A reader that reads the terminal only while this program is the foreground job. In the background, for example after
-/// Ctrl-Z and `bg`, a read would suspend the program and its nodes (SIGTTIN). The foreground job is detected only on
-/// Linux. On macOS, the program is suspended until `fg`.
+/// Reads the terminal only while this program is the foreground job. A read in the background, for example after Ctrl-Z
+/// and `bg`, would suspend the program and its nodes with SIGTTIN.
+///
+/// This works only on Linux. On macOS, the program cannot detect that it is in the background, so it is suspended until
+/// the user runs `fg`.
 struct ForegroundTerminal(File);
 
 impl ForegroundTerminal {
     /// Returns `None` if standard input is not a terminal.
     fn open() -> Option<ForegroundTerminal> {
         let mut options = File::options();
-        // O_NONBLOCK: during a blocking read, the program could not detect that it was moved to the background.
+        // 0o4000 is O_NONBLOCK. A blocking read would keep the program from noticing a move to the background.
         #[cfg(target_os = "linux")]
         std::os::unix::fs::OpenOptionsExt::custom_flags(&mut options, 0o4000);
         let terminal = io::stdin().is_terminal().then(|| options.read(true).open("/dev/tty"));

@@ -1,5 +1,7 @@
-//! Formats the messages that explain why a request is still pending or has failed. They are derived from a [`Route`],
-//! which selects the node for a request and records the result of contacting each address (endpoint).
+//! Formats the messages that explain why a request is still pending or has failed.
+//!
+//! The information comes from the request's [`Route`]. A route selects the node for a request, and records the result
+//! of contacting each *endpoint*. An endpoint is one address of the cluster.
 
 use raft_lab::session::endpoints::{Endpoint, Target};
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
@@ -31,8 +33,10 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
     nodes_with_verb(&stopped).map_or(reason.to_string(), |subject| format!("{reason}; {subject} unreachable"))
 }
 
-/// Returns the node id, address and error kind of each endpoint that has not replied. The node id is `None` if the
-/// user's address list is not ordered by node id.
+/// Returns the node id, address and error kind of each endpoint that has not replied.
+///
+/// The node id is inferred from the position in the user's address list. If a reply shows that the list is not ordered
+/// by node id, all ids are `None`.
 fn unreachable_nodes<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Option<NodeId>, &'a str, NoAnswerKind)> {
     let members = || cluster.members().zip(&route.endpoints().all);
     let is_ordered_by_id =
@@ -46,7 +50,8 @@ fn unreachable_nodes<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<(Opti
         .collect()
 }
 
-/// Formats the error for a request that the connected node has rejected, and that any other node would also reject.
+/// Formats the error for a request that the connected node has rejected. Used when retrying on another node cannot
+/// help.
 pub fn rejection_error<C>(route: &Route<C>, reason: &str) -> String {
     format!(
         "{} {reason}",
@@ -142,6 +147,7 @@ fn endpoint_label(node: Option<NodeId>, address: &str) -> String {
     node.map_or_else(|| address.to_string(), |node| format!("{node} at {address}"))
 }
 
+/// Returns the endpoints that could serve the request.
 fn relevant_endpoints<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
     match route.whom {
         Target::One(node) | Target::OneAsLeader(node) => route.endpoints().possible_endpoints(node),
@@ -165,6 +171,7 @@ fn endpoint_problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
         }
         _ => NoAnswer::from(NoAnswerKind::Silent),
     };
+    // If a slow disk is delaying the request, mention it. It then replaces a lost majority as the suggested cause.
     let Some(slow_node) = route.slow_disk() else { return problem };
     let message = if problem.why == NoAnswerKind::Unconfirmed {
         "is the leader, but has not confirmed the request"
@@ -181,7 +188,7 @@ fn endpoint_problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
     NoAnswer { words: message, ..problem }
 }
 
-/// Returns true if a node is running, but could not serve the read from its local copy.
+/// Returns true if a running node could not serve a local read, because it is not ready or has a conflicting log.
 fn has_unready_node<C>(route: &Route<C>) -> bool {
     let is_skipped = |endpoint| route.whom == Target::Anybody && has_conflicting_log(endpoint);
     relevant_endpoints(route).into_iter().any(|endpoint| endpoint.why_not_ready().is_some() || is_skipped(endpoint))
@@ -195,7 +202,7 @@ fn has_conflicting_log<C>(endpoint: &Endpoint<C>) -> bool {
     endpoint.status().is_some_and(|status| status.has_conflicting_log())
 }
 
-/// Returns true if a leader has left the request unanswered.
+/// Returns true if the client has reached a leader, but the leader has not replied to the request.
 fn is_unconfirmed_by_leader<C>(route: &Route<C>) -> bool {
     let is_unconfirmed = |endpoint: &Endpoint<C>| endpoint_problem(route, endpoint).why == NoAnswerKind::Unconfirmed;
     route.waits_for_leader() || route.endpoints().all.iter().any(is_unconfirmed)

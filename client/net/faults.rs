@@ -49,7 +49,8 @@ pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<No
     Ok(groups)
 }
 
-/// Returns, for each node, the faults that cut it off from all other groups. They replace any earlier faults.
+/// Returns the faults to send to each node to create the partition. `Heal` first removes the node's earlier faults, and
+/// `Cut` then disconnects it from all other groups.
 pub fn partition_faults(groups: &[Vec<NodeId>]) -> Vec<(NodeId, Vec<Fault>)> {
     let mut faults_by_node = Vec::new();
     for group in groups {
@@ -82,7 +83,7 @@ pub fn send_faults(options: &Options, faults: &[(NodeId, Vec<Fault>)]) -> FaultR
 fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
     let PolledNode { status, connection, .. } = find_node(options, node)?;
     let mut connection = status.and(connection.ok_or(NoAnswerKind::Closed.into()))?;
-    // Use the full timeout: the node applies a fault only after its current disk sync.
+    // Use the full request timeout, because the node replies only after its current disk sync has finished.
     faults.into_iter().try_for_each(|fault| match connection.request(&Request::Fault(fault), options.timeout)? {
         Answer::Faulted => Ok(()),
         Answer::Error { text, .. } => Err(NoAnswer::fault_rejected(&text)),
@@ -110,7 +111,7 @@ mod tests {
         Options { cluster, timeout: Duration::from_secs(1), audience: Audience::Http }
     }
 
-    /// Parses a partition of five nodes, and formats its groups separated by `|`.
+    /// Parses a partition of a five-node cluster, and returns its groups joined with `|`.
     fn format_partition(words: &[&str]) -> Result<String, String> {
         let words: Vec<String> = words.iter().map(ToString::to_string).collect();
         match parse_partition(&options(5), &words) {

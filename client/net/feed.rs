@@ -24,22 +24,23 @@ use crate::terminal::output::Failure;
 
 /// The delay before reconnecting to an unreachable node.
 pub const RECONNECT_DELAY: Duration = Duration::from_millis(100);
-/// The client reconnects if a node sends nothing for this long, because a network failure does not close a connection.
+/// The client reconnects after this period without data from a node. A network failure does not close the connection,
+/// so silence is the only sign of it.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A batch ends when no item arrives for this long. Related lines from different nodes arrive a few milliseconds apart,
-/// so they are sorted in the same batch.
+/// A batch ends after this period without a new item. Related lines from different nodes arrive a few milliseconds
+/// apart. Waiting keeps them in one batch, so that the caller can sort them.
 const BATCH_QUIET_PERIOD: Duration = Duration::from_millis(30);
-/// A batch also ends once it has this many items, or after [`MAX_BATCH_TIME`].
+/// A batch also ends once it reaches this length, or after [`MAX_BATCH_TIME`].
 pub const MAX_BATCH_LEN: usize = 10_000;
 const MAX_BATCH_TIME: Duration = Duration::from_millis(300);
 
 /// A log line or a change of a node's connection state. `L` is the line type: use `String` for unparsed lines.
 pub enum FeedItem<L = WatchedLine> {
     Line(NodeId, L),
-    /// The lines that a node logged before the first connection. With `send_backlog`, they are sent as
-    /// [`FeedItem::Line`] instead.
+    /// The lines that a node logged before the first connection. If [`watch_nodes`] is called with `send_backlog`, they
+    /// are sent as [`FeedItem::Line`] items instead.
     Backlog(Vec<String>),
-    /// The client has connected to the node. The node's backlog precedes this item.
+    /// The client has connected to the node. This item is sent after the node's backlog.
     Connected(NodeId),
     /// The client has no connection to the node. Contains the error. Lines may be lost until the client reconnects.
     Disconnected(NodeId, NoAnswer),
@@ -48,9 +49,11 @@ pub enum FeedItem<L = WatchedLine> {
     Exited(NodeId, u32),
 }
 
-/// Spawns one thread per node, which sends the node's log lines to `sender`, starting with the backlog if
-/// `send_backlog` is set. A thread exits when a send fails because the receiver was dropped. It sends nothing while its
-/// node is unreachable, so it keeps running in that case.
+/// Spawns one thread per node, which sends the node's log lines to `sender`. With `send_backlog`, the backlog is sent
+/// line by line, like new output. Otherwise it is sent as one [`FeedItem::Backlog`].
+///
+/// A thread exits at its first send after the receiver is dropped. While its node is unreachable, the thread has
+/// nothing to send, so it may outlive the receiver.
 pub fn watch_nodes<'a, L: From<String> + Send + 'static>(
     nodes: impl Iterator<Item = (NodeId, &'a str)>,
     send_backlog: bool,
@@ -76,14 +79,14 @@ struct Watcher {
     address: String,
     /// Whether to send the backlog as [`FeedItem::Line`] items instead of one [`FeedItem::Backlog`].
     send_backlog: bool,
-    /// The most recent line from the node. It identifies the new part of the backlog after a reconnect.
+    /// The most recent line from the node. After a reconnect, only the backlog lines that follow it are new.
     last_line: String,
     last_line_at: Instant,
     idle_timeout: Duration,
-    /// The duration of the last connection attempt.
+    /// Determines the timeout for the next connection attempt.
     last_connect_duration: Duration,
-    /// The last connection state that was sent: `true` for [`FeedItem::Disconnected`], `false` for
-    /// [`FeedItem::Connected`], and `None` before either.
+    /// `Some(true)` if the last state sent was [`FeedItem::Disconnected`], and `Some(false)` if it was
+    /// [`FeedItem::Connected`]. `None` if neither has been sent.
     reported_disconnected: Option<bool>,
 }
 
@@ -140,8 +143,8 @@ impl Watcher {
         self.last_connect_duration = started_at.elapsed();
         let (mut connection, response) = subscription?;
         let backlog_len = match response {
-            // Docker may reassign the address to another node while the client connects. A new node id is therefore
-            // accepted only if two consecutive connections report it.
+            // The reply has an unexpected node id. Docker may have reassigned the address while the client was
+            // connecting, so reconnect. The new id is accepted if the next connection reports it too.
             Answer::Watching { node, .. } if ![self.node, self.last_reported_id].contains(&node) => {
                 self.last_reported_id = node;
                 return Ok(());
@@ -162,12 +165,12 @@ impl Watcher {
             );
         }
         if !self.send_backlog {
-            // After a reconnect, only the lines that follow this one are new.
+            // Remember where the backlog ends, so that a reconnect does not send it again.
             self.last_line = lines.last().cloned().unwrap_or_default();
             self.send_backlog = true;
             sender.send(FeedItem::Backlog(std::mem::take(&mut lines))).map_err(|_| StopReason::ReceiverDropped)?;
         }
-        // If the node kept running while it was disconnected, the start of the backlog has already been sent.
+        // Skip the lines that were already sent. Unless the node has restarted, its backlog may still contain them.
         let already_sent_count = lines.iter().rposition(|line| *line == self.last_line).map_or(0, |index| index + 1);
         for line in lines.drain(already_sent_count..) {
             self.forward_line(line, sender)?;
@@ -175,22 +178,24 @@ impl Watcher {
         if self.reported_disconnected.replace(false) != Some(false) {
             sender.send(FeedItem::Connected(self.node)).map_err(|_| StopReason::ReceiverDropped)?;
         }
-        // A node without a majority may log nothing for minutes. The timeout therefore grows: it is at least the time
-        // since the node's last line.
+        // A node without a majority may log nothing for minutes. To avoid frequent reconnects, back off: wait at least
+        // as long as the node has already been silent.
         while let Some(line) = connection.receive_line(self.idle_timeout.max(self.last_line_at.elapsed()))? {
             self.forward_line(line.to_string(), sender)?;
         }
         Ok(())
     }
 
-    /// Connects, and requests the log stream with the backlog (`past`) and marks. An older node rejects options that it
-    /// does not support and closes the connection, so this retries with fewer: the second release has no marks, and the
-    /// first has no backlog either.
+    /// Connects, and requests the log stream. The request option `past` asks for the backlog, and `marks` for marks.
+    ///
+    /// An older node rejects unknown options and closes the connection, so this function retries with fewer options.
+    /// The second release does not support `marks`, and the first release supports neither option.
     fn subscribe(&mut self, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
         let (mut past, mut marks) = (true, true);
         loop {
             let mut connection = Connection::open(&self.address, timeout).map_err(|error| {
-                // The node may not have started yet. In that case, its whole backlog will be new.
+                // The node may not have started yet. Its whole backlog will then be new output, so send it line by
+                // line.
                 (self.send_backlog, self.last_reported_id) = (true, self.node);
                 error.append_address(&self.address)
             })?;
@@ -322,7 +327,8 @@ mod tests {
         let address = listener.local_addr().unwrap().to_string();
         thread::spawn(move || {
             let mut open_streams = Vec::new();
-            // One tuple per connection: the backlog length, the heartbeat lines to send, and a final error.
+            // One tuple per connection: the backlog length, the numbers of the heartbeats to send, and a final error
+            // line.
             for (backlog_len, lines, error_line) in
                 [(1, 1..=2, ""), (3, 1..=3, "error busy too many watch\n"), (4, 1..=4, "")]
             {
@@ -368,7 +374,8 @@ mod tests {
             // The node id that each successive connection reports.
             for node in [3, 1, 2, 2] {
                 let mut stream = listener.accept().unwrap().0;
-                // Closing a socket with an unread request resets the connection, which may discard the reply.
+                // Read the request first. Closing a socket with unread data resets the connection, which may discard
+                // the reply.
                 BufReader::new(&stream).read_line(&mut String::new()).unwrap();
                 stream.write_all(format!("ok watching node_{node} past=1\nof node_{node}\n").as_bytes()).unwrap();
             }

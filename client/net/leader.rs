@@ -22,13 +22,13 @@ use crate::net::thread::start_thread;
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::{Failure, print_stderr};
 
-/// After this delay, the client prints the reason for the wait. Otherwise the program would appear to hang.
+/// The time after which the client prints why it is waiting, so that it does not appear to hang.
 const REPORT_DELAY: Duration = Duration::from_secs(1);
-/// A wait reason is printed only after it has been unchanged for this long. This hides transient reasons, such as "no
-/// answer yet from the leader" at the end of an election.
+/// The time for which the reason for a wait must stay the same before it is printed. This hides transient reasons, such
+/// as "no answer yet from the leader" at the end of an election.
 const WAIT_REASON_DEBOUNCE: Duration = Duration::from_millis(400);
-/// A thread cannot block on a socket and a channel at the same time. While it waits for a reply, it checks for probe
-/// results at this interval.
+/// The interval at which the client checks for probe results while it waits for a reply. It must poll, because a thread
+/// cannot block on a socket and a channel at the same time.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const MAY_COMMIT_WARNING: &str = "the request may still be committed, even if you interrupt now";
@@ -70,6 +70,7 @@ impl ClusterConnection {
         }
     }
 
+    /// Returns the current time, and reports it to `route`, which uses it to detect that the program was suspended.
     fn now(&mut self) -> Duration {
         let now = self.created_at.elapsed();
         self.route.tick(now);
@@ -91,8 +92,8 @@ impl ClusterConnection {
         self.route.on_probe_result(now, &probe, result);
     }
 
-    /// Prepares for a new request. Drops the connection if the node has closed it since the last request: after sending
-    /// on a closed connection, the client could not tell whether the node had received the request.
+    /// Prepares for a new request, and drops the connection if the node has closed it since the last request. If a
+    /// request were sent on a closed connection, the client could not tell whether the node had received it.
     pub fn begin_request(&mut self) {
         if self.route.connection().is_some_and(|connection| !connection.is_idle()) {
             self.disconnect(NoAnswerKind::Closed.into());
@@ -103,8 +104,8 @@ impl ClusterConnection {
     pub fn restart_timeout(&mut self) {
         let now = self.now();
         self.route.begin(now);
-        // Replacing the channel closes the connections of late probe results, which an idle pooled client would
-        // otherwise keep open.
+        // Replace the channel to discard late results of earlier probes. Each result can contain an open connection,
+        // which would otherwise stay open while this client is idle in a pool.
         self.probe_channel = channel();
         self.printed_messages.clear();
         self.wait_reason.0.clear();
@@ -183,6 +184,7 @@ impl ClusterConnection {
     fn report_waiting(&mut self, exchange: &impl Exchange) {
         let now = self.now();
         let waited = self.route.waited(now);
+        // Start tracking the reason one debounce period early, so that it can be printed at `REPORT_DELAY`.
         if self.is_quiet
             || !(REPORT_DELAY - WAIT_REASON_DEBOUNCE..self.options.timeout).contains(&waited)
             || self.is_answering()

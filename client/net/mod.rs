@@ -1,9 +1,9 @@
 //! Sends requests to nodes, reads their log output, and runs them as local processes.
 //!
-//! - Requests: `connection` connects to one node, over a `stream` with timeouts. `leader` finds the leader using
-//!   `raft_lab::session`, `explain` formats the progress and error messages, and `advice` suggests a fix. `writer`
-//!   performs exactly-once writes. `pages` reads paginated responses. `status` polls all nodes, and `faults` injects
-//!   and removes faults.
+//! - Requests: `connection` connects to one node, and `stream` adds timeouts to the socket. `leader` finds the leader.
+//!   `writer` performs exactly-once writes, and `pages` reads paginated responses. `status` polls all nodes, and
+//!   `faults` injects and removes faults.
+//! - Messages for the user: `explain` describes why a request is pending or has failed, and `advice` suggests a fix.
 //! - Log output: `feed` streams it from running nodes, `saved_logs` reads it from files, and `throttle` rate-limits it.
 //! - Local processes: `process` runs a node, and `console` reads the user's commands to stop and start nodes.
 //!   `temp_dir` creates temporary directories, and `thread` spawns threads.

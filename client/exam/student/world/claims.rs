@@ -1,6 +1,7 @@
-//! Parses and checks *claims* about a student's nodes. A claim is an assertion in a *story* (a script of commands),
-//! such as `see 1: request_vote(1, 2) = True`. Most claims are matched against the lines of the run, which show calls
-//! and output.
+//! Parses and checks *claims* about a student's nodes. A claim is an assertion in a test script, such as `see 1:
+//! request_vote(1, 2) = True`. A `see` claim requires a match, and a `never` claim forbids one.
+//!
+//! Most claims are matched against the *trace*, which has one line for each call, response and printed line so far.
 
 use std::sync::Arc;
 
@@ -26,13 +27,14 @@ enum Pattern {
     Text(String),
     /// A call with an optional response, in the form that [`normalize_call`] returns.
     Call(String),
-    /// The node returns True from `is_leader()`, or makes a call that only a leader makes.
+    /// The node has returned True from `is_leader()`, or has made a call that only a leader makes.
     HasLed,
     /// There is currently exactly one leader. If a node is given, it must be that leader.
     CurrentLeader(Option<NodeId>),
     /// The node currently stores this string, in memory or in a file.
     Stores(String),
-    /// The client has appended this quoted string, such as `"SET 5"`. The flag states whether the reply was True.
+    /// The client has asked to append this string, which includes its quotes. The flag is true if the expected reply is
+    /// `ok`, and false if it is `unknown`.
     ClientAppend(String, bool),
 }
 
@@ -53,7 +55,8 @@ impl ReadClaim for StudentClaim {
                 }),
             };
         }
-        // The node names end at the first colon, unless that colon is inside a call or a quoted text.
+        // A claim may start with node names and a colon, as in `2 3: leads`. If the text before the first colon names
+        // no nodes, the colon belongs to a call or a string, and the whole text is the pattern.
         let (before_colon, after_colon) = text.split_once(':').unwrap_or(("", text));
         let names: Vec<&str> = before_colon.split([',', ' ', '\t']).filter(|word| !word.is_empty()).collect();
         let (sources, pattern) = match names[..] {
@@ -120,8 +123,8 @@ fn normalize_call(text: &str) -> String {
     text.chars().filter(|c| string_tracker.step(*c) || !c.is_whitespace()).collect()
 }
 
-/// Splits a line such as `12:00:07.000 node_1 request_vote(1, 1)` into its node and its text. The node is `None` for
-/// the client, which is named `web` in these lines.
+/// Splits a trace line such as `12:00:07.000 node_1 request_vote(1, 1)` into its node and its text. The trace calls the
+/// client `web`; for its lines, the node is `None`. Returns `None` for a line from neither a node nor the client.
 fn split_line(line: &str) -> Option<(Option<NodeId>, &str)> {
     let mut words = line.splitn(3, ' ');
     let (name, text) = (words.nth(1)?, words.next()?);
@@ -137,17 +140,19 @@ impl Pattern {
             Pattern::Text(text) => line.contains(text),
             Pattern::Call(call) => normalize_call(line).contains(call),
             Pattern::CurrentLeader(_) | Pattern::Stores(_) => false,
+            // The trace shows an `is_leader()` call only if it returned True or raised an exception. An exception has
+            // the form `Name: message`.
             Pattern::HasLed => line == "leads" || (line.starts_with("is_leader() = ") && !line.contains(": ")),
             Pattern::ClientAppend(string, is_ok) => {
-                // `asked` marks an append that is still pending.
+                // The trace shows `asked` in place of the reply while the append is pending. Such a line never matches.
                 let reply = line.strip_prefix(&format!("append {string}: "));
                 reply.is_some_and(|reply| reply != "asked" && (reply == "ok") == *is_ok)
             }
         }
     }
 
-    /// Returns true if the line is similar enough to show in an error message, such as the same call with a different
-    /// response.
+    /// Returns true if the line almost matches, and is therefore worth showing in the error message. An example is the
+    /// expected call with a different response.
     fn is_near_match(&self, line: &str) -> bool {
         match self {
             Pattern::Text(_) | Pattern::HasLed | Pattern::CurrentLeader(_) | Pattern::Stores(_) => false,
@@ -173,7 +178,7 @@ impl StudentClaim {
         Ok(Some(Finding::Holds(Vec::new())))
     }
 
-    /// Checks the claim against all lines so far and the current `leaders`.
+    /// Checks the claim against the trace `lines` and the current `leaders`.
     pub fn check<'a>(&self, lines: impl Iterator<Item = &'a str>, leaders: &[NodeId]) -> Finding {
         if let Pattern::CurrentLeader(node) = self.pattern {
             return match leaders {

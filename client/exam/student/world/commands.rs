@@ -1,4 +1,5 @@
-//! Executes the commands of a *story*, a script with lines such as `crash 1`, on a student's nodes in virtual time.
+//! Executes the commands of a *story* on a student's nodes, which run in virtual time. A story is a script with one
+//! command per line, such as `crash 1`.
 
 use raft_lab::http::xml_rpc::Value;
 use raft_lab::play::{Instruction, Members, Messages, network};
@@ -11,7 +12,7 @@ use super::{RESPONSE_TICKS, StoryError, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RunEvent};
 
-/// The maximum time by which the command `timer` advances a node's clock.
+/// The maximum time by which the `timer` command advances a node's clock.
 const MAX_TIMER_SECONDS: f64 = 60.0;
 
 fn reject_line<T>(reason: impl Into<String>) -> Result<T, StoryError> {
@@ -27,6 +28,7 @@ impl World {
         match instruction {
             // Narration, quiz questions and assertions do not affect the nodes.
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) => {}
+            // `lab 3` starts a cluster of three nodes.
             Instruction::Lab { size: 3, pre_vote: None, bug: None } => self.start(&ALL_NODES)?,
             Instruction::Lab { .. } => {
                 return reject_line("Python nodes always run as three nodes, without settings: write `lab 3`");
@@ -76,12 +78,13 @@ impl World {
         self.finish_step()
     }
 
-    /// Completes a story line: lets the nodes process their messages, and polls their `is_leader()`.
+    /// Completes a command: lets the nodes process their messages, and then calls `is_leader()` on each node.
     pub fn finish_step(&mut self) -> Result<(), StoryError> {
         self.settle()?;
         self.poll_leaders()
     }
 
+    /// Fails if the node is down, or has been replaced by a stub.
     pub fn check_running(&mut self, id: NodeId) -> Result<(), StoryError> {
         let is_running = self.node(id).is_running();
         match self.history.nodes.get(&id) {
@@ -93,7 +96,7 @@ impl World {
         }
     }
 
-    /// Advances the node's clock until it calls another node.
+    /// Executes the `timer` command: advances the node's clock until the node calls another node.
     fn execute_timer(&mut self, id: NodeId) -> Result<(), StoryError> {
         self.check_running(id)?;
         let deadline = self.node(id).now + MAX_TIMER_SECONDS;
@@ -105,13 +108,14 @@ impl World {
         Ok(())
     }
 
+    /// Delivers the message, and gives the receiver time to respond.
     fn deliver_and_run(&mut self, message: HeldMessage) -> Result<(), StoryError> {
         self.node(message.to).response_ticks = RESPONSE_TICKS;
         self.deliver(message)?;
         self.run_until_responded()
     }
 
-    /// Delivers all messages, including those that are sent in response.
+    /// Delivers messages until none is in flight, including the messages that earlier deliveries trigger.
     fn deliver_all(&mut self) -> Result<(), StoryError> {
         for _ in 0..LIVELOCK_LIMIT {
             if self.in_flight.is_empty() {
@@ -123,6 +127,7 @@ impl World {
         abort_run(format!("messages are still in flight after {LIVELOCK_LIMIT} deliveries"))
     }
 
+    /// Removes and returns the in-flight messages on `links`. A `position` selects a single message on its link.
     fn take_messages(&mut self, (links, position): &Messages) -> Result<Vec<HeldMessage>, StoryError> {
         network::take(&mut self.in_flight, links, *position).map_err(StoryError::InvalidLine)
     }

@@ -1,5 +1,4 @@
-//! Defines the simulated connections between *held* nodes, and the messages they carry. Held nodes are a student's
-//! nodes that run in virtual time, controlled by a *story* (a script of commands).
+//! Defines the simulated connections between a student's nodes in virtual time, and the messages that they carry.
 
 use std::collections::VecDeque;
 
@@ -10,10 +9,10 @@ use raft_lab::types::NodeId;
 use crate::exam::student::history::Caller;
 use crate::exam::student::http_message::HttpMessage;
 
-/// The port on which the lab requires each node to listen.
+/// The port on which the assignment requires each node to listen.
 pub const LAB_PORT: u16 = 1234;
-/// When a story advances time for all nodes, they run in rounds of this length. A message arrives in the round after it
-/// was sent.
+/// The length of a *round*. When time advances for the whole cluster, all nodes run one round at a time. A message
+/// arrives in the round after it was sent.
 pub const ROUND_SECONDS: f64 = 0.01;
 
 pub fn rounds_to_seconds(rounds: u64) -> f64 {
@@ -24,8 +23,9 @@ pub struct HeldConnection {
     pub from: Caller,
     pub to: NodeId,
     pub port: u16,
-    /// The process IDs at the two ends. 0 means that the end has no process.
+    /// The ID of the calling process. It is 0 if the caller is not a node, or has exited.
     pub caller_pid: u32,
+    /// The ID of the called process. It is 0 before the connection is accepted, and after the process has exited.
     pub callee_pid: u32,
     /// Data sent by the caller.
     pub requests: ByteStream,
@@ -80,8 +80,9 @@ pub struct HeldMessage {
     pub kind: MessageKind,
     /// The sequence number of the call's [`Exchange`](crate::exam::student::history::Exchange) in the history.
     pub call: usize,
-    /// The round in which the message arrives if the story advances time for all nodes.
+    /// The round in which the message arrives, unless a command delivers or drops it earlier.
     pub arrival_round: u64,
+    /// The ID of the connection, or 0 for a datagram.
     pub connection: u64,
     pub bytes: Vec<u8>,
 }

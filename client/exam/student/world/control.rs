@@ -1,5 +1,6 @@
-//! The control connection to each process of a student's node that runs in virtual time. The Python side is
-//! `held/control.py`. A message is one line of words, optionally followed by a payload.
+//! Implements the control connections through which this program runs a student's nodes in virtual time. Each process
+//! of a node has one connection, whose Python side is `held/control.py`. A message is one line of words, optionally
+//! followed by a payload.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -16,10 +17,10 @@ use super::connections::DatagramPorts;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time that a process may take to send its first message after it has connected.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time that a process may run without sending a message. `held/control.py` normally reports a stuck process much
-/// earlier, unless one thread blocks all the others.
+/// The time that a process may run without sending a message. This is a fallback: a watchdog thread in
+/// `held/control.py` normally reports a stuck process much earlier, but another thread can prevent it from running.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
-/// The maximum size of the payload that follows the line of a message.
+/// The maximum size of a message's payload.
 const MAX_PAYLOAD_BYTES: usize = 4 * 1024 * 1024;
 
 /// The listener to which the processes connect.
@@ -28,7 +29,7 @@ pub struct ControlListener {
     pub port: u16,
     /// The password that a process must send in its first message.
     pub token: String,
-    /// Accepted connections that no call to [`wait_for`](Self::wait_for) has requested yet.
+    /// Connections that have been accepted, but not yet returned by [`wait_for`](Self::wait_for).
     accepted: Vec<ControlConnection>,
 }
 
@@ -73,29 +74,30 @@ impl ControlListener {
     }
 }
 
-/// A message from a process. Times are on the clock of the process's node.
+/// A message from a process. All times are in seconds on the node's own clock.
 #[derive(Debug, PartialEq)]
 pub enum ProcessMessage {
     /// The first message: the token and the process ID.
     Hello(String, u32),
-    /// All threads are blocked until a message arrives or `next_timer` expires. `has_called_peer` is true if the node has
-    /// called another node. `made_progress` is true if a thread has run since the previous `Idle`.
+    /// All threads are blocked until a message arrives or `next_timer` expires. `made_progress` is true if a thread has
+    /// run since the previous `Idle`.
     Idle { now: f64, next_timer: Option<f64>, has_called_peer: bool, made_progress: bool },
     /// Data written to standard output or standard error.
     Output { at: f64, data: Vec<u8> },
-    /// The program flushed its output, so its lines would appear immediately in a container.
+    /// The process has flushed its output. In a container, only flushed lines appear immediately.
     Flushed,
     /// A request to resolve another node's name and, if a port is given, to connect to that port.
     Resolve(NodeId, Option<u16>),
-    /// The process listens on this port. `is_local` is true if it listens only on localhost.
+    /// The process listens on `port`. `is_local` is true if it listens only on localhost.
     Listening { port: u16, is_udp: bool, is_local: bool },
-    /// The process no longer listens on this port.
+    /// The process no longer listens on `port`.
     PortClosed { port: u16, is_udp: bool },
-    /// The program accepted its first connection on the lab's port (1234).
+    /// The process has accepted its first connection on port 1234, which the assignment requires.
     Accepted,
-    /// The program opened this end of a connection, and is waiting before it sends any data.
+    /// The process has opened a connection, but has sent no data yet. `endpoint` identifies the connection and the
+    /// process's side of it.
     Connected { endpoint: u64 },
-    /// Data sent from this end of a connection. Empty `data` means that the process closed the connection.
+    /// The process has sent `data` through `endpoint`. Empty `data` means that the process has closed the connection.
     Sent { endpoint: u64, at: f64, data: Vec<u8> },
     /// A datagram to another node.
     Datagram { to: NodeId, ports: DatagramPorts, data: Vec<u8> },
@@ -105,9 +107,9 @@ pub enum ProcessMessage {
     Imported(String),
     /// The process has started a child process with this ID.
     Forked(u32),
-    /// A query whether the child process with this ID has exited. The ID 0 means any child.
+    /// A request to reap the child process with this ID, if it has exited. The ID 0 means any child.
     ReapChild(u32),
-    /// The node exchanges data in a way that cannot be recorded. Contains a description.
+    /// The node may be sharing data outside the simulated network, such as through a file. Contains a description.
     UnrecordedCommunication(String),
     /// The node did something that virtual time does not support. Contains a description.
     Unsupported(String),
@@ -119,7 +121,7 @@ pub struct ControlConnection {
     stream: TcpStream,
     pub pid: u32,
     buffer: Vec<u8>,
-    /// See [`ProcessMessage::Idle`].
+    /// This field and `made_progress` come from the latest [`ProcessMessage::Idle`].
     pub next_timer: Option<f64>,
     pub made_progress: bool,
 }

@@ -1,5 +1,5 @@
-//! Starts a student's nodes for a run in virtual time by forking one Python process, `held/fork_server.py`. This is
-//! faster than starting a new interpreter for each node.
+//! Starts a student's nodes in virtual time. One Python process, `held/fork_server.py`, forks itself for each node.
+//! This is faster than starting a new interpreter for each node.
 
 use std::env;
 use std::fs;
@@ -16,17 +16,18 @@ macro_rules! embed_modules {
     ($($name:literal)*) => { &[$((concat!("held/", $name), include_str!(concat!("../held/", $name)))),*] };
 }
 
-/// The names and sources of the Python modules that implement virtual time. Each node loads them before the student's
-/// file.
+/// The path and source code of each module of the Python package `held`, which implements virtual time. Each node loads
+/// the package before the student's file.
 const VIRTUAL_TIME_MODULES: &[(&str, &str)] = embed_modules! { "__init__.py" "control.py" "fork_server.py" "memory.py" "network.py" "node.py" "processes.py" "turns.py" "waits.py" };
-/// Loads these modules in an interpreter that a node spawns with `multiprocessing`.
+/// Python runs this script at startup. It enables virtual time in any new interpreter that a node spawns with
+/// `multiprocessing`.
 const SITECUSTOMIZE_PY: &str = "import os
 if 'HELD' in os.environ:
     from held import processes
     processes.spawned()
 ";
-/// Selects the macOS mode of `held/waits.py`, which uses only `select` and `poll`, and starts each node in a new
-/// interpreter. In a build with debug assertions, tests can set it on Linux.
+/// Enables the portable mode, which is always used outside Linux. In this mode, `held/waits.py` uses only `select` and
+/// `poll`, and each node starts in a new interpreter. In debug builds, tests can set the variable on Linux too.
 const PORTABLE_WAITS_ENV_VAR: &str = "HELD_PLAIN";
 /// Lets tests give the nodes a different random seed.
 const SEED_ENV_VAR: &str = "HELD_SEED";
@@ -66,14 +67,15 @@ impl ForkServer {
             (PORTABLE_WAITS_ENV_VAR, if use_portable_waits { "1" } else { "0" }),
             (SEED_ENV_VAR, &env::var(SEED_ENV_VAR).unwrap_or_default()),
         ]);
-        // Python also searches its working directory for modules. In the user's directory, a student's file could
-        // shadow one of them.
+        // Run Python in the temporary directory, because it also searches its working directory for modules. In the
+        // user's directory, a student's file could shadow a module that the fork server imports.
         command.env("PYTHONPATH", &temp_dir.path).current_dir(&temp_dir.path);
         let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let mut process = spawned.map_err(|error| spawn_error("python3", &error))?;
         let (stdin, stdout) = (process.stdin.take(), process.stdout.take().map(BufReader::new));
         let Some(stdout) = stdout else { return Err(Failure::Failed("python3 has no output".to_string())) };
         let mut fork_server = ForkServer { process, stdin, stdout, temp_dir };
+        // The server first prints `ready`, or `lacks` followed by the functions that this Python version is missing.
         let response = fork_server.read_response().unwrap_or_default();
         match response.strip_prefix("lacks ") {
             _ if response == "ready" => Ok(fork_server),

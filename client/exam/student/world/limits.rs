@@ -1,18 +1,21 @@
-//! Aborts a *story* (a scripted run of a student's nodes in virtual time) that exceeds the limits on messages, output
-//! or run time. Run time is measured in *turns*: one turn runs one process until all its threads are blocked.
+//! Limits the messages, output and run time of a *story*, and aborts the story if it exceeds a limit. A story is a
+//! script that runs a student's nodes in virtual time.
+//!
+//! Run time is measured in *turns*. In one turn, one process runs until all its threads are blocked.
 
 use super::{Counters, Limits, MB, StoryError, World, abort_run};
 
-/// The maximum number of turns in a story. Nodes that wake up 20 times per second reach it after half an hour of
-/// virtual time.
+/// The maximum number of turns in a story. This allows about half an hour of virtual time if each of the three nodes
+/// wakes up 20 times per second.
 const MAX_TURNS: usize = 100_000;
 const MAX_IN_FLIGHT: usize = 1_000;
-/// The maximum number of deliveries or turns while no time passes. Beyond this, the nodes are assumed to be in a
-/// livelock.
+/// The maximum number of iterations of a loop that waits for the nodes to become idle. If the nodes are still busy
+/// after that, they are assumed to be in a livelock.
 pub const LIVELOCK_LIMIT: usize = 10_000;
 
 impl World {
-    /// Charges work that this program does for the story as an equivalent number of turns, and checks all limits.
+    /// Adds `turns` to the run time, and checks all limits. Used for expensive work outside the nodes, such as checking
+    /// an assertion.
     pub fn charge_turns(&mut self, turns: usize) -> Result<(), StoryError> {
         self.counters.turns += turns;
         self.check_limits()

@@ -1,14 +1,17 @@
-//! Runs a student's nodes deterministically, in virtual time, under the control of a *story* (a script of commands such
-//! as `crash 1`). Such nodes are called *held*: time advances only on a command, and each message stays in flight until
-//! the story delivers or drops it. The same story therefore always produces the same run.
+//! Runs a student's nodes in virtual time, under the control of a *story*. A story is a script of commands such as
+//! `crash 1`. Time advances only on a command, and each message stays in flight until the story delivers or drops it.
+//! The same story therefore always produces the same run.
 //!
-//! Each node loads the Python modules in `../held` before the student's file. These modules let only one thread run at
-//! a time, and report the node as *idle* when all its threads are blocked.
+//! Each node has its own clock, so that a story can fire the timers of a single node. A *shared clock* measures the
+//! time of the whole cluster.
+//!
+//! Each node loads the Python package `held` before the student's file. The package lets only one thread run at a time,
+//! and reports the node as *idle* when all its threads are blocked.
 //!
 //! - `processes` starts the nodes through `fork_server`, and stops them. `control` communicates with each process.
 //! - `scheduler` advances the nodes' clocks. `calls` routes messages over the simulated `connections`.
-//! - `player` plays stories: `commands` executes commands, `claims` checks assertions, and `version` detects file
-//!   changes.
+//! - `player` plays stories. It uses `commands` to execute commands, `claims` to check assertions, and `version` to
+//!   detect changes to the student's file.
 //! - `limits` aborts a story that uses too many resources.
 
 mod calls;
@@ -41,12 +44,12 @@ use super::page_writer::PageWriter;
 use super::processes::Python;
 use crate::terminal::output::Failure;
 
-/// The minimum time between two events in the history, in seconds. It is tiny because a node may print thousands of
-/// lines.
+/// The minimum time between two events in the history. Each printed line is an event, so the gap must be small enough
+/// that thousands of lines do not noticeably advance the time.
 const MIN_EVENT_GAP_SECONDS: f64 = 1e-6;
-/// The step, in seconds, by which a node's clock advances while the node is starting or has a call to respond to.
+/// The length of a *tick*. A node that is starting or has an unanswered call gets extra time, one tick at a time.
 const TICK_SECONDS: f64 = 0.05;
-/// The maximum number of ticks that a node may take to respond after a message has arrived.
+/// The maximum number of extra ticks that a node gets to answer a call.
 const RESPONSE_TICKS: usize = 20;
 const MB: usize = 1024 * 1024;
 
@@ -68,29 +71,29 @@ fn abort_run<T>(reason: impl fmt::Display) -> Result<T, StoryError> {
     Err(StoryError::InvalidRun(format!("{}{reason}", StoryError::INVALID_RUN_PREFIX)))
 }
 
-/// One of the student's nodes. Its clock does not advance on its own while it is stopped.
+/// One of the student's nodes, running in virtual time.
 #[derive(Default)]
 pub struct VirtualTimeNode {
     /// The time on the node's own clock, in seconds.
     pub now: f64,
     /// The number of seconds by which the node's clock is ahead of the shared clock.
     clock_offset: f64,
-    /// True if the node has called another node since the start of the last [`World::run_node`].
+    /// True if the node has called another node since the scheduler last started to run it.
     pub has_called_peer: bool,
-    /// The control connections to the node's processes. As in a container, all processes exit when the first one does.
-    /// An element is `None` while [`World::wait_until_idle`] is using the connection.
+    /// The control connection to each of the node's processes. The first is the main process: when it exits, the others
+    /// are killed, as in a container. An element is `None` while [`World::wait_until_idle`] is using the connection.
     processes: Vec<Option<ControlConnection>>,
     /// Child processes that have exited, but that their parents have not yet reaped.
     exited_pids: Vec<u32>,
-    /// The queued messages for each process ID, which are sent when the process next runs.
+    /// The queued messages of each process, by process ID. They are sent when the process next runs.
     inboxes: BTreeMap<u32, Vec<u8>>,
     /// Maps `(port, is_udp)` to the ID of the process that serves the port.
     ports: BTreeMap<(u16, bool), u32>,
     start_count: u64,
     has_flushed: bool,
-    /// True if the node has accepted a connection on the lab's port (1234).
+    /// True if the node has accepted a connection on port 1234, which the assignment requires.
     pub has_accepted_connection: bool,
-    /// The number of [`RESPONSE_TICKS`] that the node has left.
+    /// The number of extra ticks that the node may still use to answer a call.
     response_ticks: usize,
     /// `None` until the node has been started.
     output: Option<HeldOutput>,
@@ -110,8 +113,10 @@ impl VirtualTimeNode {
 /// Limits on the traffic and the output of the nodes in one story.
 #[derive(Clone, Copy)]
 pub struct Limits {
+    /// The maximum number of bytes that the nodes may send and print in total.
     max_bytes: usize,
-    /// The maximum number of writes to the output. Their number costs more CPU time than their size does.
+    /// The maximum number of writes to stdout and stderr. This is a separate limit, because the CPU cost of output
+    /// depends more on the number of writes than on their size.
     max_output_writes: usize,
 }
 
@@ -199,7 +204,7 @@ impl World {
         self.nodes.entry(id).or_default()
     }
 
-    /// Returns the reason why all nodes have exited, or `None` if any node is still running.
+    /// If all nodes have exited, returns the reason. Returns `None` if any node is still running.
     pub fn exit_reason(&self) -> Option<&str> {
         let exception = self.nodes.values().find_map(|node| node.output.as_ref()?.last_exception());
         (!self.nodes.values().any(VirtualTimeNode::is_running))
@@ -212,12 +217,13 @@ impl World {
         self.counters.last_event_at.max(rounds_to_seconds(self.counters.rounds))
     }
 
-    /// Returns a TCP port that the node serves, to diagnose a node that does not serve the lab's port.
+    /// Returns any TCP port on which the node listens. Used in the error message for a node that listens on the wrong
+    /// port.
     pub fn other_port(&self, id: NodeId) -> Option<u16> {
         self.nodes.get(&id)?.ports.keys().find(|(_, is_udp)| !is_udp).map(|(other_port, _)| *other_port)
     }
 
-    /// Returns true if no node has flushed its output, so that its lines would appear late in a container.
+    /// Returns true if no node has flushed its output. In a container, unflushed lines would appear late.
     pub fn is_output_buffered(&self) -> bool {
         !self.nodes.values().any(|node| node.has_flushed)
     }
@@ -226,8 +232,10 @@ impl World {
         self.history.leaders(self.now())
     }
 
-    /// Allocates the time for a new event. If the event belongs to a node, `local_time` holds that node and the time on
-    /// its clock.
+    /// Returns a unique timestamp on the shared clock for a new event.
+    ///
+    /// If the event belongs to a node, pass that node and the time on its own clock as `local_time`. The web page then
+    /// shows the event with the node's time.
     fn next_event_time(&mut self, local_time: Option<(NodeId, f64)>) -> f64 {
         self.counters.last_event_at =
             rounds_to_seconds(self.counters.rounds).max(self.counters.last_event_at + MIN_EVENT_GAP_SECONDS);
@@ -243,13 +251,14 @@ impl World {
         self.history.events.push((at, event));
     }
 
+    /// Records a node start or an injected fault.
     fn record_disruption(&mut self, node: NodeId, event: RunEvent) {
         let now = self.node(node).now;
         let at = self.next_event_time(Some((node, now)));
         self.history.record_disruption(at, event);
     }
 
-    /// Records output of the node. `now` is the time on the node's clock.
+    /// Parses bytes that the node has printed, and records the resulting events. `now` is the time on the node's clock.
     fn record_output_bytes(&mut self, id: NodeId, now: f64, data: &[u8]) {
         for event in self.node(id).output.as_mut().map(|output| output.feed(data)).unwrap_or_default() {
             self.record_output_event(id, now, event);

@@ -1,6 +1,7 @@
-//! Plays stories against a student's file, for both the web page and the text output of `client play FILE.py`. A
-//! *story* is a script of commands such as `crash 1`, and a *claim* is an assertion in it. A *step* is the number of a
-//! story line, starting at 1.
+//! Plays stories against a student's Python file, for both the web page and `client play FILE.py`.
+//!
+//! A *story* is a script of commands such as `crash 1`, and a *claim* is an assertion in a story. A *step* is the
+//! number of a story line, starting at 1. The *trace* has one line for each command, claim, call and printed line.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,8 +25,8 @@ use crate::stories;
 use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 
-/// For the run-time limit in `limits.rs`, checking a claim against this many lines costs as much as resuming a process
-/// once.
+/// Checking a claim scans the whole trace, so it counts towards the run-time limit in `limits.rs`. The limit's unit is
+/// a *turn*, the cost of resuming a process once. This constant converts trace lines to turns.
 const TRACE_LINES_PER_TURN: usize = 100;
 /// The maximum displayed length of a message.
 const MAX_MESSAGE_CHARS: usize = 160;
@@ -33,13 +34,13 @@ const MAX_MESSAGE_CHARS: usize = 160;
 /// The results of the story so far.
 #[derive(Default)]
 pub struct StoryResults {
-    /// The lines for the page, each with the step that caused it.
+    /// The lines of the trace, each with the step that produced it.
     pub lines: Vec<(usize, TapeLine)>,
     /// All messages, including those that are no longer in flight.
     message_log: MessageLog,
     /// The step and the error message of each failed claim.
     pub failed_claims: Vec<(usize, String)>,
-    /// The violations of the lab's rules, each with its JSON for the page.
+    /// The violations of the assignment's rules, each with its JSON for the web page.
     violations: Vec<(Violation, Json)>,
     /// The reason why the story cannot continue.
     pub error: Option<String>,
@@ -75,8 +76,9 @@ impl StudentPlayer {
         self.world.file = file;
     }
 
-    /// Gives `client exam` direct access to the world. The next story then starts from scratch.
+    /// Gives `client exam` direct access to the simulated cluster.
     pub fn world(&mut self) -> &mut World {
+        // The caller may change the cluster. Clear the version, so that the next story starts from scratch.
         self.version.clear();
         &mut self.world
     }
@@ -146,7 +148,7 @@ impl StudentPlayer {
         result
     }
 
-    /// Adds the new events and messages to the run, and checks for rule violations.
+    /// Adds the new events, messages and rule violations to the results.
     fn collect_results(&mut self, step: usize) {
         let (world, run) = (&mut self.world, &mut self.run);
         ALL_NODES.into_iter().for_each(|node| world.flush_output(node));
@@ -192,9 +194,10 @@ impl Player for StudentPlayer {
         };
         let verdict = if run.is_invalid { Json::Null } else { verdict_json(violations, &remark) };
         let lines = run.lines.iter().map(|(step, line)| (*step, line));
-        // Only levels (puzzle stories) have a goal, so the middle element is `None`.
+        // The tuple is `(verdict, goal, error)`. Stories for a student's nodes have no goal.
         let mut response = play::run_json(story, lines, &run.message_log.messages, (verdict, None, run.error.clone()));
         if let Json::Object(members) = &mut response {
+            // The web page uses `version` to detect edits to the file. `void` marks an invalid run.
             let extra = members! { version: &*self.version, void: run.is_invalid };
             members.extend(extra.into_iter().map(|(name, value)| (name.to_string(), value)));
         }

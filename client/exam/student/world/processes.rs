@@ -1,5 +1,4 @@
-//! Starts and stops the processes of *held* nodes: a student's nodes that run in virtual time. A *tick* is a 50 ms step
-//! of a node's clock.
+//! Starts and stops the processes of a student's nodes, which run in virtual time.
 
 use std::{fs, io};
 
@@ -12,10 +11,11 @@ use crate::exam::student::held_output::HeldOutput;
 use crate::exam::student::history::{NodeState, RunEvent};
 use crate::net::thread::spawn_error;
 
-/// The delay between the starts of two nodes, in seconds, which imitates containers. It is not a multiple of a tick, so
-/// that loops that sleep for one tick do not wake up simultaneously on all nodes.
+/// The delay between the starts of two nodes. It imitates containers, which never start simultaneously. The value is
+/// not a multiple of 50 ms, so nodes that sleep for 50 ms in a loop wake up at different times.
 const START_STAGGER_SECONDS: f64 = 0.13;
-/// The maximum number of ticks to wait for a new node to start serving. This is shorter than an election timeout.
+/// The maximum time to wait for a new node to listen on its port, in units of [`TICK_SECONDS`]. The total is shorter
+/// than an election timeout, so the wait does not trigger an election.
 const MAX_STARTUP_TICKS: usize = 100;
 
 impl World {
@@ -28,7 +28,7 @@ impl World {
             self.history.started_at.insert(*id, self.counters.last_event_at);
             self.wait_until_idle(*id, 0)?;
         }
-        // Some nodes take a while to start serving.
+        // A node may sleep before it listens on its port. Advance its clock in small steps until it listens.
         for tick in 0..=MAX_STARTUP_TICKS {
             for id in nodes {
                 if matches!(self.history.nodes.get(id), Some(NodeState::Starting)) {
@@ -37,6 +37,7 @@ impl World {
                 }
             }
         }
+        // Stagger the starts by giving each node a head start over the next node.
         for (position, id) in nodes.iter().rev().enumerate() {
             let now = self.node(*id).now;
             self.run_node(*id, now + START_STAGGER_SECONDS * position as f64, false)?;
@@ -44,6 +45,7 @@ impl World {
         self.settle()
     }
 
+    /// Copies the student's file into the node's own directory, and starts a process that runs the copy.
     fn spawn_node(&mut self, id: NodeId) -> io::Result<()> {
         let node_dir = self.story_dir().join(id.to_string());
         let file_copy = node_dir.join(self.file.file_name().unwrap_or_default());
@@ -74,6 +76,7 @@ impl World {
         node.ports.clear();
         node.inboxes.clear();
         let pids: Vec<u32> = processes.into_iter().flatten().map(|process| process.pid).collect();
+        // Killing the first process also kills its children.
         pids.first().into_iter().for_each(|pid| self.fork_server.kill(*pid));
         self.flush_output(id);
         let at = self.next_event_time(Some((id, now)));
@@ -87,12 +90,12 @@ impl World {
         self.stop(id);
         self.record_disruption(id, RunEvent::Started(id));
         self.history.nodes.insert(id, NodeState::Stub(behaviour));
-        // Only the nodes in `started_at` are checked for rule violations.
+        // Exclude the stub from the rule checks, which cover only the nodes in `started_at`.
         self.history.started_at.remove(&id);
     }
 
-    /// Queues a message for a process of the node, to be sent when the process next runs. A `pid` of 0 means no
-    /// process.
+    /// Queues a message for the node's process `pid`. The message is sent when the process next runs. Does nothing if
+    /// `pid` is 0.
     pub fn enqueue(&mut self, node: NodeId, pid: u32, line: &str, data: &[u8]) {
         if pid != 0 && self.node(node).is_running() {
             let inboxes = self.node(node).inboxes.entry(pid).or_default();

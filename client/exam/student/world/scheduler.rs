@@ -1,6 +1,7 @@
-//! Schedules *held* nodes (a student's nodes in virtual time), and advances time for one node or for all. A *turn* runs
-//! one process until it is *idle*, meaning that all its threads are blocked. The shared clock advances in *rounds* of
-//! 10 ms, and each node also has its own clock.
+//! Runs a student's nodes in virtual time, and advances the clock of one node or of all nodes.
+//!
+//! Each node has its own clock. The cluster also has a shared clock, which advances in *rounds* of 10 ms. A process is
+//! *idle* when all its threads are blocked. In one *turn*, one process runs until it is idle.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use super::{StoryError, TICK_SECONDS, VirtualTimeNode, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState};
 
-/// The tolerance for floating-point errors in time calculations. The actual errors are much smaller.
+/// The tolerance for floating-point errors when a time is converted to a round number.
 const EPSILON: f64 = 1e-6;
 /// The interval at which each node's `is_leader()` is polled.
 const LEADER_POLL_ROUNDS: u64 = 100;
@@ -29,7 +30,7 @@ impl World {
         abort_run(format!("the nodes are still busy after {LIVELOCK_LIMIT} turns"))
     }
 
-    /// Advances the node's clock to `deadline`. With `stop_on_call`, stops early when the node calls another node.
+    /// Runs the node until its clock reaches `deadline`. With `stop_on_call`, stops as soon as it calls another node.
     pub fn run_node(&mut self, id: NodeId, deadline: f64, stop_on_call: bool) -> Result<(), StoryError> {
         self.node(id).has_called_peer = false;
         for _ in 0..LIVELOCK_LIMIT {
@@ -37,7 +38,8 @@ impl World {
             let (now, process_count, is_paused) =
                 (node.now, node.processes.len(), stop_on_call && node.has_called_peer);
             let deadline = if is_paused { now } else { deadline };
-            // If the node has several processes, they run one at a time, and time advances only when all are idle.
+            // A single process may run straight to the deadline. Several processes share the node's clock, so they take
+            // turns at the current time. Once all are idle, the clock jumps to the next timer.
             let mut made_progress = false;
             for index in 0..process_count {
                 self.resume_process(id, index, if process_count == 1 { deadline } else { now }, stop_on_call);
@@ -78,8 +80,8 @@ impl World {
         }
     }
 
-    /// Handles the messages from the node's process at `index` until it is idle or exits. Returns true if it made
-    /// progress or exited.
+    /// Handles messages from the node's process at `index` until the process is idle or exits. Returns true if the
+    /// process made progress or exited.
     pub fn wait_until_idle(&mut self, id: NodeId, index: usize) -> Result<bool, StoryError> {
         let Some(mut process) = self.node(id).processes.get_mut(index).and_then(Option::take) else { return Ok(false) };
         let is_alive = self.handle_process_messages(id, &mut process);
@@ -87,6 +89,7 @@ impl World {
         let node = self.node(id);
         node.processes[index] = Some(process);
         let is_alive = is_alive?;
+        // When the main process exits, the whole node stops, as a container would.
         if !is_alive && index == 0 {
             self.stop(id);
         } else if !is_alive {
@@ -99,7 +102,7 @@ impl World {
         Ok(made_progress || !is_alive)
     }
 
-    /// Handles the messages from a process until it is idle or exits. Returns true if it is still running.
+    /// Handles messages from `process` until it is idle or exits. Returns true if the process is still running.
     fn handle_process_messages(&mut self, id: NodeId, process: &mut ControlConnection) -> Result<bool, StoryError> {
         loop {
             self.check_limits()?;
@@ -110,6 +113,7 @@ impl World {
                     (node.now, node.has_called_peer) = (node.now.max(now), node.has_called_peer || has_called_peer);
                     return Ok(true);
                 }
+                // `Hello` and `SearchResult` violate the protocol here, so they are treated as an exit.
                 ProcessMessage::Exited | ProcessMessage::Hello(..) | ProcessMessage::SearchResult(_) => {
                     return Ok(false);
                 }
@@ -122,7 +126,7 @@ impl World {
                 ProcessMessage::Flushed => self.node(id).has_flushed = true,
                 ProcessMessage::Accepted => self.node(id).has_accepted_connection = true,
                 ProcessMessage::Imported(module) => _ = self.history.external_imports.insert(plain(&module)),
-                // The ends of connection N are numbered 2N (caller) and 2N + 1 (callee).
+                // Connection N has the endpoints 2N (caller) and 2N + 1 (callee).
                 ProcessMessage::Connected { endpoint } => _ = self.accept(endpoint / 2),
                 ProcessMessage::UnrecordedCommunication(description) => {
                     self.history.untraceable_warning.get_or_insert(format!("{id} {}", plain(&description)));
@@ -180,10 +184,13 @@ impl World {
         Duration::from_millis(10 * (self.counters.rounds - round))
     }
 
-    /// Advances time through the next round that has an event, but stops at the start of round `end_round`. Returns false
-    /// once `end_round` is reached. One long run gives the same result as several short runs.
+    /// Skips to the next round in which a timer, a message or a leader poll is due, and runs that round. If nothing is
+    /// due before `end_round`, advances the clocks to the start of `end_round` instead, and returns false.
+    ///
+    /// Splitting a period of time into several shorter ones does not change the behaviour of the nodes.
     pub fn advance(&mut self, end_round: u64) -> Result<bool, StoryError> {
         let current_round = self.counters.rounds;
+        // Update the offset of each node whose clock has advanced independently of the shared clock.
         for node in
             self.nodes.values_mut().filter(|node| node.now != rounds_to_seconds(current_round) + node.clock_offset)
         {
@@ -203,7 +210,8 @@ impl World {
             return Ok(false);
         }
         self.advance_clocks_to(round_to_run);
-        // Remove one message at a time, because a connection closes as soon as it has no message in flight.
+        // Leave each message in `in_flight` until it is delivered. `deliver` closes a half-closed connection once none
+        // of its messages remain there, so removing them all first would close it too early.
         while let Some(index) = self.in_flight.iter().position(|message| message.arrival_round <= round_to_run) {
             let message = self.in_flight.remove(index);
             self.deliver(message)?;
@@ -230,8 +238,8 @@ impl World {
         }
     }
 
-    /// Runs the nodes concurrently, each up to its time limit. Their messages are handled in a fixed order, so the run
-    /// stays deterministic.
+    /// Runs the nodes concurrently, each until its deadline. Their messages are handled in a fixed order, so the result
+    /// is deterministic.
     fn run_concurrently(&mut self, nodes: &[(NodeId, f64)]) -> Result<(), StoryError> {
         let (single_process, multi_process): (Vec<_>, Vec<_>) =
             nodes.iter().partition(|(id, _)| self.nodes[id].processes.len() == 1);
@@ -245,8 +253,8 @@ impl World {
         multi_process.into_iter().try_for_each(|(id, deadline)| self.run_node(id, deadline, false))
     }
 
-    /// Lets all nodes process their delivered messages. A node that has a call to respond to, and is not itself
-    /// awaiting a response, may advance its clock by its remaining `response_ticks`.
+    /// Lets all nodes process their delivered messages. A node with an unanswered call then gets up to
+    /// `response_ticks_left` extra ticks of 50 ms to answer, unless it is waiting for another node.
     pub fn run_until_responded(&mut self) -> Result<(), StoryError> {
         self.settle()?;
         for id in ALL_NODES {
@@ -274,7 +282,7 @@ impl World {
         Ok(false)
     }
 
-    /// Calls `is_leader()` on each node that is serving.
+    /// Calls `is_leader()` on each node that accepts calls.
     pub fn poll_leaders(&mut self) -> Result<(), StoryError> {
         let serving = self.history.nodes.iter().filter(|(_, node)| matches!(node, NodeState::Serving(_)));
         for id in serving.map(|(id, _)| *id).collect::<Vec<_>>() {

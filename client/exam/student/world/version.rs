@@ -7,7 +7,8 @@ use std::time::{Duration, UNIX_EPOCH};
 /// The maximum number of Python modules that are checked besides the student's file.
 const MAX_MODULES: usize = 1_000;
 
-/// Returns a fingerprint that changes whenever the student's file or one of the modules is saved.
+/// Returns a fingerprint that changes whenever the student's `file` or a Python module in its directory is saved.
+/// Modules in direct subpackages also count.
 pub fn file_version(file: &Path) -> String {
     let mut fingerprint = fs::metadata(file).map_or(String::new(), file_fingerprint);
     let dir = file.parent().unwrap_or(Path::new("."));
