@@ -200,8 +200,8 @@ impl Watcher {
                 error.append_address(&self.address)
             })?;
             match connection.request(&Request::Watch { past, marks }, timeout)? {
-                // The first retry omits the marks, and the second also omits the backlog.
-                Answer::Error { code: ErrorCode::BadRequest, .. } if past => (past, marks) = (marks, false),
+                Answer::Error { code: ErrorCode::BadRequest, .. } if marks => marks = false,
+                Answer::Error { code: ErrorCode::BadRequest, .. } if past => past = false,
                 response => return Ok((connection, response)),
             }
         }
@@ -351,13 +351,13 @@ mod tests {
         {
             // Keep only the timestamp.
             FeedItem::Line(_, line) => line.text()[..12].to_string(),
-            FeedItem::Connected(node) => format!("{node} is found"),
-            FeedItem::Disconnected(node, error) => format!("{node} is lost: {}", &error[..10]),
-            FeedItem::Backlog(lines) => format!("{} earlier", lines.len()),
-            FeedItem::Exited(..) => "ended".to_string(),
+            FeedItem::Connected(node) => format!("{node} connected"),
+            FeedItem::Disconnected(node, error) => format!("{node} disconnected: {}", &error[..10]),
+            FeedItem::Backlog(lines) => format!("backlog of {}", lines.len()),
+            FeedItem::Exited(..) => "exited".to_string(),
         };
-        let (disconnected, connected) = ("node_2 is lost: ", "node_2 is found");
-        assert_eq!(next_item(), "1 earlier");
+        let (disconnected, connected) = ("node_2 disconnected: ", "node_2 connected");
+        assert_eq!(next_item(), "backlog of 1");
         assert_eq!([next_item(), next_item(), next_item()], [connected, "12:00:00.002", "12:00:00.003"]);
         assert_eq!(
             [next_item(), next_item(), next_item()],

@@ -45,8 +45,9 @@ pub struct ClusterConnection {
     probe_channel: (Sender<ProbeResult>, Receiver<ProbeResult>),
     /// The progress messages that have been printed for the current request.
     printed_messages: BTreeSet<String>,
-    /// The current reason for the wait, and the time at which it first applied.
-    wait_reason: (String, Duration),
+    /// The current reason why the request is waiting.
+    wait_reason: String,
+    wait_reason_changed_at: Duration,
     /// If set, no progress messages are printed.
     pub is_quiet: bool,
     /// If set, requests never time out.
@@ -57,14 +58,14 @@ impl ClusterConnection {
     pub fn new(options: &Options, target: Target) -> ClusterConnection {
         let route = Route::new(&options.cluster, target, options.timeout, Duration::ZERO);
         let (options, created_at, is_quiet) = (options.clone(), Instant::now(), options.audience != Audience::Terminal);
-        let (printed_messages, wait_reason) = Default::default();
         ClusterConnection {
             options,
             route,
             created_at,
             probe_channel: channel(),
-            printed_messages,
-            wait_reason,
+            printed_messages: BTreeSet::new(),
+            wait_reason: String::new(),
+            wait_reason_changed_at: Duration::ZERO,
             is_quiet,
             retries_forever: false,
         }
@@ -108,7 +109,7 @@ impl ClusterConnection {
         // which would otherwise stay open while this client is idle in a pool.
         self.probe_channel = channel();
         self.printed_messages.clear();
-        self.wait_reason.0.clear();
+        self.wait_reason.clear();
     }
 
     /// Runs the exchange until it has an outcome. Fails on timeout, or if every node would reject the request.
@@ -192,10 +193,10 @@ impl ClusterConnection {
             return;
         }
         let reason = explain::wait_reason(&self.route, &self.options.cluster);
-        if reason != self.wait_reason.0 {
-            self.wait_reason = (reason.clone(), now);
+        if reason != self.wait_reason {
+            (self.wait_reason, self.wait_reason_changed_at) = (reason.clone(), now);
         }
-        if now < self.wait_reason.1 + WAIT_REASON_DEBOUNCE {
+        if now < self.wait_reason_changed_at + WAIT_REASON_DEBOUNCE {
             return;
         }
         let timeout_note = self.printed_messages.is_empty().then(|| match self.retries_forever {

@@ -100,7 +100,7 @@ impl World {
     fn execute_timer(&mut self, id: NodeId) -> Result<(), StoryError> {
         self.check_running(id)?;
         let deadline = self.node(id).now + MAX_TIMER_SECONDS;
-        self.run_node(id, deadline, true)?;
+        self.run_node_until_call(id, deadline)?;
         if !self.node(id).has_called_peer && self.node(id).now >= deadline {
             let suffix = self.awaited_node(id).map_or(String::new(), |peer| format!(": it waits for {peer}"));
             self.record(id, deadline, RunEvent::Silent(id, format!("calls nobody for {MAX_TIMER_SECONDS} s{suffix}")));

@@ -33,14 +33,14 @@ impl World {
             for id in nodes {
                 if matches!(self.history.nodes.get(id), Some(NodeState::Starting)) {
                     let now = self.node(*id).now;
-                    self.run_node(*id, if tick == 0 { now } else { now + TICK_SECONDS }, false)?;
+                    self.run_node(*id, if tick == 0 { now } else { now + TICK_SECONDS })?;
                 }
             }
         }
         // Stagger the starts by giving each node a head start over the next node.
         for (position, id) in nodes.iter().rev().enumerate() {
             let now = self.node(*id).now;
-            self.run_node(*id, now + START_STAGGER_SECONDS * position as f64, false)?;
+            self.run_node(*id, now + START_STAGGER_SECONDS * position as f64)?;
         }
         self.settle()
     }

@@ -25,13 +25,22 @@ impl World {
     pub fn settle(&mut self) -> Result<(), StoryError> {
         for _ in 0..LIVELOCK_LIMIT {
             let Some((id, node)) = self.nodes.iter().find(|(_, node)| !node.inboxes.is_empty()) else { return Ok(()) };
-            self.run_node(*id, node.now, false)?;
+            self.run_node(*id, node.now)?;
         }
         abort_run(format!("the nodes are still busy after {LIVELOCK_LIMIT} turns"))
     }
 
-    /// Runs the node until its clock reaches `deadline`. With `stop_on_call`, stops as soon as it calls another node.
-    pub fn run_node(&mut self, id: NodeId, deadline: f64, stop_on_call: bool) -> Result<(), StoryError> {
+    /// Runs the node until its clock reaches `deadline`.
+    pub fn run_node(&mut self, id: NodeId, deadline: f64) -> Result<(), StoryError> {
+        self.run_processes(id, deadline, false)
+    }
+
+    /// Like [`World::run_node`], but stops as soon as the node calls another node.
+    pub fn run_node_until_call(&mut self, id: NodeId, deadline: f64) -> Result<(), StoryError> {
+        self.run_processes(id, deadline, true)
+    }
+
+    fn run_processes(&mut self, id: NodeId, deadline: f64, stop_on_call: bool) -> Result<(), StoryError> {
         self.node(id).has_called_peer = false;
         for _ in 0..LIVELOCK_LIMIT {
             let node = self.node(id);
@@ -247,10 +256,10 @@ impl World {
         for (id, deadline) in single_process {
             self.wait_until_idle(id, 0)?;
             if self.deliver_loopback(id)? {
-                self.run_node(id, deadline, false)?;
+                self.run_node(id, deadline)?;
             }
         }
-        multi_process.into_iter().try_for_each(|(id, deadline)| self.run_node(id, deadline, false))
+        multi_process.into_iter().try_for_each(|(id, deadline)| self.run_node(id, deadline))
     }
 
     /// Lets all nodes process their delivered messages. A node with an unanswered call then gets up to
@@ -262,7 +271,7 @@ impl World {
                 let node = self.node(id);
                 node.response_ticks -= 1;
                 let now = node.now;
-                self.run_node(id, now + TICK_SECONDS, true)?;
+                self.run_node_until_call(id, now + TICK_SECONDS)?;
                 self.settle()?;
             }
         }
