@@ -110,7 +110,7 @@ pub enum ProcessMessage {
     /// A request to reap the child process with this ID, if it has exited. The ID 0 means any child.
     ReapChild(u32),
     /// The node may be sharing data outside the simulated network, such as through a file. Contains a description.
-    UnrecordedCommunication(String),
+    UnrecordedTraffic(String),
     /// The node did something that virtual time does not support. Contains a description.
     Unsupported(String),
     /// The process has exited.
@@ -209,7 +209,7 @@ fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
         }
         ["forked", pid] => ProcessMessage::Forked(pid.parse().ok()?),
         ["ended", pid] => ProcessMessage::ReapChild(pid.parse().ok()?),
-        ["unseen", ..] => ProcessMessage::UnrecordedCommunication(words[1..].join(" ")),
+        ["unseen", ..] => ProcessMessage::UnrecordedTraffic(words[1..].join(" ")),
         ["unheld", ..] => ProcessMessage::Unsupported(words[1..].join(" ")),
         _ => return None,
     })

@@ -44,9 +44,9 @@ impl World {
         self.node(id).has_called_peer = false;
         for _ in 0..LIVELOCK_LIMIT {
             let node = self.node(id);
-            let (now, process_count, is_paused) =
+            let (now, process_count, should_stop) =
                 (node.now, node.processes.len(), stop_on_call && node.has_called_peer);
-            let deadline = if is_paused { now } else { deadline };
+            let deadline = if should_stop { now } else { deadline };
             // A single process may run straight to the deadline. Several processes share the node's clock, so they take
             // turns at the current time. Once all are idle, the clock jumps to the next timer.
             let mut made_progress = false;
@@ -137,7 +137,7 @@ impl World {
                 ProcessMessage::Imported(module) => _ = self.history.external_imports.insert(plain(&module)),
                 // Connection N has the endpoints 2N (caller) and 2N + 1 (callee).
                 ProcessMessage::Connected { endpoint } => _ = self.accept(endpoint / 2),
-                ProcessMessage::UnrecordedCommunication(description) => {
+                ProcessMessage::UnrecordedTraffic(description) => {
                     self.history.untraceable_warning.get_or_insert(format!("{id} {}", plain(&description)));
                 }
                 ProcessMessage::Sent { endpoint, at, data } => {
