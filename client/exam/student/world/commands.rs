@@ -1,4 +1,4 @@
-//! Executes the commands of a *story* on a student's nodes, which run in virtual time. A story is a script with one
+//! Executes the commands of a *story* on a student's virtual-time nodes. A story is a script with one
 //! command per line, such as `crash 1`.
 
 use raft_lab::http::xml_rpc::Value;

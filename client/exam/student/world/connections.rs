@@ -1,4 +1,4 @@
-//! Defines the simulated connections between a student's nodes in virtual time, and the messages that they carry.
+//! Defines the simulated connections between a student's virtual-time nodes, and the messages that they carry.
 
 use std::collections::VecDeque;
 

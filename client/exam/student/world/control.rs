@@ -1,4 +1,4 @@
-//! Implements the control connections through which this program runs a student's nodes in virtual time. Each process
+//! Implements the control connections through which this program runs a student's virtual-time nodes. Each process
 //! of a node has one connection, whose Python side is `held/control.py`. A message is one line of words, optionally
 //! followed by a payload.
 

@@ -1,4 +1,4 @@
-//! Starts a student's nodes in virtual time. One Python process, `held/fork_server.py`, forks itself for each node.
+//! Starts a student's virtual-time nodes. One Python process, `held/fork_server.py`, forks itself for each node.
 //! This is faster than starting a new interpreter for each node.
 
 use std::env;

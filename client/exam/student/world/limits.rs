@@ -1,5 +1,5 @@
 //! Limits the messages, output and run time of a *story*, and aborts the story if it exceeds a limit. A story is a
-//! script that runs a student's nodes in virtual time.
+//! script that runs a student's virtual-time nodes.
 //!
 //! Run time is measured in *turns*. In one turn, one process runs until all its threads are blocked.
 

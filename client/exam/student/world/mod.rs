@@ -1,6 +1,6 @@
-//! Runs a student's nodes in virtual time, under the control of a *story*. A story is a script of commands such as
-//! `crash 1`. Time advances only on a command, and each message stays in flight until the story delivers or drops it.
-//! The same story therefore always produces the same run.
+//! Runs a student's Python file as a cluster of *virtual-time nodes*, under the control of a *story*. A story is a
+//! script of commands such as `crash 1`. Time advances only on a command, and each message stays in flight until the
+//! story delivers or drops it. The same story therefore always produces the same run.
 //!
 //! Each node has its own clock, so that a story can fire the timers of a single node. A *shared clock* measures the
 //! time of the whole cluster.

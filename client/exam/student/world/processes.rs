@@ -1,4 +1,4 @@
-//! Starts and stops the processes of a student's nodes, which run in virtual time.
+//! Starts and stops the processes of a student's virtual-time nodes.
 
 use std::{fs, io};
 

@@ -1,4 +1,4 @@
-//! Runs a student's nodes in virtual time, and advances the clock of one node or of all nodes.
+//! Runs a student's virtual-time nodes, and advances the clock of one node or of all nodes.
 //!
 //! Each node has its own clock. The cluster also has a shared clock, which advances in *rounds* of 10 ms. A process is
 //! *idle* when all its threads are blocked. In one *turn*, one process runs until it is idle.
