@@ -33,13 +33,13 @@ macro_rules! local_read_help {
 pub(crate) use local_read_help;
 
 pub struct PageReader {
-    source: ClusterConnection,
+    connection: ClusterConnection,
     /// If set, reads are served from a node's local copy instead of by the leader.
     pub is_local: bool,
     /// The node that was last named on standard error as the source of the local reads.
     reported_node: Option<NodeId>,
     /// Set for `log --follow`, which reads until Ctrl-C and may switch between nodes.
-    is_following: bool,
+    is_follow_mode: bool,
 }
 
 /// One page of a response: its items (strings or keys) in order, and its last line, an end marker or an error.
@@ -56,8 +56,8 @@ pub const UNLIMITED_BYTES: usize = 128 * 1024 * 1024;
 
 impl From<question::Page> for Page {
     fn from(question::Page { items, end }: question::Page) -> Page {
-        let bytes = items.iter().filter_map(item_text).map(|text| text.len() + 16).sum();
-        Page { items, end, size_bytes: bytes }
+        let size_bytes = items.iter().filter_map(item_text).map(|text| text.len() + 16).sum();
+        Page { items, end, size_bytes }
     }
 }
 
@@ -97,10 +97,10 @@ impl Page {
     }
 
     /// Appends the next page to this one.
-    fn extend(&mut self, next: Page) {
-        self.items.extend(next.items);
-        self.end = next.end;
-        self.size_bytes += next.size_bytes;
+    fn extend(&mut self, next_page: Page) {
+        self.items.extend(next_page.items);
+        self.end = next_page.end;
+        self.size_bytes += next_page.size_bytes;
     }
 }
 
@@ -116,22 +116,22 @@ impl PageReader {
     }
 
     pub fn with_target(options: &Options, target: Target) -> PageReader {
-        let (local, is_http) = (target != Target::Leader, options.audience == Audience::Http);
-        let mut source = ClusterConnection::new(options, target);
+        let (is_local, is_http) = (target != Target::Leader, options.audience == Audience::Http);
+        let mut connection = ClusterConnection::new(options, target);
         // Do not retry a local read over HTTP, so that the HTTP client gets the error immediately.
-        source.route.retries = !(local && is_http);
-        PageReader { source, is_local: local, reported_node: None, is_following: false }
+        connection.route.retries = !(is_local && is_http);
+        PageReader { connection, is_local, reported_node: None, is_follow_mode: false }
     }
 
     /// Allows each further page to come from a different node. `retries_forever` disables the timeout.
     pub fn enable_following(&mut self, retries_forever: bool) {
-        (self.is_following, self.source.retries_forever) = (true, retries_forever);
+        (self.is_follow_mode, self.connection.retries_forever) = (true, retries_forever);
     }
 
     /// Switches to the node with the most recent local copy, unless the user has selected a node.
     pub fn prefer_newest_copy(&mut self) {
         if self.target() == Target::Anybody {
-            self.source.route.prefer_freshest();
+            self.connection.route.prefer_freshest();
         }
     }
 
@@ -148,44 +148,44 @@ impl PageReader {
     /// also have had contact with a majority within its election timeout.
     pub fn query_leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
         let status = self.request_status()?;
-        let since_contact = status.heard.filter(|elapsed| status.leads() && *elapsed > DEFAULT_ELECTION_TIMEOUT);
-        let is_cut_off = since_contact
-            .is_some_and(|since_contact| since_contact > query_election_timeout(self.source.route.connection()));
+        let long_silence = status.heard.filter(|elapsed| status.leads() && *elapsed > DEFAULT_ELECTION_TIMEOUT);
+        let is_cut_off =
+            long_silence.is_some_and(|silence| silence > query_election_timeout(self.connection.route.connection()));
         Ok((status.node, status.leader.is_some() && !is_cut_off))
     }
 
     pub fn target(&self) -> Target {
-        self.source.route.whom
+        self.connection.route.whom
     }
 
     /// Returns the cached status of the connected node, which may be as old as the connection.
     pub fn status(&self) -> Option<&NodeStatus> {
-        self.source.route.status()
+        self.connection.route.status()
     }
 
     /// Reads one page, retrying until it succeeds or times out.
     pub fn read_page(&mut self, request: &Request) -> Result<Page, Failure> {
         let new_request =
-            if self.source.route.retries { IdempotentRequest::page } else { IdempotentRequest::page_or_not_ready };
+            if self.connection.route.retries { IdempotentRequest::page } else { IdempotentRequest::page_or_not_ready };
         let page = self.run(&mut new_request(request.clone()))?;
         Ok(self.report_source(page))
     }
 
     pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
-        self.source.begin_request();
-        let outcome = self.source.run(exchange).map_err(|failure| self.add_stale_hint(failure))?;
-        self.source.restart_timeout();
+        self.connection.begin_request();
+        let outcome = self.connection.run(exchange).map_err(|failure| self.add_stale_hint(failure))?;
+        self.connection.restart_timeout();
         // All pages of a local read must come from the same node: another node's copy may be older.
-        if let (Target::Anybody, Some(status), false) = (self.target(), self.status(), self.is_following) {
-            self.source.route.whom = Target::One(status.node);
+        if let (Target::Anybody, Some(status), false) = (self.target(), self.status(), self.is_follow_mode) {
+            self.connection.route.whom = Target::One(status.node);
         }
         Ok(outcome)
     }
 
     /// Prints to standard error which node's local copy the page comes from, unless that was already printed.
     pub fn report_source(&mut self, page: question::Page) -> Page {
-        let should_report = self.is_local && self.source.options.audience == Audience::Terminal;
-        if let Some(status) = self.source.route.status().filter(|_| should_report)
+        let should_report = self.is_local && self.connection.options.audience == Audience::Terminal;
+        if let Some(status) = self.connection.route.status().filter(|_| should_report)
             && self.reported_node.is_none_or(|node| node != status.node && !page.items.is_empty())
         {
             let freshness = page_freshness(&page.end, status);
@@ -202,7 +202,7 @@ impl PageReader {
     /// Reads all pages of a key's list and joins them, stopping early once they exceed `max_bytes`. Starts over if the
     /// list changes between two pages. Returns `None` if it keeps changing until the timeout.
     pub fn read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
-        let deadline = Instant::now() + self.source.options.timeout;
+        let deadline = Instant::now() + self.connection.options.timeout;
         loop {
             let list = self.try_read_list(key, max_bytes)?;
             if list.is_some() || Instant::now() > deadline {
@@ -215,11 +215,11 @@ impl PageReader {
     /// it is append-only: reading stops once it reaches the length that the first page reported.
     fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
         let local = self.is_local;
-        let request_from = |from| Request::Get { key: key.clone(), from, local };
-        let mut list = self.read_page(&request_from(1))?;
+        let request_at = |from| Request::Get { key: key.clone(), from, local };
+        let mut list = self.read_page(&request_at(1))?;
         let Answer::EndOfValues { mut next, total, changed, .. } = list.end else { return Ok(Some(list)) };
         while next <= total && list.size_bytes <= max_bytes {
-            let page = self.read_page(&request_from(next))?;
+            let page = self.read_page(&request_at(next))?;
             match page.end {
                 Answer::EndOfValues { next: new_next, total: new_total, changed: new_changed, .. }
                     if new_next > next && (new_changed == changed || (&**key == LOG_KEY && new_total >= total)) =>
@@ -253,7 +253,7 @@ impl PageReader {
 
     fn add_stale_hint(&self, failure: Failure) -> Failure {
         match failure {
-            Failure::Failed(message) if !self.is_local && self.source.options.audience == Audience::Terminal => {
+            Failure::Failed(message) if !self.is_local && self.connection.options.audience == Audience::Terminal => {
                 Failure::Failed(format!("{message}. With --stale, one node that is ready is enough"))
             }
             other => other,
@@ -300,16 +300,19 @@ fn describe_copy(status: &NodeStatus, Freshness { applied, heard: since_contact 
 /// Describes the entries that a local read omits: one line for the committed entries after index `applied`, and one for
 /// the rest of the node's log. A line is left out if there are no such entries.
 fn describe_lag(status: &NodeStatus, applied: Index) -> String {
-    let (commit, last) = (status.leader_commit.max(applied), status.last.index);
+    let (commit_index, last_index) = (status.leader_commit.max(applied), status.last.index);
     let entries = |count| format!("{count} {}", if count == 1 { "entry" } else { "entries" });
     let mut lines = String::new();
-    if commit > applied {
-        lines += &format!("-- it is at least {} behind: index {commit} is committed\n", entries(commit - applied));
-    }
-    if last > commit {
+    if commit_index > applied {
         lines += &format!(
-            "-- it omits {} of the node's log that may be committed, through index {last}\n",
-            entries(last - commit)
+            "-- it is at least {} behind: index {commit_index} is committed\n",
+            entries(commit_index - applied)
+        );
+    }
+    if last_index > commit_index {
+        lines += &format!(
+            "-- it omits {} of the node's log that may be committed, through index {last_index}\n",
+            entries(last_index - commit_index)
         );
     }
     lines

@@ -17,7 +17,7 @@ use crate::terminal::output::Failure;
 
 /// Returns the command-line arguments for `node`. The node stores its data in a subdirectory of `data_dir`, and exits
 /// when its parent process does.
-pub fn node_arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, settings: &[String]) -> Vec<String> {
+pub fn node_arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, extra_settings: &[String]) -> Vec<String> {
     let base_arguments = [
         format!("--id={}", node.0),
         format!("--cluster-size={}", cluster.size()),
@@ -27,7 +27,7 @@ pub fn node_arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, settings
         "--color=never".to_string(),
         "--stop-with-stdin".to_string(),
     ];
-    [&base_arguments, settings].concat()
+    [&base_arguments, extra_settings].concat()
 }
 
 /// Parses `arguments` with the node's settings parser. `command` is the client's subcommand, for the error message.
@@ -135,14 +135,14 @@ impl Drop for Process {
     }
 }
 
-/// Sends each line of `source`, a node's output stream, to `sender`. Returns at the end of the stream.
-fn forward<T: From<FeedItem>>(node: NodeId, source: Option<impl Read>, sender: &SyncSender<T>) {
-    let Some(source) = source else { return };
-    let mut source = BufReader::with_capacity(64 * 1024, source);
+/// Sends each line of `stream`, a node's output stream, to `sender`. Returns at the end of the stream.
+fn forward<T: From<FeedItem>>(node: NodeId, stream: Option<impl Read>, sender: &SyncSender<T>) {
+    let Some(stream) = stream else { return };
+    let mut stream = BufReader::with_capacity(64 * 1024, stream);
     let mut line = Vec::new();
     loop {
         line.clear();
-        match source.by_ref().take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut line) {
+        match stream.by_ref().take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut line) {
             Ok(0) | Err(_) => return,
             Ok(_) => {}
         }

@@ -64,13 +64,13 @@ pub fn no_lines_error(logs: &Logs) -> String {
 
 /// Returns a summary such as `2 runs, the second from run.log:153`, or `None` if the logs contain only one run.
 pub fn describe_runs(logs: &Logs) -> Option<String> {
-    let mut starts = BTreeMap::new();
+    let mut run_starts = BTreeMap::new();
     for line in &logs.lines {
-        let first = starts.entry(line.run).or_insert(line.place);
-        *first = line.place.min(*first);
+        let start = run_starts.entry(line.run).or_insert(line.place);
+        *start = line.place.min(*start);
     }
-    let mut places: Vec<_> = starts.into_values().collect();
+    let mut places: Vec<_> = run_starts.into_values().collect();
     places.sort();
-    let second = logs.format_place(*places.get(1)?);
-    Some(format!("{} runs, the second from {second}", places.len()))
+    let second_start = logs.format_place(*places.get(1)?);
+    Some(format!("{} runs, the second from {second_start}", places.len()))
 }

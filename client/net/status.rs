@@ -37,7 +37,7 @@ pub struct PolledNode {
     /// The open connection, for further requests. `None` if the node has not replied.
     pub connection: Option<Connection>,
     /// True if the node replied, or the attempt failed well before its timeout. A longer timeout would then not help.
-    finished_in_time: bool,
+    finished_before_timeout: bool,
 }
 
 /// The parts of a node's state that its `status` reply does not include. A field is also `None` if the node did not
@@ -133,19 +133,20 @@ pub fn find_node(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer
 /// total wait is limited to a tenth of `options.timeout`, because the others may be frozen. If none replies, the cause
 /// may be the client's network or name server, so the full timeout applies.
 fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) -> bool) -> Vec<PolledNode> {
-    static REPORTED: Once = Once::new();
+    static PRINT_WAIT_NOTICE: Once = Once::new();
     let (mut attempt_timeout, mut waited) = (PROBE_TIMEOUT.min(options.timeout), Duration::ZERO);
     loop {
-        let polled = poll_until(&options.cluster, attempt_timeout, &is_wanted);
+        let polled = poll_once(&options.cluster, attempt_timeout, &is_wanted);
         waited += attempt_timeout;
         let max_wait = options.timeout / if statuses_of(&polled).next().is_some() { 10 } else { 1 };
         let is_found = statuses_of(&polled).any(|status| is_wanted(status.node, status));
         // A retry is useful only if there is time for a longer attempt than the last one.
-        if is_found || waited + attempt_timeout >= max_wait || polled.iter().all(|entry| entry.finished_in_time) {
+        if is_found || waited + attempt_timeout >= max_wait || polled.iter().all(|entry| entry.finished_before_timeout)
+        {
             return polled;
         }
         if options.audience == Audience::Terminal {
-            REPORTED.call_once(|| {
+            PRINT_WAIT_NOTICE.call_once(|| {
                 print_stderr(format_args!("client: no answer yet (waiting up to {} s)\n", max_wait.as_secs_f64()))
             });
         }
@@ -155,22 +156,19 @@ fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) 
 
 /// Polls all nodes in parallel, and returns early if `is_wanted` returns true for a reply. `is_wanted` receives the
 /// node id according to the user's address list, and the node's status.
-fn poll_until(
-    cluster: &Cluster,
-    timeout: Duration,
-    is_wanted: impl Fn(NodeId, &NodeStatus) -> bool,
-) -> Vec<PolledNode> {
+fn poll_once(cluster: &Cluster, timeout: Duration, is_wanted: impl Fn(NodeId, &NodeStatus) -> bool) -> Vec<PolledNode> {
     let (sender, receiver) = channel();
     let started_at = Instant::now();
     let mut polled = Vec::new();
     for (node, address) in cluster.members() {
         let (sender, address) = (sender.clone(), address.to_string());
-        let target = address.clone();
+        let thread_address = address.clone();
         // The thread is detached, so a late reply does not delay the caller.
-        let spawned = start_thread("status", move || _ = sender.send((node, connect_with_status(&target, timeout))));
+        let spawned =
+            start_thread("status", move || _ = sender.send((node, connect_with_status(&thread_address, timeout))));
         let error = spawned
             .map_or_else(|error| format!("not asked: {}", error.message()).into(), |_| NoAnswerKind::Silent.into());
-        polled.push(PolledNode { node, address, status: Err(error), connection: None, finished_in_time: false });
+        polled.push(PolledNode { node, address, status: Err(error), connection: None, finished_before_timeout: false });
     }
     drop(sender);
     // Wait slightly longer than the threads' timeout, so that their errors are received.
@@ -178,7 +176,7 @@ fn poll_until(
     while let Ok((node, result)) = receiver.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
         let is_done = result.as_ref().is_ok_and(|(_, status)| is_wanted(node, status));
         if let Some(entry) = polled.iter_mut().find(|entry: &&mut PolledNode| entry.node == node) {
-            entry.finished_in_time = result.is_ok() || started_at.elapsed() < timeout.mul_f32(0.9);
+            entry.finished_before_timeout = result.is_ok() || started_at.elapsed() < timeout.mul_f32(0.9);
             entry.status = result.map(|(connection, status)| {
                 entry.connection = Some(connection);
                 status
@@ -195,9 +193,9 @@ fn poll_until(
 /// Sets the node ids to those in the replies, because the user's address list need not be ordered by node id. If it is
 /// not, each unreachable node gets one of the unused ids, and its address is added to its error message.
 fn assign_node_ids(polled: &mut [PolledNode]) {
-    let answered: Vec<NodeId> = statuses_of(&*polled).map(|status| status.node).collect();
+    let replied_ids: Vec<NodeId> = statuses_of(&*polled).map(|status| status.node).collect();
     let in_order = polled.iter().all(|entry| entry.status.as_ref().map_or(true, |status| status.node == entry.node));
-    let mut unused_ids = (1..=MAX_CLUSTER_SIZE).map(NodeId).filter(|node| !answered.contains(node));
+    let mut unused_ids = (1..=MAX_CLUSTER_SIZE).map(NodeId).filter(|node| !replied_ids.contains(node));
     for PolledNode { node, address, status, .. } in polled {
         match status {
             Ok(status) => *node = status.node,
@@ -246,13 +244,13 @@ pub fn authoritative_trust_status<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a
 
 /// Returns the nodes whose votes and acknowledgements do not count, because they have lost their disks.
 pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
-    let Some(authority) = authoritative_trust_status(statuses) else { return Vec::new() };
+    let Some(source) = authoritative_trust_status(statuses) else { return Vec::new() };
     // A readmitted node counts once its readmission entry is committed, even if it has not received that commit yet.
-    let has_uncommitted = authority.commit < authority.last.index;
+    let has_uncommitted = source.commit < source.last.index;
     let is_ignored = |reason: &str| {
         reason == Distrust::OtherDisk.name() || reason == Distrust::BeingReadmitted.name() && has_uncommitted
     };
-    authority.untrusted.iter().flatten().filter(|(_, reason)| is_ignored(reason)).map(|(node, _)| *node).collect()
+    source.untrusted.iter().flatten().filter(|(_, reason)| is_ignored(reason)).map(|(node, _)| *node).collect()
 }
 
 /// Discovers the cluster if the user has not specified its addresses. Tries the host names that Docker Compose gives
@@ -268,15 +266,15 @@ pub fn discover_cluster(
     wait_for_startup: bool,
 ) -> Result<Cluster, Failure> {
     let is_container = container::in_container();
-    let of_size = |size| Cluster::of_size(size).map_err(Failure::Usage);
+    let cluster_of_size = |size| Cluster::of_size(size).map_err(Failure::Usage);
     let guessed_cluster = match &configured {
         Some(configured) if is_container => return Ok(configured.clone()),
         Some(configured) => configured.clone(),
-        None => of_size(MAX_CLUSTER_SIZE)?,
+        None => cluster_of_size(MAX_CLUSTER_SIZE)?,
     };
     let deadline = Instant::now() + timeout;
     loop {
-        let polled = poll_until(&guessed_cluster, DISCOVERY_TIMEOUT, |_, _| true);
+        let polled = poll_once(&guessed_cluster, DISCOVERY_TIMEOUT, |_, _| true);
         let is_unresolved =
             |entry: &PolledNode| matches!(&entry.status, Err(error) if error.why == NoAnswerKind::NoSuchName);
         if !is_container && polled.iter().all(is_unresolved) {
@@ -284,7 +282,7 @@ pub fn discover_cluster(
         }
         let size = statuses_of(&polled).next().map(|status| status.size);
         if size.is_some() || !wait_for_startup || Instant::now() >= deadline {
-            return configured.map_or_else(|| of_size(size.unwrap_or(DEFAULT_SIZE)), Ok);
+            return configured.map_or_else(|| cluster_of_size(size.unwrap_or(DEFAULT_SIZE)), Ok);
         }
         thread::sleep(DISCOVERY_TIMEOUT / 4);
     }
@@ -307,7 +305,7 @@ pub fn is_discoverable(cluster: &Cluster) -> bool {
 /// cluster, so a reply counts only if the node id matches the port.
 fn discover_local(first_port: u16, timeout: Duration) -> Result<Cluster, Failure> {
     let addresses = loopback_cluster(first_port, MAX_CLUSTER_SIZE)?;
-    let polled = poll_until(&addresses, timeout, |expected, status| status.node == expected);
+    let polled = poll_once(&addresses, timeout, |expected_id, status| status.node == expected_id);
     let is_at_own_port = |entry: &&PolledNode| addresses.address(entry.node) == Some(&entry.address);
     match statuses_of(polled.iter().filter(is_at_own_port)).next() {
         Some(status) => loopback_cluster(first_port, status.size),

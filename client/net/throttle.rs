@@ -28,23 +28,23 @@ impl Default for Throttle {
 
 impl Throttle {
     /// Removes the lines of a batch that exceed the limit, and returns their number. The batch need not be sorted. For
-    /// each [`line_kind`], the same fraction of the newest lines is kept, and at least one line, so that the output
+    /// each [`group_key`], the same fraction of the newest lines is kept, and at least one line, so that the output
     /// shows the current state of every node.
-    pub fn apply<T>(&mut self, lines: &mut Vec<T>, text: impl Fn(&T) -> &str) -> usize {
+    pub fn apply<T>(&mut self, lines: &mut Vec<T>, text_of: impl Fn(&T) -> &str) -> usize {
         let now = Instant::now();
         self.tokens = BURST_LINES.min(self.tokens + (now - self.refilled_at).as_secs_f64() * LINES_PER_SECOND);
         self.refilled_at = now;
-        let mut indexes_by_kind: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        let mut indexes_by_group: BTreeMap<_, Vec<usize>> = BTreeMap::new();
         for (index, line) in lines.iter().enumerate() {
-            if let Some(kind) = line_kind(text(line)) {
-                indexes_by_kind.entry(kind).or_default().push(index);
+            if let Some(key) = group_key(text_of(line)) {
+                indexes_by_group.entry(key).or_default().push(index);
             }
         }
-        let total = indexes_by_kind.values().map(Vec::len).sum::<usize>() as f64;
+        let total = indexes_by_group.values().map(Vec::len).sum::<usize>() as f64;
         let mut is_kept = vec![true; lines.len()];
-        for indexes in indexes_by_kind.into_values() {
-            let share = (indexes.len() as f64 * self.tokens / total) as usize;
-            indexes.into_iter().rev().skip(share.max(1)).for_each(|index| is_kept[index] = false);
+        for indexes in indexes_by_group.into_values() {
+            let keep_count = (indexes.len() as f64 * self.tokens / total) as usize;
+            indexes.into_iter().rev().skip(keep_count.max(1)).for_each(|index| is_kept[index] = false);
         }
         self.tokens = (self.tokens - total).max(0.0);
         let (count, mut is_kept) = (lines.len(), is_kept.into_iter());
@@ -68,7 +68,7 @@ impl Throttle {
 
 /// Returns `[node, topic, follower]` for a line about log entries, or `None` for other lines. Only REPLICATED lines
 /// name a follower; the others repeat the node. Splits the line into words, which is much faster than parsing it.
-fn line_kind(line: &str) -> Option<[&str; 3]> {
+fn group_key(line: &str) -> Option<[&str; 3]> {
     // Example: 12:00:00.000 node_1 t1 LEADER REPLICATED 2@1 on node_2: 2 of 3
     let mut words = line.split_ascii_whitespace();
     let (node, topic) = (words.nth(1)?, words.nth(2)?);
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn skips_only_entry_lines_and_keeps_newest_of_each_kind() {
+    fn throttle_skips_only_oldest_entry_lines_of_each_group() {
         let texts = [
             "REPLICATED 1@1 on node_2: 2 of 3",
             "APPEND     2@1 \"x\" from client",
@@ -110,17 +110,17 @@ mod tests {
             "ERROR      COMMIT",
             "ERROR      COMMIT",
         ];
-        let all = [texts.map(|text| line(1, text)).into(), commits(1, 30_000)].concat();
-        let mut lines = all.clone();
+        let all_lines = [texts.map(|text| line(1, text)).into(), commits(1, 30_000)].concat();
+        let mut lines = all_lines.clone();
         // The bucket has tokens for about a third of the lines. It keeps 9,998 of the 30,000 COMMIT lines, and skips
         // the older APPEND line and the older REPLICATED line for node_2.
         assert_eq!(Throttle::default().apply(&mut lines, String::as_str), 20_004);
-        assert!(lines.starts_with(&all[2..7]) && all.ends_with(&lines[5..]));
+        assert!(lines.starts_with(&all_lines[2..7]) && all_lines.ends_with(&lines[5..]));
         assert_eq!(Throttle::default().apply(&mut lines[..5000].to_vec(), String::as_str), 0);
     }
 
     #[test]
-    fn nodes_keep_equal_shares_of_an_unsorted_batch() {
+    fn throttle_keeps_equal_share_per_node() {
         let [first, second] = [1, 2].map(|node| commits(node, 10_000));
         let mut lines = [&first[..], &second].concat();
         Throttle::default().apply(&mut lines, String::as_str);

@@ -64,7 +64,7 @@ impl fmt::Display for ResumeToken {
 
 /// Writes changes in order, within one session.
 pub struct Writer {
-    leader: ClusterConnection,
+    connection: ClusterConnection,
     changes: Changes,
     /// The number of committed changes, including those of the interrupted command if this writer resumes one.
     committed_count: u64,
@@ -76,7 +76,7 @@ pub struct Writer {
 impl Writer {
     pub fn new(options: &Options, target: Target) -> Writer {
         Writer {
-            leader: ClusterConnection::new(options, target),
+            connection: ClusterConnection::new(options, target),
             changes: Changes::default(),
             committed_count: 0,
             on_session_opened: None,
@@ -90,7 +90,7 @@ impl Writer {
 
     /// Returns a second connection with the same target, for reads.
     pub fn new_connection(&self) -> ClusterConnection {
-        ClusterConnection::new(&self.leader.options, self.leader.route.whom)
+        ClusterConnection::new(&self.connection.options, self.connection.route.whom)
     }
 
     /// Resumes the session of an interrupted command, and returns `(skipped, committed)`. That command has committed
@@ -102,7 +102,7 @@ impl Writer {
         let mut request = IdempotentRequest::new(Change::Append("".into()).request(session), |answer| {
             matches!(answer, Answer::Error { code: ErrorCode::SessionGap { .. } | ErrorCode::SessionExpired, .. })
         });
-        match self.leader.run(&mut request)?.end {
+        match self.connection.run(&mut request)?.end {
             Answer::Error { code: ErrorCode::SessionGap { expected }, .. } => {
                 (self.changes, self.committed_count) =
                     Changes::resume_with_replay(Session { client: token.session, seq: expected });
@@ -114,7 +114,7 @@ impl Writer {
                 Err(Failure::Failed(format!(
                     "--resume {token}: the session has expired ({text}); nothing was appended\nhelp: find the last \
                      appended line with `{}` or `get`, and append the rest",
-                    self.leader.options.runner().client_command("log")
+                    self.connection.options.runner().client_command("log")
                 )))
             }
         }
@@ -127,7 +127,7 @@ impl Writer {
 
     /// Returns true if this writer has the given target and the timeout in `options`.
     pub fn is_configured_for(&self, options: &Options, target: Target) -> bool {
-        self.leader.route.whom == target && self.leader.options.timeout == options.timeout
+        self.connection.route.whom == target && self.connection.options.timeout == options.timeout
     }
 
     /// Writes one change, and waits until it is committed. Returns the id of its entry, or `None` if the store no
@@ -152,7 +152,7 @@ impl Writer {
     /// Queues a change. The caller must keep at most `changes::WINDOW` changes pending.
     pub fn push(&mut self, change: Change) {
         if self.pending_count() == 0 {
-            self.leader.begin_request();
+            self.connection.begin_request();
         }
         self.changes.push(change);
     }
@@ -161,16 +161,16 @@ impl Writer {
     /// `committed`, even if an error follows.
     pub fn wait_for_commits(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
         // The time since the last call must not count towards the timeout: the caller may have been blocked on I/O.
-        self.leader.restart_timeout();
-        let mut outcome = self.leader.run(&mut self.changes).map(Some);
-        while let Some(next) = outcome.map_err(|failure| self.unconfirmed_error(failure.message()))? {
-            self.handle_outcome(next, committed)?;
-            outcome = match committed.is_empty() {
-                true => self.leader.run(&mut self.changes).map(Some),
-                false => self.leader.try_receive(&mut self.changes),
+        self.connection.restart_timeout();
+        let mut result = self.connection.run(&mut self.changes).map(Some);
+        while let Some(outcome) = result.map_err(|failure| self.unconfirmed_error(failure.message()))? {
+            self.handle_outcome(outcome, committed)?;
+            result = match committed.is_empty() {
+                true => self.connection.run(&mut self.changes).map(Some),
+                false => self.connection.try_receive(&mut self.changes),
             };
         }
-        self.leader.restart_timeout();
+        self.connection.restart_timeout();
         Ok(())
     }
 
@@ -195,14 +195,14 @@ impl Writer {
                 return Err(self.unconfirmed_error(&format!(
                     "{text}. Its data was restored from a backup, or replaced\nhelp: run `{}` to see what is \
                      missing, and write it again",
-                    verification_command(&change, self.leader.options.runner())
+                    verification_command(&change, self.connection.options.runner())
                 )));
             }
             Outcome::SessionExpired(change, _) => {
                 return Err(self.unconfirmed_error(&format!(
                     "it may have been sent before, and the cluster no longer knows the session; help: check with `{}` \
                      whether it was applied before you send it again",
-                    verification_command(&change, self.leader.options.runner())
+                    verification_command(&change, self.connection.options.runner())
                 )));
             }
         }
@@ -217,15 +217,15 @@ impl Writer {
             0 => String::new(),
             count => format!(" and {count} more"),
         };
-        let accepted = if self.may_be_committed() { self.changes.possibly_appended() } else { 0 };
-        let status = match (accepted, self.pending_count()) {
+        let accepted_count = if self.may_be_committed() { self.changes.possibly_appended() } else { 0 };
+        let status = match (accepted_count, self.pending_count()) {
             (0, 1) => "no node accepted it, so it is not in the log".to_string(),
             (0, _) => "no node accepted them, so they are not in the log".to_string(),
             (1, 1) => "it may still be committed".to_string(),
-            (accepted, total) => format!("{accepted} of {total} may still be committed"),
+            (accepted_count, total) => format!("{accepted_count} of {total} may still be committed"),
         };
-        let outcome = if accepted == 0 { "not written" } else { "not confirmed" };
-        Failure::Failed(format!("{outcome}: {}{others} ({status}): {reason}", preview(first)))
+        let prefix = if accepted_count == 0 { "not written" } else { "not confirmed" };
+        Failure::Failed(format!("{prefix}: {}{others} ({status}): {reason}", preview(first)))
     }
 }
 

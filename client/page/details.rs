@@ -31,13 +31,13 @@ pub fn reason_json(reason: &Reason) -> Json {
 pub fn notice_json(text: &str) -> Json {
     let Some((notice, rest)) = Notice::parse(text) else { return Json::Null };
     // `first` is the index of the entry that a retry repeats, if it is known.
-    let skipped = |id: EntryId, entry: EntryText, is_retry: bool, first: Option<u64>| {
+    let skipped_members = |id: EntryId, entry: EntryText, is_retry: bool, first: Option<u64>| {
         members! { type: "skipped", id: id, words: Json::string(entry), retry: is_retry, first: first, why: rest }
     };
     let members = match notice {
-        Notice::SkippedRetry { id, entry, first } => skipped(id, entry, true, Some(first.index)),
-        Notice::SkippedOldRetry { id, entry } => skipped(id, entry, true, None),
-        Notice::Skipped { id, entry } => skipped(id, entry, false, None),
+        Notice::SkippedRetry { id, entry, first } => skipped_members(id, entry, true, Some(first.index)),
+        Notice::SkippedOldRetry { id, entry } => skipped_members(id, entry, true, None),
+        Notice::Skipped { id, entry } => skipped_members(id, entry, false, None),
         Notice::EntryMissing { id } => members! { type: "entryMissing", id: id },
         Notice::EntryRecovered { .. } | Notice::EntryInSnapshot { .. } | Notice::EntryLost { .. } => {
             members! { type: "waitEnded" }
@@ -61,6 +61,6 @@ pub fn not_leader_json(request: &str, outcome: NotLeader) -> Json {
 }
 
 /// Returns a duration in milliseconds, the unit of all times on the page.
-pub fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+pub fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

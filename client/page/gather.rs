@@ -23,17 +23,17 @@ pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
     let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
     watch_nodes(options.cluster.members(), true, &sender)?;
     let (tape, node_count) = (tape.clone(), options.cluster.size() as usize);
-    start_thread("gather", move || merge(&receiver, node_count, &tape)).map(drop)
+    start_thread("gather", move || fill_tape(&receiver, node_count, &tape)).map(drop)
 }
 
-fn merge(receiver: &Receiver<FeedItem<String>>, node_count: usize, tape: &Tape) {
+fn fill_tape(receiver: &Receiver<FeedItem<String>>, node_count: usize, tape: &Tape) {
     let mut batch = Vec::new();
     // A node's backlog is complete when its first item other than a line arrives: `Connected` or `Disconnected`.
-    let (mut nodes_reported, started_at) = (0, Instant::now());
-    while nodes_reported < node_count {
+    let (mut complete_backlogs, started_at) = (0, Instant::now());
+    while complete_backlogs < node_count {
         match receiver.recv_timeout(BACKLOG_TIMEOUT.saturating_sub(started_at.elapsed())) {
             Ok(item) => {
-                nodes_reported += usize::from(!matches!(item, FeedItem::Line(..)));
+                complete_backlogs += usize::from(!matches!(item, FeedItem::Line(..)));
                 batch.push(item);
             }
             Err(RecvTimeoutError::Timeout) => break,

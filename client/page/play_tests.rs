@@ -74,7 +74,7 @@ fn first_violation(logs: &Logs) -> Option<(Property, Vec<String>)> {
 }
 
 #[test]
-fn built_in_stories_play_with_the_expected_verdict() {
+fn built_in_stories_have_expected_verdict() {
     for (name, text) in PAGE_STORIES {
         let run = play::story(text);
         assert_eq!(run.wrong, None, "{name}");
@@ -94,7 +94,7 @@ fn built_in_stories_play_with_the_expected_verdict() {
 /// Each story also runs with pre-vote disabled, unless its `lab` line already has settings.
 #[test]
 fn all_claims_in_built_in_stories_hold() {
-    let mut claims = 0;
+    let mut claim_count = 0;
     for (name, text) in PAGE_STORIES.iter().chain(SCENARIOS) {
         let lab_line = text.lines().find(|line| line.starts_with("lab ")).expect("the story has no `lab` line");
         let without_pre_vote =
@@ -102,18 +102,18 @@ fn all_claims_in_built_in_stories_hold() {
         for text in [text.to_string(), text.replacen(lab_line, &without_pre_vote, 1)] {
             let run = play::story(&text);
             assert_eq!((&run.wrong, run.failed_claims()), (&None, Vec::new()), "{name}");
-            claims += run.lines.iter().filter(|line| matches!(line.said, LineContent::Claim { .. })).count();
+            claim_count += run.lines.iter().filter(|line| matches!(line.said, LineContent::Claim { .. })).count();
         }
     }
-    assert!(claims > 200, "{claims}");
+    assert!(claim_count > 200, "{claim_count}");
 }
 
 #[test]
 fn claims_hold_in_alternative_ending_of_figure_8() {
     let story = PAGE_STORIES.iter().find(|(name, _)| *name == "figure8").expect("no such built-in story").1;
-    let until_question = story.split_once("\n? ").expect("the story has no question").0;
+    let before_question = story.split_once("\n? ").expect("the story has no question").0;
     let run = play::story(&format!(
-        "{until_question}\n{}",
+        "{before_question}\n{}",
         alternative_ending("figure8").expect("the story has no alternative ending")
     ));
     assert_eq!((&run.wrong, run.failed_claims()), (&None, Vec::new()));
@@ -133,7 +133,7 @@ fn each_level_has_lesson_that_is_hidden_until_solved() {
 /// Compares the files in `client/wrong` with the output of the buggy stories. To regenerate the files, run
 /// `UPDATE_WRONG=1 cargo test --bin client wrong`, and review the diff.
 #[test]
-fn logs_in_client_wrong_match_buggy_stories() {
+fn saved_wrong_logs_are_up_to_date() {
     for (story, file, ..) in BUGGY_STORIES {
         let text = PAGE_STORIES.iter().find(|(name, _)| *name == story).expect("no such built-in story").1;
         let question = text.lines().find_map(|line| line.strip_prefix("? ")).expect("the story has no question");
@@ -152,13 +152,13 @@ fn logs_in_client_wrong_match_buggy_stories() {
 
         // Without marks (the line number and checksum at the end of each line), the violation is only inconclusive.
         let unmarked: String = events.iter().map(released::format_as_old_release).collect();
-        let judgement = check_properties(&parse_logs(&unmarked));
-        assert!(judgement.holds() && judgement.inconclusive().count() > 0, "{file}, without marks: {judgement:?}");
+        let verdicts = check_properties(&parse_logs(&unmarked));
+        assert!(verdicts.holds() && verdicts.inconclusive().count() > 0, "{file}, without marks: {verdicts:?}");
     }
 }
 
 #[test]
-fn invalid_story_keeps_earlier_lines() {
+fn invalid_story_returns_output_up_to_error() {
     let response = VirtualNodes.play("lab 3\ntimer 9").to_string();
     assert!(response.ends_with(r#""wrong":"line 2, \"timer 9\": expected a node, 1 to 3, got \"9\""}"#), "{response}");
     assert!(response.contains(r#""kind":"start""#), "{response}");
@@ -166,7 +166,7 @@ fn invalid_story_keeps_earlier_lines() {
 
 /// The page looks up the lines that decide a claim by their text, so the texts must match exactly.
 #[test]
-fn claim_refers_to_page_lines() {
+fn claim_quotes_earlier_log_lines_exactly() {
     let story = "lab 3\ntimer 1\ndeliver\nput 1 \"pets\" \"cat\"\ndeliver\nread 1 \"pets\"\ndeliver\n";
     for (claim, holds, deciding_line, reason) in [
         ("see client: put \"pets\" ok", true, r#" web put \"pets\" \"cat\": ok 2@1""#, "null"),
@@ -181,24 +181,25 @@ fn claim_refers_to_page_lines() {
         ),
     ] {
         let response = VirtualNodes.play(&format!("{story}{claim}")).to_string();
-        let (before, data) = response.split_once(r#""kind":"claim""#).unwrap();
-        assert!(data.contains(&format!(r#""holds":{holds},"#)), "{data}");
-        let (lines, rest) = data.split_once(r#""lines":"#).unwrap().1.split_once(r#","why":"#).unwrap();
-        assert!(lines.contains(deciding_line) && rest.starts_with(reason), "{data}");
+        let (before_claim, claim_json) = response.split_once(r#""kind":"claim""#).unwrap();
+        assert!(claim_json.contains(&format!(r#""holds":{holds},"#)), "{claim_json}");
+        let (lines, rest) = claim_json.split_once(r#""lines":"#).unwrap().1.split_once(r#","why":"#).unwrap();
+        assert!(lines.contains(deciding_line) && rest.starts_with(reason), "{claim_json}");
         let raw = lines.trim_matches(['[', ']']);
-        assert!(before.contains(&format!(r#""raw":{raw}"#)), "{lines} matches no earlier line");
+        assert!(before_claim.contains(&format!(r#""raw":{raw}"#)), "{lines} matches no earlier line");
     }
 }
 
 #[test]
 fn manual_lists_all_commands() {
-    let cell = |support| match support {
+    let table_cell = |support| match support {
         play::Support::Same => "the same",
         play::Support::Differs(text) => text,
         play::Support::Unsupported => play::NEVER,
     };
     for CommandHelp { usage, in_virtual_time, with_processes, with_student } in COMMANDS {
-        let descriptions = [in_virtual_time.unwrap_or(play::NEVER), cell(with_processes), cell(with_student)];
+        let descriptions =
+            [in_virtual_time.unwrap_or(play::NEVER), table_cell(with_processes), table_cell(with_student)];
         let row = format!("| `{}` | {} |", usage.replace('|', "\\|"), descriptions.join(" | "));
         assert!(MANUAL.contains(&row), "client/docs/play.md lacks this row:\n{row}");
     }
