@@ -1,8 +1,8 @@
-//! Reads paginated responses: the log, a key's values, and the list of keys.
+//! Reads the paginated responses of a node: the replicated log, the list of values under a key, and the list of keys.
 //!
-//! A read from the leader includes everything committed before the request, because the leader first confirms its
-//! leadership (thesis §6.4). Any node can also serve a read from its local copy, without a majority. That copy may be
-//! stale, so the output always identifies the node.
+//! By default the leader serves a read. The result includes everything committed before the request, because the leader
+//! first confirms its leadership (Raft thesis §6.4). A *local read* is served from one node's own copy of the data,
+//! without a majority. The copy may be stale, so the client reports which node it came from.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -42,16 +42,18 @@ pub struct PageReader {
     is_follow_mode: bool,
 }
 
-/// One page of a response: its items (strings or keys) in order, and its last line, an end marker or an error.
+/// One page of a response.
 pub struct Page {
+    /// The strings or keys, in order.
     pub items: Vec<Answer>,
+    /// The last line of the page: an end marker or an error.
     pub end: Answer,
-    /// The size of the items, plus a fixed overhead per item, because empty strings also use memory.
+    /// The approximate memory use of the items: their text, plus a fixed overhead per item.
     pub size_bytes: usize,
 }
 
-/// A `max_bytes` value for [`PageReader::read_list`] and [`PageReader::read_keys`] that exceeds the capacity of the
-/// store.
+/// The `max_bytes` value that makes [`PageReader::read_list`] and [`PageReader::read_keys`] read everything. It is
+/// larger than the capacity of the nodes' key/value store.
 pub const UNLIMITED_BYTES: usize = 128 * 1024 * 1024;
 
 impl From<question::Page> for Page {
@@ -118,12 +120,13 @@ impl PageReader {
     pub fn with_target(options: &Options, target: Target) -> PageReader {
         let (is_local, is_http) = (target != Target::Leader, options.audience == Audience::Http);
         let mut connection = ClusterConnection::new(options, target);
-        // Do not retry a local read over HTTP, so that the HTTP client gets the error immediately.
+        // If an HTTP client requested the local read, do not retry, so that it gets the error immediately.
         connection.route.retries = !(is_local && is_http);
         PageReader { connection, is_local, reported_node: None, is_follow_mode: false }
     }
 
-    /// Allows each further page to come from a different node. `retries_forever` disables the timeout.
+    /// Prepares for `log --follow`: allows each page to come from a different node. `retries_forever` disables the
+    /// timeout.
     pub fn enable_following(&mut self, retries_forever: bool) {
         (self.is_follow_mode, self.connection.retries_forever) = (true, retries_forever);
     }
@@ -144,10 +147,11 @@ impl PageReader {
         }
     }
 
-    /// Returns the id of the connected node, and whether it has a leader. If the node is itself the leader, it must
-    /// also have had contact with a majority within its election timeout.
+    /// Returns the id of the connected node, and whether that node has a working leader. A leader counts itself only if
+    /// it has had contact with a majority within its election timeout.
     pub fn query_leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
         let status = self.request_status()?;
+        // Querying the node's election timeout costs a request, so do it only after the default timeout has passed.
         let long_silence = status.heard.filter(|elapsed| status.leads() && *elapsed > DEFAULT_ELECTION_TIMEOUT);
         let is_cut_off =
             long_silence.is_some_and(|silence| silence > query_election_timeout(self.connection.route.connection()));
@@ -171,18 +175,21 @@ impl PageReader {
         Ok(self.report_source(page))
     }
 
+    /// Runs one request/response exchange, and returns its outcome.
     pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
         self.connection.begin_request();
         let outcome = self.connection.run(exchange).map_err(|failure| self.add_stale_hint(failure))?;
         self.connection.restart_timeout();
-        // All pages of a local read must come from the same node: another node's copy may be older.
+        // If any node was allowed, pin further requests to the node that has just replied. Otherwise the next page
+        // could come from an older copy.
         if let (Target::Anybody, Some(status), false) = (self.target(), self.status(), self.is_follow_mode) {
             self.connection.route.whom = Target::One(status.node);
         }
         Ok(outcome)
     }
 
-    /// Prints to standard error which node's local copy the page comes from, unless that was already printed.
+    /// Converts a raw page to a [`Page`]. For a local read, also prints the source node and its lag to standard error.
+    /// They are printed again only when a different node returns items.
     pub fn report_source(&mut self, page: question::Page) -> Page {
         let should_report = self.is_local && self.connection.options.audience == Audience::Terminal;
         if let Some(status) = self.connection.route.status().filter(|_| should_report)
@@ -200,7 +207,7 @@ impl PageReader {
     }
 
     /// Reads all pages of a key's list and joins them, stopping early once they exceed `max_bytes`. Starts over if the
-    /// list changes between two pages. Returns `None` if it keeps changing until the timeout.
+    /// list changes between two pages. Returns `None` if the list keeps changing until the timeout.
     pub fn read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
         let deadline = Instant::now() + self.connection.options.timeout;
         loop {
@@ -211,12 +218,15 @@ impl PageReader {
         }
     }
 
-    /// Reads the list once. Returns `None` if it changes between two pages. The list under `LOG_KEY` is exempt because
-    /// it is append-only: reading stops once it reaches the length that the first page reported.
+    /// Makes one attempt to read the list. Returns `None` if the list changes between two pages.
+    ///
+    /// The list under `LOG_KEY` may grow during the read, because it is append-only and its earlier pages stay valid.
+    /// Reading stops at the length that the first page reported.
     fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
         let local = self.is_local;
         let request_at = |from| Request::Get { key: key.clone(), from, local };
         let mut list = self.read_page(&request_at(1))?;
+        // `changed` is the id of the last entry that modified the list.
         let Answer::EndOfValues { mut next, total, changed, .. } = list.end else { return Ok(Some(list)) };
         while next <= total && list.size_bytes <= max_bytes {
             let page = self.read_page(&request_at(next))?;
@@ -233,8 +243,8 @@ impl PageReader {
         Ok(Some(list))
     }
 
-    /// Reads all keys, stopping early once they exceed `max_bytes`. Keys may be added between two pages. They are never
-    /// removed, so no key that existed at the start is skipped.
+    /// Reads all keys, stopping early once they exceed `max_bytes`. The result is valid even if keys are added between
+    /// two pages. Keys are never removed, so no key that existed at the start is missed.
     pub fn read_keys(&mut self, max_bytes: usize) -> Result<Page, Failure> {
         let local = self.is_local;
         let mut keys = self.read_page(&Request::Keys { from: None, local })?;
@@ -261,8 +271,8 @@ impl PageReader {
     }
 }
 
-/// Returns the freshness of the page that ends with `end`. If `end` lacks a value, as for a page of the log, the value
-/// is taken from the node's status.
+/// Returns how up to date a page is. `end` is the page's last line. Any information that `end` does not include is
+/// taken from `status`.
 fn page_freshness(end: &Answer, status: &NodeStatus) -> Freshness {
     match end {
         Answer::EndOfValues { seen, .. } | Answer::EndOfKeys { seen, .. } | Answer::NoKey { seen, .. } => *seen,
@@ -297,8 +307,8 @@ fn describe_copy(status: &NodeStatus, Freshness { applied, heard: since_contact 
     format!("{}'s local copy ({role}, term {}): applied through {applied}, {contact}", status.node, status.term)
 }
 
-/// Describes the entries that a local read omits: one line for the committed entries after index `applied`, and one for
-/// the rest of the node's log. A line is left out if there are no such entries.
+/// Describes the entries that a local read omits because they come after index `applied`. One line counts those known
+/// to be committed, and a second line counts the rest. A line is left out if its count is zero.
 fn describe_lag(status: &NodeStatus, applied: Index) -> String {
     let (commit_index, last_index) = (status.leader_commit.max(applied), status.last.index);
     let entries = |count| format!("{count} {}", if count == 1 { "entry" } else { "entries" });

@@ -38,7 +38,8 @@ pub fn parse_node_settings(command: &str, arguments: &[String]) -> Result<Settin
     }
 }
 
-/// A node's child process. It exits when its standard input is closed, so it also exits when this program is killed.
+/// A node that runs as a child process. The node exits when its standard input is closed, so it does not outlive this
+/// program, even if this program is killed.
 pub struct Process {
     pub node: NodeId,
     child: Child,
@@ -48,7 +49,7 @@ pub struct Process {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Running,
-    /// The process was killed, or crashed because of an injected fault, so it can be restarted. Its last log lines may
+    /// The process was killed, or crashed because of an injected fault. It can be restarted. Its last log lines may
     /// still arrive.
     Stopped,
     /// The process exited with an error, so a restart would fail too.
@@ -64,8 +65,8 @@ impl Process {
     ) -> Result<Process, Failure> {
         let mut command = current_exe_command();
         command.arg("node").args(arguments);
-        // Only the arguments may configure the node, so remove its settings from the environment. Keep the other
-        // variables: Windows cannot open a socket without SystemRoot.
+        // Remove the node's configuration variables from the environment, so that only `arguments` configure the node.
+        // Do not clear the whole environment: Windows cannot open a socket without `SystemRoot`.
         settings::variables().for_each(|name| _ = command.env_remove(name));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| spawn_error(&node.to_string(), &error))?;
@@ -107,8 +108,8 @@ impl Process {
         }
         // An error means that the process has already exited.
         let _ = self.child.kill();
-        // On Windows, a node that has restarted itself after the fault `crash --for` runs in a new process. Closing
-        // standard input stops that process too.
+        // Also close standard input. On Windows, the injected fault `crash --for` restarts the node in a new process,
+        // which `child.kill()` does not reach. The new process exits when standard input closes.
         self.close_stdin();
     }
 
@@ -120,8 +121,8 @@ impl Process {
             Ok(status) => status,
             Err(error) => return format!("has an unknown exit status: {error}"),
         };
-        // The exit code alone does not indicate a failure: on Windows, a killed process has code 1. The injected fault
-        // `crash` exits with 137.
+        // Mark the process as failed only if it exited by itself. `was_running` excludes an earlier `kill`, which gives
+        // exit code 1 on Windows. Exit code 137 is excluded because the injected fault `crash` uses it.
         if was_running && status.code().is_some_and(|code| code != 137) {
             self.state = State::Failed;
         }

@@ -1,5 +1,5 @@
-//! Reads the saved log output of a run, from files or standard input. Each log line may end with a *mark*: its line
-//! number and a checksum.
+//! Reads the nodes' saved log output from files or standard input. A log line may end with a *mark*, which consists of
+//! its line number and a checksum.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -44,6 +44,7 @@ fn to_failure(error: Unreadable) -> Failure {
 /// Formats the error for input that has no valid log lines, and suggests a fix.
 pub fn no_lines_error(logs: &Logs) -> String {
     let save_command = "docker compose logs --no-color > run.log";
+    // `run_on` locates text whose newlines were lost, and `holes` locates missing or damaged lines.
     let problem = match (logs.run_on, logs.holes.first()) {
         (Some(place), _) => {
             format!("{} has no newlines, and no marks that show where the lines end", logs.format_place(place))
@@ -62,7 +63,8 @@ pub fn no_lines_error(logs: &Logs) -> String {
     format!("{problem}; save the log output with `{save_command}`")
 }
 
-/// Returns a summary such as `2 runs, the second from run.log:153`, or `None` if the logs contain only one run.
+/// Summarises logs that contain several runs of the cluster, for example as `2 runs, the second from run.log:153`.
+/// Returns `None` if there is only one run.
 pub fn describe_runs(logs: &Logs) -> Option<String> {
     let mut run_starts = BTreeMap::new();
     for line in &logs.lines {

@@ -1,6 +1,7 @@
 //! Polls the nodes for their status, and discovers which node is at which address.
 //!
-//! A node that has lost its disk is *untrusted*: its votes do not count until `client readmit` accepts its new disk.
+//! A node that has lost its disk is *untrusted*. Its votes do not count until the user *readmits* it with `client
+//! readmit`, which commits a log entry that registers the new disk.
 
 use std::sync::Once;
 use std::sync::mpsc::channel;
@@ -36,12 +37,13 @@ pub struct PolledNode {
     pub status: Result<NodeStatus, NoAnswer>,
     /// The open connection, for further requests. `None` if the node has not replied.
     pub connection: Option<Connection>,
-    /// True if the node replied, or the attempt failed well before its timeout. A longer timeout would then not help.
+    /// True if the node replied, or the attempt failed well before its timeout. In both cases, a retry with a longer
+    /// timeout is pointless.
     finished_before_timeout: bool,
 }
 
-/// The parts of a node's state that its `status` reply does not include. A field is also `None` if the node did not
-/// reply, or if its version does not support the request.
+/// The parts of a node's state that its `status` reply does not include. A field is `None` if it does not apply, if the
+/// node did not reply, or if the node is too old to support the request.
 #[derive(Default)]
 pub struct NodeDetails {
     pub faults: Option<Vec<Fault>>,
@@ -70,15 +72,15 @@ impl PolledNode {
         if let Answer::Disk { syncing } = self.request(&Request::Disk)? { Some(syncing) } else { None }
     }
 
-    /// Returns the reason if the node rejects all requests as "busy". Tests this with a `session` request, which has no
-    /// side effects, is not logged, and does not wait for the disk.
+    /// Returns the reason if the node is rejecting requests as "busy". A `session` request serves as the probe, because
+    /// it has no side effects, is not logged, and does not wait for the disk.
     fn query_busy_reason(&mut self) -> Option<String> {
         let answer = self.request(&Request::Session)?;
         if let Answer::Error { code: ErrorCode::Busy, text } = answer { Some(text) } else { None }
     }
 
-    /// Returns the id of the committed entry that the node has lost. The id is the last word of the error with which
-    /// the node rejects a local read.
+    /// Returns the id of the committed entry that the node has lost, if any. The status does not contain the id, so
+    /// this method attempts a read. The node rejects the read with an error message whose last word is the id.
     fn query_missing_entry(&mut self) -> Option<EntryId> {
         self.status.as_ref().ok().filter(|status| status.has_missing_entry())?;
         let answer = self.request(&Request::Log { from: MAX_NUMBER, local: true })?;
@@ -86,8 +88,8 @@ impl PolledNode {
     }
 
     fn request(&mut self, request: &Request) -> Option<Answer> {
-        // After an error the connection is dropped, because a late reply would be mistaken for the next request's
-        // reply.
+        // Put the connection back only on success. After an error, a late reply could be mistaken for the reply to the
+        // next request.
         let mut connection = self.connection.take()?;
         let answer = connection.request(request, connection.request_timeout).ok()?;
         self.connection = Some(connection);
@@ -118,7 +120,7 @@ pub fn query_election_timeout(connection: Option<&mut Connection>) -> Duration {
     connection.and_then(query).unwrap_or(DEFAULT_ELECTION_TIMEOUT)
 }
 
-/// Polls all nodes in parallel. The result includes the nodes that did not reply in time.
+/// Polls all nodes in parallel. A node that does not reply in time appears in the result with an error.
 pub fn poll_all(options: &Options) -> Vec<PolledNode> {
     poll_with_retries(options, |_, _| false)
 }
@@ -129,9 +131,11 @@ pub fn find_node(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer
     polled.into_iter().find(|polled| polled.node == node).ok_or("not found at any address of the cluster".into())
 }
 
-/// Polls all nodes, and retries with a longer timeout while any of them times out. Once some node has replied, the
-/// total wait is limited to a tenth of `options.timeout`, because the others may be frozen. If none replies, the cause
-/// may be the client's network or name server, so the full timeout applies.
+/// Polls all nodes, and retries with a longer timeout while any node times out. Returns early if `is_wanted` accepts a
+/// reply.
+///
+/// If at least one node replies, the total wait is only a tenth of `options.timeout`, because the silent nodes are
+/// probably frozen. If no node replies, the client's own network or DNS may be slow, so the full timeout applies.
 fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) -> bool) -> Vec<PolledNode> {
     static PRINT_WAIT_NOTICE: Once = Once::new();
     let (mut attempt_timeout, mut waited) = (PROBE_TIMEOUT.min(options.timeout), Duration::ZERO);
@@ -154,8 +158,8 @@ fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) 
     }
 }
 
-/// Polls all nodes in parallel, and returns early if `is_wanted` returns true for a reply. `is_wanted` receives the
-/// node id according to the user's address list, and the node's status.
+/// Polls all nodes in parallel, without retries. Returns early if `is_wanted` accepts a reply. `is_wanted` receives the
+/// node id that `cluster` assigns to the address, and the status from that address.
 fn poll_once(cluster: &Cluster, timeout: Duration, is_wanted: impl Fn(NodeId, &NodeStatus) -> bool) -> Vec<PolledNode> {
     let (sender, receiver) = channel();
     let started_at = Instant::now();
@@ -166,6 +170,7 @@ fn poll_once(cluster: &Cluster, timeout: Duration, is_wanted: impl Fn(NodeId, &N
         // The thread is detached, so a late reply does not delay the caller.
         let spawned =
             start_thread("status", move || _ = sender.send((node, connect_with_status(&thread_address, timeout))));
+        // Start with a placeholder error. The loop below replaces it when the thread's result arrives.
         let error = spawned
             .map_or_else(|error| format!("not asked: {}", error.message()).into(), |_| NoAnswerKind::Silent.into());
         polled.push(PolledNode { node, address, status: Err(error), connection: None, finished_before_timeout: false });
@@ -190,8 +195,11 @@ fn poll_once(cluster: &Cluster, timeout: Duration, is_wanted: impl Fn(NodeId, &N
     polled
 }
 
-/// Sets the node ids to those in the replies, because the user's address list need not be ordered by node id. If it is
-/// not, each unreachable node gets one of the unused ids, and its address is added to its error message.
+/// Corrects the node ids in `polled` to those that the nodes report, because the user may have listed the addresses in
+/// any order.
+///
+/// If the order is wrong, the ids of unreachable nodes are unknown. Each unreachable node then gets an unused id, and
+/// its error message includes its address.
 fn assign_node_ids(polled: &mut [PolledNode]) {
     let replied_ids: Vec<NodeId> = statuses_of(&*polled).map(|status| status.node).collect();
     let in_order = polled.iter().all(|entry| entry.status.as_ref().map_or(true, |status| status.node == entry.node));
@@ -228,14 +236,16 @@ pub fn statuses_of<'a>(polled: impl IntoIterator<Item = &'a PolledNode>) -> impl
     polled.into_iter().filter_map(|entry| entry.status.as_ref().ok())
 }
 
-/// Returns the status of the leader, if any. A deposed leader may still report that role, so the highest term wins.
+/// Returns the status of the leader, if any. If several nodes report being leader, picks the one with the highest term,
+/// because the others have been deposed.
 pub fn find_leader_status<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
     statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.term)
 }
 
-/// Returns the status with the most reliable list of untrusted nodes. This is the leader's, if there is a leader.
-/// Otherwise it is the status that reports the most replaced disks, because a node detects a peer's new disk only while
-/// connected to that peer. Ties go to the most recent log.
+/// Returns the status that has the most reliable list of untrusted nodes. The leader's status is preferred.
+///
+/// Without a leader, picks the status that reports the most replaced disks. The other lists may be incomplete, because
+/// a node detects a peer's new disk only while it is connected to that peer. Ties go to the most up-to-date log.
 pub fn authoritative_trust_status<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus> {
     let is_new_disk = |(_, reason): &&(NodeId, String)| reason == Distrust::OtherDisk.name();
     let rank = |status: &&NodeStatus| (status.untrusted.iter().flatten().filter(is_new_disk).count(), status.last);
@@ -245,7 +255,8 @@ pub fn authoritative_trust_status<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a
 /// Returns the nodes whose votes and acknowledgements do not count, because they have lost their disks.
 pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
     let Some(source) = authoritative_trust_status(statuses) else { return Vec::new() };
-    // A readmitted node counts once its readmission entry is committed, even if it has not received that commit yet.
+    // A node's votes count again once its readmission entry is committed, but its state stays `BeingReadmitted` until
+    // it learns of the commit. So ignore its votes only while the log has uncommitted entries.
     let has_uncommitted = source.commit < source.last.index;
     let is_ignored = |reason: &str| {
         reason == Distrust::OtherDisk.name() || reason == Distrust::BeingReadmitted.name() && has_uncommitted
@@ -253,13 +264,16 @@ pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
     source.untrusted.iter().flatten().filter(|(_, reason)| is_ignored(reason)).map(|(node, _)| *node).collect()
 }
 
-/// Discovers the cluster if the user has not specified its addresses. Tries the host names that Docker Compose gives
-/// the nodes: those in `configured`, which comes from `CLUSTER_SIZE`, or else all possible ones. Any node that replies
-/// reports the cluster size.
+/// Discovers the cluster when the user has not specified its addresses.
 ///
-/// In a container, the names of stopped nodes do not resolve, so the default size is assumed if no node replies. With
-/// `wait_for_startup`, discovery first retries until `timeout`. Outside a container, if no name resolves, Compose is
-/// not in use, and discovery looks for a local `client cluster` instead.
+/// `configured` is the cluster that the `CLUSTER_SIZE` variable implies, if it is set. Discovery polls the Docker
+/// Compose host names of `configured`, or else of the largest possible cluster. Any reply contains the cluster size.
+/// With `wait_for_startup`, discovery retries until a node replies or `timeout` expires. If no node replies, the result
+/// is `configured`, or else a cluster of the default size.
+///
+/// Outside a container, if no host name resolves, Compose is not in use. Discovery then looks for nodes started by
+/// `client cluster` instead. This fallback does not apply in a container, where the names of stopped nodes also fail to
+/// resolve.
 pub fn discover_cluster(
     configured: Option<Cluster>,
     timeout: Duration,
@@ -295,14 +309,15 @@ pub fn loopback_cluster(first_port: u16, size: u64) -> Result<Cluster, Failure> 
     Cluster::parse_in_order(&addresses.join(",")).map_err(Failure::Usage)
 }
 
-/// Returns true if a client on this machine can discover this local cluster without `--cluster`.
+/// Returns true if `cluster` uses the default local ports, so that other clients can find it without `--cluster`.
+/// Always returns false in a container, where discovery does not try these ports.
 pub fn is_discoverable(cluster: &Cluster) -> bool {
     !container::in_container()
         && loopback_cluster(FIRST_LOCAL_PORT, cluster.size()).is_ok_and(|addresses| addresses == *cluster)
 }
 
-/// Discovers a local `client cluster` whose node 1 listens on `first_port`. The following ports may belong to another
-/// cluster, so a reply counts only if the node id matches the port.
+/// Discovers a cluster started by `client cluster`, whose node 1 listens on `first_port`. The ports above `first_port`
+/// may belong to another cluster, so a reply counts only if node N is on the Nth port.
 fn discover_local(first_port: u16, timeout: Duration) -> Result<Cluster, Failure> {
     let addresses = loopback_cluster(first_port, MAX_CLUSTER_SIZE)?;
     let polled = poll_once(&addresses, timeout, |expected_id, status| status.node == expected_id);
@@ -334,8 +349,8 @@ mod tests {
 
     /// Spawns a server that replies as node 1 of a three-node cluster, and returns its port.
     ///
-    /// Discovery also probes the neighbouring ports. macOS and Windows assign ephemeral ports in sequence, so those
-    /// could belong to other tests. The port is therefore chosen below the ephemeral range.
+    /// The port is chosen below the ephemeral range, because discovery also probes the neighbouring ports. macOS and
+    /// Windows assign ephemeral ports in sequence, so the neighbours of an ephemeral port could belong to other tests.
     fn spawn_fake_node_1() -> u16 {
         // Ports are 20 apart, and the first depends on the process id, to avoid clashes between concurrent test runs.
         let mut ports = (10_000 + (std::process::id() % 50) as u16 * 20..12_000).step_by(20);
@@ -355,8 +370,8 @@ mod tests {
         let cluster = discover_local(spawn_fake_node_1(), DISCOVERY_TIMEOUT)
             .unwrap_or_else(|error| panic!("{}", error.message()));
         assert_eq!(cluster.size(), 3);
-        // Discovery starts one port lower, so it expects node 2 on the fake node's port. It finds node 1 there, which
-        // must belong to another cluster.
+        // Start discovery one port lower, so that it expects node 2 on the fake node's port. It finds node 1 there, and
+        // must ignore the reply.
         let error = discover_local(spawn_fake_node_1() - 1, DISCOVERY_TIMEOUT).unwrap_err();
         assert!(error.message().contains("`client cluster` in another terminal"), "{}", error.message());
     }

@@ -1,6 +1,7 @@
 //! A TCP stream whose reads and writes have a timeout, and which remains usable after a timeout.
 //!
-//! On Windows, a blocking socket is unusable after a timeout, so the stream polls a non-blocking socket instead.
+//! On Windows, a blocking socket is unusable after a timeout (`socket::is_timeout_fatal`). There, the stream polls a
+//! non-blocking socket instead.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -63,8 +64,9 @@ impl Write for Stream {
     }
 }
 
-/// Retries `operation` while it would block, until `timeout` has passed. The sleep interval grows with the elapsed
-/// time, so a fast reply is detected quickly. With a blocking socket, `operation` is called only once.
+/// Retries `operation` while it returns `WouldBlock`, until `timeout` has passed. The sleep interval starts short, to
+/// detect a fast reply quickly, and grows with the elapsed time. A blocking socket applies the timeout itself, so
+/// `operation` is then called only once.
 fn poll(timeout: Duration, mut operation: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
     let started_at = Instant::now();
     loop {

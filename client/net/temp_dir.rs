@@ -1,8 +1,9 @@
 //! Creates temporary directories that are deleted when the program exits, even after Ctrl-C or `kill -9`.
 //!
-//! The standard library cannot catch signals, so each directory is owned by a cleanup process: a child running this
-//! program in its own process group, where Ctrl-C does not reach it. The child creates the directory, waits for its
-//! standard input to close, and deletes the directory. It accepts no path, so it cannot delete anything else.
+//! The standard library cannot catch signals, so a separate *cleanup process* owns each directory. It is a child that
+//! runs this executable in its own process group, where Ctrl-C does not reach it. The child creates the directory,
+//! waits for its standard input to close, and deletes the directory. The child chooses the path itself, so it cannot be
+//! made to delete anything else.
 
 use std::env;
 use std::fs;
@@ -21,7 +22,8 @@ use crate::terminal::output::{Failure, print_line};
 
 /// The command-line argument that makes this program run as the cleanup process.
 pub const CLEANUP_ARGUMENT: &str = "keep-temporary-folder";
-/// The delay between attempts to delete the directory. After `kill -9`, the nodes may still write to it for a moment.
+/// The delay between attempts to delete the directory. Retries are needed after this program is killed, because the
+/// Raft nodes that it started may keep writing to the directory for a moment.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_ATTEMPTS: usize = 60;
 
@@ -58,7 +60,8 @@ impl TempDir {
 
 impl Drop for TempDir {
     fn drop(&mut self) {
-        // Any input tells the cleanup process that nothing writes to the directory any more, so one attempt is enough.
+        // Signal a normal shutdown. Nothing writes to the directory any more, so the cleanup process need not retry the
+        // deletion.
         let _ = self.cleanup_process.stdin.take().map(|mut input| io::Write::write_all(&mut input, b"done"));
         let _ = self.cleanup_process.wait();
     }
@@ -68,12 +71,14 @@ impl Drop for TempDir {
 pub fn run_cleanup_process() -> Result<(), Failure> {
     let parent = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
     let dir = parent.join(format!("raft-lab-{:016x}", Random::from_os().next_u64()));
-    // `create_dir` fails if the directory already exists, so an existing directory is never deleted.
+    // Use `create_dir`, which fails if `dir` already exists, so that this process never deletes a directory that it did
+    // not create.
     let created = fs::create_dir_all(&parent).and_then(|()| fs::create_dir(&dir));
     if let Err(error) = created {
         return print_line(format_args!("cannot make {}: {error}", dir.display()));
     }
-    // If printing fails, the parent has exited. Standard input is then closed too, so the cleanup starts immediately.
+    // Ignore a failure to print, which means that the parent process has exited. Standard input is then closed too, so
+    // the cleanup below starts immediately.
     let _ = print_line(dir.display());
     let mut done_signal = Vec::new();
     let _ = io::stdin().read_to_end(&mut done_signal);

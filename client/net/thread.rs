@@ -5,8 +5,8 @@ use std::thread::{Builder, JoinHandle};
 
 use crate::terminal::output::Failure;
 
-/// Spawns a thread, or returns an error. `thread::spawn` would panic at the system's thread limit, which would
-/// terminate this program and the nodes that it has started.
+/// Spawns a named thread, or returns an error. `thread::spawn` would instead panic at the system's thread limit. The
+/// panic would terminate this program and any Raft nodes that it has started.
 pub fn start_thread<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,

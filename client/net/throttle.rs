@@ -1,18 +1,19 @@
 //! Rate-limits displayed log lines. Under load, the nodes log more than a terminal or browser can show.
 //!
-//! Only lines about log entries are skipped: APPEND, REPLICATED and COMMIT. Elections, faults and errors are always
-//! shown.
+//! Only *entry lines* are skipped. These are the APPEND, REPLICATED and COMMIT lines, which report the progress of Raft
+//! log entries. Elections, faults and errors are always shown.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::terminal::output::{Failure, print};
 
-/// The refill rate of the token bucket. Each line about log entries costs one token.
+/// The refill rate of the token bucket. Each entry line costs one token.
 const LINES_PER_SECOND: f64 = 1000.0;
 /// The capacity of the token bucket.
 const BURST_LINES: f64 = 10_000.0;
-/// If printing one batch takes longer than this, the output is too slow for bursts, and the bucket is emptied.
+/// If printing one batch takes longer than this threshold, the terminal is too slow for bursts, so the bucket is
+/// emptied.
 const SLOW_PRINT_THRESHOLD: Duration = Duration::from_secs(1);
 
 pub struct Throttle {
@@ -27,9 +28,11 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// Removes the lines of a batch that exceed the limit, and returns their number. The batch need not be sorted. For
-    /// each [`group_key`], the same fraction of the newest lines is kept, and at least one line, so that the output
-    /// shows the current state of every node.
+    /// Removes the entry lines that exceed the rate limit from `lines`, and returns how many were removed.
+    ///
+    /// The lines are grouped by [`group_key`]. Every group keeps the same fraction of its lines, preferring the newest.
+    /// It always keeps at least one, so that the output shows the current state of every node. Lines from different
+    /// nodes need not be sorted by time.
     pub fn apply<T>(&mut self, lines: &mut Vec<T>, text_of: impl Fn(&T) -> &str) -> usize {
         let now = Instant::now();
         self.tokens = BURST_LINES.min(self.tokens + (now - self.refilled_at).as_secs_f64() * LINES_PER_SECOND);
@@ -52,8 +55,8 @@ impl Throttle {
         count - lines.len()
     }
 
-    /// Prints the text, and returns how long that took. No tokens accrue during that time, so a slow output gets fewer
-    /// lines.
+    /// Prints `text`, and returns how long printing took. The bucket does not refill while printing, so a slow terminal
+    /// gets fewer lines.
     pub fn print(&mut self, text: &str) -> Result<Duration, Failure> {
         let started_at = Instant::now();
         print(text)?;
@@ -66,10 +69,11 @@ impl Throttle {
     }
 }
 
-/// Returns `[node, topic, follower]` for a line about log entries, or `None` for other lines. Only REPLICATED lines
-/// name a follower; the others repeat the node. Splits the line into words, which is much faster than parsing it.
+/// Returns the key `[node, topic, follower]` for an entry line, or `None` for any other line. Only REPLICATED lines
+/// name a follower. For APPEND and COMMIT, the third element repeats `node`.
 fn group_key(line: &str) -> Option<[&str; 3]> {
-    // Example: 12:00:00.000 node_1 t1 LEADER REPLICATED 2@1 on node_2: 2 of 3
+    // Split the line into words, which is much faster than parsing it. An example line:
+    // 12:00:00.000 node_1 t1 LEADER REPLICATED 2@1 on node_2: 2 of 3
     let mut words = line.split_ascii_whitespace();
     let (node, topic) = (words.nth(1)?, words.nth(2)?);
     match topic {
@@ -90,7 +94,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns a complete log line with this text, formatted as by a node.
+    /// Returns a complete log line in the nodes' format, ending with `text`.
     fn line(node: u8, text: &str) -> String {
         format!("12:00:00.000 node_{node} t1  LEADER    {text}").parse::<Event>().unwrap().to_string()
     }

@@ -1,6 +1,8 @@
-//! Performs exactly-once writes and formats their errors. A *change* is one write: an append to the log, or an update
-//! of a key. Each change has a session id and a sequence number, so that the nodes' store can detect duplicates.
-//! [`Changes`] decides which requests to send.
+//! Performs exactly-once writes and formats their errors.
+//!
+//! A *change* is one write: an append to the log, or an update of a key. Each change has a session id and a sequence
+//! number, so that the *store* (the nodes' state machine) can detect duplicates. The library's [`Changes`] queue
+//! decides which requests to send, and [`Writer`] sends them.
 
 use std::fmt;
 
@@ -20,7 +22,7 @@ use crate::terminal::options::{Arguments, Options};
 use crate::terminal::output::Failure;
 use crate::terminal::shell::quote_word;
 
-/// The number of characters of a change that an error message shows, enough to identify it.
+/// The maximum number of characters of a change to show in an error message.
 const PREVIEW_CHARS: usize = 60;
 
 /// Formats one line per change, such as `ok 2@1 "SET 5"`, where `2@1` is the entry's index and term.
@@ -35,8 +37,8 @@ pub fn format_committed(committed: &[CommittedChange]) -> String {
     lines
 }
 
-/// The value of `--resume`: the session id of an interrupted command, such as `17-9f3a01c2d4e5f607`. A suffix such as
-/// `+912` means that 912 changes were committed in earlier sessions.
+/// The value of `--resume`, which identifies an interrupted command by its session id, such as `17-9f3a01c2d4e5f607`. A
+/// suffix such as `+912` means that the command committed 912 changes in earlier sessions.
 #[derive(Clone, Copy)]
 pub struct ResumeToken {
     session: ClientId,
@@ -49,8 +51,10 @@ impl ResumeToken {
         Some(ResumeToken { session: client_id(session)?, earlier_changes: number(earlier_changes)? })
     }
 
-    /// Returns a lower bound on the log index of the first change.
+    /// Returns a lower bound on the log index of the interrupted command's first change.
     pub fn first_index(self) -> Index {
+        // `born` is an index that was already committed when the session was opened. It gives no bound for the changes
+        // of earlier sessions.
         if self.earlier_changes == 0 { self.session.born + 1 } else { 1 }
     }
 }
@@ -66,10 +70,10 @@ impl fmt::Display for ResumeToken {
 pub struct Writer {
     connection: ClusterConnection,
     changes: Changes,
-    /// The number of committed changes, including those of the interrupted command if this writer resumes one.
+    /// The number of committed changes. After [`Writer::resume`], it includes the changes of the interrupted command.
     committed_count: u64,
-    /// Called with the value for `--resume` whenever a session is opened. Useful for callers that can reread their
-    /// input from the start.
+    /// Called whenever a session is opened. It receives the token with which `--resume` can continue after an
+    /// interruption.
     pub on_session_opened: Option<fn(ResumeToken)>,
 }
 
@@ -93,11 +97,14 @@ impl Writer {
         ClusterConnection::new(&self.connection.options, self.connection.route.whom)
     }
 
-    /// Resumes the session of an interrupted command, and returns `(skipped, committed)`. That command has committed
-    /// the first `committed` changes of its input. The caller must skip the first `skipped` of them, and push the rest
-    /// again to get their replies.
+    /// Resumes the session of an interrupted command, and returns `(skipped, committed)`.
+    ///
+    /// `committed` is the number of input changes that the interrupted command has committed. The caller must skip the
+    /// first `skipped` of these changes. It must push the remaining ones again, because the interrupted command may
+    /// have missed their replies.
     pub fn resume(&mut self, token: ResumeToken) -> Result<(u64, u64), Failure> {
-        // Send a sequence number that is far too high. The store rejects it, and its reply contains the expected one.
+        // Find out how far the session got, by sending a sequence number that is far too high. The store rejects the
+        // request, and its error contains the next expected sequence number.
         let session = Some(Session { client: token.session, seq: MAX_NUMBER });
         let mut request = IdempotentRequest::new(Change::Append("".into()).request(session), |answer| {
             matches!(answer, Answer::Error { code: ErrorCode::SessionGap { .. } | ErrorCode::SessionExpired, .. })
@@ -130,8 +137,8 @@ impl Writer {
         self.connection.route.whom == target && self.connection.options.timeout == options.timeout
     }
 
-    /// Writes one change, and waits until it is committed. Returns the id of its entry, or `None` if the store no
-    /// longer has that id.
+    /// Writes one change, and waits until it is committed. Returns the id of its log entry. The id is `None` if the
+    /// change had to be retried and the store no longer has the id from the first attempt.
     pub fn write(&mut self, change: Change) -> Result<Option<EntryId>, Failure> {
         self.push(change);
         let mut committed = Vec::new();
@@ -158,13 +165,14 @@ impl Writer {
     }
 
     /// Sends the queued changes, and waits until at least one is committed. Appends the committed changes to
-    /// `committed`, even if an error follows.
+    /// `committed`. Some may have been appended even if the result is an error.
     pub fn wait_for_commits(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
-        // The time since the last call must not count towards the timeout: the caller may have been blocked on I/O.
+        // Restart the timeout, because the caller may have been blocked on its own I/O since the last call.
         self.connection.restart_timeout();
         let mut result = self.connection.run(&mut self.changes).map(Some);
         while let Some(outcome) = result.map_err(|failure| self.unconfirmed_error(failure.message()))? {
             self.handle_outcome(outcome, committed)?;
+            // Block until the first commit. After that, process only the replies that have already arrived.
             result = match committed.is_empty() {
                 true => self.connection.run(&mut self.changes).map(Some),
                 false => self.connection.try_receive(&mut self.changes),
@@ -245,7 +253,7 @@ fn preview(change: &Change) -> String {
 fn verification_command(change: &Change, runner: Runner) -> String {
     match change {
         Change::Write(write) if &*write.key != LOG_KEY => {
-            // A key may contain control characters, which must be escaped before they reach a terminal.
+            // Shell-quote an ordinary key. Escape a key with control characters, which must not reach the terminal.
             let key = if plain(&write.key) == *write.key { quote_word(&write.key) } else { quote(&write.key) };
             runner.client_command(&format!("get {key}"))
         }

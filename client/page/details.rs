@@ -1,5 +1,8 @@
-//! Converts the reason or the free text of a log line to a JSON object, so that the page's scripts never match English
-//! text. The member `type` names the case. The result is `null` for a text that the page only displays.
+//! Converts the English parts of a log line to structured JSON, so that the web page's scripts do not have to parse
+//! prose.
+//!
+//! Each result is an object whose `type` field identifies the kind of message. The result is `null` if the page needs
+//! no structured data for the message.
 
 use std::time::Duration;
 
@@ -9,7 +12,7 @@ use raft_lab::types::EntryId;
 
 use crate::terminal::json::{Json, members};
 
-/// Returns the member `reason` of a line that changes a node's role or term, denies a vote, or deletes entries.
+/// Returns the JSON field `reason`, which explains a role change, a term change, a denied vote or a log truncation.
 pub fn reason_json(reason: &Reason) -> Json {
     let members = match *reason {
         Reason::ShorterLog { its, mine } => members! { type: "shorterLog", last: its, own: mine },
@@ -27,10 +30,11 @@ pub fn reason_json(reason: &Reason) -> Json {
     members.into()
 }
 
-/// Returns the member `notice` of a line with free text.
+/// Returns the JSON field `notice` for the free-text message of a log line.
 pub fn notice_json(text: &str) -> Json {
     let Some((notice, rest)) = Notice::parse(text) else { return Json::Null };
-    // `first` is the index of the entry that a retry repeats, if it is known.
+    // Describes a committed entry that has no effect. If the entry is a duplicate from a client's retry, `first` is the
+    // index of the original entry, if known.
     let skipped_members = |id: EntryId, entry: EntryText, is_retry: bool, first: Option<u64>| {
         members! { type: "skipped", id: id, words: Json::string(entry), retry: is_retry, first: first, why: rest }
     };
@@ -48,9 +52,9 @@ pub fn notice_json(text: &str) -> Json {
     members.into()
 }
 
-/// Returns the member `notice` of a request that did not go to the leader. `string` is the quoted string of an append,
-/// or `null` for another request.
+/// Returns the JSON field `notice` for a request that was sent to a node other than the leader.
 pub fn not_leader_json(request: &str, outcome: NotLeader) -> Json {
+    // For a request such as `append "cat"`, extract `"cat"`. Other requests have no string.
     let string = request.strip_prefix("append ").filter(|string| string.starts_with('"'));
     let members = match outcome {
         NotLeader::Redirected { leader } => members! { type: "redirected", string: string, leader: leader },

@@ -1,5 +1,5 @@
-//! Collects the log lines of all nodes in batches, and appends them to the [`Tape`], the buffer that the web page
-//! reads. A single thread does the appending.
+//! Collects the log lines of all nodes in batches, and appends them to the [`Tape`]. The tape is the buffer from which
+//! the web page reads.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -14,8 +14,8 @@ use crate::terminal::output::Failure;
 
 /// The maximum number of lines queued for sorting. Further lines stay in the socket buffers.
 const QUEUE_CAPACITY: usize = 10_000;
-/// On connection, each node first sends its backlog of earlier lines. The backlogs are sorted together once all nodes
-/// have sent theirs, or after this timeout.
+/// The maximum wait for the nodes' backlogs. A backlog consists of the earlier lines that a node sends when the client
+/// connects.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts the threads that watch the nodes and fill the tape. They run until the program exits.
@@ -26,9 +26,12 @@ pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
     start_thread("gather", move || fill_tape(&receiver, node_count, &tape)).map(drop)
 }
 
+/// Moves items from `receiver` to the tape. The first batch contains the backlogs of all nodes, so that they are sorted
+/// together.
 fn fill_tape(receiver: &Receiver<FeedItem<String>>, node_count: usize, tape: &Tape) {
     let mut batch = Vec::new();
-    // A node's backlog is complete when its first item other than a line arrives: `Connected` or `Disconnected`.
+    // Count the `Connected` and `Disconnected` items. Each node's watcher thread sends one of them after the node's
+    // backlog.
     let (mut complete_backlogs, started_at) = (0, Instant::now());
     while complete_backlogs < node_count {
         match receiver.recv_timeout(BACKLOG_TIMEOUT.saturating_sub(started_at.elapsed())) {

@@ -1,5 +1,7 @@
-//! Tests the built-in stories (scripts of commands such as `timer 1`), and their conversion to JSON for the web page. A
-//! *claim* is an assertion in a story, and a *level* is a puzzle story with a goal.
+//! Tests the built-in stories and their conversion to JSON for the web page.
+//!
+//! A *story* is a script of commands such as `stop 1`. A *claim* is an assertion in a story, and a *level* is a story
+//! that poses a puzzle. A story line that starts with `? ` is a quiz question.
 
 use std::fs;
 use std::path::PathBuf;
@@ -17,8 +19,12 @@ mod released;
 
 const MANUAL: &str = include_str!("../docs/play.md");
 
-/// The stories whose nodes have an injected bug. The fields are: the story's name, its saved log output in
-/// `client/wrong`, the first violated property that `client verify` reports, and the lines that violate it.
+/// The stories that run nodes with a deliberate bug. Each tuple contains:
+///
+/// - the story's name
+/// - the file in the directory `client/wrong` that holds the story's log output
+/// - the first violated property that `client verify` reports
+/// - the log lines that violate the property
 const BUGGY_STORIES: [(&str, &str, Property, &[&str]); 5] = [
     (
         "wrong-1",
@@ -91,7 +97,8 @@ fn built_in_stories_have_expected_verdict() {
     }
 }
 
-/// Each story also runs with pre-vote disabled, unless its `lab` line already has settings.
+/// Each story runs twice: unchanged, and with pre-vote disabled. Pre-vote is a setting of the `lab` command, which
+/// starts the cluster. A `lab` command that already has settings is left unchanged.
 #[test]
 fn all_claims_in_built_in_stories_hold() {
     let mut claim_count = 0;
@@ -108,6 +115,8 @@ fn all_claims_in_built_in_stories_hold() {
     assert!(claim_count > 200, "{claim_count}");
 }
 
+/// Figure 8 of the Raft paper has two outcomes. The alternative ending replaces the story from its quiz question
+/// onwards.
 #[test]
 fn claims_hold_in_alternative_ending_of_figure_8() {
     let story = PAGE_STORIES.iter().find(|(name, _)| *name == "figure8").expect("no such built-in story").1;
@@ -130,8 +139,8 @@ fn each_level_has_lesson_that_is_hidden_until_solved() {
     }
 }
 
-/// Compares the files in `client/wrong` with the output of the buggy stories. To regenerate the files, run
-/// `UPDATE_WRONG=1 cargo test --bin client wrong`, and review the diff.
+/// Checks that the files in the directory `client/wrong` match the output of [`BUGGY_STORIES`]. To regenerate the
+/// files, run `UPDATE_WRONG=1 cargo test --bin client wrong`, and review the diff.
 #[test]
 fn saved_wrong_logs_are_up_to_date() {
     for (story, file, ..) in BUGGY_STORIES {
@@ -150,7 +159,8 @@ fn saved_wrong_logs_are_up_to_date() {
         }
         assert!(fs::read_to_string(&path).unwrap() == log, "{file} is out of date: regenerate it with UPDATE_WRONG=1");
 
-        // Without marks (the line number and checksum at the end of each line), the violation is only inconclusive.
+        // Older releases print no marks: the line number and checksum at the end of each line. Without marks the
+        // checker cannot rule out missing lines, so the violation must be reported as inconclusive.
         let unmarked: String = events.iter().map(released::format_as_old_release).collect();
         let verdicts = check_properties(&parse_logs(&unmarked));
         assert!(verdicts.holds() && verdicts.inconclusive().count() > 0, "{file}, without marks: {verdicts:?}");
@@ -164,7 +174,7 @@ fn invalid_story_returns_output_up_to_error() {
     assert!(response.contains(r#""kind":"start""#), "{response}");
 }
 
-/// The page looks up the lines that decide a claim by their text, so the texts must match exactly.
+/// A claim quotes log lines as its evidence. The page finds these lines by their text, so the quotes must be exact.
 #[test]
 fn claim_quotes_earlier_log_lines_exactly() {
     let story = "lab 3\ntimer 1\ndeliver\nput 1 \"pets\" \"cat\"\ndeliver\nread 1 \"pets\"\ndeliver\n";
@@ -216,6 +226,7 @@ fn manual_lists_all_properties() {
 #[test]
 fn manual_lists_all_claim_keywords() {
     for is_client in [false, true] {
+        // The manual's list omits upper-case keywords such as `COMMIT`, but includes `->`.
         let words =
             play::claim_keywords(is_client).into_iter().filter(|word| *word != word.to_uppercase() || *word == "->");
         let words = words.map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ");
