@@ -10,7 +10,7 @@ use raft_lab::settings::cluster::Cluster;
 use raft_lab::text::random::Random;
 
 /// Returns the service for node 1 of a cluster in which no node is running.
-fn api() -> Api {
+fn api_without_nodes() -> Api {
     let cluster = Cluster::parse("127.0.0.1:1,127.0.0.1:2").unwrap();
     let options = Options { cluster, timeout: Duration::from_millis(1), audience: Audience::Http };
     Api { node: NodeId(1), gateway: Arc::new(Gateway::new(options, Vec::new(), Arc::new(Tape::new()))) }
@@ -26,17 +26,17 @@ fn percent_encoding_is_decoded_or_rejected() {
 
 #[test]
 fn paths_are_routed_or_rejected() {
-    let routed = |path: &str| route(path).map_err(|response| response.status);
-    assert_eq!(routed("/keys/a%2Fb"), Ok(Route::Key("a/b".to_string())));
-    assert_eq!(routed("/keys"), Ok(Route::Keys));
-    assert_eq!(routed("/admin/status/explain"), Ok(Route::Explain));
-    assert!(matches!(routed("/"), Ok(Route::Page(_))));
+    let route_or_status = |path: &str| route(path).map_err(|response| response.status);
+    assert_eq!(route_or_status("/keys/a%2Fb"), Ok(Route::Key("a/b".to_string())));
+    assert_eq!(route_or_status("/keys"), Ok(Route::Keys));
+    assert_eq!(route_or_status("/admin/status/explain"), Ok(Route::Explain));
+    assert!(matches!(route_or_status("/"), Ok(Route::Page(_))));
     for unknown in
         ["/page", "/page/", "/keys/", "/keys/a/b", "/keys/a/", "/Keys", "/admin", "/admin/status/", "*", "//keys"]
     {
-        assert_eq!(routed(unknown), Err(404), "{unknown}");
+        assert_eq!(route_or_status(unknown), Err(404), "{unknown}");
     }
-    assert_eq!(routed("/keys/%zz"), Err(400));
+    assert_eq!(route_or_status("/keys/%zz"), Err(400));
 }
 
 /// Every request that parses is either admitted or rejected with a JSON error. No running node is needed, because the
@@ -49,24 +49,24 @@ fn mutated_requests_never_panic() {
          Origin: http://localhost:1\r\n\r\n",
         "POST /keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 1\r\n\r\n{",
     ];
-    let (api, mut rng) = (api(), Random::from_seed(9110));
+    let (api, mut rng) = (api_without_nodes(), Random::from_seed(9110));
     let mut status_counts = std::collections::BTreeMap::new();
     for _ in 0..20_000 {
         let mut bytes = templates[rng.below(3) as usize].as_bytes().to_vec();
         for _ in 0..rng.below(3) {
             let index = rng.below(bytes.len() as u64) as usize;
-            let special = b"%/?:[]@\xc3\xa9a"[rng.below(10) as usize];
+            let special_byte = b"%/?:[]@\xc3\xa9a"[rng.below(10) as usize];
             match rng.below(3) {
-                0 => bytes.insert(index, special),
-                1 => bytes[index] = special,
+                0 => bytes.insert(index, special_byte),
+                1 => bytes[index] = special_byte,
                 _ => _ = bytes.remove(index),
             }
         }
-        let end = bytes.windows(4).position(|end| end == b"\r\n\r\n").map_or(0, |index| index + 4);
-        if let Ok(head) = parse_head(&bytes[..end]) {
+        let head_len = bytes.windows(4).position(|window| window == b"\r\n\r\n").map_or(0, |index| index + 4);
+        if let Ok(head) = parse_head(&bytes[..head_len]) {
             let response = match api.admit(&head) {
                 Err(response) => response,
-                Ok(admitted) if head.method == "POST" => api.answer(&head, bytes[end..].to_vec(), admitted),
+                Ok(admitted) if head.method == "POST" => api.answer(&head, bytes[head_len..].to_vec(), admitted),
                 Ok(_) => Response::new(200, "{}".to_string()),
             };
             assert!(Json::parse(&response.body).is_ok(), "{head:?}: {}", response.body);

@@ -12,7 +12,7 @@ use crate::terminal::output::Failure;
 /// The default port of node 1.
 const DEFAULT_BASE_PORT: u16 = 8080;
 /// The number of other base ports (8090, 8100 and so on) to try if a default port is in use.
-const FALLBACK_BASE_PORTS: u64 = 10;
+const MAX_FALLBACK_ATTEMPTS: u64 = 10;
 /// The maximum number of names in `--host`.
 const MAX_HOSTS: usize = 16;
 
@@ -30,24 +30,29 @@ pub fn listen(
     address: IpAddr,
 ) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
     let max_base_port = u64::from(u16::MAX) + 1 - nodes.len() as u64;
-    let requested_base = arguments.number("--http-base", 1, max_base_port)?;
-    let mut base = requested_base.unwrap_or(u64::from(DEFAULT_BASE_PORT));
+    let requested_base_port = arguments.number("--http-base", 1, max_base_port)?;
+    let mut base_port = requested_base_port.unwrap_or(u64::from(DEFAULT_BASE_PORT));
     loop {
-        match listen_from(&nodes, base, address) {
+        match bind_consecutive_ports(&nodes, base_port, address) {
             // Without `--http-base`, fall back to the next base port.
             Err(Failure::Failed(_))
-                if requested_base.is_none() && base < u64::from(DEFAULT_BASE_PORT) + 10 * FALLBACK_BASE_PORTS =>
+                if requested_base_port.is_none()
+                    && base_port < u64::from(DEFAULT_BASE_PORT) + 10 * MAX_FALLBACK_ATTEMPTS =>
             {
-                base += 10
+                base_port += 10
             }
             result => return result,
         }
     }
 }
 
-fn listen_from(nodes: &[NodeId], base: u64, address: IpAddr) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
-    let listeners = nodes.iter().zip(base..).map(|(node, port)| {
-        // `listen` has limited `base`, so every port fits in a `u16`.
+fn bind_consecutive_ports(
+    nodes: &[NodeId],
+    base_port: u64,
+    address: IpAddr,
+) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
+    let listeners = nodes.iter().zip(base_port..).map(|(node, port)| {
+        // `listen` has limited `base_port`, so every port fits in a `u16`.
         let socket = SocketAddr::new(address, port as u16);
         let listener = TcpListener::bind(socket).map_err(|error| {
             let reason = match error.kind() {
@@ -58,7 +63,7 @@ fn listen_from(nodes: &[NodeId], base: u64, address: IpAddr) -> Result<Vec<(Node
                 _ => error.to_string(),
             };
             Failure::Failed(format!(
-                "cannot listen on {socket} for {node}: {reason}; help: choose other ports with --http-base (now {base})"
+                "cannot listen on {socket} for {node}: {reason}; help: choose other ports with --http-base (now {base_port})"
             ))
         });
         Ok((*node, listener?))

@@ -48,8 +48,8 @@ impl WriterPool {
     /// Writes the change through an idle session, or a new one. Returns the id of its log entry, or `None` if the store
     /// no longer has that id. The `bool` in an error is true if the change may still be committed.
     pub fn write(&self, options: &Options, target: Target, change: Change) -> Result<Option<EntryId>, (Failure, bool)> {
-        let idle = self.take(|writer| writer.is_configured_for(options, target));
-        let mut writer = idle.unwrap_or_else(|| Writer::for_independent_changes(options, target));
+        let idle_writer = self.take(|writer| writer.is_configured_for(options, target));
+        let mut writer = idle_writer.unwrap_or_else(|| Writer::for_independent_changes(options, target));
         // A session is discarded after a failure, because its next write would have to wait for the failed one.
         let id = writer.write(change).map_err(|failure| (failure, writer.may_be_committed()))?;
         self.put(writer);

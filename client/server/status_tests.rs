@@ -25,11 +25,11 @@ fn parse_status(line: &str) -> NodeStatus {
 }
 
 /// Returns the status as JSON, and the name and explanation of each field.
-fn render(status: &NodeStatus) -> (String, Vec<(String, String)>) {
+fn json_and_explanations(status: &NodeStatus) -> (String, Vec<(String, String)>) {
     let cluster = Cluster::of_size(3).unwrap();
     let view = StatusView {
         status: status.clone(),
-        syncing: Some(Duration::ZERO),
+        sync_duration: Some(Duration::ZERO),
         election_timeout: Duration::from_secs(6),
         cluster: &cluster,
     };
@@ -38,7 +38,7 @@ fn render(status: &NodeStatus) -> (String, Vec<(String, String)>) {
 }
 
 fn explanation(status: &NodeStatus, name: &str) -> String {
-    let (_, fields) = render(status);
+    let (_, fields) = json_and_explanations(status);
     fields
         .into_iter()
         .find(|(field_name, _)| field_name == name)
@@ -50,7 +50,7 @@ fn explanation(status: &NodeStatus, name: &str) -> String {
 fn field_names_and_order_match_the_assignment() {
     let version = env!("CARGO_PKG_VERSION");
     assert_eq!(
-        render(&parse_status(LEADER)).0,
+        json_and_explanations(&parse_status(LEADER)).0,
         format!(
             "{{\"version\":\"{version}\",\"revision\":\"deprecated\",\"self\":\"node_2:1234\",\"state\":2,\
              \"leader\":\"node_2:1234\",\"has_quorum\":true,\"partner_nodes_count\":2,\
@@ -62,11 +62,11 @@ fn field_names_and_order_match_the_assignment() {
              \"syncing_seconds\":0.0}}"
         )
     );
-    let isolated = render(&parse_status(ISOLATED)).0;
-    for part in
+    let isolated = json_and_explanations(&parse_status(ISOLATED)).0;
+    for expected in
         ["\"state\":1,\"leader\":null,\"has_quorum\":false,", "\"next_node_idx_count\":0,\"match_idx_count\":0,"]
     {
-        assert!(isolated.contains(part), "{part} is not in {isolated}");
+        assert!(isolated.contains(expected), "{expected} is not in {isolated}");
     }
 }
 
@@ -77,7 +77,7 @@ fn explanations_reflect_the_current_state() {
         explanation(&leader, "log_len"),
         "log_len is 2 although commit_idx is 6: entries up to 4 are in the snapshot"
     );
-    for (name, part) in [
+    for (name, expected) in [
         ("state", "2, leader: at least 2 of 3 nodes voted for node_2 in term 1"),
         ("leader", "last heard from a majority 0.0 s ago"),
         ("has_quorum", "true: node_2 and its connected partners are 2 of 3 nodes, and 2 are a majority"),
@@ -89,10 +89,10 @@ fn explanations_reflect_the_current_state() {
         ("leader_commit_idx", "its own commit_idx"),
     ] {
         let explanation = explanation(&leader, name);
-        assert!(explanation.contains(part), "{name}: {explanation}");
+        assert!(explanation.contains(expected), "{name}: {explanation}");
     }
     let isolated = parse_status(ISOLATED);
-    for (name, part) in [
+    for (name, expected) in [
         ("state", "before it leaves term 8"),
         (
             "leader",
@@ -106,18 +106,18 @@ fn explanations_reflect_the_current_state() {
         ("match_idx_count", "node_1 is a pre-candidate"),
     ] {
         let explanation = explanation(&isolated, name);
-        assert!(explanation.contains(part), "{name}: {explanation}");
+        assert!(explanation.contains(expected), "{name}: {explanation}");
     }
 }
 
 #[test]
 fn leader_has_no_quorum_without_replies_or_with_a_hung_disk() {
     let cluster = Cluster::of_size(3).unwrap();
-    let explain_quorum = |contact_age_ms, syncing_ms, election_timeout_ms| {
+    let explain_quorum = |contact_age_ms, sync_duration_ms, election_timeout_ms| {
         let status = NodeStatus { heard: Some(Duration::from_millis(contact_age_ms)), ..parse_status(LEADER) };
-        let (syncing, election_timeout) =
-            (Some(Duration::from_millis(syncing_ms)), Duration::from_millis(election_timeout_ms));
-        let view = StatusView { status, syncing, election_timeout, cluster: &cluster };
+        let (sync_duration, election_timeout) =
+            (Some(Duration::from_millis(sync_duration_ms)), Duration::from_millis(election_timeout_ms));
+        let view = StatusView { status, sync_duration, election_timeout, cluster: &cluster };
         assert!(view.explain_quorum().starts_with(&view.has_quorum().to_string()));
         view.explain_quorum()
     };
@@ -128,7 +128,7 @@ fn leader_has_no_quorum_without_replies_or_with_a_hung_disk() {
 
 /// Each field has a well-formed explanation for every combination of role, leader and indexes.
 #[test]
-fn every_state_has_explanations() {
+fn explanations_are_well_formed_in_every_state() {
     for role in Role::ALL {
         for leader in [None, Some(NodeId(1)), Some(NodeId(2))] {
             for (snapshot, last, commit) in [(0, 0, 0), (0, 3, 2), (3, 3, 3), (4, 6, 6), (1, 9, 1)] {
@@ -137,7 +137,7 @@ fn every_state_has_explanations() {
                 node_status.snapshot = EntryId::new(snapshot, 1);
                 node_status.last = EntryId::new(last, 1);
                 (node_status.log_len, node_status.commit, node_status.applied) = (last - snapshot, commit, commit);
-                for (name, explanation) in render(&node_status).1 {
+                for (name, explanation) in json_and_explanations(&node_status).1 {
                     assert!(
                         explanation.len() > 10 && !explanation.ends_with('.') && !explanation.contains("  "),
                         "{name}: {explanation}"

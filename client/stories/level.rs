@@ -42,31 +42,32 @@ pub fn find_level(text: &str) -> Result<(&'static str, Option<u64>), String> {
     if count_goals(&submitted) == 0 {
         let has_level_title = LEVELS
             .iter()
-            .any(|(_, level)| first_line.starts_with('#') && story_title(level) == story_title(first_line));
+            .any(|(_, level_text)| first_line.starts_with('#') && story_title(level_text) == story_title(first_line));
         return Err(match story_title(first_line) {
-            level if has_level_title => {
-                format!("the link is incomplete: the goal of the level {} is missing", shorten(level))
+            title if has_level_title => {
+                format!("the link is incomplete: the goal of the level {} is missing", shorten(title))
             }
-            other if first_line.starts_with('#') => format!("not a level: this is the story {}", shorten(other)),
+            title if first_line.starts_with('#') => format!("not a level: this is the story {}", shorten(title)),
             _ => "not a level: the story has no goal".to_string(),
         });
     }
     let levels = || LEVELS.iter().map(|(name, text)| (*name, story_title(text), parse_commands(text)));
-    let is_match = |level: &[Line]| {
-        common_prefix_len(level, &submitted) == level.len() && count_goals(level) == count_goals(&submitted)
+    let matches_submitted = |level_commands: &[Line]| {
+        common_prefix_len(level_commands, &submitted) == level_commands.len()
+            && count_goals(level_commands) == count_goals(&submitted)
     };
-    if let Some((name, _, level)) = levels().find(|(.., level)| is_match(level)) {
+    if let Some((name, _, level_commands)) = levels().find(|(.., level_commands)| matches_submitted(level_commands)) {
         let min_moves = |line: &Line| if let Instruction::Goal(min_moves, _) = line.says { min_moves } else { None };
-        return Ok((name, level.last().and_then(min_moves)));
+        return Ok((name, level_commands.last().and_then(min_moves)));
     }
     // Explain how the story differs from the closest level: the one with the same title, or else the one with the
     // longest common prefix.
-    let similarity = |(_, title, level): &(_, &str, Vec<Line>)| {
-        (first_line.starts_with(&format!("# {title}:")), common_prefix_len(level, &submitted))
+    let similarity = |(_, title, level_commands): &(_, &str, Vec<Line>)| {
+        (first_line.starts_with(&format!("# {title}:")), common_prefix_len(level_commands, &submitted))
     };
-    let (name, _, level) = levels().max_by_key(similarity).ok_or("there are no levels")?;
-    let first_difference = &submitted[common_prefix_len(&level, &submitted).min(submitted.len() - 1)];
-    Err(match level.get(common_prefix_len(&level, &submitted)) {
+    let (name, _, level_commands) = levels().max_by_key(similarity).ok_or("there are no levels")?;
+    let first_difference = &submitted[common_prefix_len(&level_commands, &submitted).min(submitted.len() - 1)];
+    Err(match level_commands.get(common_prefix_len(&level_commands, &submitted)) {
         Some(line) => {
             format!(
                 "not the level {name}: it has {} instead of {}",
@@ -105,15 +106,15 @@ mod tests {
     /// Students save links and teachers collect them, so a link must still match its level after the description is
     /// edited.
     #[test]
-    fn original_links_still_match_their_levels() {
+    fn saved_links_still_match_their_levels() {
         let links: Vec<&str> = include_str!("links.txt").lines().collect();
         assert_eq!(links.len(), LEVELS.len());
         for ((name, _), fragment) in LEVELS.iter().zip(links) {
             let story = link::decode_fragment(fragment, &[LEVELS]).unwrap();
-            assert_eq!(find_level(&story).map(|(level, _)| level), Ok(*name), "{fragment}");
+            assert_eq!(find_level(&story).map(|(level_name, _)| level_name), Ok(*name), "{fragment}");
             let (first_line, rest) = story.split_once('\n').unwrap();
-            let corrected = format!("{}\n{rest}", first_line.replace(": ", ": Once more. "));
-            assert_eq!(find_level(&corrected).map(|(level, _)| level), Ok(*name));
+            let edited = format!("{}\n{rest}", first_line.replace(": ", ": Once more. "));
+            assert_eq!(find_level(&edited).map(|(level_name, _)| level_name), Ok(*name));
         }
     }
 

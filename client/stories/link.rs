@@ -19,18 +19,18 @@ pub fn encode_lines(story: &str) -> Vec<String> {
 /// Encodes a line. `-` and `_` are escaped unless a letter or digit follows, so a link never ends with either.
 fn encode_line(line: &str) -> String {
     let (mut encoded, mut rest) = (String::new(), line.as_bytes());
-    while let [byte, after @ ..] = rest {
-        rest = after;
-        let next_is_alphanumeric = after.first().is_some_and(u8::is_ascii_alphanumeric);
-        let looks_like_escape = after.len() > 1 && after[..2].iter().all(u8::is_ascii_hexdigit);
+    while let [byte, following @ ..] = rest {
+        rest = following;
+        let next_is_alphanumeric = following.first().is_some_and(u8::is_ascii_alphanumeric);
+        let looks_like_escape = following.len() > 1 && following[..2].iter().all(u8::is_ascii_hexdigit);
         match byte {
-            b'-' if after.len() > 1 && after[0] == b'>' => {
+            b'-' if following.len() > 1 && following[0] == b'>' => {
                 encoded.push_str("-to-");
-                rest = &after[1..];
+                rest = &following[1..];
             }
-            b'-' if next_is_alphanumeric && !after.starts_with(b"to-") => encoded.push('-'),
+            b'-' if next_is_alphanumeric && !following.starts_with(b"to-") => encoded.push('-'),
             b'_' if next_is_alphanumeric && !looks_like_escape => encoded.push('_'),
-            b' ' if !after.starts_with(b" ") => encoded.push('.'),
+            b' ' if !following.starts_with(b" ") => encoded.push('.'),
             _ if byte.is_ascii_alphanumeric() => encoded.push(char::from(*byte)),
             _ => encoded.push_str(&format!("_{byte:02X}")),
         }
@@ -76,11 +76,11 @@ pub fn decode_escapes(encoded: &[u8], escape: u8) -> Option<String> {
 
 pub fn decode_escaped_bytes(mut encoded: &[u8], escape: u8) -> Vec<u8> {
     let mut bytes = Vec::new();
-    while let [first, after @ ..] = encoded {
-        let digits = after.get(..2).filter(|digits| *first == escape && digits.iter().all(u8::is_ascii_hexdigit));
+    while let [first, following @ ..] = encoded {
+        let digits = following.get(..2).filter(|digits| *first == escape && digits.iter().all(u8::is_ascii_hexdigit));
         let byte = digits.and_then(|digits| u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok());
         bytes.push(byte.unwrap_or(*first));
-        encoded = if byte.is_some() { &after[2..] } else { after };
+        encoded = if byte.is_some() { &following[2..] } else { following };
     }
     bytes
 }
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn pasted_link_decodes_despite_added_characters() {
+    fn pasted_link_decodes_despite_stray_characters() {
         let pasted = "story%2Elab.3..time\u{200b}r.1).";
         assert_eq!(decode(pasted).as_deref(), Some("lab 3\ntimer 1"));
     }

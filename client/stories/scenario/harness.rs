@@ -25,7 +25,7 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(15);
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for checking whether a port is open. It must be short: Windows takes 2 s to refuse a connection, and a
 /// crashed node may restart within that time.
-const ACCEPT_TIMEOUT: Duration = Duration::from_millis(100);
+const PORT_PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 /// The timeout for a condition. No condition depends on an election timeout expiring.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pseudo node id under which replies to client requests are stored with the log lines. No real node has it.
@@ -123,9 +123,10 @@ impl Harness {
                 }
                 FeedItem::Exited(node, _) => {
                     if let Some(exit_reason) = self.cluster_nodes.reap_exited(node) {
-                        let last = self.received.iter().rev().find(|(source, _)| *source == node);
-                        let last = last.map_or("no line was received".to_string(), |(_, line)| truncate_line(line));
-                        return Err(Failure::Failed(format!("{node} {exit_reason}; its last line: {last}")).into());
+                        let last_line = self.received.iter().rev().find(|(source, _)| *source == node);
+                        let last_line =
+                            last_line.map_or("no line was received".to_string(), |(_, line)| truncate_line(line));
+                        return Err(Failure::Failed(format!("{node} {exit_reason}; its last line: {last_line}")).into());
                     }
                 }
             }
@@ -232,17 +233,17 @@ impl Harness {
     /// set.
     pub fn kill(&mut self, nodes: &[NodeId], back_after: Option<Duration>) -> PlayResult {
         for node in nodes {
-            let died_at = self.checkpoint()?;
+            let line_count_at_kill = self.checkpoint()?;
             match self.cluster_nodes.is_temporary() {
                 true => self.cluster_nodes.kill(*node),
                 false => self.send_faults(&[(*node, vec![Fault::Crash { back_after }])])?,
             }
-            self.dead_nodes.insert(*node, died_at);
+            self.dead_nodes.insert(*node, line_count_at_kill);
         }
         // `has_process` is true until the last line of the process has been received.
         let has_exited = |harness: &Harness, node: &NodeId| {
             !harness.cluster_nodes.has_process(*node)
-                && Connection::open(harness.address(*node), ACCEPT_TIMEOUT).is_err()
+                && Connection::open(harness.address(*node), PORT_PROBE_TIMEOUT).is_err()
         };
         self.wait_for("the killed nodes to exit", &|harness| {
             nodes.iter().all(|node| has_exited(harness, node)).then_some(())
@@ -267,9 +268,11 @@ impl Harness {
     pub fn set_up(&mut self) -> PlayResult {
         let nodes = self.running_nodes();
         if !self.cluster_nodes.is_temporary() {
-            let faults = |node| query_active_faults(&mut Connection::open(self.address(node), REQUEST_TIMEOUT).ok()?);
-            let is_healthy = |node: &NodeId| faults(*node).is_some_and(|active_faults| active_faults.is_empty());
-            return if nodes.iter().all(is_healthy) { Ok(()) } else { Ok(self.heal()?) };
+            let query_faults =
+                |node| query_active_faults(&mut Connection::open(self.address(node), REQUEST_TIMEOUT).ok()?);
+            let has_no_faults =
+                |node: &NodeId| query_faults(*node).is_some_and(|active_faults| active_faults.is_empty());
+            return if nodes.iter().all(has_no_faults) { Ok(()) } else { Ok(self.heal()?) };
         }
         nodes.iter().try_for_each(|node| self.cluster_nodes.start(*node))?;
         self.wait_for("all nodes to answer", &|harness| harness.statuses(&nodes)).map(drop)
@@ -281,13 +284,13 @@ impl Harness {
         let nodes = self.running_nodes();
         let statuses = self.wait_for("all nodes to answer", &|harness| harness.statuses(&nodes))?;
         let log_end = |status: &NodeStatus| (status.last.term, status.last.index);
-        let newest = statuses.iter().map(log_end).max().unwrap_or_default();
+        let newest_log_end = statuses.iter().map(log_end).max().unwrap_or_default();
         let have_caught_up = |statuses: &[NodeStatus]| {
             let leader = status::find_leader_status(statuses).map(|leader| leader.node);
             let follows = |status: &NodeStatus| leader.is_none() || status.leader == leader;
             statuses
                 .iter()
-                .all(|status| status.term == statuses[0].term && log_end(status) >= newest && follows(status))
+                .all(|status| status.term == statuses[0].term && log_end(status) >= newest_log_end && follows(status))
         };
         if have_caught_up(&statuses) {
             return Ok(());

@@ -17,7 +17,7 @@ use raft_lab::wire::client::{Answer, ErrorCode, NodeStatus, Request};
 use raft_lab::wire::fault::{Fault, Held};
 
 use super::harness::{CLIENT_ID, Harness, LineIndex, POLL_INTERVAL, PlayError, PlayResult, REQUEST_TIMEOUT};
-use super::script::{Script, renumber};
+use super::script::{Script, offset_terms_and_indexes};
 use crate::net::connection::Connection;
 use crate::net::feed::{FeedItem, WatchedLine};
 use crate::net::pages::Page;
@@ -39,12 +39,12 @@ pub struct Interpreter<'a> {
     members: Members,
     /// The highest log index and term in the cluster before the story. The story's indexes and terms are relative to
     /// it.
-    base: EntryId,
+    story_base: EntryId,
     /// The index of the first log line after the start of the story.
-    first_line: LineIndex,
+    story_start_line: LineIndex,
     entries: Entries,
     /// The index of the first log line that has not been passed to `entries` yet.
-    next_unread_line: LineIndex,
+    next_untracked_line: LineIndex,
     /// The one-way links between nodes that the story has cut.
     cut_links: BTreeSet<Direction>,
     /// Whether the nodes currently hold their outgoing messages.
@@ -59,25 +59,26 @@ pub struct Interpreter<'a> {
 
 impl Interpreter<'_> {
     /// Runs the story to its end. Returns the highest term in the cluster before the story.
-    pub fn play(script: &Script, harness: &mut Harness) -> PlayResult<Term> {
+    pub fn play(story: &Script, harness: &mut Harness) -> PlayResult<Term> {
         let mut interpreter = Interpreter {
             harness,
-            members: Members(script.size),
-            base: EntryId::ZERO,
-            first_line: 0,
+            members: Members(story.size),
+            story_base: EntryId::ZERO,
+            story_start_line: 0,
             entries: Entries::default(),
-            next_unread_line: 0,
+            next_untracked_line: 0,
             cut_links: BTreeSet::new(),
             is_holding: false,
             pending_senders: Vec::new(),
             pending_kills: Vec::new(),
         };
-        for (line, next_index) in script.lines.iter().zip(1..) {
-            let mut remaining =
-                script.lines[next_index..].iter().filter(|line| !matches!(line.says, Instruction::Words(_)));
-            let next_delivers_all =
-                remaining.next().is_none_or(|next| matches!(next.says, Instruction::DeliverAll | Instruction::Run(_)));
-            let renumber = |text: &String| renumber(text, interpreter.base);
+        for (line, next_index) in story.lines.iter().zip(1..) {
+            let mut later_lines =
+                story.lines[next_index..].iter().filter(|line| !matches!(line.says, Instruction::Words(_)));
+            let next_delivers_all = later_lines
+                .next()
+                .is_none_or(|next| matches!(next.says, Instruction::DeliverAll | Instruction::Run(_)));
+            let renumber = |text: &String| offset_terms_and_indexes(text, interpreter.story_base);
             match &line.says {
                 Instruction::Words(comment) => interpreter.harness.narrator.print_comment(&renumber(comment))?,
                 Instruction::Question(question, answers) => interpreter
@@ -85,14 +86,14 @@ impl Interpreter<'_> {
                     .narrator
                     .ask_question(&renumber(question), &Vec::from_iter(answers.iter().map(renumber)))?,
                 Instruction::Claim(claim) => interpreter.check_claim(claim, line)?,
-                Instruction::Lab { .. } => interpreter.prepare(script.keeps_leader)?,
+                Instruction::Lab { .. } => interpreter.prepare(story.keeps_leader)?,
                 instruction => {
                     interpreter.harness.narrator.print_command('>', &line.words)?;
                     interpreter.execute(instruction, next_delivers_all)?;
                 }
             }
         }
-        Ok(interpreter.base.term)
+        Ok(interpreter.story_base.term)
     }
 
     /// Executes one instruction. If `next_delivers_all` is set, the next instruction delivers all messages, so they
@@ -103,7 +104,7 @@ impl Interpreter<'_> {
             Instruction::DeliverAll | Instruction::Run(_) | Instruction::Crash(_) | Instruction::Cut(_)
         );
         if may_send && !next_delivers_all {
-            self.set_holding(true)?;
+            self.set_holding_messages(true)?;
         }
         if let Instruction::Timer(node) | Instruction::Write(node, _) = instruction
             && !self.pending_senders.contains(node)
@@ -124,18 +125,18 @@ impl Interpreter<'_> {
                 self.wait_until_idle()
             }
             Instruction::Deliver((links, _)) => {
-                self.release(Held::Pass, links)?;
+                self.deliver_or_drop_held(Held::Pass, links)?;
                 self.wait_until_idle()
             }
-            Instruction::Drop((links, _)) => self.release(Held::Lose, links),
+            Instruction::Drop((links, _)) => self.deliver_or_drop_held(Held::Lose, links),
             Instruction::Write(node, Command::Append { text, .. }) => {
-                self.write(*node, instruction, Request::Append { session: None, text: text.clone() })
+                self.send_write_and_wait(*node, instruction, Request::Append { session: None, text: text.clone() })
             }
             Instruction::Write(node, Command::Write { write, .. }) => {
-                self.write(*node, instruction, Request::Write { session: None, write: write.clone() })
+                self.send_write_and_wait(*node, instruction, Request::Write { session: None, write: write.clone() })
             }
             Instruction::Read(node, None) => {
-                self.send_request(*node, instruction, Request::Log { from: self.base.index + 1, local: false })?;
+                self.send_request(*node, instruction, Request::Log { from: self.story_base.index + 1, local: false })?;
                 self.wait_until_idle()
             }
             Instruction::Read(node, Some(key)) => {
@@ -167,7 +168,7 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Pauses all timers, deposes the leader unless `keeps_leader` is set, and records `base` and `first_line`.
+    /// Pauses all timers, deposes the leader unless `keeps_leader` is set, and records `story_base` and `story_start_line`.
     fn prepare(&mut self, keeps_leader: bool) -> PlayResult {
         self.harness.wait_until_caught_up()?;
         self.set_timers_enabled(&self.harness.running_nodes(), false)?;
@@ -178,8 +179,8 @@ impl Interpreter<'_> {
         }
         let statuses = self.statuses()?;
         let max_of = |field: fn(&NodeStatus) -> u64| statuses.iter().map(field).max().unwrap_or_default();
-        self.base = EntryId { index: max_of(|status| status.last.index), term: max_of(|status| status.term) };
-        self.first_line = self.harness.checkpoint()?;
+        self.story_base = EntryId { index: max_of(|status| status.last.index), term: max_of(|status| status.term) };
+        self.story_start_line = self.harness.checkpoint()?;
         Ok(())
     }
 
@@ -227,26 +228,26 @@ impl Interpreter<'_> {
     fn deliver_all(&mut self) -> PlayResult {
         let pending_senders = std::mem::take(&mut self.pending_senders);
         while self.is_holding && pending_senders.len() > 1 {
-            let before = self.harness.checkpoint()?;
+            let since = self.harness.checkpoint()?;
             let mut links = self.members.links();
-            self.send_held_fault(Held::Mark, &links)?;
+            self.apply_to_held_messages(Held::Mark, &links)?;
             for node in &pending_senders {
-                let (node_links, others) = links.into_iter().partition(|link| link.0 == *node || link.1 == *node);
-                links = others;
-                self.send_held_fault(Held::Pass, &node_links)?;
+                let (node_links, other_links) = links.into_iter().partition(|link| link.0 == *node || link.1 == *node);
+                links = other_links;
+                self.apply_to_held_messages(Held::Pass, &node_links)?;
                 self.wait_until_idle()?;
             }
-            if !self.has_activity_since(before) {
+            if !self.has_activity_since(since) {
                 break;
             }
         }
-        self.set_holding(false)?;
+        self.set_holding_messages(false)?;
         self.wait_until_idle()?;
-        self.kill_pending()
+        self.kill_pending_nodes()
     }
 
     /// Applies `action` to the held messages on these links.
-    fn send_held_fault(&self, action: Held, links: &[Direction]) -> PlayResult {
+    fn apply_to_held_messages(&self, action: Held, links: &[Direction]) -> PlayResult {
         self.send_faults(&[&self.harness.running_nodes()[..], &self.pending_kills].concat(), |node| {
             let peers: Vec<NodeId> = links.iter().filter(|link| link.0 == node).map(|link| link.1).collect();
             if peers.is_empty() { Vec::new() } else { vec![Fault::Held { what: action, peers }] }
@@ -254,20 +255,20 @@ impl Interpreter<'_> {
     }
 
     /// Starts holding all messages, or delivers the held messages and stops holding.
-    fn set_holding(&mut self, is_holding: bool) -> PlayResult {
+    fn set_holding_messages(&mut self, is_holding: bool) -> PlayResult {
         if std::mem::replace(&mut self.is_holding, is_holding) == is_holding {
             return Ok(());
         }
-        self.send_held_fault(if is_holding { Held::Hold } else { Held::Flow }, &self.members.links())
+        self.apply_to_held_messages(if is_holding { Held::Hold } else { Held::Flow }, &self.members.links())
     }
 
     /// Delivers or drops the messages that are currently held on these links. If there are several senders, each first
     /// marks its held messages. Otherwise a reply to one of the delivered messages could be delivered too.
-    fn release(&self, action: Held, links: &[Direction]) -> PlayResult {
+    fn deliver_or_drop_held(&self, action: Held, links: &[Direction]) -> PlayResult {
         if links.iter().any(|link| link.0 != links[0].0) {
-            self.send_held_fault(Held::Mark, links)?;
+            self.apply_to_held_messages(Held::Mark, links)?;
         }
-        self.send_held_fault(action, links)
+        self.apply_to_held_messages(action, links)
     }
 
     /// Sets the percentage of messages that are dropped on these links.
@@ -281,24 +282,25 @@ impl Interpreter<'_> {
     fn cut(&mut self, links: &[Direction]) -> PlayResult {
         self.cut_links.extend(links);
         self.set_loss(links, 100)?;
-        if self.is_holding { self.release(Held::Lose, links) } else { Ok(()) }
+        if self.is_holding { self.deliver_or_drop_held(Held::Lose, links) } else { Ok(()) }
     }
 
     fn heal(&mut self, links: &[Direction]) -> PlayResult {
-        let mut healed: Vec<Direction> = links.iter().filter(|link| self.cut_links.remove(link)).copied().collect();
-        healed.retain(|link| self.is_open(link, &[]));
-        self.set_loss(&healed, 0)?;
+        let mut healed_links: Vec<Direction> =
+            links.iter().filter(|link| self.cut_links.remove(link)).copied().collect();
+        healed_links.retain(|link| self.should_carry_messages(link, &[]));
+        self.set_loss(&healed_links, 0)?;
         self.wait_until_connected()
     }
 
     /// Returns true if the link should carry messages once the nodes in `restarting` have restarted.
-    fn is_open(&self, link: &Direction, restarting: &[NodeId]) -> bool {
+    fn should_carry_messages(&self, link: &Direction, restarting: &[NodeId]) -> bool {
         // A node's process may be running although the node has crashed in the story.
-        let is_dead_but_running = |node| {
+        let has_crashed_but_is_running = |node| {
             self.pending_kills.contains(node)
                 || !self.harness.cluster_nodes.is_temporary() && self.harness.dead_nodes.contains_key(node)
         };
-        let is_isolated = |node| !restarting.contains(node) && is_dead_but_running(node);
+        let is_isolated = |node| !restarting.contains(node) && has_crashed_but_is_running(node);
         !self.cut_links.contains(link) && !is_isolated(&link.0) && !is_isolated(&link.1)
     }
 
@@ -317,22 +319,22 @@ impl Interpreter<'_> {
             return self.kill(nodes);
         }
         self.set_loss(&self.links_to(nodes), 100)?;
-        self.release(Held::Lose, &self.links_to(nodes))?;
+        self.deliver_or_drop_held(Held::Lose, &self.links_to(nodes))?;
         self.pending_kills.extend(nodes);
         self.harness.dead_nodes.extend(nodes.iter().map(|node| (*node, 0)));
         Ok(())
     }
 
     /// Kills the processes of the nodes in `pending_kills`.
-    fn kill_pending(&mut self) -> PlayResult {
+    fn kill_pending_nodes(&mut self) -> PlayResult {
         let pending_kills = std::mem::take(&mut self.pending_kills);
         if pending_kills.is_empty() {
             return Ok(());
         }
         self.kill(&pending_kills)?;
-        let open: Vec<Direction> =
-            self.links_to(&pending_kills).into_iter().filter(|link| self.is_open(link, &[])).collect();
-        self.set_loss(&open, 0)
+        let open_links: Vec<Direction> =
+            self.links_to(&pending_kills).into_iter().filter(|link| self.should_carry_messages(link, &[])).collect();
+        self.set_loss(&open_links, 0)
     }
 
     /// Kills these nodes. In an existing cluster they restart themselves, so they are isolated until the story restarts
@@ -356,23 +358,23 @@ impl Interpreter<'_> {
 
     fn restart(&mut self, nodes: &[NodeId]) -> PlayResult {
         if nodes.iter().any(|node| self.pending_kills.contains(node)) {
-            self.kill_pending()?;
+            self.kill_pending_nodes()?;
         }
-        let (open, closed): (Vec<Direction>, Vec<Direction>) =
-            self.links_of(nodes).into_iter().partition(|link| self.is_open(link, nodes));
+        let (open_links, blocked_links): (Vec<Direction>, Vec<Direction>) =
+            self.links_of(nodes).into_iter().partition(|link| self.should_carry_messages(link, nodes));
         if !self.harness.cluster_nodes.is_temporary() {
             // In an existing cluster, the nodes are already running, but isolated. Their peers detect the restart only
             // through a new connection, so the processes must be restarted again.
-            self.set_loss(&open, 0)?;
+            self.set_loss(&open_links, 0)?;
             self.harness.kill(nodes, Some(RESTART_DELAY))?;
         }
         self.harness.start(nodes)?;
         // A restart clears a node's faults, so inject them again.
         self.set_timers_enabled(nodes, false)?;
         if self.is_holding {
-            self.send_held_fault(Held::Hold, &self.links_of(nodes))?;
+            self.apply_to_held_messages(Held::Hold, &self.links_of(nodes))?;
         }
-        self.set_loss(&closed, 100)?;
+        self.set_loss(&blocked_links, 100)?;
         self.wait_until_connected()
     }
 
@@ -388,12 +390,12 @@ impl Interpreter<'_> {
     fn wait_until_idle(&mut self) -> PlayResult {
         let deadline = Instant::now() + self.harness.options.timeout;
         loop {
-            let before = self.harness.checkpoint()?;
+            let since = self.harness.checkpoint()?;
             self.harness.receive_for(SETTLE_TIME)?;
             let polled_at = Instant::now();
             self.statuses()?;
-            let in_time = polled_at.elapsed() < SETTLE_TIME;
-            if in_time && !self.has_activity_since(before) {
+            let is_responsive = polled_at.elapsed() < SETTLE_TIME;
+            if is_responsive && !self.has_activity_since(since) {
                 return Ok(());
             }
             if Instant::now() > deadline {
@@ -452,7 +454,7 @@ impl Interpreter<'_> {
 
     /// Sends a write to the node, and waits until the node appends or answers it, because the next command may depend
     /// on the entry.
-    fn write(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> PlayResult {
+    fn send_write_and_wait(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> PlayResult {
         let since = self.harness.checkpoint()?;
         self.send_request(node, instruction, request)?;
         let is_append = |event: &Event| event.node == node && matches!(event.fact, EventKind::Append { .. });
@@ -465,40 +467,40 @@ impl Interpreter<'_> {
     /// as a log line from [`CLIENT_ID`].
     fn send_request(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> PlayResult {
         let (address, timeout) = (self.harness.address(node).to_string(), self.harness.options.timeout);
-        let (name, sender) = (instruction.request(), self.harness.cluster_nodes.sender());
+        let (request_text, sender) = (instruction.request(), self.harness.cluster_nodes.sender());
         start_thread("client", move || {
             let fetch = || Page::fetch(&mut Connection::open(&address, REQUEST_TIMEOUT)?, &request, timeout);
-            let line = WatchedLine::parse(&format!("client {name}: {}", format_response(fetch())));
+            let line = WatchedLine::parse(&format!("client {request_text}: {}", format_response(fetch())));
             let _ = sender.send(FeedItem::Line(CLIENT_ID, line));
         })?;
         Ok(())
     }
 
     fn check_claim(&mut self, claim: &Claim, line: &Line) -> PlayResult {
-        let claim = claim.offset_by(self.base);
+        let claim = claim.offset_by(self.story_base);
         // A claim that runs the safety checker also needs the log lines from before the story.
-        let first_line = if claim.is_about_violation() { 0 } else { self.first_line };
+        let first_line = if claim.is_about_violation() { 0 } else { self.story_start_line };
         let deadline = Instant::now() + self.harness.options.timeout;
         let mut last_line_at = Instant::now();
         let finding = loop {
             let timed_out = Instant::now() > deadline.min(last_line_at + CLAIM_IDLE_TIMEOUT);
-            let before = self.harness.line_count();
+            let count_before = self.harness.line_count();
             self.harness.receive_for(POLL_INTERVAL)?;
-            if self.harness.line_count() > before {
+            if self.harness.line_count() > count_before {
                 last_line_at = Instant::now();
             }
             self.harness
-                .lines_since(self.next_unread_line)
+                .lines_since(self.next_untracked_line)
                 .filter_map(|line| line.1)
                 .for_each(|event| self.entries.learn(event));
-            self.next_unread_line = self.harness.line_count();
+            self.next_untracked_line = self.harness.line_count();
             match claim.check(self.harness.lines_since(first_line), &self.entries) {
                 Finding::Missing { .. } | Finding::Kept(_) if !timed_out => {}
                 finding => break finding,
             }
         };
         match finding.why(|index| self.harness.line_text(index)) {
-            Some(reason) if self.base == EntryId::ZERO => Err(PlayError::Violation(line.error_message(&reason))),
+            Some(reason) if self.story_base == EntryId::ZERO => Err(PlayError::Violation(line.error_message(&reason))),
             Some(reason) => Err(PlayError::Violation(
                 line.error_message(&format!("expected that {}: {reason}", claim.to_sentence())),
             )),

@@ -21,11 +21,11 @@ const MAX_LOG_LINE_WIDTH: usize = 150;
 pub const MAX_INPUT_BYTES: u64 = 1000;
 
 /// A longer list of similar log lines is collapsed: the first lines are printed, followed by a count of the rest.
-const MAX_SIMILAR_LINES: usize = 3;
+const MAX_REPETITIVE_LINES: usize = 3;
 
 pub struct Narrator {
     /// If set, receives the text instead of standard output.
-    collector: Option<Sender<String>>,
+    capture_sender: Option<Sender<String>>,
     colors: bool,
     /// If set, only PASS and FAIL lines are printed.
     quiet: bool,
@@ -40,23 +40,23 @@ impl Narrator {
     pub fn new(quiet: bool) -> Narrator {
         let width = terminal_width().map_or(MAX_PARAGRAPH_WIDTH, |columns| MAX_PARAGRAPH_WIDTH.min(columns as usize));
         let is_interactive = !quiet && io::stdin().is_terminal() && io::stdout().is_terminal();
-        Narrator { collector: None, colors: palette::use_colors(), quiet, is_interactive, width }
+        Narrator { capture_sender: None, colors: palette::use_colors(), quiet, is_interactive, width }
     }
 
     /// Creates a narrator that sends its text, without colours, to the returned receiver.
     pub fn capturing() -> (Narrator, Receiver<String>) {
         let (sender, receiver) = channel();
-        let collector = Some(sender);
+        let capture_sender = Some(sender);
         (
-            Narrator { collector, colors: false, quiet: false, is_interactive: false, width: MAX_PARAGRAPH_WIDTH },
+            Narrator { capture_sender, colors: false, quiet: false, is_interactive: false, width: MAX_PARAGRAPH_WIDTH },
             receiver,
         )
     }
 
     fn write(&self, text: &str) -> Result<(), Failure> {
-        let Some(collector) = &self.collector else { return print(text) };
+        let Some(capture_sender) = &self.capture_sender else { return print(text) };
         // An error means that the receiver was dropped, so the text is no longer needed.
-        let _ = collector.send(text.to_string());
+        let _ = capture_sender.send(text.to_string());
         Ok(())
     }
 
@@ -116,8 +116,8 @@ impl Narrator {
 
     /// Prints log lines of the nodes, collapsing repetitive lines and truncating long lines.
     pub fn print_log_lines(&self, lines: &[&WatchedLine]) -> Result<(), Failure> {
-        let should_collapse = lines.len() > MAX_SIMILAR_LINES && lines.iter().all(|line| is_repetitive(line));
-        let (visible, hidden) = lines.split_at(if should_collapse { MAX_SIMILAR_LINES - 1 } else { lines.len() });
+        let should_collapse = lines.len() > MAX_REPETITIVE_LINES && lines.iter().all(|line| is_repetitive(line));
+        let (visible, hidden) = lines.split_at(if should_collapse { MAX_REPETITIVE_LINES - 1 } else { lines.len() });
         let mut text = String::new();
         for line in visible {
             text.push_str("       ");

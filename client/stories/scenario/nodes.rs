@@ -24,7 +24,7 @@ const QUEUE_CAPACITY: usize = 20_000;
 /// port.
 const FIRST_PORT: u16 = 30_000;
 const PORTS_PER_BLOCK: u16 = 10;
-const PORT_BLOCKS: u64 = 270;
+const PORT_BLOCK_COUNT: u64 = 270;
 
 pub struct ScenarioNodes {
     pub cluster: Cluster,
@@ -36,7 +36,7 @@ pub struct ScenarioNodes {
 
 /// A cluster of child processes that exists only for one scenario.
 struct TemporaryCluster {
-    settings: Vec<String>,
+    node_flags: Vec<String>,
     /// Must be declared before `data_dir`: fields are dropped in declaration order, and the processes must exit before
     /// their data is deleted.
     processes: BTreeMap<NodeId, Process>,
@@ -47,18 +47,18 @@ struct TemporaryCluster {
 
 impl ScenarioNodes {
     /// Creates a temporary cluster of `size` nodes with these settings. Does not start the nodes.
-    pub fn temporary(size: u64, settings: Vec<String>) -> Result<ScenarioNodes, Failure> {
+    pub fn temporary(size: u64, node_flags: Vec<String>) -> Result<ScenarioNodes, Failure> {
         let mut rng = Random::from_os();
         let (reservation, cluster) =
-            (0..2 * PORT_BLOCKS).find_map(|_| reserve_port_block(&mut rng, size)).ok_or_else(|| {
-                let last_port = FIRST_PORT + PORTS_PER_BLOCK * PORT_BLOCKS as u16;
+            (0..2 * PORT_BLOCK_COUNT).find_map(|_| reserve_port_block(&mut rng, size)).ok_or_else(|| {
+                let last_port = FIRST_PORT + PORTS_PER_BLOCK * PORT_BLOCK_COUNT as u16;
                 Failure::Failed(format!(
                     "no {size} consecutive free ports on 127.0.0.1 from {FIRST_PORT} to {last_port}"
                 ))
             })?;
         let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
         let temporary = TemporaryCluster {
-            settings,
+            node_flags,
             processes: BTreeMap::new(),
             data_dir: TempDir::new()?,
             _port_reservation: reservation,
@@ -75,11 +75,11 @@ impl ScenarioNodes {
         let cluster = Cluster::parse(&addresses.join(",")).map_err(Failure::Usage)?;
         let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
         // Watch only reachable nodes. The thread for a stopped node would outlive the scenario until the node restarts.
-        let mut pending: BTreeSet<NodeId> = statuses_of(&polled).map(|status| status.node).collect();
-        watch_nodes(cluster.members().filter(|(node, _)| pending.contains(node)), false, &sender)?;
-        while !pending.is_empty() {
+        let mut awaiting_connection: BTreeSet<NodeId> = statuses_of(&polled).map(|status| status.node).collect();
+        watch_nodes(cluster.members().filter(|(node, _)| awaiting_connection.contains(node)), false, &sender)?;
+        while !awaiting_connection.is_empty() {
             if let Ok(FeedItem::Connected(node) | FeedItem::Disconnected(node, _)) = receiver.recv() {
-                pending.remove(&node);
+                awaiting_connection.remove(&node);
             }
         }
         Ok(ScenarioNodes { cluster, temporary: None, receiver, sender })
@@ -103,7 +103,7 @@ impl ScenarioNodes {
     /// Starts a node of a temporary cluster. Does nothing for an existing cluster.
     pub fn start(&mut self, node: NodeId) -> Result<(), Failure> {
         let Some(temporary) = &mut self.temporary else { return Ok(()) };
-        let arguments = node_arguments(&self.cluster, node, &temporary.data_dir.path, &temporary.settings);
+        let arguments = node_arguments(&self.cluster, node, &temporary.data_dir.path, &temporary.node_flags);
         temporary.processes.insert(node, Process::start(node, arguments, self.sender.clone())?);
         Ok(())
     }
@@ -133,7 +133,7 @@ impl ScenarioNodes {
 /// Tries to reserve a random block of ports. Returns the listener on its first port, and a cluster that uses the
 /// following ports.
 fn reserve_port_block(rng: &mut Random, size: u64) -> Option<(TcpListener, Cluster)> {
-    let first_port = FIRST_PORT + PORTS_PER_BLOCK * rng.below(PORT_BLOCKS) as u16;
+    let first_port = FIRST_PORT + PORTS_PER_BLOCK * rng.below(PORT_BLOCK_COUNT) as u16;
     let reservation = TcpListener::bind(("127.0.0.1", first_port)).ok()?;
     let cluster = loopback_cluster(first_port + 1, size).ok()?;
     let is_free = cluster.members().all(|(_, address)| TcpListener::bind(address).is_ok());

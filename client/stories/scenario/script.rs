@@ -36,11 +36,11 @@ impl Script {
         if let Some(line) = lines.iter().find(is_unsupported) {
             return Err(line.error_message("not supported with real processes; use client play"));
         }
-        let lab = lines.iter().find_map(|line| match line.says {
+        let cluster_settings = lines.iter().find_map(|line| match line.says {
             Instruction::Lab { size, pre_vote, .. } => Some((size, pre_vote)),
             _ => None,
         });
-        let (size, pre_vote) = lab.ok_or("a story must start with a command like `lab 3`")?;
+        let (size, pre_vote) = cluster_settings.ok_or("a story must start with a command like `lab 3`")?;
         let mut description = String::new();
         if let Some(Instruction::Words(comment)) = lines.first().map(|line| &line.says) {
             description = comment.clone();
@@ -52,11 +52,11 @@ impl Script {
 
 /// Adds the term and index of `base` to those in `text`, written as `term 2`, `t2`, `index 2` or `2@1`. This adapts a
 /// story's comments to a cluster whose log already ends at `base`. The story's assertions are offset in the same way.
-pub fn renumber(text: &str, base: EntryId) -> String {
-    let mut previous = "";
+pub fn offset_terms_and_indexes(text: &str, base: EntryId) -> String {
+    let mut previous_token = "";
     let words = text.split(' ').map(|token| {
         let word = token.trim_matches(|c: char| c.is_ascii_punctuation() && c != '"');
-        let renumbered = match (std::mem::replace(&mut previous, token), number(word)) {
+        let renumbered = match (std::mem::replace(&mut previous_token, token), number(word)) {
             ("term" | "Term", Some(term)) => (base.term + term).to_string(),
             ("index" | "Index", Some(index)) => (base.index + index).to_string(),
             _ if let Some(term) = word.strip_prefix('t').and_then(number) => format!("t{}", base.term + term),
@@ -76,7 +76,7 @@ mod tests {
     fn only_terms_and_indexes_are_renumbered() {
         let text = "In term 2, node_2 (t2) has 3@1 at index 3: \"t1\", 2 of 3. A new term: 2 votes.";
         let expected = "In term 7, node_2 (t7) has 13@6 at index 13: \"t1\", 2 of 3. A new term: 2 votes.";
-        assert_eq!(renumber(text, EntryId::new(10, 5)), expected);
-        assert_eq!(renumber(text, EntryId::ZERO), text);
+        assert_eq!(offset_terms_and_indexes(text, EntryId::new(10, 5)), expected);
+        assert_eq!(offset_terms_and_indexes(text, EntryId::ZERO), text);
     }
 }
