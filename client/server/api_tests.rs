@@ -9,7 +9,7 @@ use raft_lab::http::parse_head;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::text::random::Random;
 
-/// Returns the service for node 1 of a cluster in which no node is running.
+/// Returns the HTTP service for node 1 of a cluster in which no node is running.
 fn api_without_nodes() -> Api {
     let cluster = Cluster::parse("127.0.0.1:1,127.0.0.1:2").unwrap();
     let options = Options { cluster, timeout: Duration::from_millis(1), audience: Audience::Http };
@@ -39,8 +39,9 @@ fn paths_are_routed_or_rejected() {
     assert_eq!(route_or_status("/keys/%zz"), Err(400));
 }
 
-/// Every request that parses is either admitted or rejected with a JSON error. No running node is needed, because the
-/// POST body is invalid and is rejected before a node is contacted.
+/// Changes random bytes of valid requests. If the result still parses, the server must accept it or reject it with a
+/// JSON error. The test needs no running node: GET and HEAD requests are only validated, and the POST body is invalid
+/// JSON.
 #[test]
 fn mutated_requests_never_panic() {
     let templates = [

@@ -1,4 +1,5 @@
-//! The state shared by the HTTP handlers of all ports.
+//! [`Gateway`], the state that all HTTP handlers share. The server is a gateway between HTTP clients and the Raft
+//! nodes.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -17,15 +18,15 @@ use crate::terminal::options::Options;
 pub enum Source {
     /// Running nodes.
     Live,
-    /// The saved logs of a cluster with this many nodes: `client web --replay`.
+    /// Saved log files, for `client web --replay`. `size` is the number of nodes.
     Replay { size: u64 },
-    /// No cluster: the page only plays stories, which are scripts of commands (`client play`).
+    /// No cluster is running. The page only simulates *stories*, which are scripts of commands (`client play`).
     Stories,
 }
 
 pub struct Gateway {
     pub options: Options,
-    /// The host names that a request may use, besides localhost.
+    /// The names that a request's `Host` header may contain, besides localhost.
     pub hosts: Vec<String>,
     /// The buffer of log lines that the page shows.
     pub tape: Arc<Tape>,
@@ -33,10 +34,11 @@ pub struct Gateway {
     pub restarter: Restarter,
     /// Executes the actions of the page's buttons.
     pub nodes: Box<dyn Nodes>,
-    /// The mutex allows one story at a time, so that concurrent requests use at most one processor.
+    /// Runs stories. The mutex allows only one story at a time, so that concurrent requests use at most one CPU core.
     pub player: Mutex<Box<dyn Player>>,
+    /// Idle client sessions for writes.
     pub writers: WriterPool,
-    /// Idle connections for reads. Each targets either a specific node or the leader.
+    /// Idle connections for reads. Each connection targets either a specific node or the leader.
     pub readers: Pool<PageReader>,
     /// The pending appends from the page, each with the time when it was queued.
     pub append_queue: Mutex<VecDeque<(Arc<str>, Instant)>>,
@@ -45,7 +47,7 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Creates the state for a live cluster of built-in nodes that this process did not start.
+    /// Creates the default state. It assumes a live cluster of this project's Raft nodes, started by another process.
     pub fn new(options: Options, hosts: Vec<String>, tape: Arc<Tape>) -> Gateway {
         Gateway {
             nodes: RaftNodes::new(&options.cluster),

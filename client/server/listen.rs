@@ -9,9 +9,9 @@ use raft_lab::types::NodeId;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::Failure;
 
-/// The default port of node 1.
+/// The default base port. Node 1 uses the base port, and the other nodes use the following ports.
 const DEFAULT_BASE_PORT: u16 = 8080;
-/// The number of other base ports (8090, 8100 and so on) to try if a default port is in use.
+/// How many other base ports (8090, 8100 and so on) are tried if one of the default ports is in use.
 const MAX_FALLBACK_ATTEMPTS: u64 = 10;
 /// The maximum number of names in `--host`.
 const MAX_HOSTS: usize = 16;
@@ -23,7 +23,7 @@ pub fn bind_address(arguments: &Arguments) -> Result<IpAddr, Failure> {
     value.parse().map_err(|_| usage_error())
 }
 
-/// Opens one listener per node, on consecutive ports. An error names the port and the flag that changes it.
+/// Opens one listener per node, on consecutive ports.
 pub fn listen(
     nodes: Vec<NodeId>,
     arguments: &Arguments,
@@ -52,7 +52,7 @@ fn bind_consecutive_ports(
     address: IpAddr,
 ) -> Result<Vec<(NodeId, TcpListener)>, Failure> {
     let listeners = nodes.iter().zip(base_port..).map(|(node, port)| {
-        // `listen` has limited `base_port`, so every port fits in a `u16`.
+        // The cast cannot overflow, because `listen` rejects a base port above `max_base_port`.
         let socket = SocketAddr::new(address, port as u16);
         let listener = TcpListener::bind(socket).map_err(|error| {
             let reason = match error.kind() {
@@ -63,7 +63,8 @@ fn bind_consecutive_ports(
                 _ => error.to_string(),
             };
             Failure::Failed(format!(
-                "cannot listen on {socket} for {node}: {reason}; help: choose other ports with --http-base (now {base_port})"
+                "cannot listen on {socket} for {node}: {reason}; \
+                 help: choose other ports with --http-base (now {base_port})"
             ))
         });
         Ok((*node, listener?))
@@ -85,7 +86,7 @@ pub fn allowed_hosts(arguments: &Arguments) -> Result<Vec<String>, Failure> {
     }
 }
 
-/// Returns the URL of the web page. Replaces 0.0.0.0 with localhost, because a browser cannot open that address.
+/// Returns the URL of the web page. Replaces 0.0.0.0 with localhost, because a browser cannot open 0.0.0.0.
 pub fn page_url(listeners: &[(NodeId, TcpListener)]) -> String {
     let socket = listeners.first().and_then(|(_, listener)| listener.local_addr().ok());
     socket.map(|socket| format!("http://{socket}/").replace("0.0.0.0", "localhost")).unwrap_or_default()

@@ -45,12 +45,14 @@ impl<T> Pool<T> {
 }
 
 impl WriterPool {
-    /// Writes the change through an idle session, or a new one. Returns the id of its log entry, or `None` if the store
-    /// no longer has that id. The `bool` in an error is true if the change may still be committed.
+    /// Writes the change through an idle session, or through a new session if none is idle. Returns the id of the
+    /// change's log entry, or `None` if the cluster no longer remembers the id. On failure, the `bool` is true if the
+    /// change may still be committed.
     pub fn write(&self, options: &Options, target: Target, change: Change) -> Result<Option<EntryId>, (Failure, bool)> {
         let idle_writer = self.take(|writer| writer.is_configured_for(options, target));
         let mut writer = idle_writer.unwrap_or_else(|| Writer::for_independent_changes(options, target));
-        // A session is discarded after a failure, because its next write would have to wait for the failed one.
+        // On failure, `?` drops the session instead of returning it to the pool. Its next write would have to wait for
+        // the outcome of the failed write.
         let id = writer.write(change).map_err(|failure| (failure, writer.may_be_committed()))?;
         self.put(writer);
         Ok(id)

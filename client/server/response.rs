@@ -28,8 +28,8 @@ pub fn error(status: u16, reason: impl Into<String>) -> Response {
     json(status, members! { error: Json::String(reason.into()) })
 }
 
-/// Returns the response for a rejected or unconfirmed write. `may_still_happen` is true if the write may still be
-/// committed.
+/// Returns the response for a failed write: 507 if the cluster rejected the write, and 503 if the write was not
+/// confirmed. `may_still_happen` is true if an unconfirmed write may still be committed.
 pub fn write_failed(failure: &Failure, may_still_happen: bool) -> Response {
     if let Failure::Refused(reason) = failure {
         return error(507, reason);

@@ -11,12 +11,13 @@ pub enum Restarter {
     Supervisor(StartNode),
     /// The user must restart the node's Docker container.
     Docker,
-    /// The user must restart the node with the program that started it.
+    /// Another program started the nodes, so the user must restart the node there.
     Manual,
 }
 
 impl Restarter {
-    /// Returns the identifier that the web page uses to show either a restart button or a command to type.
+    /// Returns the variant's name as sent to the web page. The page uses it to choose between showing a restart button
+    /// and showing a command for the user to type.
     pub fn name(&self) -> &'static str {
         match self {
             Restarter::Supervisor(_) => "here",

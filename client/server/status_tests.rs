@@ -6,12 +6,13 @@ use raft_lab::wire::client::{Answer, NodeStatus};
 
 use super::*;
 
-/// The second status in task 2 of the course's report: the leader after a put and an append, with a snapshot up to
-/// index 4.
+/// The status of a leader that has committed a put and an append, and has a snapshot up to index 4. This example is the
+/// second status in task 2 of the report for the university assignment.
 const LEADER: &str = "status node=node_2 role=leader term=1 leader=node_2 last=6@1 commit=6 applied=6 leader-commit=6 \
     snapshot=4@1 log-len=2 log-bytes=200 snapshot-bytes=300 keys=1 peers=node_1:up,node_3:down \
     progress=node_1:7:6,node_3:5:4 heard=0.012 size=3 uptime=618.9 syncs=4 sent=9 untrusted=none \
     entries=0 entries-per-second=0 sent-bytes=0 queue=0";
+/// The status of a pre-candidate that has no connection to either peer.
 const ISOLATED: &str = "status node=node_1 role=pre-candidate term=8 leader=none last=7@8 commit=6 applied=5 \
     leader-commit=6 snapshot=0@0 log-len=7 log-bytes=200 snapshot-bytes=0 keys=1 peers=node_2:down,node_3:down \
     progress=none heard=never size=3 uptime=12.0 syncs=4 sent=9 untrusted=none \

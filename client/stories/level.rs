@@ -1,6 +1,10 @@
-//! Defines the levels of the web UI, and identifies the level that a story (a text script for a cluster) belongs to. A
-//! *level* is a puzzle: a story with goals, which the user reaches by appending commands (*moves*). Only commands and
-//! goals are compared, so saved links keep working when a level's description is edited.
+//! Defines the levels of the web UI, and finds the level that a submitted story belongs to.
+//!
+//! A *story* is a text script for a simulated cluster. A *level* is a puzzle: an unfinished story with a goal. The user
+//! solves it by appending commands (*moves*), and saves the solution as a link that contains the whole story.
+//!
+//! A story is matched to a level by its commands and goals only. A saved link therefore still matches after the level's
+//! comments are edited.
 
 use raft_lab::play::{Instruction, Line, Story};
 use raft_lab::text::shorten;
@@ -13,8 +17,10 @@ macro_rules! level {
     };
 }
 
-/// The levels, in order of difficulty. Each has a goal and the minimum number of moves to reach it, which the
-/// exhaustive search in `tests/search` proves. Saved links contain a level's commands, so only its comments may change.
+/// The levels, in order of difficulty. Each level states the minimum number of moves that reaches its goal. The
+/// exhaustive search in `tests/search` verifies these numbers.
+///
+/// Do not change a level's commands, because saved links would no longer match. Comments may change.
 pub const LEVELS: &[NamedStory] = &[
     level!("nobody-wins"),
     level!("two-at-once"),
@@ -28,8 +34,8 @@ pub const LEVELS: &[NamedStory] = &[
     level!("by-a-hair"),
 ];
 
-/// Returns the explanation that is shown once the level is solved. It is stored separately, because links contain the
-/// level's text.
+/// Returns the explanation that is shown once the level is solved. It is kept out of the level's text, because every
+/// link to a solution contains that text.
 pub fn lesson(name: &str) -> Option<&'static str> {
     include_str!("lessons.txt").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
 }
@@ -79,7 +85,7 @@ pub fn find_level(text: &str) -> Result<(&'static str, Option<u64>), String> {
     })
 }
 
-/// Parses a story, omitting its comments and quiz questions.
+/// Parses a story, and returns all lines except comments and multiple-choice questions.
 fn parse_commands(text: &str) -> Vec<Line> {
     let lines = Story::read(text).lines.into_iter();
     lines.filter(|line| !matches!(line.says, Instruction::Words(_) | Instruction::Question(..))).collect()
@@ -89,7 +95,8 @@ fn count_goals(lines: &[Line]) -> usize {
     lines.iter().filter(|line| matches!(line.says, Instruction::Goal(..))).count()
 }
 
-/// Returns the number of leading lines that are equal. Goals are compared without their minimum number of moves.
+/// Returns the number of leading lines that `left` and `right` have in common. Two goals count as equal even if they
+/// state a different minimum number of moves.
 fn common_prefix_len(left: &[Line], right: &[Line]) -> usize {
     let is_same = |(left, right): &(&Line, &Line)| match (&left.says, &right.says) {
         (Instruction::Goal(_, left), Instruction::Goal(_, right)) => left == right,

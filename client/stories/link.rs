@@ -1,8 +1,9 @@
-//! Encodes a story (a text script for a cluster) as a URL fragment, and decodes it. An example of a fragment is
-//! `story.lab.3..timer.1..deliver.1-to-2`.
+//! Encodes a story as a URL fragment, such as `story.lab.3..timer.1..deliver.1-to-2`, and decodes it. A story is a text
+//! script for a cluster, with one command per line.
 //!
-//! The encoding uses only letters, digits, `.`, `-` and `_`, because mail clients, chats and wikis truncate or alter
-//! links at other characters. `..` ends a line, `.` is a space, `-to-` is `->`, and `_22` is the byte 0x22.
+//! The encoding uses only letters, digits, `.`, `-` and `_`. Mail clients, chats and wikis may truncate or alter a link
+//! that contains any other character. `..` stands for a line break, `.` for a space, `-to-` for `->`, and `_22` for the
+//! byte 0x22.
 
 use super::NamedStory;
 
@@ -16,7 +17,8 @@ pub fn encode_lines(story: &str) -> Vec<String> {
     story.lines().map(str::trim).filter(|line| !line.is_empty()).map(encode_line).collect()
 }
 
-/// Encodes a line. `-` and `_` are escaped unless a letter or digit follows, so a link never ends with either.
+/// Encodes a line. `-` and `_` are escaped unless a letter or digit follows. This keeps them away from the end of a
+/// link, where they would be mistaken for punctuation.
 fn encode_line(line: &str) -> String {
     let (mut encoded, mut rest) = (String::new(), line.as_bytes());
     while let [byte, following @ ..] = rest {
@@ -49,7 +51,8 @@ pub fn encode_fragment(story: &str) -> String {
 /// Returns the story for a URL fragment, which is either an encoded story or the name of one of the `builtin` stories.
 /// Returns `None` if the fragment is corrupt.
 pub fn decode_fragment(fragment: &str, builtin: &[&[NamedStory]]) -> Option<String> {
-    // Some programs percent-encode links, and a pasted link may include punctuation from the surrounding sentence.
+    // Undo the changes that a link may undergo when it is shared: percent-encoding, inserted invisible characters, and
+    // trailing punctuation from the surrounding sentence.
     let cleaned = decode_escapes(fragment.as_bytes(), b'%').unwrap_or_default().replace(INVISIBLE_CHARS, "");
     let cleaned = cleaned.trim_end_matches([' ', '.', ',', ';', ':', '!', '?', ')', ']', '}', '>', '-', '_']);
     if let Some((_, text)) = builtin.iter().copied().flatten().find(|(name, _)| *name == cleaned) {
@@ -68,7 +71,7 @@ fn decode_legacy(fragment: &str) -> Option<String> {
     Some(lines.collect::<Option<Vec<_>>>()?.join("\n"))
 }
 
-/// Replaces each `escape` byte that is followed by two hex digits with the byte that they encode. Returns `None` if the
+/// Decodes escape sequences that consist of the byte `escape` and two hex digits, such as `%22`. Returns `None` if the
 /// result is not valid UTF-8.
 pub fn decode_escapes(encoded: &[u8], escape: u8) -> Option<String> {
     String::from_utf8(decode_escaped_bytes(encoded, escape)).ok()
@@ -93,7 +96,7 @@ mod tests {
         decode_fragment(fragment, &[])
     }
 
-    /// Terminals, mail clients, wikis and chats truncate or alter links at other characters.
+    /// Terminals, mail clients, wikis and chats may truncate or alter a link that contains any other character.
     #[test]
     fn links_use_only_alphanumerics_dot_dash_and_underscore() {
         for (text, link) in [

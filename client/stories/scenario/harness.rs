@@ -1,6 +1,8 @@
-//! The test harness for running a story (a text script of commands and *claims*, or assertions) on real nodes. It
-//! collects the nodes' log lines, injects faults, and waits for conditions by polling instead of using fixed delays.
-//! The nodes are either a *temporary* cluster of child processes, or an *existing* cluster of the user.
+//! The test harness for a *scenario*, which is a script of commands and assertions (*claims*) that runs on node
+//! processes. The harness collects the nodes' log lines, injects faults, and polls for conditions.
+//!
+//! There are two kinds of cluster. A *temporary* cluster consists of child processes that are started for one scenario.
+//! An *existing* cluster was started by the user, and keeps running afterwards.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -23,12 +25,13 @@ use crate::terminal::output::Failure;
 pub const POLL_INTERVAL: Duration = Duration::from_millis(15);
 /// The timeout for a single request to a node.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout for checking whether a port is open. It must be short: Windows takes 2 s to refuse a connection, and a
-/// crashed node may restart within that time.
+/// The timeout for checking whether a crashed node's port has closed. Windows takes 2 s to refuse a connection. Without
+/// a short timeout, the node could restart during the check, and the crash would go unnoticed.
 const PORT_PROBE_TIMEOUT: Duration = Duration::from_millis(100);
-/// The timeout for a condition. No condition depends on an election timeout expiring.
+/// The timeout of [`Harness::wait_for`]. It need not grow with the nodes' election timeout, because a scenario never
+/// waits for an election timer to expire.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pseudo node id under which replies to client requests are stored with the log lines. No real node has it.
+/// Replies to client requests are stored among the log lines, with this id as their source. No node has the id 0.
 pub const CLIENT_ID: NodeId = NodeId(0);
 /// The maximum number of log lines in a scenario.
 const MAX_LINES: usize = 500_000;
@@ -58,13 +61,14 @@ pub struct Harness {
     pub heartbeat_interval: Duration,
     /// The time after which a leader without replies from a majority steps down, or `None` if check-quorum is disabled.
     pub check_quorum_timeout: Option<Duration>,
-    /// Contains the addresses of the nodes, and the timeout for conditions.
+    /// The addresses of the nodes, and the timeout of [`Harness::wait_for`].
     pub options: Options,
     pub cluster_nodes: ScenarioNodes,
     /// All log lines, in order of arrival.
     received: Vec<(NodeId, WatchedLine)>,
-    /// The stopped nodes. For a node stopped by [`Harness::kill`], the value is the line count at that time, from which
-    /// [`Harness::start`] searches for its start event. For other nodes it is 0.
+    /// The stopped nodes. Each value is the line index from which [`Harness::start`] searches for the node's next start
+    /// event. [`Harness::kill`] stores the current line count, so that earlier start events are ignored. All other code
+    /// stores 0.
     pub dead_nodes: BTreeMap<NodeId, LineIndex>,
 }
 
@@ -115,8 +119,8 @@ impl Harness {
             match item {
                 FeedItem::Line(node, line) => self.received.push((node, line)),
                 FeedItem::Backlog(_) | FeedItem::Connected(_) => {}
-                // Record the gap as an unparsable line. `client verify` treats it as a truncated line, and therefore
-                // tolerates missing lines at this point.
+                // Lines may be lost while the node is disconnected, so insert an unparsable line. The log checker
+                // (`client verify`) takes it for a truncated line, and then tolerates missing lines at this point.
                 FeedItem::Disconnected(node, _) => {
                     self.received
                         .push((node, WatchedLine::parse(&format!("00:00:00.000 {node} was disconnected here"))));
@@ -146,8 +150,8 @@ impl Harness {
         Ok(())
     }
 
-    /// Returns the index, event and text of each line from `since` onwards, for checking claims. Client replies have no
-    /// event. Other unparsable lines are omitted.
+    /// Returns the index, event and text of each line from `since` onwards. The event is `None` for a reply to a client
+    /// request. Node lines that cannot be parsed are omitted.
     pub fn lines_since(&self, since: LineIndex) -> impl Iterator<Item = (LineIndex, Option<&Event>, &str)> + Clone {
         let lines = self.received.iter().enumerate().skip(since);
         let is_checkable =
@@ -159,7 +163,7 @@ impl Harness {
         self.received[index].1.text()
     }
 
-    /// Returns the index of this node's first event that matches `predicate`, starting at `since`.
+    /// Returns the index of the first event from `since` onwards that `node` logged and that matches `predicate`.
     pub fn find_event(&self, node: NodeId, since: LineIndex, predicate: impl Fn(&Event) -> bool) -> Option<LineIndex> {
         let mut events = self.lines_since(since).filter_map(|(index, event, _)| Some((index, event?)));
         events.find(|(_, event)| event.node == node && predicate(event)).map(|(index, _)| index)
@@ -176,7 +180,8 @@ impl Harness {
     pub fn wait_for<T>(&mut self, description: &str, poll: &dyn Fn(&Harness) -> Option<T>) -> PlayResult<T> {
         let deadline = Instant::now() + self.options.timeout;
         loop {
-            // Poll once more after the deadline: the condition may have become true while this thread was descheduled.
+            // Check the deadline before polling, so that the last poll happens after the deadline. Otherwise, a pause
+            // of this thread could cause a timeout although the condition has become true.
             let timed_out = Instant::now() > deadline;
             self.receive(POLL_INTERVAL)?;
             match poll(self) {
@@ -192,7 +197,7 @@ impl Harness {
         status::connect_with_status(self.address(node), REQUEST_TIMEOUT).ok().map(|(_, status)| status)
     }
 
-    /// Returns the status of each of these nodes, or `None` if any of them does not reply.
+    /// Returns the status of each node in `nodes`, or `None` if any of them does not reply.
     pub fn statuses(&self, nodes: &[NodeId]) -> Option<Vec<NodeStatus>> {
         nodes.iter().map(|node| self.status(*node)).collect()
     }
@@ -205,7 +210,8 @@ impl Harness {
         statuses.iter().all(follows).then_some((leader.node, leader.term))
     }
 
-    /// Waits until, for `duration`, no follower has had contact with a leader, and no leader with a majority.
+    /// Waits until every running node's last leader contact is older than `duration`. For a follower, this is the last
+    /// message from a leader. For a leader, it is the last reply from a majority.
     pub fn wait_for_leader_silence(&mut self, duration: Duration) -> PlayResult {
         let (nodes, description) =
             (self.running_nodes(), format!("{} s without a message from a leader", duration.as_secs_f64()));
@@ -229,8 +235,8 @@ impl Harness {
         self.send_faults(&faults)
     }
 
-    /// Kills nodes, like `kill -9`. In an existing cluster, each node restarts itself after `back_after`, if that is
-    /// set.
+    /// Kills nodes, like `kill -9`. The harness cannot start the nodes of an existing cluster, so it tells each of them
+    /// to restart itself after the delay `back_after`, if that is set.
     pub fn kill(&mut self, nodes: &[NodeId], back_after: Option<Duration>) -> PlayResult {
         for node in nodes {
             let line_count_at_kill = self.checkpoint()?;
@@ -240,7 +246,8 @@ impl Harness {
             }
             self.dead_nodes.insert(*node, line_count_at_kill);
         }
-        // `has_process` is true until the last line of the process has been received.
+        // Wait until each node's port is closed and all of its output has arrived. `has_process` stays true until the
+        // last line of the process has been received.
         let has_exited = |harness: &Harness, node: &NodeId| {
             !harness.cluster_nodes.has_process(*node)
                 && Connection::open(harness.address(*node), PORT_PROBE_TIMEOUT).is_err()
@@ -279,7 +286,9 @@ impl Harness {
     }
 
     /// Waits until all running nodes are in the same term, follow the leader if there is one, and have all entries.
-    /// Just after a partition this may not hold yet, and the nodes could not catch up once their timers are paused.
+    ///
+    /// Call this before pausing the timers. A node may still lag after a recent partition, and it cannot catch up
+    /// without heartbeats.
     pub fn wait_until_caught_up(&mut self) -> PlayResult {
         let nodes = self.running_nodes();
         let statuses = self.wait_for("all nodes to answer", &|harness| harness.statuses(&nodes))?;

@@ -1,9 +1,14 @@
-//! Executes a story (a text script of commands and *claims*, or assertions) on real node processes, line by line. The
-//! nodes are either a *temporary* cluster of child processes, or an *existing* cluster of the user.
+//! Executes a *story* on node processes, line by line. A story is a script of commands and assertions (*claims*).
 //!
-//! As in the simulator, the cluster makes progress only on the story's commands. All timers are paused (with the fault
-//! `timer off`), except during `run`. Messages are held at their senders (with the fault `hold`), unless the next
-//! command delivers them all anyway.
+//! There are two kinds of cluster. A *temporary* cluster consists of child processes that are started for one story. An
+//! *existing* cluster was started by the user, and keeps running afterwards.
+//!
+//! A story must have the same result here as in the simulator, so the cluster may make progress only when a command
+//! tells it to. The interpreter injects two faults for this purpose:
+//!
+//! - `timer off` pauses all timers. They are resumed only for the story commands `run` and `timer`.
+//! - `hold` makes each node queue its outgoing messages until the story delivers or drops them. The interpreter skips
+//!   this fault if the next command delivers all messages anyway.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -25,23 +30,23 @@ use crate::net::status;
 use crate::net::thread::start_thread;
 use crate::terminal::output::Failure;
 
-/// If no node logs a line for this long, all messages are assumed to have been delivered.
+/// All messages are assumed to have been delivered once no node has logged a line for this duration.
 const SETTLE_TIME: Duration = Duration::from_millis(150);
-/// A claim fails if its expected line is still missing after this long without log output. The timers are paused, so
-/// the line would never appear.
+/// A claim that waits for a log line fails once no node has logged anything for this duration. Waiting longer would not
+/// help, because the timers are paused.
 const CLAIM_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// A killed node of an existing cluster restarts itself after this delay. It stays isolated until the story restarts
-/// it.
+/// The interpreter cannot start the nodes of an existing cluster, so a killed node restarts itself after this delay.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 pub struct Interpreter<'a> {
     harness: &'a mut Harness,
     members: Members,
-    /// The highest log index and term in the cluster before the story. The story's indexes and terms are relative to
-    /// it.
+    /// The highest log index and term in the cluster before the story. A story is written for a new cluster, so these
+    /// values are added to the indexes and terms that it mentions.
     story_base: EntryId,
     /// The index of the first log line after the start of the story.
     story_start_line: LineIndex,
+    /// Tracks which log entries the story's writes have created. Claims use it to identify entries.
     entries: Entries,
     /// The index of the first log line that has not been passed to `entries` yet.
     next_untracked_line: LineIndex,
@@ -49,11 +54,11 @@ pub struct Interpreter<'a> {
     cut_links: BTreeSet<Direction>,
     /// Whether the nodes currently hold their outgoing messages.
     is_holding: bool,
-    /// The nodes that have held messages, in the order of the commands that caused those messages.
+    /// The nodes that received a `timer` or write command since all messages were last delivered, in command order.
     pending_senders: Vec<NodeId>,
-    /// The nodes that have crashed in the story, but whose processes are still running. They receive no messages, but
-    /// still hold the messages that they sent before the crash. They are therefore killed only after the next
-    /// `deliver`.
+    /// The nodes that the story has crashed, but whose processes have not been killed yet. Such a process may still
+    /// hold messages from before the crash, and killing it would lose them. It receives no messages, and is killed
+    /// after the next `deliver_all`.
     pending_kills: Vec<NodeId>,
 }
 
@@ -86,6 +91,7 @@ impl Interpreter<'_> {
                     .narrator
                     .ask_question(&renumber(question), &Vec::from_iter(answers.iter().map(renumber)))?,
                 Instruction::Claim(claim) => interpreter.check_claim(claim, line)?,
+                // The command `lab N` starts every story, and stands for a new cluster of N nodes.
                 Instruction::Lab { .. } => interpreter.prepare(story.keeps_leader)?,
                 instruction => {
                     interpreter.harness.narrator.print_command('>', &line.words)?;
@@ -96,8 +102,8 @@ impl Interpreter<'_> {
         Ok(interpreter.story_base.term)
     }
 
-    /// Executes one instruction. If `next_delivers_all` is set, the next instruction delivers all messages, so they
-    /// need not be held.
+    /// Executes one instruction. `next_delivers_all` is true if the next instruction delivers all messages. In that
+    /// case, the nodes need not hold the messages that this instruction causes.
     fn execute(&mut self, instruction: &Instruction, next_delivers_all: bool) -> PlayResult {
         let may_send = !matches!(
             instruction,
@@ -153,8 +159,8 @@ impl Interpreter<'_> {
                 self.heal(&open_links)?;
                 self.cut(cut_links)
             }
-            // These instructions need no action here: `play` handles comments, questions, claims and `lab`, and
-            // `Script::read` rejects the unsupported ones. Every `Write` in a story matches an arm above.
+            // `run_story` handles comments, questions, claims and `lab` itself. The arms above cover every
+            // kind of `Write` that a story can contain. `RunnableStory::parse` rejects the remaining instructions.
             Instruction::Words(_)
             | Instruction::Question(..)
             | Instruction::Claim(_)
@@ -168,7 +174,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Pauses all timers, deposes the leader unless `keeps_leader` is set, and records `story_base` and `story_start_line`.
+    /// Prepares the cluster for the story. Pauses all timers, and deposes the leader unless `keeps_leader` is set. Then
+    /// records `story_base` and `story_start_line`.
     fn prepare(&mut self, keeps_leader: bool) -> PlayResult {
         self.harness.wait_until_caught_up()?;
         self.set_timers_enabled(&self.harness.running_nodes(), false)?;
@@ -188,8 +195,9 @@ impl Interpreter<'_> {
         Ok(status::find_leader_status(&self.statuses()?).map(|status| status.node))
     }
 
-    /// Makes the leader, if any, step down. Restarting it is the last resort, because the log output would then look
-    /// like a leader crash.
+    /// Makes the leader, if any, step down. If check-quorum is enabled, waits until the leader has had no replies for
+    /// long enough, and fires its election timer. Restarts the leader only as a last resort, because a restart looks
+    /// like a crash in the log output.
     fn depose_leader(&mut self) -> PlayResult {
         if let (Some(leader), Some(quorum_timeout)) = (self.leader()?, self.harness.check_quorum_timeout) {
             self.harness
@@ -222,14 +230,17 @@ impl Interpreter<'_> {
         self.send_faults(nodes, |_| vec![Fault::Timer { runs: enabled }])
     }
 
-    /// Delivers all messages, including the messages that they trigger. In each round, the links of the nodes in
-    /// `pending_senders` are released in that order, so that an election with several candidates has the same result as
-    /// in the simulator.
+    /// Delivers all held messages, and all messages that are sent in response.
+    ///
+    /// If several nodes are candidates, the order of delivery decides the election. To get the simulator's result, the
+    /// messages are then delivered in rounds. Each round visits the nodes in `pending_senders` in order, and delivers
+    /// the messages from and to each node.
     fn deliver_all(&mut self) -> PlayResult {
         let pending_senders = std::mem::take(&mut self.pending_senders);
         while self.is_holding && pending_senders.len() > 1 {
             let since = self.harness.checkpoint()?;
             let mut links = self.members.links();
+            // Limit this round to the messages that are held now. Replies to them wait for the next round.
             self.apply_to_held_messages(Held::Mark, &links)?;
             for node in &pending_senders {
                 let (node_links, other_links) = links.into_iter().partition(|link| link.0 == *node || link.1 == *node);
@@ -246,7 +257,7 @@ impl Interpreter<'_> {
         self.kill_pending_nodes()
     }
 
-    /// Applies `action` to the held messages on these links.
+    /// Applies `action` to the held messages on `links`.
     fn apply_to_held_messages(&self, action: Held, links: &[Direction]) -> PlayResult {
         self.send_faults(&[&self.harness.running_nodes()[..], &self.pending_kills].concat(), |node| {
             let peers: Vec<NodeId> = links.iter().filter(|link| link.0 == node).map(|link| link.1).collect();
@@ -262,16 +273,17 @@ impl Interpreter<'_> {
         self.apply_to_held_messages(if is_holding { Held::Hold } else { Held::Flow }, &self.members.links())
     }
 
-    /// Delivers or drops the messages that are currently held on these links. If there are several senders, each first
-    /// marks its held messages. Otherwise a reply to one of the delivered messages could be delivered too.
+    /// Delivers (`Held::Pass`) or drops (`Held::Lose`) the messages that are currently held on `links`.
     fn deliver_or_drop_held(&self, action: Held, links: &[Direction]) -> PlayResult {
+        // Several senders do not apply `action` at the same instant, so a slow sender could also deliver its reply to a
+        // fast sender's message. `Held::Mark` prevents this by limiting `action` to the messages that are held now.
         if links.iter().any(|link| link.0 != links[0].0) {
             self.apply_to_held_messages(Held::Mark, links)?;
         }
         self.apply_to_held_messages(action, links)
     }
 
-    /// Sets the percentage of messages that are dropped on these links.
+    /// Sets the percentage of messages that are dropped on `links`.
     fn set_loss(&self, links: &[Direction], percent: u8) -> PlayResult {
         self.send_faults(&self.harness.running_nodes(), |node| {
             let peers = links.iter().filter(|link| link.0 == node).map(|link| link.1);
@@ -295,7 +307,8 @@ impl Interpreter<'_> {
 
     /// Returns true if the link should carry messages once the nodes in `restarting` have restarted.
     fn should_carry_messages(&self, link: &Direction, restarting: &[NodeId]) -> bool {
-        // A node's process may be running although the node has crashed in the story.
+        // A crashed node must stay isolated if its process is running. That is the case if the kill is still pending,
+        // or if the node belongs to an existing cluster and has restarted itself.
         let has_crashed_but_is_running = |node| {
             self.pending_kills.contains(node)
                 || !self.harness.cluster_nodes.is_temporary() && self.harness.dead_nodes.contains_key(node)
@@ -304,7 +317,7 @@ impl Interpreter<'_> {
         !self.cut_links.contains(link) && !is_isolated(&link.0) && !is_isolated(&link.1)
     }
 
-    /// Returns the links from and to these nodes.
+    /// Returns the links from and to `nodes`.
     fn links_of(&self, nodes: &[NodeId]) -> Vec<Direction> {
         let touches_nodes = |link: &Direction| nodes.contains(&link.0) || nodes.contains(&link.1);
         self.members.links().into_iter().filter(touches_nodes).collect()
@@ -314,6 +327,7 @@ impl Interpreter<'_> {
         self.members.links().into_iter().filter(|link| nodes.contains(&link.1)).collect()
     }
 
+    /// Executes the story's crash command. If messages are being held, only isolates the nodes (see `pending_kills`).
     fn crash(&mut self, nodes: &[NodeId]) -> PlayResult {
         if !self.is_holding {
             return self.kill(nodes);
@@ -337,8 +351,8 @@ impl Interpreter<'_> {
         self.set_loss(&open_links, 0)
     }
 
-    /// Kills these nodes. In an existing cluster they restart themselves, so they are isolated until the story restarts
-    /// them.
+    /// Kills the processes of `nodes`. A node of an existing cluster restarts itself, so its links are cut to make it
+    /// appear stopped until the story's `restart` command.
     fn kill(&mut self, nodes: &[NodeId]) -> PlayResult {
         if self.harness.cluster_nodes.is_temporary() {
             return self.harness.kill(nodes, None);
@@ -349,7 +363,8 @@ impl Interpreter<'_> {
         self.harness.kill(nodes, Some(RESTART_DELAY))?;
         self.harness.start(nodes)?;
         self.set_timers_enabled(nodes, false)?;
-        // The restart has cleared the faults of the killed nodes only, so cut their outgoing links again.
+        // The restart has cleared the faults of the killed nodes, so cut their outgoing links again. Their incoming
+        // links are still cut at the peers.
         links.retain(|link| nodes.contains(&link.0));
         self.set_loss(&links, 100)?;
         self.harness.dead_nodes.extend(nodes.iter().map(|node| (*node, 0)));
@@ -363,8 +378,8 @@ impl Interpreter<'_> {
         let (open_links, blocked_links): (Vec<Direction>, Vec<Direction>) =
             self.links_of(nodes).into_iter().partition(|link| self.should_carry_messages(link, nodes));
         if !self.harness.cluster_nodes.is_temporary() {
-            // In an existing cluster, the nodes are already running, but isolated. Their peers detect the restart only
-            // through a new connection, so the processes must be restarted again.
+            // In an existing cluster, the nodes have already restarted themselves, and are isolated. Their peers notice
+            // a restart only when a new connection is opened, so restore the links and restart the processes again.
             self.set_loss(&open_links, 0)?;
             self.harness.kill(nodes, Some(RESTART_DELAY))?;
         }
@@ -385,8 +400,8 @@ impl Interpreter<'_> {
         self.harness.wait_for("the nodes to answer", &|harness| harness.statuses(&nodes))
     }
 
-    /// Waits until the nodes log nothing for [`SETTLE_TIME`]. Keeps waiting if their status replies are slow, because
-    /// the machine is then overloaded.
+    /// Waits until the nodes log nothing for [`SETTLE_TIME`] and also answer a status request within that time. A slow
+    /// answer means that the machine is overloaded, so the nodes may be silent although they still have work to do.
     fn wait_until_idle(&mut self) -> PlayResult {
         let deadline = Instant::now() + self.harness.options.timeout;
         loop {
@@ -405,7 +420,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Returns true if any line from index `since` onwards is not just the confirmation of a fault.
+    /// Returns true if there is a log line from index `since` onwards. Ignores the lines that confirm an injected
+    /// fault.
     fn has_activity_since(&self, since: LineIndex) -> bool {
         self.harness
             .lines_since(since)
@@ -440,7 +456,8 @@ impl Interpreter<'_> {
             }
             return self.set_timers_enabled(&[node], false);
         }
-        // Voters deny a pre-vote for two heartbeat intervals after a message from a leader (Ongaro's thesis, §9.6).
+        // Wait until the pre-vote can succeed. A node denies pre-votes for two heartbeat intervals after it receives a
+        // message from a leader (Ongaro's thesis, §9.6).
         self.harness.wait_for_leader_silence(self.harness.heartbeat_interval * 2)?;
         self.send_faults(&[node], |_| vec![Fault::Timeout])?;
         let is_campaigning =
@@ -452,8 +469,8 @@ impl Interpreter<'_> {
 
     // ---- clients and claims --------------------------------------------------------------------
 
-    /// Sends a write to the node, and waits until the node appends or answers it, because the next command may depend
-    /// on the entry.
+    /// Sends a write to the node, and waits until the node appends the entry or replies. The wait is needed because the
+    /// story's next command may depend on the entry.
     fn send_write_and_wait(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> PlayResult {
         let since = self.harness.checkpoint()?;
         self.send_request(node, instruction, request)?;
@@ -478,7 +495,8 @@ impl Interpreter<'_> {
 
     fn check_claim(&mut self, claim: &Claim, line: &Line) -> PlayResult {
         let claim = claim.offset_by(self.story_base);
-        // A claim that runs the safety checker also needs the log lines from before the story.
+        // A claim about a safety violation runs the safety checker, which also needs the log lines from before the
+        // story.
         let first_line = if claim.is_about_violation() { 0 } else { self.story_start_line };
         let deadline = Instant::now() + self.harness.options.timeout;
         let mut last_line_at = Instant::now();
@@ -495,6 +513,7 @@ impl Interpreter<'_> {
                 .for_each(|event| self.entries.learn(event));
             self.next_untracked_line = self.harness.line_count();
             match claim.check(self.harness.lines_since(first_line), &self.entries) {
+                // The expected line or violation has not appeared yet, so keep polling.
                 Finding::Missing { .. } | Finding::Kept(_) if !timed_out => {}
                 finding => break finding,
             }
@@ -512,7 +531,7 @@ impl Interpreter<'_> {
     }
 }
 
-/// Formats a node's response as the text that claims about clients match against.
+/// Formats a node's response to a client request. Claims about clients are matched against this text.
 fn format_response(page: Result<Page, NoAnswer>) -> String {
     let page = match page {
         Ok(page) => page,

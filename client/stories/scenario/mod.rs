@@ -1,7 +1,7 @@
-//! Runs a story (a text script for a cluster) on real nodes, for `client scenario`, `client split-vote` and the *Split
-//! vote* button of the web UI.
+//! Runs a story on node processes instead of in the simulator. A story is a script of commands and assertions. `client
+//! scenario`, `client split-vote` and the web UI's *Split vote* button use this module.
 //!
-//! `script` parses the story, and `interpreter` executes it. `nodes` starts the nodes or connects to them. `harness`
+//! `script` validates the story, and `interpreter` executes it. `nodes` starts the nodes or connects to them. `harness`
 //! collects their log lines, injects faults and waits for conditions. `narrator` prints the progress. `split` generates
 //! the story for a split vote.
 

@@ -1,5 +1,6 @@
-//! Prints the progress of a scenario, which runs a story (a text script) on real nodes. The output shows the story's
-//! comments and commands, and each claim (assertion) with the log lines that satisfy it.
+//! Prints the progress of `client scenario`, which runs a *story* on node processes. A story is a script of comments,
+//! commands and assertions (*claims*). The output shows each of them, and each claim is followed by the log lines that
+//! satisfy it.
 
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -20,16 +21,17 @@ const MAX_LOG_LINE_WIDTH: usize = 150;
 /// The maximum length of a line of user input.
 pub const MAX_INPUT_BYTES: u64 = 1000;
 
-/// A longer list of similar log lines is collapsed: the first lines are printed, followed by a count of the rest.
+/// The maximum number of repetitive log lines that are printed in full. For more lines, only the first few are printed,
+/// followed by a count of the rest.
 const MAX_REPETITIVE_LINES: usize = 3;
 
 pub struct Narrator {
-    /// If set, receives the text instead of standard output.
+    /// If set, all output is sent to this channel instead of standard output.
     capture_sender: Option<Sender<String>>,
     colors: bool,
     /// If set, only PASS and FAIL lines are printed.
     quiet: bool,
-    /// If set, a quiz question waits for Enter before the answer is shown.
+    /// If set, `ask_question` waits for the user to press Enter before it prints the answer.
     is_interactive: bool,
     /// The width of a paragraph, in columns.
     width: usize,
@@ -82,8 +84,8 @@ impl Narrator {
         self.print(&format!("\n{}", format_paragraph(text, "   ", self.width)))
     }
 
-    /// Prints a quiz question, its choices and the correct answer, which is `choices[0]`. In interactive mode, waits
-    /// for Enter before it prints the answer.
+    /// Prints a multiple-choice question, its choices, and then the correct answer. `choices[0]` must be the correct
+    /// answer.
     pub fn ask_question(&self, question: &str, choices: &[String]) -> Result<(), Failure> {
         // Sort the choices, so that their order does not reveal the correct one.
         let mut sorted: Vec<&str> = choices.iter().map(String::as_str).collect();
@@ -99,7 +101,8 @@ impl Narrator {
         self.print_paragraph(&format!("The answer: {correct}."))
     }
 
-    /// Prints a command after a prompt: `>` for a story command, or `$` for a suggested shell command.
+    /// Prints `prompt` followed by `command`. The prompt is `>` for a story command, and `$` for a suggested shell
+    /// command.
     pub fn print_command(&self, prompt: char, command: &str) -> Result<(), Failure> {
         self.print(&format!("   {}\n", self.paint("36", &format!("{prompt} {command}"))))
     }
@@ -148,7 +151,7 @@ pub fn truncate_line(line: &WatchedLine) -> String {
     cut(line.text(), MAX_LOG_LINE_WIDTH)
 }
 
-/// Returns true for the kinds of line that all nodes log with nearly the same text.
+/// Returns true for commit lines and fault lines. All nodes log these lines with nearly the same text.
 fn is_repetitive(line: &WatchedLine) -> bool {
     matches!(line.event().map(|event| &event.fact), Some(EventKind::Commit { .. } | EventKind::Fault { .. }))
 }

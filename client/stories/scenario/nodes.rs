@@ -1,5 +1,5 @@
-//! Manages the nodes on which a scenario (a scripted test) runs: either a temporary cluster of child processes, or an
-//! existing cluster that the user specifies.
+//! Manages the nodes for a scripted test (a *scenario*). There are two kinds of cluster. A *temporary* cluster consists
+//! of child processes that are started for one scenario. An *existing* cluster was started by the user.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
@@ -19,10 +19,10 @@ use crate::terminal::output::Failure;
 
 /// The maximum number of queued log lines. When the queue is full, the threads that read the nodes' output block.
 const QUEUE_CAPACITY: usize = 20_000;
-/// The start of the port range for temporary clusters. A restarted node needs its port to be still free, so the range
-/// is below the system's ephemeral ports. Each scenario reserves one block of ports by listening on the block's first
-/// port.
+/// The first port for temporary clusters. The range lies below the ephemeral ports, so that the operating system does
+/// not give a stopped node's port to another program before the node restarts.
 const FIRST_PORT: u16 = 30_000;
+/// The port range is divided into blocks. A scenario reserves a block by listening on the block's first port.
 const PORTS_PER_BLOCK: u16 = 10;
 const PORT_BLOCK_COUNT: u64 = 270;
 
@@ -46,7 +46,8 @@ struct TemporaryCluster {
 }
 
 impl ScenarioNodes {
-    /// Creates a temporary cluster of `size` nodes with these settings. Does not start the nodes.
+    /// Creates a temporary cluster of `size` nodes, each with the command-line flags `node_flags`. Does not start the
+    /// nodes.
     pub fn temporary(size: u64, node_flags: Vec<String>) -> Result<ScenarioNodes, Failure> {
         let mut rng = Random::from_os();
         let (reservation, cluster) =
@@ -68,13 +69,14 @@ impl ScenarioNodes {
 
     /// Attaches to an existing cluster, and waits until the log output of each reachable node is being streamed.
     pub fn attach(options: &Options) -> Result<ScenarioNodes, Failure> {
-        // The user's address list need not be ordered by node id, so take the ids from the replies.
+        // The user may list the addresses in any order, so ask each node for its id.
         let polled = poll_all(options);
         let addresses: Vec<String> =
             polled.iter().map(|member| format!("{}={}", member.node.0, member.address)).collect();
         let cluster = Cluster::parse(&addresses.join(",")).map_err(Failure::Usage)?;
         let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
-        // Watch only reachable nodes. The thread for a stopped node would outlive the scenario until the node restarts.
+        // Watch only the reachable nodes. A thread that watches a stopped node keeps trying to connect, so it would
+        // keep running after the scenario has ended.
         let mut awaiting_connection: BTreeSet<NodeId> = statuses_of(&polled).map(|status| status.node).collect();
         watch_nodes(cluster.members().filter(|(node, _)| awaiting_connection.contains(node)), false, &sender)?;
         while !awaiting_connection.is_empty() {
@@ -89,14 +91,14 @@ impl ScenarioNodes {
         self.temporary.is_some()
     }
 
-    /// Returns a sender with which other threads can add lines to the queue.
+    /// Returns a sender with which other threads can queue log lines for [`ScenarioNodes::receive`].
     pub fn sender(&self) -> SyncSender<FeedItem> {
         self.sender.clone()
     }
 
-    /// Returns the next item, or `None` on timeout.
+    /// Returns the next log line or connection event of any node, or `None` on timeout.
     pub fn receive(&self, timeout: Duration) -> Option<FeedItem> {
-        // `self` holds a sender, so the channel is never disconnected.
+        // Any error is a timeout. The channel cannot be disconnected, because `self` holds a sender.
         self.receiver.recv_timeout(timeout).ok()
     }
 
@@ -115,7 +117,8 @@ impl ScenarioNodes {
         }
     }
 
-    /// Returns true if the node has a child process that has not been reaped, so more of its log lines may arrive.
+    /// Returns true if the node has a child process that has not been reaped. Until then, more of its log lines may
+    /// arrive.
     pub fn has_process(&self, node: NodeId) -> bool {
         self.temporary.as_ref().is_some_and(|temporary| temporary.processes.contains_key(&node))
     }
@@ -124,6 +127,7 @@ impl ScenarioNodes {
     /// by [`ScenarioNodes::kill`].
     pub fn reap_exited(&mut self, node: NodeId) -> Option<String> {
         let mut process = self.temporary.as_mut()?.processes.remove(&node)?;
+        // `is_running` returns the recorded state. It is still true if the process has exited by itself.
         let was_killed = !process.is_running();
         let exit_reason = process.reap();
         (!was_killed).then_some(exit_reason)

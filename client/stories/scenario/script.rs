@@ -1,17 +1,18 @@
-//! Parses a story (a text script for a cluster), and checks that it can run on real node processes.
+//! Parses a story, and checks that it can run on node processes. A story is a script of commands and assertions for a
+//! cluster. Some commands work only in the simulator.
 
 use raft_lab::play::{self, Instruction, Line, Story};
 use raft_lab::text::number;
 use raft_lab::types::EntryId;
 use raft_lab::types::field::real_id;
 
-/// A story that can run on real processes. [`Script::read`] validates it by running it in the simulator, and rejects
-/// the commands that only the simulator supports.
+/// A parsed story that can run on node processes.
 pub struct Script {
     /// The name of the built-in story, or of the user's file.
     pub name: String,
     /// The comment at the start of the story.
     pub description: String,
+    /// The number of nodes.
     pub size: u64,
     /// The pre-vote setting that the story requires, or `None` if it works with either.
     pub pre_vote: Option<bool>,
@@ -21,6 +22,8 @@ pub struct Script {
 }
 
 impl Script {
+    /// Parses a story, and validates it by running it in the simulator. Rejects the commands that work only in the
+    /// simulator.
     pub fn read(name: &str, text: &str) -> Result<Script, String> {
         let Story { mut lines, wrong: parse_error } = Story::read(text);
         if let Some(error) = parse_error.or_else(|| play::story(text).wrong) {
@@ -36,6 +39,7 @@ impl Script {
         if let Some(line) = lines.iter().find(is_unsupported) {
             return Err(line.error_message("not supported with real processes; use client play"));
         }
+        // The command `lab` creates the cluster. For example, `lab 3` creates three nodes.
         let cluster_settings = lines.iter().find_map(|line| match line.says {
             Instruction::Lab { size, pre_vote, .. } => Some((size, pre_vote)),
             _ => None,
@@ -50,8 +54,11 @@ impl Script {
     }
 }
 
-/// Adds the term and index of `base` to those in `text`, written as `term 2`, `t2`, `index 2` or `2@1`. This adapts a
-/// story's comments to a cluster whose log already ends at `base`. The story's assertions are offset in the same way.
+/// Shifts each term in `text` by `base.term`, and each log index by `base.index`. Recognises the forms `term 2`, `t2`,
+/// `index 2`, and `2@1` (index 2, term 1).
+///
+/// A story's comments are written for a new cluster. After the shift, they describe a cluster whose log already ends at
+/// `base`.
 pub fn offset_terms_and_indexes(text: &str, base: EntryId) -> String {
     let mut previous_token = "";
     let words = text.split(' ').map(|token| {
