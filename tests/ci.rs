@@ -8,29 +8,31 @@ use std::path::Path;
 use std::process::Command;
 
 /// The programs that the CI scripts need before they build anything. These are not stubbed.
-const REAL_PROGRAMS: [&str; 10] = ["bash", "dirname", "mkdir", "mktemp", "tee", "awk", "rm", "tail", "setsid", "nohup"];
+const UNSTUBBED_PROGRAMS: [&str; 10] =
+    ["bash", "dirname", "mkdir", "mktemp", "tee", "awk", "rm", "tail", "setsid", "nohup"];
 const STUBBED_PROGRAMS: [&str; 7] = ["apt-get", "sudo", "rustup", "dockerd", "docker", "cargo", "sleep"];
 
-/// Runs a copy of `.ci/run` with the variable `CI` set to `ci`, and asserts that its setup step fails. Returns its
+/// Runs a copy of `.ci/run` with the variable `CI` set to `ci_variable`, and asserts that its setup step fails. Returns its
 /// standard output and the recorded calls.
-fn run_without_tools(ci: &str, arguments: &[&str]) -> (String, String) {
-    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ci-{ci}{}/project", arguments.concat()));
+fn run_ci_expecting_setup_failure(ci_variable: &str, arguments: &[&str]) -> (String, String) {
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ci-{ci_variable}{}/project", arguments.concat()));
     let _ = fs::remove_dir_all(&root);
     let bin = root.join("bin");
     fs::create_dir_all(&bin).unwrap();
     // A child process writes the scripts. If this process did, a concurrent test's fork could inherit the open file,
     // and a file that is open for writing cannot be executed.
-    let prepare = format!(
-        r#"cp -r "$0/.ci" . && for name in {real}; do ln -s "$(type -P $name)" bin/; done && touch calls &&
+    let prepare_script = format!(
+        r#"cp -r "$0/.ci" . && for name in {unstubbed}; do ln -s "$(type -P $name)" bin/; done && touch calls &&
         printf '#!/bin/sh\necho "${{0##*/}} $*" >>calls\n[ "${{0##*/}}" != docker ]\n' >record && chmod +x record"#,
-        real = REAL_PROGRAMS.join(" ")
+        unstubbed = UNSTUBBED_PROGRAMS.join(" ")
     );
-    let prepared = Command::new("bash").args(["-c", &prepare, env!("CARGO_MANIFEST_DIR")]).current_dir(&root).status();
-    assert!(prepared.unwrap().success());
+    let status =
+        Command::new("bash").args(["-c", &prepare_script, env!("CARGO_MANIFEST_DIR")]).current_dir(&root).status();
+    assert!(status.unwrap().success());
     STUBBED_PROGRAMS.iter().for_each(|name| symlink("../record", bin.join(name)).unwrap());
 
-    let mut run = Command::new(root.join(".ci/run"));
-    let output = run.args(arguments).env_clear().env("PATH", &bin).env("CI", ci).output().unwrap();
+    let mut command = Command::new(root.join(".ci/run"));
+    let output = command.args(arguments).env_clear().env("PATH", &bin).env("CI", ci_variable).output().unwrap();
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     assert!(stdout.contains("step \"setup\" failed") && stdout.ends_with("\n0 passed, 1 failed\n"), "{stdout}");
@@ -38,27 +40,27 @@ fn run_without_tools(ci: &str, arguments: &[&str]) -> (String, String) {
 }
 
 #[test]
-fn run_lists_all_missing_tools_and_changes_nothing() {
-    let (stdout, calls) = run_without_tools("false", &[]);
+fn missing_tools_are_listed_but_not_installed_outside_ci() {
+    let (stdout, calls) = run_ci_expecting_setup_failure("false", &[]);
     for part in ["apt-get install", " chromium-driver ", " mypy ", " docker-compose\n", "Compose 2", "start docker"] {
         assert!(stdout.contains(part), "no {part:?} in\n{stdout}");
     }
     assert!(!stdout.contains("docker.io"), "Docker is present, but is listed as missing:\n{stdout}");
-    let is_query = |call: &str| call.ends_with("version") || call == "docker info";
-    assert!(calls.lines().all(is_query), "{calls}");
+    let is_read_only = |call: &str| call.ends_with("version") || call == "docker info";
+    assert!(calls.lines().all(is_read_only), "{calls}");
 }
 
 #[test]
-fn run_installs_missing_tools_in_ci() {
-    let (stdout, calls) = run_without_tools("true", &[]);
-    let installs = |call: &str| call.contains("apt-get install") && call.contains(" mypy ");
-    assert!(calls.lines().any(installs), "{calls}");
+fn missing_tools_are_installed_in_ci() {
+    let (stdout, calls) = run_ci_expecting_setup_failure("true", &[]);
+    let installs_mypy = |call: &str| call.contains("apt-get install") && call.contains(" mypy ");
+    assert!(calls.lines().any(installs_mypy), "{calls}");
     assert!(stdout.contains("starting dockerd"), "{stdout}");
 }
 
 #[test]
-fn full_run_requires_the_wasm_target() {
-    let (stdout, _) = run_without_tools("false", &["--full"]);
+fn wasm_target_is_required_with_full_flag() {
+    let (stdout, _) = run_ci_expecting_setup_failure("false", &["--full"]);
     let mentions_target = |line: &str| line.contains("rustup target add") && line.contains("wasm32-wasip1");
     assert!(stdout.lines().any(mentions_target), "{stdout}");
 }

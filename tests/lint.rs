@@ -46,21 +46,21 @@ impl Project {
         fs::write(path, text).unwrap();
     }
 
-    /// Runs `.ci/lint`, and asserts that it exits with `code` and prints each of `texts`.
+    /// Runs `.ci/lint`, and asserts that it exits with `code` and prints each of `expected_texts`.
     #[track_caller]
-    fn assert_lint_result(&self, code: i32, texts: &[&str]) {
+    fn assert_lint_result(&self, code: i32, expected_texts: &[&str]) {
         let output = Command::new("bash").arg(self.0.join(".ci/lint")).output().unwrap();
-        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{printed}");
-        for text in texts {
-            assert!(printed.contains(text), "{text:?} is not in:\n{printed}");
+        let combined_output = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{combined_output}");
+        for text in expected_texts {
+            assert!(combined_output.contains(text), "{text:?} is not in:\n{combined_output}");
         }
     }
 }
 
 #[test]
 #[ignore = "needs eslint, tsc, pylint and mypy"]
-fn typed_sources_and_untyped_tests_pass() {
+fn type_annotations_are_optional_in_tests() {
     let project = Project::new("good");
     project.write("client/page/browser/new.js", TYPED_JS);
     project.write("client/page/browser/same names.js", TYPED_JS);
@@ -82,7 +82,7 @@ fn typed_sources_and_untyped_tests_pass() {
 
 #[test]
 #[ignore = "needs eslint, tsc, pylint and mypy"]
-fn each_tool_reports_a_new_file() {
+fn each_linter_reports_errors_in_new_files() {
     let project = Project::new("bad");
     project.write("client/new.js", &format!("{UNTYPED_JS}debugger;\n"));
     project.write("client/terms.py", UNTYPED_PY);
@@ -99,10 +99,10 @@ fn exclude_list_may_only_shrink() {
     project.write("client/new.js", UNTYPED_JS);
     project.write(EXCLUDE_LIST_PATH, &format!("{EXCLUDE_LIST}client/new.js\n"));
     project.assert_lint_result(2, &["has grown"]);
-    let (first, rest) = EXCLUDE_LIST.split_once('\n').unwrap();
-    project.write(EXCLUDE_LIST_PATH, rest);
+    let (first_path, shortened_list) = EXCLUDE_LIST.split_once('\n').unwrap();
+    project.write(EXCLUDE_LIST_PATH, shortened_list);
     project.assert_lint_result(2, &["set excluded="]);
     project.write(EXCLUDE_LIST_PATH, EXCLUDE_LIST);
-    fs::remove_file(project.0.join(first)).unwrap();
-    project.assert_lint_result(2, &[&format!("{first} does not exist")]);
+    fs::remove_file(project.0.join(first_path)).unwrap();
+    project.assert_lint_result(2, &[&format!("{first_path} does not exist")]);
 }

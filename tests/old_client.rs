@@ -10,7 +10,7 @@ const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// Runs a command that must succeed, and returns its standard output.
 #[track_caller]
-fn run(command: &mut Command) -> String {
+fn run_ok(command: &mut Command) -> String {
     let output = command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     assert!(output.status.success(), "{command:?}\n{stdout}{stderr}");
@@ -23,11 +23,13 @@ fn released_client_works_with_current_library() {
     let package = Path::new(env!("CARGO_TARGET_TMPDIR")).join("old-client");
     let _ = fs::remove_dir_all(&package);
     fs::create_dir_all(&package).unwrap();
-    run(Command::new("git")
-        .args(["archive", RELEASE_COMMIT, "client", "-o"])
-        .arg(package.join("client.tar"))
-        .current_dir(ROOT));
-    run(Command::new("tar").args(["-xf", "client.tar"]).current_dir(&package));
+    run_ok(
+        Command::new("git")
+            .args(["archive", RELEASE_COMMIT, "client", "-o"])
+            .arg(package.join("client.tar"))
+            .current_dir(ROOT),
+    );
+    run_ok(Command::new("tar").args(["-xf", "client.tar"]).current_dir(&package));
     let manifest = format!(
         r#"
         [package]
@@ -49,6 +51,6 @@ fn released_client_works_with_current_library() {
     // The old client runs the nodes from its own executable, so they use the current library too.
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["run", "--offline", "--target-dir", "target", "--", "scenario", "typical-run"]).current_dir(&package);
-    let output = run(cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false"));
+    let output = run_ok(cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false"));
     assert!(output.ends_with("PASS typical-run\n"), "{output}");
 }

@@ -11,7 +11,7 @@ struct ProjectCopy(PathBuf);
 impl ProjectCopy {
     /// Copies the project without `deleted_dirs`. Asserts that the programs and tests compile without warnings when
     /// only `features` are enabled.
-    fn new(name: &str, features: &str, deleted_dirs: &[&str]) -> ProjectCopy {
+    fn build(name: &str, features: &str, deleted_dirs: &[&str]) -> ProjectCopy {
         let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("parts-{name}"));
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(&root).unwrap();
@@ -51,18 +51,18 @@ fn copy_recursively(from: &Path, to: &Path) {
 #[test]
 #[ignore = "long"]
 fn node_builds_without_client() {
-    let output = ProjectCopy::new("node", "", &["client", "src/tools"]).run("node", "--version");
+    let output = ProjectCopy::build("node", "", &["client", "src/tools"]).run("node", "--version");
     assert!(output.status.success() && output.stdout.starts_with(b"node (raft-lab)"), "{output:?}");
 }
 
 #[test]
 #[ignore = "long"]
 fn client_builds_without_exam() {
-    let build = ProjectCopy::new("client", "client", &["client/exam"]);
-    let output = build.run("client", "scenario typical-run");
+    let project = ProjectCopy::build("client", "client", &["client/exam"]);
+    let output = project.run("client", "scenario typical-run");
     assert!(output.status.success(), "{output:?}");
     for arguments in ["exam node.py", "play node.py", "cluster node.py", "play --check links.txt"] {
-        let output = build.run("client", arguments);
+        let output = project.run("client", arguments);
         let mentions_feature = String::from_utf8_lossy(&output.stderr).contains("--features exam");
         assert!(output.status.code() == Some(2) && mentions_feature, "{arguments}: {output:?}");
     }

@@ -30,7 +30,7 @@ pub enum Runner {
 
 impl Runner {
     /// Infers the runner from the addresses: `client cluster` uses loopback addresses, and Compose uses host names.
-    pub fn of(cluster: &Cluster) -> Runner {
+    pub fn infer(cluster: &Cluster) -> Runner {
         let is_loopback = |address: &str| address.starts_with("127.") || address.starts_with("localhost:");
         match cluster.members().all(|(_, address)| is_loopback(address)) {
             true => Runner::ClientCluster,
@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn hints_match_the_runner() {
         let hints = |list: &str| {
-            let runner = Runner::of(&Cluster::parse(list).unwrap_or_else(|error| panic!("{error}")));
+            let runner = Runner::infer(&Cluster::parse(list).unwrap_or_else(|error| panic!("{error}")));
             (runner.start_hint(&[NodeId(1), NodeId(3)]), runner.client_command("heal"))
         };
         let (start, heal) = hints("node_1:1234,node_2:1234,node_3:1234");

@@ -34,7 +34,7 @@ pub struct OutputFileKind {
 /// An open output file.
 pub struct OutputWriter {
     flag: &'static str,
-    name: String,
+    display_name: String,
     destination: Destination,
 }
 
@@ -68,39 +68,39 @@ impl OutputFileKind {
     /// Opens the file, or standard output for `-`. Fails with a usage error if an existing file must not be
     /// overwritten, and with a runtime error if the file cannot be opened for writing.
     pub fn open(&self, path: &Path) -> Result<OutputWriter, Failure> {
-        let (flag, name) = (self.flag, plain(&path.to_string_lossy()));
+        let (flag, display_name) = (self.flag, plain(&path.to_string_lossy()));
         let destination = if [Path::new("-"), Path::new("/dev/stdout")].contains(&path) {
             Destination::Stdout
         } else {
-            self.destination(path, &name)?
+            self.open_destination(path, &display_name)?
         };
-        Ok(OutputWriter { flag, name, destination })
+        Ok(OutputWriter { flag, display_name, destination })
     }
 
-    fn destination(&self, path: &Path, name: &str) -> Result<Destination, Failure> {
-        let OutputFileKind { flag, description: kind, has_expected_format: is_own_output } = self;
-        let refusal_error = |reason: String| {
-            Failure::Usage(format!("{flag}: {name} {reason}, so it was not overwritten; choose another name"))
+    fn open_destination(&self, path: &Path, display_name: &str) -> Result<Destination, Failure> {
+        let OutputFileKind { flag, description, has_expected_format } = self;
+        let refusal = |reason: String| {
+            Failure::Usage(format!("{flag}: {display_name} {reason}, so it was not overwritten; choose another name"))
         };
         let metadata = fs::metadata(path);
         let mut head = Vec::new();
         match &metadata {
-            Ok(metadata) if metadata.is_dir() => return Err(refusal_error("is a folder".to_string())),
+            Ok(metadata) if metadata.is_dir() => return Err(refusal("is a folder".to_string())),
             Ok(metadata) if !metadata.is_file() => return Ok(Destination::Device(path.to_owned(), None)),
             Ok(_) => {
                 let result = File::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
-                result.map_err(|error| refusal_error(format!("exists and cannot be read ({error})")))?;
+                result.map_err(|error| refusal(format!("exists and cannot be read ({error})")))?;
             }
             Err(_) => {}
         }
-        if !head.is_empty() && !is_own_output(&String::from_utf8_lossy(&head)) {
-            return Err(refusal_error(format!("exists and is not {kind}")));
+        if !head.is_empty() && !has_expected_format(&String::from_utf8_lossy(&head)) {
+            return Err(refusal(format!("exists and is not {description}")));
         }
-        let write_error = |error| write_failure(flag, name, &error);
+        let write_error = |error| write_failure(flag, display_name, &error);
         // Windows cannot lock a file that is open only for appending.
         let file = OpenOptions::new().read(true).append(true).create(true).open(path).map_err(write_error)?;
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
-            return Err(refusal_error("is being written by another process".to_string()));
+            return Err(refusal("is being written by another process".to_string()));
         }
         // Replace the target of a symlink, not the symlink. Other paths are not canonicalised, because that fails on
         // some Windows RAM disks.
@@ -129,7 +129,7 @@ impl OutputWriter {
                 file.write_all(chunk.as_bytes())
             }),
         };
-        result.map_err(|error| write_failure(self.flag, &self.name, &error))
+        result.map_err(|error| write_failure(self.flag, &self.display_name, &error))
     }
 
     /// Prepends a byte order mark if the contents are not plain ASCII. Without it, Excel does not read the file as
@@ -145,7 +145,7 @@ impl OutputWriter {
                 .and_then(|text| if text.is_ascii() { Ok(()) } else { replace_file(path, &format!("{BOM}{text}")) }),
             _ => Ok(()),
         };
-        result.map_err(|error| write_failure(self.flag, &self.name, &error))
+        result.map_err(|error| write_failure(self.flag, &self.display_name, &error))
     }
 
     /// Completes the output. If an existing file is being replaced, writes the buffered text.
@@ -153,7 +153,7 @@ impl OutputWriter {
         if let Destination::Replaced(path, lock, text) = self.destination {
             // Windows cannot replace an open file.
             drop(lock);
-            replace_file(&path, &text).map_err(|error| write_failure(self.flag, &self.name, &error))?;
+            replace_file(&path, &text).map_err(|error| write_failure(self.flag, &self.display_name, &error))?;
         }
         Ok(())
     }
@@ -163,18 +163,18 @@ impl OutputWriter {
     }
 }
 
-fn write_failure(flag: &str, name: &str, error: &io::Error) -> Failure {
+fn write_failure(flag: &str, display_name: &str, error: &io::Error) -> Failure {
     match error.kind() {
         ErrorKind::BrokenPipe => Failure::OutputClosed,
-        _ => Failure::Failed(format!("{flag}: cannot write {name}: {}", container::explain_file_error(error))),
+        _ => Failure::Failed(format!("{flag}: cannot write {display_name}: {}", container::explain_file_error(error))),
     }
 }
 
 /// Replaces the file atomically, by writing a temporary file and renaming it.
 fn replace_file(path: &Path, text: &str) -> io::Result<()> {
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".{}.tmp", process::id()));
-    let temp_path = path.with_file_name(name);
+    let mut temp_name = path.file_name().unwrap_or_default().to_owned();
+    temp_name.push(format!(".{}.tmp", process::id()));
+    let temp_path = path.with_file_name(temp_name);
     let result = File::create_new(&temp_path).and_then(|mut file| {
         let permissions = fs::metadata(path)?.permissions();
         let result = file.write_all(text.as_bytes()).and_then(|()| fs::set_permissions(&temp_path, permissions));

@@ -35,14 +35,14 @@ Exit codes:
 pub fn format_page(page: &HelpPage, groups: &[Group]) -> String {
     match page {
         HelpPage::Version => format!("client (raft-lab) {}, data format {DATA_FORMAT}\n", env!("CARGO_PKG_VERSION")),
-        HelpPage::Overview => overview(groups),
-        HelpPage::AllCommands => all_commands(groups),
+        HelpPage::Overview => format_overview(groups),
+        HelpPage::AllCommands => format_all_commands(groups),
         HelpPage::Command(command) => format!("Usage: client {}\n\n{}", command.usage, command.help),
     }
 }
 
 /// Lists only the first group of commands, so that the text fits an 80 × 24 terminal.
-fn overview(groups: &[Group]) -> String {
+fn format_overview(groups: &[Group]) -> String {
     let commands: String = groups.iter().take(1).map(format_group).collect();
     format!(
         "The command-line client of raft-lab, a replicated log of strings.\n\n{USAGE}\n\n{commands}{OPTIONS}\n\
@@ -50,12 +50,12 @@ fn overview(groups: &[Group]) -> String {
     )
 }
 
-fn all_commands(groups: &[Group]) -> String {
+fn format_all_commands(groups: &[Group]) -> String {
     let commands: String = groups.iter().map(format_group).collect();
     format!("{USAGE}\n\n{commands}{OPTIONS}\n{ENVIRONMENT}\nRun `client COMMAND --help` for details.\n")
 }
 
 fn format_group(group: &Group) -> String {
-    let row = |command: &&Command| format!("  {:<10}   {}\n", command.name(), command.summary);
-    format!("{}:\n{}\n", group.title, group.commands.iter().map(row).collect::<String>())
+    let format_row = |command: &&Command| format!("  {:<10}   {}\n", command.name(), command.summary);
+    format!("{}:\n{}\n", group.title, group.commands.iter().map(format_row).collect::<String>())
 }

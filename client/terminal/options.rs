@@ -177,7 +177,7 @@ pub fn parse_integer(name: &str, text: &str, min: u64, max: u64) -> Result<u64, 
 impl Options {
     /// Returns the tool that started the nodes, which determines the commands that error messages suggest.
     pub fn runner(&self) -> Runner {
-        Runner::of(&self.cluster)
+        Runner::infer(&self.cluster)
     }
 
     /// Returns the node selected by `--node N`, if that flag is given.
@@ -188,28 +188,29 @@ impl Options {
 
 /// A function that discovers the cluster. Its arguments are the cluster implied by `CLUSTER_SIZE`, the timeout, and
 /// whether to wait for nodes that are still starting.
-type Discover = fn(Option<Cluster>, Duration, bool) -> Result<Cluster, Failure>;
+type DiscoverCluster = fn(Option<Cluster>, Duration, bool) -> Result<Cluster, Failure>;
 
 /// Parses the program's arguments and environment variables, and discovers the cluster if necessary.
-pub fn parse_invocation<'a>(commands: &[&'a Command], discover: Discover) -> Result<Invocation<'a>, Failure> {
+pub fn parse_invocation<'a>(commands: &[&'a Command], discover: DiscoverCluster) -> Result<Invocation<'a>, Failure> {
     let args = env::args_os().skip(1).map(|argument| {
         let not_utf8 = |argument| Failure::Usage(format!("expected UTF-8, got {argument:?}"));
         argument.into_string().map_err(not_utf8)
     });
-    let mut line = CommandLine::default();
-    let parsed = args.collect::<Result<_, _>>().and_then(|args| parse(&mut line, commands, args));
-    let name = line.command.map(Command::name);
-    parsed
-        .and_then(|()| interpret(line, |name| env::var(name), discover))
-        .map_err(|failure| failure.with_help_hint(name))
+    let mut command_line = CommandLine::default();
+    let parse_result =
+        args.collect::<Result<_, _>>().and_then(|args| parse_command_line(&mut command_line, commands, args));
+    let command_name = command_line.command.map(Command::name);
+    parse_result
+        .and_then(|()| build_invocation(command_line, |name| env::var(name), discover))
+        .map_err(|failure| failure.with_help_hint(command_name))
 }
 
-fn interpret(
-    line: CommandLine<'_>,
+fn build_invocation(
+    command_line: CommandLine<'_>,
     env_var: impl Fn(&str) -> Result<String, VarError>,
-    discover: Discover,
+    discover: DiscoverCluster,
 ) -> Result<Invocation<'_>, Failure> {
-    let CommandLine { command, arguments, help, help_all, version } = line;
+    let CommandLine { command, arguments, help, help_all, version } = command_line;
     let command = match command {
         _ if version => return Ok(Invocation::Print(HelpPage::Version)),
         _ if help_all => return Ok(Invocation::Print(HelpPage::AllCommands)),
@@ -218,8 +219,10 @@ fn interpret(
         None if help => return Ok(Invocation::Print(HelpPage::Overview)),
         None => return Err(Failure::Usage("missing command".to_string())),
     };
-    if let Some(other) = arguments.flags.keys().find(|name| !flags(&[command]).any(|(flag, _)| flag == **name)) {
-        return Err(Failure::Usage(unknown_flag_message(Some(command), other)));
+    if let Some(unknown_flag) =
+        arguments.flags.keys().find(|name| !accepted_flags(&[command]).any(|(flag, _)| flag == **name))
+    {
+        return Err(Failure::Usage(unknown_flag_message(Some(command), unknown_flag)));
     }
     let action = if let Action::Dynamic(choose) = command.action { choose(&arguments) } else { command.action };
     let (Action::WithCluster(run) | Action::WithStartingCluster(run) | Action::Standalone(run)) = action else {
@@ -232,8 +235,8 @@ fn interpret(
         (None, _) => match cluster_from_env("CLUSTER", Cluster::parse, &env_var)? {
             Some(cluster) => cluster,
             None => {
-                let configured = cluster_from_env("CLUSTER_SIZE", Cluster::parse_size, &env_var)?;
-                discover(configured, timeout, matches!(action, Action::WithStartingCluster(_)))?
+                let sized_cluster = cluster_from_env("CLUSTER_SIZE", Cluster::parse_size, &env_var)?;
+                discover(sized_cluster, timeout, matches!(action, Action::WithStartingCluster(_)))?
             }
         },
     };
@@ -241,52 +244,60 @@ fn interpret(
     Ok(Invocation::Run { command, run, options, arguments })
 }
 
-/// Parses `args` into `line`. On error, `line` contains the arguments that precede the invalid one.
-fn parse<'a>(line: &mut CommandLine<'a>, commands: &[&'a Command], args: Vec<String>) -> Result<(), Failure> {
-    line.help = args.is_empty();
+/// Parses `args` into `command_line`. On error, `command_line` contains the arguments that precede the invalid one.
+fn parse_command_line<'a>(
+    command_line: &mut CommandLine<'a>,
+    commands: &[&'a Command],
+    args: Vec<String>,
+) -> Result<(), Failure> {
+    command_line.help = args.is_empty();
     let mut rest = args.into_iter();
     while let Some(argument) = rest.next() {
         if argument == "--" {
-            line.arguments.options_end = Some(line.arguments.positional.len());
-            line.arguments.positional.extend(rest.by_ref());
+            command_line.arguments.options_end = Some(command_line.arguments.positional.len());
+            command_line.arguments.positional.extend(rest.by_ref());
         } else if argument == "--help" || argument == "-h" {
-            line.help = true;
-        } else if line.command.is_none() && ["--version", "-V", "version"].contains(&&*argument) {
-            line.version = true;
+            command_line.help = true;
+        } else if command_line.command.is_none() && ["--version", "-V", "version"].contains(&&*argument) {
+            command_line.version = true;
             break;
         } else if argument.starts_with("--") {
             // A flag that precedes the command name may belong to any command.
-            let known = line.command.as_ref().map_or(commands, slice::from_ref);
-            let unknown_flag_error = |flag: &str| unknown_flag_message(line.command, flag);
-            let result = flags::read(flags(known), &argument, || rest.next(), unknown_flag_error);
+            let candidate_commands = command_line.command.as_ref().map_or(commands, slice::from_ref);
+            let unknown_flag_error = |flag: &str| unknown_flag_message(command_line.command, flag);
+            let result = flags::read(accepted_flags(candidate_commands), &argument, || rest.next(), unknown_flag_error);
             let (flag, value) = result.map_err(Failure::Usage)?;
-            if line.arguments.flags.insert(flag, value).is_some() {
+            if command_line.arguments.flags.insert(flag, value).is_some() {
                 return Err(Failure::Usage(format!("{flag} is given twice")));
             }
-        } else if line.command.is_some() {
-            line.arguments.positional.push(argument);
+        } else if command_line.command.is_some() {
+            command_line.arguments.positional.push(argument);
         } else if argument == "help" {
-            line.help = true;
-        } else if line.help && argument == "all" {
-            line.help_all = true;
+            command_line.help = true;
+        } else if command_line.help && argument == "all" {
+            command_line.help_all = true;
         } else {
-            line.command = Some(find_command(commands, &argument, rest.as_slice().first())?);
+            command_line.command = Some(find_command(commands, &argument, rest.as_slice().first())?);
         }
     }
     Ok(())
 }
 
-/// Looks up a command by its name or alias. `next` is the following argument, which the error message may use.
-fn find_command<'a>(commands: &[&'a Command], word: &str, next: Option<&String>) -> Result<&'a Command, Failure> {
-    let name = ALIASES.iter().find(|(known, _)| *known == word).map_or(word, |(_, name)| name);
+/// Looks up a command by its name or alias. `next_argument` is the following argument, which the error message may use.
+fn find_command<'a>(
+    commands: &[&'a Command],
+    word: &str,
+    next_argument: Option<&String>,
+) -> Result<&'a Command, Failure> {
+    let name = ALIASES.iter().find(|(alias, _)| *alias == word).map_or(word, |(_, name)| name);
     commands.iter().find(|command| command.name() == name).copied().ok_or_else(|| {
-        let hint = match LIFECYCLE_VERBS.iter().find(|(known, _)| *known == word) {
+        let hint = match LIFECYCLE_VERBS.iter().find(|(mistaken_name, _)| *mistaken_name == word) {
             Some((_, verb)) => {
                 // If the user gave no node, the hint uses node 3 as an example.
-                let node = next.and_then(|next| next.trim_start_matches("node_").parse().ok()).unwrap_or(3);
-                let [docker, terminal] =
+                let node = next_argument.and_then(|text| text.trim_start_matches("node_").parse().ok()).unwrap_or(3);
+                let [docker, console] =
                     [Runner::Compose, Runner::ClientCluster].map(|runner| runner.action_hint(verb, &[NodeId(node)]));
-                Some(format!("; {docker}, or {terminal}"))
+                Some(format!("; {docker}, or {console}"))
             }
             None => {
                 let names = commands.iter().map(|command| command.name());
@@ -298,20 +309,20 @@ fn find_command<'a>(commands: &[&'a Command], word: &str, next: Option<&String>)
 }
 
 /// Returns the global flags and the flags of these commands.
-fn flags(commands: &[&Command]) -> impl Iterator<Item = Flag> {
+fn accepted_flags(commands: &[&Command]) -> impl Iterator<Item = Flag> {
     GLOBAL_FLAGS.into_iter().chain(commands.iter().flat_map(|command| command.flags.iter().copied()))
 }
 
 fn unknown_flag_message(command: Option<&Command>, flag: &str) -> String {
     let position = command.map_or("before the command".to_string(), |command| format!("for {}", command.name()));
-    let known = || flags(command.as_slice()).filter(|(name, _)| !OBSOLETE_FLAGS.contains(name));
+    let known_flags = || accepted_flags(command.as_slice()).filter(|(name, _)| !OBSOLETE_FLAGS.contains(name));
     // Suggest flags by their value name: a user who types `--port` may mean a flag that takes a PORT.
     let value_name = flag.trim_start_matches('-').to_uppercase();
-    let similar_flags: Vec<_> =
-        known().filter(|(_, value)| *value == Some(&*value_name)).map(|(name, _)| name).collect();
-    let hint = match similar_flags.is_empty() {
-        true => format_suggestion(flag, known().map(|(name, _)| name), ""),
-        false => format!("did you mean {}?", similar_flags.join(" or ")),
+    let flags_with_value_name: Vec<_> =
+        known_flags().filter(|(_, value)| *value == Some(&*value_name)).map(|(name, _)| name).collect();
+    let hint = match flags_with_value_name.is_empty() {
+        true => format_suggestion(flag, known_flags().map(|(name, _)| name), ""),
+        false => format!("did you mean {}?", flags_with_value_name.join(" or ")),
     };
     let takes_text = command.is_some_and(|command| ["TEXT", "KEY"].iter().any(|word| command.usage.contains(word)));
     let text_hint = if takes_text { format!(". To pass the text {flag:?}, write `-- {flag}`") } else { String::new() };
@@ -333,12 +344,12 @@ fn cluster_from_env(
 }
 
 /// Returns a suggestion such as `did you mean log?` if a known word is similar to `word`. Otherwise returns `expected
-/// `, followed by `prefix` and all known words.
-pub fn format_suggestion<'a>(word: &str, known: impl Iterator<Item = &'a str>, prefix: &str) -> String {
-    let known: Vec<&str> = known.collect();
-    match nearest(word, known.iter().copied()) {
+/// `, followed by `list_prefix` and all known words.
+pub fn format_suggestion<'a>(word: &str, known_words: impl Iterator<Item = &'a str>, list_prefix: &str) -> String {
+    let known_words: Vec<&str> = known_words.collect();
+    match nearest(word, known_words.iter().copied()) {
         Some(name) => format!("did you mean {name}?"),
-        None => format!("expected {prefix}{}", known.join(", ")),
+        None => format!("expected {list_prefix}{}", known_words.join(", ")),
     }
 }
 
@@ -362,11 +373,13 @@ mod tests {
             "CLUSTER_SIZE" => Ok("5".to_string()),
             _ => Err(VarError::NotPresent),
         };
-        let mut line = CommandLine::default();
-        let parsed = parse(&mut line, &[&TEST_COMMAND], args);
-        match parsed
-            .and_then(|()| interpret(line, env_var, |configured, _, _| Ok(configured.expect("CLUSTER_SIZE is set"))))
-        {
+        let mut command_line = CommandLine::default();
+        let parse_result = parse_command_line(&mut command_line, &[&TEST_COMMAND], args);
+        match parse_result.and_then(|()| {
+            build_invocation(command_line, env_var, |sized_cluster, _, _| {
+                Ok(sized_cluster.expect("CLUSTER_SIZE is set"))
+            })
+        }) {
             Ok(Invocation::Run { options, arguments, .. }) => Ok((options, arguments)),
             Ok(Invocation::Print(HelpPage::Version)) => Err("version".to_string()),
             Ok(Invocation::Print(HelpPage::Overview)) => Err("overview".to_string()),
@@ -392,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn usage_errors_name_actual_and_expected_input() {
+    fn usage_errors_show_actual_and_expected_input() {
         for (args, expected) in [
             (&["shout"][..], "unknown command \"shout\""),
             (&["sya"], "unknown command \"sya\"; did you mean say?"),
@@ -428,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn stop_and_start_errors_suggest_docker_and_console_commands() {
+    fn lifecycle_verb_error_suggests_docker_and_console_commands() {
         for (args, expected) in [
             (&["stop", "2"][..], "`docker container stop node_2`, or type `stop 2`"),
             (&["kill", "node_1"], "`docker container stop node_1`, or type `stop 1`"),
@@ -465,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn version_is_only_recognized_before_the_command() {
+    fn version_is_only_recognised_before_the_command() {
         for argument in ["--version", "-V", "version"] {
             assert_eq!(parse_args(&[argument]).err().as_deref(), Some("version"));
         }

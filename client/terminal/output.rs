@@ -51,7 +51,7 @@ impl Failure {
 }
 
 /// The maximum number of characters that [`print`] includes in its error message.
-const MAX_ECHO_CHARS: usize = 1000;
+const MAX_EXCERPT_CHARS: usize = 1000;
 
 /// Writes `text` to standard output and flushes it. Unlike `println!`, it does not panic on a broken pipe. Any other
 /// error includes the text in its message, because the text may be the only confirmation of a write.
@@ -60,7 +60,7 @@ pub fn print(text: &str) -> Result<(), Failure> {
     output.write_all(text.as_bytes()).and_then(|()| output.flush()).map_err(|error| match error.kind() {
         io::ErrorKind::BrokenPipe => Failure::OutputClosed,
         _ => {
-            let excerpt: String = text.trim_end().chars().take(MAX_ECHO_CHARS).collect();
+            let excerpt: String = text.trim_end().chars().take(MAX_EXCERPT_CHARS).collect();
             Failure::Failed(format!("cannot write to standard output: {error}. The output was:\n{excerpt}"))
         }
     })

@@ -25,7 +25,9 @@ impl Screen {
     /// Returns the current state of the terminal. Call it before each write: the window may have been resized, or the
     /// program moved to the background, where it shares the terminal with the shell.
     pub fn current() -> Screen {
-        let width = width::terminal_width_now().and_then(|columns| columns.try_into().ok()).unwrap_or(DEFAULT_WIDTH);
+        let width = width::terminal_width_without_waiting()
+            .and_then(|columns| columns.try_into().ok())
+            .unwrap_or(DEFAULT_WIDTH);
         let can_rewrite = is_ansi_terminal(&io::stdout()) && !in_background();
         Screen { width, is_rewritable: !was_suspended() && can_rewrite }
     }
@@ -38,10 +40,10 @@ fn was_suspended() -> bool {
     /// The time of the last tick, and whether a gap has occurred that `was_suspended` has not reported yet.
     static LAST_TICK: Mutex<Option<(Instant, bool)>> = Mutex::new(None);
     static START_TICKER: Once = Once::new();
-    let tick = |keep_gap: bool| {
+    let tick = |leave_gap_pending: bool| {
         let mut last_tick = unpoisoned(LAST_TICK.lock());
         let had_gap = last_tick.is_some_and(|(ticked_at, had_gap)| had_gap || ticked_at.elapsed() > SUSPEND_THRESHOLD);
-        *last_tick = Some((Instant::now(), had_gap && keep_gap));
+        *last_tick = Some((Instant::now(), had_gap && leave_gap_pending));
         had_gap
     };
     START_TICKER.call_once(|| {

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn glob_quotes_its_directory() {
+    fn directory_of_glob_is_quoted() {
         let expected = if cfg!(windows) { r"(Convert-Path 'my logs\*.log')" } else { "'my logs'/*.log" };
         assert_eq!(format_glob("my logs", "*.log"), expected);
     }

@@ -8,27 +8,27 @@ use std::thread;
 use std::time::Duration;
 
 /// Returns the width in columns of the terminal on standard output. The first call may wait for the terminal's size to
-/// be set (see [`wait_for_size`]).
+/// be set (see [`wait_for_width`]).
 pub fn terminal_width() -> Option<u64> {
-    wait_for_size().filter(|columns| *columns > 0)
+    wait_for_width().filter(|columns| *columns > 0)
 }
 
 /// Like [`terminal_width`], but never waits.
-pub fn terminal_width_now() -> Option<u64> {
+pub fn terminal_width_without_waiting() -> Option<u64> {
     stty_columns().filter(|columns| *columns > 0)
 }
 
 /// Returns true if standard output is an interactive terminal. docker-compose 1.29 allocates a terminal even if the
 /// output is redirected to a file, but that terminal has a size of zero.
 pub fn is_interactive() -> bool {
-    io::stdout().is_terminal() && wait_for_size() != Some(0)
+    io::stdout().is_terminal() && wait_for_width() != Some(0)
 }
 
 /// Returns the terminal width. The first call waits up to 1 s for a non-zero width, because `docker run -t` and `docker
 /// exec -t` set the size shortly after the program starts.
-fn wait_for_size() -> Option<u64> {
-    static WAITED: Once = Once::new();
-    WAITED.call_once(|| {
+fn wait_for_width() -> Option<u64> {
+    static INITIAL_WAIT: Once = Once::new();
+    INITIAL_WAIT.call_once(|| {
         (0..10).take_while(|_| stty_columns() == Some(0)).for_each(|_| thread::sleep(Duration::from_millis(100)));
     });
     stty_columns()

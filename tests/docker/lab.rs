@@ -31,18 +31,20 @@ pub struct NodeStatus {
     pub last_applied: String,
 }
 
-pub fn output(command: &mut Command) -> Output {
+pub fn capture_output(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"))
 }
 
 /// Runs a shell command in `dir`, which is absolute or relative to the project root.
 pub fn run_in_shell(command: &str, dir: &str) -> Output {
-    output(Command::new("sh").args(["-c", command]).current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(dir)))
+    capture_output(
+        Command::new("sh").args(["-c", command]).current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(dir)),
+    )
 }
 
 /// Runs a command that must succeed, and returns its standard output.
 pub fn run_ok(command: &mut Command) -> String {
-    let output = output(command);
+    let output = capture_output(command);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{command:?}\n{text}\n{}", String::from_utf8_lossy(&output.stderr));
     text
@@ -66,10 +68,10 @@ pub fn compose_with_size(size: usize, arguments: &[&str]) -> Command {
 
 /// Returns a Compose command with the default timers. Set `COMPOSE=docker-compose` to use Compose 1.
 pub fn compose_with_real_timers(size: usize, arguments: &[&str]) -> Command {
-    let words = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
-    let mut words = words.split(' ');
-    let mut command = Command::new(words.next().unwrap_or_default());
-    command.args(words);
+    let compose_words = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
+    let mut compose_words = compose_words.split(' ');
+    let mut command = Command::new(compose_words.next().unwrap_or_default());
+    command.args(compose_words);
     command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["-p", PROJECT]);
     if size > 3 {
         command.args(["--profile", "five"]);
@@ -99,7 +101,7 @@ pub fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T 
             return value;
         }
         if started_at.elapsed() > WAIT_TIMEOUT {
-            let logs = output(&mut compose(&["logs", "--no-color", "--tail=60"]));
+            let logs = capture_output(&mut compose(&["logs", "--no-color", "--tail=60"]));
             panic!(
                 "timed out after {WAIT_TIMEOUT:?} waiting until {description}\n{}",
                 String::from_utf8_lossy(&logs.stdout)
@@ -112,7 +114,7 @@ pub fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T 
 
 impl Lab {
     /// Waits until no other test uses the containers, and starts them with this Compose command.
-    pub fn start(mut up: Command) -> Lab {
+    pub fn start(mut up_command: Command) -> Lab {
         let guard = CLUSTER_LOCK.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         let format = "{{.Names}} {{.Label \"com.docker.compose.project\"}}";
         for line in docker(&["ps", "-a", "--format", format]).lines() {
@@ -125,13 +127,13 @@ impl Lab {
         }
         run_ok(&mut compose_with_size(5, &["down", "-v"]));
         build_image();
-        let lab = Lab { _guard: guard };
-        run_ok(&mut up);
-        lab
+        let cluster = Lab { _guard: guard };
+        run_ok(&mut up_command);
+        cluster
     }
 
     /// Runs the client in the `lab` container, and returns its standard output.
-    pub fn client(&self, arguments: &[&str]) -> String {
+    pub fn run_client(&self, arguments: &[&str]) -> String {
         docker(&[&["exec", "lab", "client"], arguments].concat())
     }
 
@@ -144,19 +146,20 @@ impl Lab {
     }
 
     /// Runs `client status` in the container `node`, and returns the status of each node that responds.
-    pub fn status(&self, node: &str) -> Vec<NodeStatus> {
-        let reply = output(Command::new("docker").args(["exec", node, "client", "--timeout", "3", "status", "--json"]));
+    pub fn node_statuses(&self, node: &str) -> Vec<NodeStatus> {
+        let reply =
+            capture_output(Command::new("docker").args(["exec", node, "client", "--timeout", "3", "status", "--json"]));
         let text = String::from_utf8_lossy(&reply.stdout).into_owned();
         let rows = text.split('{').filter(|row| row.contains("\"up\":true"));
-        let value = |row: &str, name: &str| {
+        let parse_field = |row: &str, name: &str| {
             let (_, rest) = row.split_once(&format!("\"{name}\":")).unwrap_or_else(|| panic!("no {name} in {text}"));
             rest.split([',', '}']).next().unwrap_or_default().trim_matches('"').to_string()
         };
         rows.map(|row| NodeStatus {
-            node: value(row, "node"),
-            role: value(row, "role"),
-            term: value(row, "term"),
-            last_applied: value(row, "last_applied"),
+            node: parse_field(row, "node"),
+            role: parse_field(row, "role"),
+            term: parse_field(row, "term"),
+            last_applied: parse_field(row, "last_applied"),
         })
         .collect()
     }
@@ -165,36 +168,40 @@ impl Lab {
     /// leader.
     pub fn wait_until_settled(&self, nodes: &[&str]) -> NodeStatus {
         wait_for(&format!("{nodes:?} have a leader and the same applied index"), || {
-            let rows = self.status(nodes[0]);
+            let rows = self.node_statuses(nodes[0]);
             let leader = rows.iter().find(|row| row.role == "leader")?;
-            let agree = rows.iter().all(|row| {
+            let is_settled = rows.iter().all(|row| {
                 (row.node == leader.node || row.role == "follower")
                     && row.term == leader.term
                     && row.last_applied == leader.last_applied
             });
-            (agree && rows.len() == nodes.len()).then(|| leader.clone())
+            (is_settled && rows.len() == nodes.len()).then(|| leader.clone())
         })
     }
 
     /// Returns the output of `client log` for the node's local copy of the replicated log.
-    pub fn log(&self, node: &str) -> String {
+    pub fn replicated_log(&self, node: &str) -> String {
         docker(&["exec", node, "client", "log", "--node", &node["node_".len()..]])
     }
 
     /// Waits until the nodes have settled. Asserts that their logs are equal, and contain each of `texts` exactly once.
     pub fn assert_replicated(&self, nodes: &[&str], texts: &[&str]) {
         self.wait_until_settled(nodes);
-        let list = self.log(nodes[0]);
+        let first_log = self.replicated_log(nodes[0]);
         for node in nodes {
-            assert_eq!(self.log(node), list, "{node} and {} differ", nodes[0]);
+            assert_eq!(self.replicated_log(node), first_log, "{node} and {} differ", nodes[0]);
         }
         for text in texts {
-            assert_eq!(list.matches(&format!("{text:?}")).count(), 1, "{text} must appear exactly once in\n{list}");
+            assert_eq!(
+                first_log.matches(&format!("{text:?}")).count(),
+                1,
+                "{text} must appear exactly once in\n{first_log}"
+            );
         }
     }
 
     /// Stops a container. Asserts that it exited on SIGTERM (code 143), and was not killed after 10 s (code 137).
-    pub fn stop(&self, node: &str) {
+    pub fn stop_node(&self, node: &str) {
         docker(&["container", "stop", node]);
         assert_eq!(docker(&["inspect", "-f", "{{.State.ExitCode}}", node]).trim(), "143", "{node} ignored SIGTERM");
     }
@@ -203,7 +210,7 @@ impl Lab {
 impl Drop for Lab {
     fn drop(&mut self) {
         if thread::panicking() {
-            let logs = output(&mut compose(&["logs", "--no-color", "--tail=40"]));
+            let logs = capture_output(&mut compose(&["logs", "--no-color", "--tail=40"]));
             eprintln!("{}", String::from_utf8_lossy(&logs.stdout));
         }
         let _ = compose_with_size(5, &["down", "-v"]).output();

@@ -18,7 +18,8 @@ use std::time::Duration;
 
 use lab::{FIVE_NODES, HTTP_BASE_PORT, Lab, NODES, PROJECT, WAIT_TIMEOUT};
 use lab::{
-    build_image, compose, compose_with_real_timers, compose_with_size, docker, output, run_in_shell, run_ok, wait_for,
+    build_image, capture_output, compose, compose_with_real_timers, compose_with_size, docker, run_in_shell, run_ok,
+    wait_for,
 };
 
 fn other_nodes(node: &str) -> Vec<&'static str> {
@@ -27,11 +28,11 @@ fn other_nodes(node: &str) -> Vec<&'static str> {
 
 /// Starts a cluster with short timers, and runs the checks on it in order.
 fn run_on_fresh_cluster(nodes: &'static [&'static str], checks: &[fn(&Lab)]) {
-    let lab = Lab::start(compose_with_size(nodes.len(), &["up", "-d"]));
-    assert_eq!(lab.wait_for_demo_exit(), "0");
+    let cluster = Lab::start(compose_with_size(nodes.len(), &["up", "-d"]));
+    assert_eq!(cluster.wait_for_demo_exit(), "0");
     for check in checks {
-        lab.wait_until_settled(nodes);
-        check(&lab);
+        cluster.wait_until_settled(nodes);
+        check(&cluster);
     }
 }
 
@@ -39,28 +40,28 @@ fn run_on_fresh_cluster(nodes: &'static [&'static str], checks: &[fn(&Lab)]) {
 /// test with the default timers. `.ci/run` runs it with Compose 1 and with Compose 2.
 #[test]
 #[ignore = "needs Docker"]
-fn assignment_runs_work_with_real_timers() {
-    let mut start = readme::compose("up --build");
-    start.arg("-d");
-    let lab = Lab::start(start);
-    assert_eq!(lab.wait_for_demo_exit(), "0");
-    check_typical_run(&lab);
+fn required_scenarios_pass_with_default_timers() {
+    let mut up_command = readme::compose("up --build");
+    up_command.arg("-d");
+    let cluster = Lab::start(up_command);
+    assert_eq!(cluster.wait_for_demo_exit(), "0");
+    check_typical_run(&cluster);
     for container in ["node_1", "lab", "web"] {
         let logging = docker(&["inspect", "-f", "{{.HostConfig.LogConfig}}", container]);
         assert_eq!(logging, "{json-file map[max-file:4 max-size:50m]}\n", "{container}");
     }
     // Capture the output of an attached `docker compose up`, which exits when the cluster is removed.
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("up.txt");
-    let mut up = compose_with_real_timers(3, &["up", "--no-color"]);
-    let mut up = up.stdout(fs::File::create(&path).unwrap()).spawn().unwrap();
+    let output_path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("up.txt");
+    let mut attached_up = compose_with_real_timers(3, &["up", "--no-color"]);
+    let mut attached_up = attached_up.stdout(fs::File::create(&output_path).unwrap()).spawn().unwrap();
     let count_lines = |parts: &[&str]| {
-        let text = fs::read_to_string(&path).unwrap_or_default();
+        let text = fs::read_to_string(&output_path).unwrap_or_default();
         text.lines().filter(|line| parts.iter().all(|part| line.contains(part))).count()
     };
     wait_for("`up` shows the demo", || (count_lines(&["client", "exited"]) > 0).then_some(()));
-    for run in [check_dead_leader, check_dead_leader, check_dead_follower] {
-        run(&lab);
-        let leader = lab.wait_until_settled(&NODES);
+    for check in [check_dead_leader, check_dead_leader, check_dead_follower] {
+        check(&cluster);
+        let leader = cluster.wait_until_settled(&NODES);
         let heartbeat = format!("received from leader {}", leader.node);
         for node in other_nodes(&leader.node) {
             let heartbeat_parts = [&*format!(" {node} t{} ", leader.term), &heartbeat];
@@ -81,25 +82,26 @@ fn assignment_runs_work_with_real_timers() {
     assert_log_verifies(&run_ok(&mut readme::compose("logs")), &["typical run", "dead leader", "dead follower"]);
     // The `lab` container must keep running after all nodes have stopped and its `client` process is killed.
     docker(&[&["container", "stop"], &NODES[..]].concat());
-    let kill = "for p in /proc/[0-9]*; do if [ $(cat $p/comm) = client ]; then kill ${p#/proc/}; fi; done; sleep 1";
-    docker(&["exec", "lab", "bash", "-c", kill]);
-    lab.client(&["--version"]);
-    drop(lab);
-    up.wait().unwrap();
+    let kill_client_script =
+        "for p in /proc/[0-9]*; do if [ $(cat $p/comm) = client ]; then kill ${p#/proc/}; fi; done; sleep 1";
+    docker(&["exec", "lab", "bash", "-c", kill_client_script]);
+    cluster.run_client(&["--version"]);
+    drop(cluster);
+    attached_up.wait().unwrap();
     assert_eq!(count_lines(&["run.log"]), 0, "`up` must not show the report of `verify`");
 }
 
 /// Asserts that the log output passes the README's `client verify` command, and that the report lists these runs.
-fn assert_log_verifies(log: &str, runs: &[&str]) {
+fn assert_log_verifies(log_output: &str, scenarios: &[&str]) {
     let dir = env!("CARGO_TARGET_TMPDIR");
-    fs::write(Path::new(dir).join("run.log"), log).unwrap_or_else(|error| panic!("{error}"));
+    fs::write(Path::new(dir).join("run.log"), log_output).unwrap_or_else(|error| panic!("{error}"));
     // BuildKit puts these labels on the image. The classic builder, which these tests use, does not.
     let docker_run = format!("docker run -l com.docker.compose.project={PROJECT} -l com.docker.compose.service=node_1");
     let result = run_in_shell(&readme::command("client verify").replace("docker run", &docker_run), dir);
     let report = String::from_utf8_lossy(&result.stdout);
     assert!(result.status.success(), "{report}\n{result:?}");
-    for run in runs {
-        assert!(report.contains(&format!("\nseen      {run}: ")), "no {run} in\n{report}");
+    for scenario in scenarios {
+        assert!(report.contains(&format!("\nseen      {scenario}: ")), "no {scenario} in\n{report}");
     }
 }
 
@@ -110,14 +112,14 @@ fn three_node_cluster_works() {
         &NODES,
         &[
             image_is_set_up_correctly,
-            up_wait_returns_when_all_nodes_respond,
+            nodes_respond_after_compose_up_wait,
             ctrl_c_stops_single_container_cluster,
             cluster_recovers_when_node_addresses_change,
             http_api_works_and_is_published_on_localhost_only,
-            node_with_wiped_volume_can_be_readmitted,
+            documented_data_recovery_procedures_work,
             port_conflict_affects_only_web_service,
-            down_keeps_log_unless_volumes_are_removed,
-            readme_four_runs_command_passes,
+            log_survives_compose_down_unless_volumes_are_removed,
+            readme_scenarios_pass,
             readme::first_steps_work_without_pre_vote,
         ],
     );
@@ -131,7 +133,7 @@ fn five_node_cluster_works() {
         &[
             fresh_five_node_cluster_is_usable,
             http_write_succeeds_only_in_majority_partition,
-            cluster_tolerates_two_of_five_stopped,
+            cluster_tolerates_two_stopped_nodes,
         ],
     );
 }
@@ -139,7 +141,7 @@ fn five_node_cluster_works() {
 /// Runs the commands of client/docs/teachers.md on a directory of two submissions, with only the `votes` checks.
 #[test]
 #[ignore = "needs Docker"]
-fn exam_container_grades_directory() {
+fn exam_grades_all_submissions_in_directory() {
     let node_source = |vote: &str| {
         format!(
             "from xmlrpc.server import SimpleXMLRPCServer
@@ -153,11 +155,11 @@ server.serve_forever()
     };
     let work_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("exam of a folder");
     let dir = work_dir.join("handed-in");
-    let good = node_source("votes.setdefault(term, candidate) == candidate");
+    let correct_source = node_source("votes.setdefault(term, candidate) == candidate");
     let write = |name: &str, code: String| fs::write(dir.join(name), code);
-    let written = fs::create_dir_all(&dir).and_then(|()| write("good.py", good));
-    let written = written.and_then(|()| write("broken.py", node_source("True")));
-    written.unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
+    let write_result = fs::create_dir_all(&dir).and_then(|()| write("good.py", correct_source));
+    let write_result = write_result.and_then(|()| write("broken.py", node_source("True")));
+    write_result.unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
 
     let docs = [include_str!("../../client/docs/exam.md"), include_str!("../../client/docs/teachers.md")];
     let [exam_commands, teacher_commands] = docs.map(|doc| {
@@ -168,19 +170,20 @@ server.serve_forever()
     };
     assert_eq!(linux_command.replace("-u \"$(id -u)\" ", ""), *portable_command);
     build_image();
-    let built = run_in_shell(build_command, "");
-    assert!(built.status.success(), "{built:?}");
-    let exam = run_in_shell(&linux_command.replace("--csv", "--only votes --csv"), &work_dir.display().to_string());
+    let build_output = run_in_shell(build_command, "");
+    assert!(build_output.status.success(), "{build_output:?}");
+    let exam_output =
+        run_in_shell(&linux_command.replace("--csv", "--only votes --csv"), &work_dir.display().to_string());
     let grades = fs::read_to_string(work_dir.join("grades.csv")).unwrap_or_default();
     let has_row = |row: &str| grades.lines().any(|line| line.contains(row));
     assert!(
         grades.lines().count() == 3
             && has_row("broken.py,FAIL,")
             && has_row("good.py,ok,")
-            && exam.status.code() == Some(1),
-        "{linux_command}\n{grades}\n{exam:?}"
+            && exam_output.status.code() == Some(1),
+        "{linux_command}\n{grades}\n{exam_output:?}"
     );
-    let report = String::from_utf8_lossy(&exam.stdout);
+    let report = String::from_utf8_lossy(&exam_output.stdout);
     assert!(report.contains("2 of 2 checks: votes done"), "with -t, the exam must show its progress: {report}");
     // The report suggests a command that reproduces the failure. That command must match the one in the manual.
     let hint = report.split_once("See it: ").and_then(|(_, rest)| rest.split_once(" broken.py story.lab.3.."));
@@ -189,12 +192,15 @@ server.serve_forever()
     // The image's Python must also support `client play FILE.py`, which runs a student's node from a script.
     let story =
         "lab 3\\nvote 1 5 2\\nvote 1 5 3\\nsee 1: request_vote(5, 2) = True\\nnever 1: request_vote(5, 3) = True\\n";
-    let mount = "-v \"${PWD}/handed-in:/files:ro\" --entrypoint client raft-lab-exam play";
-    let played = run_in_shell(
-        &format!("printf '{story}' | docker run --rm -i --init --network none {mount} good.py -"),
+    let play_args = "-v \"${PWD}/handed-in:/files:ro\" --entrypoint client raft-lab-exam play";
+    let play_output = run_in_shell(
+        &format!("printf '{story}' | docker run --rm -i --init --network none {play_args} good.py -"),
         &work_dir.display().to_string(),
     );
-    assert!(played.status.success() && String::from_utf8_lossy(&played.stdout).contains("node_1 starts"), "{played:?}");
+    assert!(
+        play_output.status.success() && String::from_utf8_lossy(&play_output.stdout).contains("node_1 starts"),
+        "{play_output:?}"
+    );
 }
 
 /// In a container, the error for a missing file suggests flags that mount the user's directory.
@@ -215,9 +221,9 @@ fn missing_file_error_suggests_working_mount_flags() {
 
 /// In the container the client is PID 1, so the kernel discards any signal for which it has no handler.
 fn ctrl_c_stops_single_container_cluster(_: &Lab) {
-    let run = "docker run --rm -it --name raft-lab-test-cluster raft-lab client cluster";
+    let command = "docker run --rm -it --name raft-lab-test-cluster raft-lab client cluster";
     let mut terminal = Command::new("script");
-    terminal.args(["-qec", run, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    terminal.args(["-qec", command, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut terminal = terminal.spawn().unwrap_or_else(|error| panic!("{terminal:?}: {error}"));
     let (input, output) = (terminal.stdin.take(), terminal.stdout.take());
     let has_started = output.is_some_and(|output| {
@@ -238,65 +244,71 @@ fn ctrl_c_stops_single_container_cluster(_: &Lab) {
     );
 }
 
-fn check_typical_run(lab: &Lab) {
-    let demo = docker(&["logs", "client"]);
-    assert!(demo.contains("is the leader of term") && demo.contains("\"SET 5\""), "{demo}");
-    let first_reply = demo.lines().find(|line| line.starts_with("ok ")).unwrap_or_default();
-    assert!(first_reply.starts_with("ok 2@"), "{demo}");
-    let leader = lab.wait_until_settled(&NODES);
+fn check_typical_run(cluster: &Lab) {
+    let demo_output = docker(&["logs", "client"]);
+    assert!(demo_output.contains("is the leader of term") && demo_output.contains("\"SET 5\""), "{demo_output}");
+    let first_reply = demo_output.lines().find(|line| line.starts_with("ok ")).unwrap_or_default();
+    assert!(first_reply.starts_with("ok 2@"), "{demo_output}");
+    let leader = cluster.wait_until_settled(&NODES);
     let closing_text = format!("The leader is {0}.\nThe web page: http://localhost:{HTTP_BASE_PORT}/\n", leader.node);
-    assert!(demo.contains(&closing_text) && demo.ends_with(&format!("container stop {}`.\n", leader.node)), "{demo}");
-    assert!(output(Command::new("docker").args(["logs", "client"])).stderr.is_empty(), "the demo printed to stderr");
+    assert!(
+        demo_output.contains(&closing_text) && demo_output.ends_with(&format!("container stop {}`.\n", leader.node)),
+        "{demo_output}"
+    );
+    assert!(
+        capture_output(Command::new("docker").args(["logs", "client"])).stderr.is_empty(),
+        "the demo printed to stderr"
+    );
     let logs = run_ok(&mut compose(&["logs", "--no-color"]));
     for topic in ["START", "STATE", "VOTE", "HEARTBEAT", "APPEND", "REPLICATED", "COMMIT"] {
         assert!(logs.lines().any(|line| line.split_whitespace().any(|word| word == topic)), "no {topic} in\n{logs}");
     }
     assert!(logs.contains("election timeout 6-10 s, heartbeat every 2 s"), "{logs}");
-    assert!(lab.client(&["demo", "--at-start"]).contains(&closing_text));
+    assert!(cluster.run_client(&["demo", "--at-start"]).contains(&closing_text));
     // The nodes keep running in the same term after the demo has exited.
-    let hello = run_ok(&mut compose_with_real_timers(3, &["run", "--rm", "-T", "client", "append", "hello"]));
-    assert!(hello.starts_with("ok ") && hello.ends_with(" \"hello\"\n"), "{hello}");
-    lab.assert_replicated(&NODES, &["SET 5", "hello"]);
-    assert_eq!(lab.wait_until_settled(&NODES).term, leader.term);
+    let reply = run_ok(&mut compose_with_real_timers(3, &["run", "--rm", "-T", "client", "append", "hello"]));
+    assert!(reply.starts_with("ok ") && reply.ends_with(" \"hello\"\n"), "{reply}");
+    cluster.assert_replicated(&NODES, &["SET 5", "hello"]);
+    assert_eq!(cluster.wait_until_settled(&NODES).term, leader.term);
     let table = docker(&["exec", "node_1", "client", "status"]);
     assert_eq!(table.lines().filter(|row| row.starts_with("node_")).count(), 3, "{table}");
 }
 
 /// Runs `up --wait` twice, the second time with all services already running. `web` also starts `lab`, its dependency.
-fn up_wait_returns_when_all_nodes_respond(lab: &Lab) {
+fn nodes_respond_after_compose_up_wait(cluster: &Lab) {
     docker(&["rm", "-f", "lab"]);
     for _ in 0..2 {
         run_ok(&mut compose(&["up", "-d", "--wait", "node_1", "node_2", "node_3", "web"]));
-        lab.client(&["status"]);
+        cluster.run_client(&["status"]);
     }
 }
 
-fn check_dead_leader(lab: &Lab) {
-    let old_leader = lab.wait_until_settled(&NODES);
-    lab.stop(&old_leader.node);
+fn check_dead_leader(cluster: &Lab) {
+    let old_leader = cluster.wait_until_settled(&NODES);
+    cluster.stop_node(&old_leader.node);
     let running_nodes = other_nodes(&old_leader.node);
     // The stopped container's name no longer resolves, which the client and the other nodes must tolerate.
     let text = format!("after term {}", old_leader.term);
-    let reply = lab.client(&["append", &text]);
+    let reply = cluster.run_client(&["append", &text]);
     assert!(reply.starts_with("ok "), "{reply}");
-    let new_leader = lab.wait_until_settled(&running_nodes);
+    let new_leader = cluster.wait_until_settled(&running_nodes);
     assert!(
         new_leader.node != old_leader.node && new_leader.term != old_leader.term,
         "{old_leader:?} then {new_leader:?}"
     );
     docker(&["container", "start", &old_leader.node]);
-    lab.assert_replicated(&NODES, &["SET 5", &text]);
-    assert_eq!(lab.wait_until_settled(&NODES).node, new_leader.node, "the old leader must rejoin as a follower");
+    cluster.assert_replicated(&NODES, &["SET 5", &text]);
+    assert_eq!(cluster.wait_until_settled(&NODES).node, new_leader.node, "the old leader must rejoin as a follower");
 }
 
-fn check_dead_follower(lab: &Lab) {
-    let leader = lab.wait_until_settled(&NODES);
+fn check_dead_follower(cluster: &Lab) {
+    let leader = cluster.wait_until_settled(&NODES);
     let follower = other_nodes(&leader.node)[0];
-    lab.stop(follower);
-    assert!(lab.client(&["append", "without it"]).starts_with("ok "));
+    cluster.stop_node(follower);
+    assert!(cluster.run_client(&["append", "without it"]).starts_with("ok "));
     docker(&["container", "start", follower]);
-    lab.assert_replicated(&NODES, &["without it"]);
-    let leader_after = lab.wait_until_settled(&NODES);
+    cluster.assert_replicated(&NODES, &["without it"]);
+    let leader_after = cluster.wait_until_settled(&NODES);
     assert_eq!(
         (&leader_after.node, &leader_after.term),
         (&leader.node, &leader.term),
@@ -304,11 +316,12 @@ fn check_dead_follower(lab: &Lab) {
     );
 }
 
-fn cluster_recovers_when_node_addresses_change(lab: &Lab) {
-    lab.stop("node_1");
-    lab.stop("node_2");
+fn cluster_recovers_when_node_addresses_change(cluster: &Lab) {
+    cluster.stop_node("node_1");
+    cluster.stop_node("node_2");
     // The remaining node cannot commit, so the client must fail and give the reason.
-    let minority_write = output(compose(&["run", "--rm", "-T", "client", "--timeout", "4"]).args(["append", "alone"]));
+    let minority_write =
+        capture_output(compose(&["run", "--rm", "-T", "client", "--timeout", "4"]).args(["append", "alone"]));
     assert_eq!(minority_write.status.code(), Some(1), "{minority_write:?}");
     assert!(
         String::from_utf8_lossy(&minority_write.stderr).contains("; node_1 and node_2 are unreachable"),
@@ -317,34 +330,34 @@ fn cluster_recovers_when_node_addresses_change(lab: &Lab) {
     // Starting the containers in reverse order lets Docker swap their IP addresses.
     docker(&["container", "start", "node_2"]);
     docker(&["container", "start", "node_1"]);
-    assert!(lab.client(&["append", "together"]).starts_with("ok "));
-    lab.assert_replicated(&NODES, &["together"]);
+    assert!(cluster.run_client(&["append", "together"]).starts_with("ok "));
+    cluster.assert_replicated(&NODES, &["together"]);
 }
 
-fn down_keeps_log_unless_volumes_are_removed(lab: &Lab) {
-    lab.client(&["append", "kept"]);
+fn log_survives_compose_down_unless_volumes_are_removed(cluster: &Lab) {
+    cluster.run_client(&["append", "kept"]);
     run_ok(&mut compose(&["down"]));
     run_ok(&mut compose(&["up", "-d", "node_1", "node_2", "node_3"]));
-    lab.assert_replicated(&NODES, &["SET 5", "kept"]);
+    cluster.assert_replicated(&NODES, &["SET 5", "kept"]);
     run_ok(&mut compose(&["down", "-v"]));
     run_ok(&mut compose(&["up", "-d", "node_1", "node_2", "node_3"]));
-    lab.wait_until_settled(&NODES);
-    assert_eq!(lab.log("node_1"), "");
+    cluster.wait_until_settled(&NODES);
+    assert_eq!(cluster.replicated_log("node_1"), "");
 }
 
-fn cluster_tolerates_two_of_five_stopped(lab: &Lab) {
-    let old_leader = lab.wait_until_settled(&FIVE_NODES);
+fn cluster_tolerates_two_stopped_nodes(cluster: &Lab) {
+    let old_leader = cluster.wait_until_settled(&FIVE_NODES);
     let follower = FIVE_NODES.into_iter().find(|node| *node != old_leader.node).unwrap_or_default();
-    lab.stop(&old_leader.node);
-    lab.stop(follower);
+    cluster.stop_node(&old_leader.node);
+    cluster.stop_node(follower);
     let running_nodes: Vec<&str> =
         FIVE_NODES.into_iter().filter(|node| ![old_leader.node.as_str(), follower].contains(node)).collect();
     // Three of five are a majority.
-    let put = lab.client(&["put", "a", "cat", "dog"]);
-    assert!(put.starts_with("ok ") && put.ends_with(" put \"a\" \"cat\" \"dog\"\n"), "{put}");
+    let put_reply = cluster.run_client(&["put", "a", "cat", "dog"]);
+    assert!(put_reply.starts_with("ok ") && put_reply.ends_with(" put \"a\" \"cat\" \"dog\"\n"), "{put_reply}");
     assert_eq!(docker(&["exec", running_nodes[0], "client", "get", "a"]), "\"cat\"\n\"dog\"\n");
     docker(&["container", "start", &old_leader.node, follower]);
-    lab.assert_replicated(&FIVE_NODES, &["SET 5"]);
+    cluster.assert_replicated(&FIVE_NODES, &["SET 5"]);
     assert_eq!(docker(&["exec", follower, "client", "get", "a", "--node", &follower[5..]]), "\"cat\"\n\"dog\"\n");
     wait_for("all nodes are connected", || {
         let table = docker(&["exec", "node_5", "client", "status"]);
@@ -352,21 +365,22 @@ fn cluster_tolerates_two_of_five_stopped(lab: &Lab) {
     });
 }
 
-fn http_api_works_and_is_published_on_localhost_only(lab: &Lab) {
-    let put = "{\"type\": \"PUT\", \"value\": [\"cat\", \"dog\"]}";
-    let headers = format!("Content-Type: application/json\r\nContent-Length: {}\r\n", put.len());
-    let (code, _) = http(HTTP_BASE_PORT + 2, "POST /keys/a", &headers, put);
+fn http_api_works_and_is_published_on_localhost_only(cluster: &Lab) {
+    let put_body = "{\"type\": \"PUT\", \"value\": [\"cat\", \"dog\"]}";
+    let headers = format!("Content-Type: application/json\r\nContent-Length: {}\r\n", put_body.len());
+    let (code, _) = http_request(HTTP_BASE_PORT + 2, "POST /keys/a", &headers, put_body);
     assert_eq!(code, "204");
     for port in HTTP_BASE_PORT..HTTP_BASE_PORT + 3 {
         // Each port reads from its own node, which may lag briefly.
         wait_for("the list is on every node", || {
-            (http(port, "GET /keys/a", "", "") == ("200".to_string(), "[\"cat\",\"dog\"]".to_string())).then_some(())
+            (http_request(port, "GET /keys/a", "", "") == ("200".to_string(), "[\"cat\",\"dog\"]".to_string()))
+                .then_some(())
         });
     }
-    lab.stop("node_2");
-    let (code, body) = http(HTTP_BASE_PORT + 1, "GET /keys/a", "", "");
+    cluster.stop_node("node_2");
+    let (code, body) = http_request(HTTP_BASE_PORT + 1, "GET /keys/a", "", "");
     assert!(code == "503" && body.contains("node_2"), "{code} {body}");
-    let (code, _) = http(HTTP_BASE_PORT + 1, "POST /keys/a", &headers, put);
+    let (code, _) = http_request(HTTP_BASE_PORT + 1, "POST /keys/a", &headers, put_body);
     assert_eq!(code, "204", "a write must reach the leader from any port");
     docker(&["container", "start", "node_2"]);
     let published = docker(&["port", "web"]);
@@ -377,7 +391,7 @@ fn http_api_works_and_is_published_on_localhost_only(lab: &Lab) {
 }
 
 /// Sends an HTTP request to a local port, and returns the status code and the body.
-fn http(port: u16, method_and_path: &str, headers: &str, body: &str) -> (String, String) {
+fn http_request(port: u16, method_and_path: &str, headers: &str, body: &str) -> (String, String) {
     let request =
         format!("{method_and_path} HTTP/1.1\r\nHost: localhost:{port}\r\nConnection: close\r\n{headers}\r\n{body}");
     let response = wait_for("the web service responds", || {
@@ -394,20 +408,21 @@ fn http(port: u16, method_and_path: &str, headers: &str, body: &str) -> (String,
 
 /// Checks a new user's first steps: the printed URLs work, the demo is safe to repeat, and the client learns the
 /// cluster size from the nodes.
-fn fresh_five_node_cluster_is_usable(lab: &Lab) {
-    let services = run_ok(&mut compose(&["config"]));
-    assert_eq!(services.matches("context:").count(), 1, "exactly one service must build the image:\n{services}");
+fn fresh_five_node_cluster_is_usable(cluster: &Lab) {
+    let config = run_ok(&mut compose(&["config"]));
+    assert_eq!(config.matches("context:").count(), 1, "exactly one service must build the image:\n{config}");
     let urls = docker(&["logs", "web"]) + &docker(&["logs", "web_five"]);
     for (node, port) in FIVE_NODES.iter().zip(HTTP_BASE_PORT..) {
         assert!(urls.contains(&format!("{node} at http://localhost:{port}\n")), "{urls}");
-        assert_eq!(http(port, "GET /", "", "").0, "200", "the printed URL must serve the page");
+        assert_eq!(http_request(port, "GET /", "", "").0, "200", "the printed URL must serve the page");
     }
     // Simulate a second terminal, in which `CLUSTER_SIZE` is not set.
     let table = run_ok(compose(&["run", "--rm", "-T", "client", "status"]).env_remove("CLUSTER_SIZE"));
     assert_eq!(table.lines().filter(|row| row.starts_with("node_")).count(), 5, "{table}");
-    let (log_before, demo_output) = (lab.log("node_1"), run_ok(compose_with_size(5, &["up"]).args(["client"])));
+    let (log_before, demo_output) =
+        (cluster.replicated_log("node_1"), run_ok(compose_with_size(5, &["up"]).args(["client"])));
     assert!(demo_output.contains("already has the sample strings"), "{demo_output}");
-    assert_eq!(lab.log("node_1"), log_before);
+    assert_eq!(cluster.replicated_log("node_1"), log_before);
     // The log output is coloured even without a terminal.
     assert!(docker(&["logs", "node_1"]).contains("\x1b["), "the log output has no colour codes");
     // The web service is reachable from another container on the Compose network.
@@ -419,8 +434,8 @@ fn fresh_five_node_cluster_is_usable(lab: &Lab) {
     let mut verify = compose_with_size(5, &["run", "--rm", "-T", "client", "verify", "-"]);
     verify.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut verify = verify.spawn().unwrap_or_else(|error| panic!("{verify:?}: {error}"));
-    let log = run_ok(&mut compose_with_size(5, &["logs", "--no-color"]));
-    let write_result = verify.stdin.take().map(|mut input| input.write_all(log.as_bytes()));
+    let log_output = run_ok(&mut compose_with_size(5, &["logs", "--no-color"]));
+    let write_result = verify.stdin.take().map(|mut input| input.write_all(log_output.as_bytes()));
     let result = verify.wait_with_output();
     let has_verdict = result.as_ref().is_ok_and(|result| matches!(result.status.code(), Some(0 | 3)));
     assert!(has_verdict && matches!(write_result, Some(Ok(()))), "{result:?}");
@@ -428,17 +443,17 @@ fn fresh_five_node_cluster_is_usable(lab: &Lab) {
 
 /// Runs the partition example of client/docs/http.md. The HTTP server can reach both sides, so `?only=node` is needed
 /// to send a write to the minority.
-fn http_write_succeeds_only_in_majority_partition(lab: &Lab) {
-    let leader = lab.wait_until_settled(&FIVE_NODES).node;
-    let number = |node: &str| node["node_".len()..].parse::<u16>().unwrap_or_default();
-    let (old_leader, follower) = (number(&leader), number(&leader) % 5 + 1);
+fn http_write_succeeds_only_in_majority_partition(cluster: &Lab) {
+    let leader = cluster.wait_until_settled(&FIVE_NODES).node;
+    let node_number = |node: &str| node["node_".len()..].parse::<u16>().unwrap_or_default();
+    let (old_leader, follower) = (node_number(&leader), node_number(&leader) % 5 + 1);
     let majority: Vec<u16> = (1..=5).filter(|node| ![old_leader, follower].contains(node)).collect();
     let groups = [format!("{old_leader},{follower}"), format!("{},{},{}", majority[0], majority[1], majority[2])];
-    lab.client(&["partition", &groups[0], &groups[1]]);
+    cluster.run_client(&["partition", &groups[0], &groups[1]]);
     let put = |node: u16, query: &str, value: &str| {
         let body = format!("{{\"type\": \"PUT\", \"value\": [\"{value}\"]}}");
         let headers = format!("Content-Type: application/json\r\nContent-Length: {}\r\n", body.len());
-        http(HTTP_BASE_PORT + node - 1, &format!("POST /keys/a{query}"), &headers, &body)
+        http_request(HTTP_BASE_PORT + node - 1, &format!("POST /keys/a{query}"), &headers, &body)
     };
     let (code, body) = put(old_leader, "?only=node", "minority");
     assert!(code == "503" && body.contains("no other node was tried"), "{code} {body}");
@@ -449,73 +464,77 @@ fn http_write_succeeds_only_in_majority_partition(lab: &Lab) {
         "204",
         "without ?only=node, the write must reach the majority's leader"
     );
-    lab.client(&["heal"]);
-    lab.wait_until_settled(&FIVE_NODES);
+    cluster.run_client(&["heal"]);
+    cluster.wait_until_settled(&FIVE_NODES);
     for port in HTTP_BASE_PORT..HTTP_BASE_PORT + 5 {
         wait_for("every node has the majority's value", || {
-            (http(port, "GET /keys/a", "", "").1 == "[\"majority\"]").then_some(())
+            (http_request(port, "GET /keys/a", "", "").1 == "[\"majority\"]").then_some(())
         });
     }
 }
 
 /// Docker cannot start `web` if one of its ports is in use. The nodes must still run, and setting `HTTP_PORTS` must fix
 /// the problem.
-fn port_conflict_affects_only_web_service(lab: &Lab) {
+fn port_conflict_affects_only_web_service(cluster: &Lab) {
     docker(&["rm", "-f", "web", "lab"]);
-    let blocker = TcpListener::bind(("127.0.0.1", HTTP_BASE_PORT + 1)).unwrap_or_else(|error| panic!("{error}"));
-    let up = output(&mut compose(&["up", "-d"]));
+    let port_blocker = TcpListener::bind(("127.0.0.1", HTTP_BASE_PORT + 1)).unwrap_or_else(|error| panic!("{error}"));
+    let up = capture_output(&mut compose(&["up", "-d"]));
     let stderr = String::from_utf8_lossy(&up.stderr).into_owned();
     assert!(
         !up.status.success() && stderr.contains("address already in use"),
         "expected the error that the manual quotes: {stderr}"
     );
-    lab.client(&["status"]);
+    cluster.run_client(&["status"]);
     let ports = format!("{}-{}", HTTP_BASE_PORT + 20, HTTP_BASE_PORT + 22);
     run_ok(compose(&["up", "-d"]).env("HTTP_PORTS", ports));
-    assert_eq!(http(HTTP_BASE_PORT + 21, "GET /", "", "").0, "200");
+    assert_eq!(http_request(HTTP_BASE_PORT + 21, "GET /", "", "").0, "200");
     let web_output = docker(&["logs", "web"]);
     assert!(
         web_output.contains(&format!("for a browser: http://localhost:{}/\n", HTTP_BASE_PORT + 20)),
         "{web_output}"
     );
-    drop(blocker);
+    drop(port_blocker);
 }
 
 /// Runs two recovery procedures of client/docs/data.md. The first deletes only the file `committed`. The second deletes
 /// all files, so the node must be readmitted: the cluster must accept its new disk.
-fn node_with_wiped_volume_can_be_readmitted(lab: &Lab) {
+fn documented_data_recovery_procedures_work(cluster: &Lab) {
     for heading in ["## A missing entry\n", "### A disk that forgets\n"] {
         let (_, section) =
             include_str!("../../client/docs/data.md").split_once(heading).expect("a heading of client/docs/data.md");
         let (_, commands) =
             section.split_once("```\ndocker container stop node_3\n").expect("the section stops node_3");
-        lab.assert_replicated(&NODES, &["SET 5"]);
-        lab.stop("node_3");
+        cluster.assert_replicated(&NODES, &["SET 5"]);
+        cluster.stop_node("node_3");
         run_ok(Command::new("sh").arg("-ec").args(commands.split_inclusive("docker container start node_3\n").next()));
     }
-    let readmitted = lab.client(&["readmit", "node_3"]);
-    assert!(readmitted.ends_with(" node_3 is trusted again, with its new disk\n"), "{readmitted}");
-    lab.assert_replicated(&NODES, &["SET 5"]);
+    let reply = cluster.run_client(&["readmit", "node_3"]);
+    assert!(reply.ends_with(" node_3 is trusted again, with its new disk\n"), "{reply}");
+    cluster.assert_replicated(&NODES, &["SET 5"]);
 }
 
 /// Runs the README's `client scenario` command, with extra flags for the test cluster's short timers.
-fn readme_four_runs_command_passes(_: &Lab) {
+fn readme_scenarios_pass(_: &Lab) {
     run_ok(&mut compose(&["up", "-d", "lab"]));
     let command = readme::command("four-runs");
     let timers = "--election-timeout-ms 1500-3000 --heartbeat-interval-ms 500";
-    let played = run_in_shell(&format!("{} {timers}", command.replace(" -it ", " ")), "");
-    assert!(String::from_utf8_lossy(&played.stdout).contains("4 of 4 scenarios have passed"), "{played:?}");
+    let scenario_output = run_in_shell(&format!("{} {timers}", command.replace(" -it ", " ")), "");
+    assert!(
+        String::from_utf8_lossy(&scenario_output.stdout).contains("4 of 4 scenarios have passed"),
+        "{scenario_output:?}"
+    );
     // Strip the colour codes with the command from client/docs/verify.md.
     let filter =
         include_str!("../../client/docs/verify.md").lines().find_map(|line| line.split_once(" | docker exec "));
-    let log = Path::new(env!("CARGO_TARGET_TMPDIR")).join("colours.log");
-    fs::write(&log, run_ok(&mut compose_with_size(5, &["logs", "--no-color"])))
+    let log_path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("colours.log");
+    fs::write(&log_path, run_ok(&mut compose_with_size(5, &["logs", "--no-color"])))
         .unwrap_or_else(|error| panic!("{error}"));
     let filter = filter.expect("a filter").1.replace("> run.log", "< colours.log");
-    let plain = String::from_utf8(run_in_shell(&format!("docker exec {filter}"), env!("CARGO_TARGET_TMPDIR")).stdout);
-    let plain = plain.unwrap_or_else(|error| panic!("{error}"));
-    assert!(!plain.contains('\x1b'));
-    assert_log_verifies(&plain, &["typical run", "split vote", "dead leader", "dead follower"]);
+    let plain_output =
+        String::from_utf8(run_in_shell(&format!("docker exec {filter}"), env!("CARGO_TARGET_TMPDIR")).stdout);
+    let plain_output = plain_output.unwrap_or_else(|error| panic!("{error}"));
+    assert!(!plain_output.contains('\x1b'));
+    assert_log_verifies(&plain_output, &["typical run", "split vote", "dead leader", "dead follower"]);
     // The Docker command in client/docs/log.md must accept the saved log.
     let command = include_str!("../../client/docs/log.md").lines().find(|line| line.starts_with("docker "));
     let result = run_in_shell(command.expect("a command"), env!("CARGO_TARGET_TMPDIR"));
@@ -530,8 +549,11 @@ fn image_is_set_up_correctly(_: &Lab) {
     assert_eq!(docker(&["exec", "node_1", "id", "-un"]).trim(), "raft");
     assert_eq!(docker(&["exec", "node_1", "stat", "-c", "%U", "/data", "/data/wal.1"]), "raft\nraft\n");
     // Release binaries must not contain the test switch that imitates Windows sockets.
-    let switches = "grep -c -a RAFT_LAB_WINDOWS_SOCKETS /usr/local/bin/node /usr/local/bin/client || true";
-    assert_eq!(docker(&["exec", "node_1", "sh", "-c", switches]), "/usr/local/bin/node:0\n/usr/local/bin/client:0\n");
+    let grep_script = "grep -c -a RAFT_LAB_WINDOWS_SOCKETS /usr/local/bin/node /usr/local/bin/client || true";
+    assert_eq!(
+        docker(&["exec", "node_1", "sh", "-c", grep_script]),
+        "/usr/local/bin/node:0\n/usr/local/bin/client:0\n"
+    );
     // Outside the project's image, for example in a dev container, the client also looks for a local `client cluster`.
     let command = "docker run --rm --network none raft-lab env -u RAFT_LAB_IMAGE client status";
     let stderr = String::from_utf8_lossy(&run_in_shell(command, "").stderr).into_owned();
