@@ -1,5 +1,5 @@
-//! Tests `.ci/run` on a machine with missing tools. All programs that could change the machine are replaced by stubs
-//! that only record their calls.
+//! Tests how the CI script `.ci/run` behaves when required tools are missing. Every program that could modify the
+//! machine is replaced by a stub that only records its calls.
 #![cfg(target_os = "linux")] // .ci/run is written for Linux
 
 use std::fs;
@@ -7,20 +7,24 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
-/// The programs that the CI scripts need before they build anything. These are not stubbed.
+/// The standard utilities that `.ci/run` needs during its setup step.
 const UNSTUBBED_PROGRAMS: [&str; 10] =
     ["bash", "dirname", "mkdir", "mktemp", "tee", "awk", "rm", "tail", "setsid", "nohup"];
 const STUBBED_PROGRAMS: [&str; 7] = ["apt-get", "sudo", "rustup", "dockerd", "docker", "cargo", "sleep"];
 
-/// Runs a copy of `.ci/run` with the variable `CI` set to `ci_variable`, and asserts that its setup step fails. Returns its
-/// standard output and the recorded calls.
+/// Runs a copy of `.ci/run` and asserts that its setup step fails. Only `UNSTUBBED_PROGRAMS` and `STUBBED_PROGRAMS` are
+/// on its `PATH`. `ci_variable` is the value of the environment variable `CI`. Returns the standard output and the
+/// calls that the stubs recorded.
 fn run_ci_expecting_setup_failure(ci_variable: &str, arguments: &[&str]) -> (String, String) {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ci-{ci_variable}{}/project", arguments.concat()));
     let _ = fs::remove_dir_all(&root);
     let bin = root.join("bin");
     fs::create_dir_all(&bin).unwrap();
-    // A child process writes the scripts. If this process did, a concurrent test's fork could inherit the open file,
-    // and a file that is open for writing cannot be executed.
+    // Copy `.ci`, link the unstubbed programs, and create the stub `record`. The stub appends its command line to the
+    // file `calls`. It fails only when it is called as `docker`, to imitate a stopped Docker daemon.
+    //
+    // A child process writes these files to avoid "text file busy" errors. If this process wrote them, a process forked
+    // by a concurrent test could inherit the open files, and Linux would refuse to execute them.
     let prepare_script = format!(
         r#"cp -r "$0/.ci" . && for name in {unstubbed}; do ln -s "$(type -P $name)" bin/; done && touch calls &&
         printf '#!/bin/sh\necho "${{0##*/}} $*" >>calls\n[ "${{0##*/}}" != docker ]\n' >record && chmod +x record"#,

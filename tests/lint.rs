@@ -1,5 +1,7 @@
-//! Tests `.ci/lint` on a copy of the project's scripts, with new files added. To run it:
-//! `cargo test --test lint -- --ignored`.
+//! Tests `.ci/lint`, which runs the JavaScript and Python linters. It skips the older files that are named in an
+//! exclude list, and calls all other files "new". Each test adds new files to a temporary project.
+//!
+//! To run the tests: `cargo test --test lint -- --ignored`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -96,12 +98,15 @@ fn each_linter_reports_errors_in_new_files() {
 #[ignore = "needs eslint, tsc, pylint and mypy"]
 fn exclude_list_may_only_shrink() {
     let project = Project::new("list");
+    // Adding a path to the list is an error.
     project.write("client/new.js", UNTYPED_JS);
     project.write(EXCLUDE_LIST_PATH, &format!("{EXCLUDE_LIST}client/new.js\n"));
     project.assert_lint_result(2, &["has grown"]);
+    // Removing a path requires lowering the expected length of the list, which is `excluded` in `.ci/lint`.
     let (first_path, shortened_list) = EXCLUDE_LIST.split_once('\n').unwrap();
     project.write(EXCLUDE_LIST_PATH, shortened_list);
     project.assert_lint_result(2, &["set excluded="]);
+    // A deleted file must be removed from the list.
     project.write(EXCLUDE_LIST_PATH, EXCLUDE_LIST);
     fs::remove_file(project.0.join(first_path)).unwrap();
     project.assert_lint_result(2, &[&format!("{first_path} does not exist")]);

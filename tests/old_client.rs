@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+/// The commit of version 0.6.0.
 const RELEASE_COMMIT: &str = "ff83e3a";
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -48,7 +49,7 @@ fn released_client_works_with_current_library() {
     );
     fs::write(package.join("Cargo.toml"), manifest).unwrap();
 
-    // The old client runs the nodes from its own executable, so they use the current library too.
+    // The scenario starts nodes from the old client's own executable, so it also tests the current library's node.
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["run", "--offline", "--target-dir", "target", "--", "scenario", "typical-run"]).current_dir(&package);
     let output = run_ok(cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false"));

@@ -1,5 +1,7 @@
-//! Checks that the node and the client build in copies of the project without the optional directories. To run it:
-//! `cargo test --test parts -- --ignored`.
+//! Checks that the optional parts of the project can be deleted. The node must build without the client. The client
+//! must build without `client/exam`, the autograder for students' Python nodes.
+//!
+//! To run the tests: `cargo test --test parts -- --ignored`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,8 +11,8 @@ use std::process::{Command, Output, Stdio};
 struct ProjectCopy(PathBuf);
 
 impl ProjectCopy {
-    /// Copies the project without `deleted_dirs`. Asserts that the programs and tests compile without warnings when
-    /// only `features` are enabled.
+    /// Copies the project, removes `deleted_dirs` from the copy, and builds it with only `features` enabled. Asserts
+    /// that the programs and tests compile without warnings.
     fn build(name: &str, features: &str, deleted_dirs: &[&str]) -> ProjectCopy {
         let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("parts-{name}"));
         let _ = fs::remove_dir_all(&root);
@@ -61,6 +63,7 @@ fn client_builds_without_exam() {
     let project = ProjectCopy::build("client", "client", &["client/exam"]);
     let output = project.run("client", "scenario typical-run");
     assert!(output.status.success(), "{output:?}");
+    // Each of these commands needs the autograder, so it must fail with a usage error that names the missing feature.
     for arguments in ["exam node.py", "play node.py", "cluster node.py", "play --check links.txt"] {
         let output = project.run("client", arguments);
         let mentions_feature = String::from_utf8_lossy(&output.stderr).contains("--features exam");

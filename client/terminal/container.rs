@@ -1,5 +1,5 @@
-//! Adapts hints and error messages to running inside one of this project's Docker images, where only mounted files are
-//! visible and suggested commands must use Docker. Any other container, such as a dev container, is treated as a
+//! Adapts hints and error messages to the environment. Inside one of this project's Docker images, only mounted files
+//! are visible, and suggested commands must use Docker. Any other container, such as a dev container, is treated as a
 //! regular host.
 
 use std::env;
@@ -10,13 +10,14 @@ use raft_lab::types::NodeId;
 
 use super::shell::quoted_program_name;
 
-/// The default hint for mounting the user's files. Unlike `docker run`, `docker compose run` also joins the cluster's
-/// network, so the hint works for every command.
+/// The default hint for mounting the user's files. It suggests `docker compose run` rather than `docker run`, because
+/// only the former joins the cluster's network, which some commands need.
 const MOUNT_HINT: &str = "To mount the current directory: docker compose run --rm -v \"${PWD}:/w\" -w /w client …";
-/// The hint for a permission error. On Linux, a mounted file keeps its owner from the host.
+/// The hint for a permission error. On Linux, a mounted file belongs to its owner on the host, so the container's
+/// default user may lack access to it.
 const USER_HINT: &str = "On Linux the container must run as your user: add -u \"$(id -u)\" after run --rm";
 
-/// Returns true inside this project's Docker images. `Dockerfile` and `client/exam/Dockerfile` set the variable.
+/// Returns true inside this project's Docker images. `Dockerfile` and `client/exam/Dockerfile` set `RAFT_LAB_IMAGE`.
 pub fn in_container() -> bool {
     env::var_os("RAFT_LAB_IMAGE").is_some()
 }
@@ -24,7 +25,9 @@ pub fn in_container() -> bool {
 /// The tool that started the nodes. It determines which commands the error messages suggest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Runner {
+    /// Docker Compose, which runs each node in a container.
     Compose,
+    /// The command `client cluster`, which runs the nodes as local processes.
     ClientCluster,
 }
 
@@ -38,12 +41,12 @@ impl Runner {
         }
     }
 
-    /// Returns an instruction to start these nodes, for use within a sentence.
+    /// Returns a phrase that tells the user how to start `nodes`.
     pub fn start_hint(self, nodes: &[NodeId]) -> String {
         self.action_hint("start", nodes)
     }
 
-    /// Returns an instruction to apply a verb such as `start` or `stop` to these nodes, for use within a sentence.
+    /// Returns a phrase that tells the user how to start or stop `nodes`. `verb` is the command, such as `stop`.
     pub fn action_hint(self, verb: &str, nodes: &[NodeId]) -> String {
         match self {
             Runner::Compose => {
@@ -57,7 +60,7 @@ impl Runner {
         }
     }
 
-    /// Returns the full command line that runs this client subcommand.
+    /// Returns the full command line that runs the client's subcommand `command`.
     pub fn client_command(self, command: &str) -> String {
         match self {
             Runner::Compose => format!("docker exec lab client {command}"),

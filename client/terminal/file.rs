@@ -1,9 +1,10 @@
 //! Writes output files that are specified by a flag, such as `--csv grades.csv`.
 //!
-//! A glob like `--csv node_*.py` can make the flag point at an unrelated file. An existing file is therefore replaced
-//! only if it is empty or begins like this command's output, which is checked before the command runs. The old contents
-//! are kept until the new contents are complete. The file is locked in the meantime, because concurrent runs would
-//! overwrite each other's output.
+//! A glob like `--csv node_*.py` can make the flag point at an unrelated file. Therefore an existing file is checked
+//! before the command runs. It may be replaced only if it is empty or looks like earlier output of the same command.
+//!
+//! The old contents are kept until the new contents are complete. The file is locked while the command runs, so that
+//! concurrent runs cannot overwrite each other's output.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
@@ -27,7 +28,8 @@ pub struct OutputFileKind {
     pub flag: &'static str,
     /// A description of the file for error messages, such as `a table of client exam`.
     pub description: &'static str,
-    /// Returns true if the text is the start of such a file, written by any version of this program.
+    /// Takes the start of an existing file, and returns true if it has this kind's format. It must also accept files
+    /// that older versions of this program wrote.
     pub has_expected_format: fn(&str) -> bool,
 }
 
@@ -39,17 +41,17 @@ pub struct OutputWriter {
 }
 
 enum Destination {
+    /// Standard output, which is selected by the path `-`.
     Stdout,
     /// A pipe or a device. It is opened on the first write, because opening a pipe may block until it has a reader.
     Device(PathBuf, Option<File>),
     /// A file that did not exist, or was empty.
     New(NewFile),
-    /// An existing file that will be replaced. Contains its path, the handle that holds the lock, and the buffered new
-    /// contents.
-    Replaced(PathBuf, File, String),
+    /// A non-empty file. The output is buffered, and replaces the file's contents at the end.
+    Existing { path: PathBuf, locked_file: File, new_contents: String },
 }
 
-/// A file that is written directly. If it did not exist before and is still empty on drop, it is deleted.
+/// A file that is written without buffering. On drop, it is deleted if this program created it and wrote nothing.
 struct NewFile {
     path: PathBuf,
     file: File,
@@ -97,17 +99,17 @@ impl OutputFileKind {
             return Err(refusal(format!("exists and is not {description}")));
         }
         let write_error = |error| write_failure(flag, display_name, &error);
-        // Windows cannot lock a file that is open only for appending.
+        // Request read access too, because Windows cannot lock a file that is open only for appending.
         let file = OpenOptions::new().read(true).append(true).create(true).open(path).map_err(write_error)?;
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             return Err(refusal("is being written by another process".to_string()));
         }
-        // Replace the target of a symlink, not the symlink. Other paths are not canonicalised, because that fails on
-        // some Windows RAM disks.
+        // Resolve a symlink, so that its target is replaced and the link is kept. Only symlinks are canonicalised,
+        // because `canonicalize` fails on some Windows RAM disks.
         let path = if path.is_symlink() { fs::canonicalize(path).map_err(write_error)? } else { path.to_owned() };
         Ok(match head.is_empty() {
             true => Destination::New(NewFile { path, file, existed: metadata.is_ok() }),
-            false => Destination::Replaced(path, file, String::new()),
+            false => Destination::Existing { path, locked_file: file, new_contents: String::new() },
         })
     }
 }
@@ -117,8 +119,8 @@ impl OutputWriter {
     pub fn append(&mut self, chunk: &str) -> Result<(), Failure> {
         let result = match &mut self.destination {
             Destination::Stdout => return print(chunk),
-            Destination::Replaced(_, _, text) => {
-                text.push_str(chunk);
+            Destination::Existing { new_contents, .. } => {
+                new_contents.push_str(chunk);
                 Ok(())
             }
             Destination::New(NewFile { file, .. }) | Destination::Device(_, Some(file)) => {
@@ -132,13 +134,12 @@ impl OutputWriter {
         result.map_err(|error| write_failure(self.flag, &self.display_name, &error))
     }
 
-    /// Prepends a byte order mark if the contents are not plain ASCII. Without it, Excel does not read the file as
-    /// UTF-8.
+    /// Prepends a byte order mark if the contents are not plain ASCII. Excel needs it to recognise a file as UTF-8.
     #[cfg_attr(not(feature = "exam"), allow(dead_code))]
     pub fn add_bom(&mut self) -> Result<(), Failure> {
         let result = match &mut self.destination {
-            Destination::Replaced(_, _, text) if !text.is_ascii() => {
-                text.insert(0, BOM);
+            Destination::Existing { new_contents, .. } if !new_contents.is_ascii() => {
+                new_contents.insert(0, BOM);
                 Ok(())
             }
             Destination::New(NewFile { path, .. }) => fs::read_to_string(&path)
@@ -150,10 +151,10 @@ impl OutputWriter {
 
     /// Completes the output. If an existing file is being replaced, writes the buffered text.
     pub fn finish(self) -> Result<(), Failure> {
-        if let Destination::Replaced(path, lock, text) = self.destination {
-            // Windows cannot replace an open file.
-            drop(lock);
-            replace_file(&path, &text).map_err(|error| write_failure(self.flag, &self.display_name, &error))?;
+        if let Destination::Existing { path, locked_file, new_contents } = self.destination {
+            // Close the file first, because Windows cannot replace an open file.
+            drop(locked_file);
+            replace_file(&path, &new_contents).map_err(|error| write_failure(self.flag, &self.display_name, &error))?;
         }
         Ok(())
     }

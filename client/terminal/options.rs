@@ -59,16 +59,16 @@ impl Command {
     }
 }
 
-/// A command's handler, and the kind of cluster that it needs. If a cluster is needed and the user has not given its
-/// addresses, the client discovers them.
+/// Specifies which function handles a command, and which kind of cluster the command needs. If it needs a cluster and
+/// the user has given no addresses, the client discovers them.
 #[derive(Clone, Copy)]
 pub enum Action {
     /// Needs a running cluster.
     WithCluster(Handler),
     /// Needs a cluster that may still be starting, as during `docker compose up`. Discovery waits for the first node.
     WithStartingCluster(Handler),
-    /// Uses no existing cluster, unless `--cluster` is given. The environment variable `CLUSTER` is ignored, because it
-    /// may be meant for other commands.
+    /// Needs no running cluster, so discovery is skipped. `--cluster` is still accepted. The environment variable
+    /// `CLUSTER` is ignored, because the user may have set it for other commands.
     Standalone(Handler),
     /// Chooses the action based on the arguments.
     Dynamic(fn(&Arguments) -> Action),
@@ -93,7 +93,7 @@ pub enum Invocation<'a> {
     Run { command: &'a Command, run: Handler, options: Options, arguments: Arguments },
 }
 
-/// Identifies a help page or the version text. `help.rs` formats it.
+/// Identifies a help page or the version text. The `help` module formats the text.
 pub enum HelpPage<'a> {
     Version,
     Overview,
@@ -112,17 +112,18 @@ struct CommandLine<'a> {
     version: bool,
 }
 
-/// Pairs of alias and command name. The aliases are the command names in the other labs of the university course.
+/// Pairs of alias and command name. The aliases are the names that students know from the course's other assignments.
 const ALIASES: [(&str, &str); 2] = [("write", "put"), ("read", "get")];
 
-/// Words that users mistake for client commands, each with the equivalent command of Docker and of the `client cluster`
-/// console. Used for the hint in the error message.
+/// Verbs that users mistakenly type as client commands, as in `client kill 2`. Each is paired with the verb that Docker
+/// and the `client cluster` console accept, which the error message suggests instead.
 const LIFECYCLE_VERBS: [(&str, &str); 4] =
     [("stop", "stop"), ("kill", "stop"), ("start", "start"), ("restart", "start")];
 
 const GLOBAL_FLAGS: [Flag; 3] = [("--cluster", Some("LIST")), ("--timeout", Some("SECONDS")), ("--help", None)];
 
-/// Flags from released versions that no longer have an effect. They are accepted, but omitted from help and errors.
+/// Flags of earlier releases that no longer have an effect. They are still accepted, but help texts and error messages
+/// do not list them.
 pub const OBSOLETE_FLAGS: [&str; 3] = ["--jobs", "--real-time", "--delay"];
 
 impl Arguments {
@@ -139,7 +140,7 @@ impl Arguments {
         self.value(flag).map(|text| parse_integer(flag, text, min, max)).transpose()
     }
 
-    /// Parses the value of `flag` as a number of seconds, such as `2` or `0.5`, up to [`MAX_TIMEOUT`].
+    /// Parses the value of `flag` as a number of seconds, such as `2` or `0.5`. The maximum is [`MAX_TIMEOUT`].
     pub fn seconds(&self, flag: &str, allow_zero: bool) -> Result<Option<Duration>, Failure> {
         let parse = |text: &str| {
             let is_decimal = text.starts_with(|first: char| first.is_ascii_digit())
@@ -186,8 +187,11 @@ impl Options {
     }
 }
 
-/// A function that discovers the cluster. Its arguments are the cluster implied by `CLUSTER_SIZE`, the timeout, and
-/// whether to wait for nodes that are still starting.
+/// A function that finds the running cluster. Its arguments are:
+///
+/// 1. the default addresses for `CLUSTER_SIZE` nodes, if that variable is set;
+/// 2. the timeout;
+/// 3. whether to wait for nodes that are still starting.
 type DiscoverCluster = fn(Option<Cluster>, Duration, bool) -> Result<Cluster, Failure>;
 
 /// Parses the program's arguments and environment variables, and discovers the cluster if necessary.
@@ -205,6 +209,7 @@ pub fn parse_invocation<'a>(commands: &[&'a Command], discover: DiscoverCluster)
         .map_err(|failure| failure.with_help_hint(command_name))
 }
 
+/// Decides whether to print a help page or to run a command. For a command, also resolves the global options.
 fn build_invocation(
     command_line: CommandLine<'_>,
     env_var: impl Fn(&str) -> Result<String, VarError>,
@@ -262,7 +267,8 @@ fn parse_command_line<'a>(
             command_line.version = true;
             break;
         } else if argument.starts_with("--") {
-            // A flag that precedes the command name may belong to any command.
+            // Until the command is known, accept the flags of all commands. `build_invocation` later rejects any flag
+            // that the chosen command does not have.
             let candidate_commands = command_line.command.as_ref().map_or(commands, slice::from_ref);
             let unknown_flag_error = |flag: &str| unknown_flag_message(command_line.command, flag);
             let result = flags::read(accepted_flags(candidate_commands), &argument, || rest.next(), unknown_flag_error);
@@ -283,7 +289,8 @@ fn parse_command_line<'a>(
     Ok(())
 }
 
-/// Looks up a command by its name or alias. `next_argument` is the following argument, which the error message may use.
+/// Looks up a command by its name or alias. For input such as `client stop 2`, the error message takes the node number
+/// from `next_argument`.
 fn find_command<'a>(
     commands: &[&'a Command],
     word: &str,
@@ -308,7 +315,7 @@ fn find_command<'a>(
     })
 }
 
-/// Returns the global flags and the flags of these commands.
+/// Returns the global flags and the flags of `commands`.
 fn accepted_flags(commands: &[&Command]) -> impl Iterator<Item = Flag> {
     GLOBAL_FLAGS.into_iter().chain(commands.iter().flat_map(|command| command.flags.iter().copied()))
 }
@@ -316,7 +323,7 @@ fn accepted_flags(commands: &[&Command]) -> impl Iterator<Item = Flag> {
 fn unknown_flag_message(command: Option<&Command>, flag: &str) -> String {
     let position = command.map_or("before the command".to_string(), |command| format!("for {}", command.name()));
     let known_flags = || accepted_flags(command.as_slice()).filter(|(name, _)| !OBSOLETE_FLAGS.contains(name));
-    // Suggest flags by their value name: a user who types `--port` may mean a flag that takes a PORT.
+    // The user may have typed the name of a flag's value, such as `--index` for `--from INDEX`. Check that first.
     let value_name = flag.trim_start_matches('-').to_uppercase();
     let flags_with_value_name: Vec<_> =
         known_flags().filter(|(_, value)| *value == Some(&*value_name)).map(|(name, _)| name).collect();
@@ -343,8 +350,8 @@ fn cluster_from_env(
     }
 }
 
-/// Returns a suggestion such as `did you mean log?` if a known word is similar to `word`. Otherwise returns `expected
-/// `, followed by `list_prefix` and all known words.
+/// Returns a hint for the unknown `word`. If one of `known_words` is similar, the hint is like "did you mean log?".
+/// Otherwise it lists all of them, like "expected get, put". `list_prefix` is inserted before that list.
 pub fn format_suggestion<'a>(word: &str, known_words: impl Iterator<Item = &'a str>, list_prefix: &str) -> String {
     let known_words: Vec<&str> = known_words.collect();
     match nearest(word, known_words.iter().copied()) {
@@ -365,8 +372,8 @@ mod tests {
         action: Action::WithCluster(|_, _| Ok(())),
     };
 
-    /// Parses `args` with `CLUSTER_SIZE=5`. Returns `Err` with the message of a usage error, or with a text that
-    /// identifies the requested help page.
+    /// Parses `args` with `CLUSTER_SIZE=5`. A usage error returns `Err` with its message. A request for help also
+    /// returns `Err`, with a text that identifies the help page.
     fn parse_args(args: &[&str]) -> Result<(Options, Arguments), String> {
         let args = args.iter().map(ToString::to_string).collect();
         let env_var = |name: &str| match name {

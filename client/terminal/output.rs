@@ -9,12 +9,12 @@ use raft_lab::event::paint::is_ansi_terminal;
 /// The reason why a command did not complete.
 #[derive(Debug)]
 pub enum Failure {
-    /// Invalid usage (exit code 2). The message is one line, and states the given and the allowed input.
+    /// Invalid usage (exit code 2). The message is one line that shows the actual input and the expected input.
     Usage(String),
-    /// A runtime error (exit code 1). The message states the failed operation, a fix, and whether a write may still be
-    /// committed.
+    /// A runtime error (exit code 1). The message names the failed operation and suggests a fix. After a failed write
+    /// to the cluster, it also says whether the write may still be committed.
     Failed(String),
-    /// The cluster has rejected the write, and will never apply it (exit code 1).
+    /// The cluster has rejected a write, and will never apply it (exit code 1).
     Refused(String),
     /// The command has already printed its error. Contains the exit code.
     AlreadyReported(u8),
@@ -30,7 +30,8 @@ impl Failure {
         }
     }
 
-    /// Appends a pointer to the help to a usage error: the help of `command`, or else the list of all commands.
+    /// Appends "see client … --help" for `command` to a usage error. Without a command, refers to the list of all
+    /// commands instead. Other failures are returned unchanged.
     pub fn with_help_hint(self, command: Option<&str>) -> Failure {
         match (self, command) {
             (Failure::Usage(message), Some(name)) => Failure::Usage(format!("{message} (see client {name} --help)")),
@@ -53,8 +54,9 @@ impl Failure {
 /// The maximum number of characters that [`print`] includes in its error message.
 const MAX_EXCERPT_CHARS: usize = 1000;
 
-/// Writes `text` to standard output and flushes it. Unlike `println!`, it does not panic on a broken pipe. Any other
-/// error includes the text in its message, because the text may be the only confirmation of a write.
+/// Writes `text` to standard output and flushes it. Unlike `println!`, it does not panic on a broken pipe. For any
+/// other error, the message quotes `text`, because the user may have no other confirmation that the cluster committed a
+/// write.
 pub fn print(text: &str) -> Result<(), Failure> {
     let mut output = io::stdout().lock();
     output.write_all(text.as_bytes()).and_then(|()| output.flush()).map_err(|error| match error.kind() {
@@ -71,8 +73,8 @@ pub fn print_line(line: impl Display) -> Result<(), Failure> {
     print(&format!("{line}\n"))
 }
 
-/// Writes to standard output, or to standard error if `use_stderr` is set. Commands set it when standard output is
-/// taken by an output file, as with `--csv -`.
+/// Writes to standard output, or to standard error if `use_stderr` is true. Commands use standard error when they write
+/// their output file to standard output, as with `--csv -`.
 pub fn print_stdout_or_stderr(use_stderr: bool, text: &str) -> Result<(), Failure> {
     if !use_stderr {
         return print(text);
@@ -87,8 +89,8 @@ pub fn print_stderr(text: impl Display) {
     let _ = write!(output, "{text}").and_then(|()| output.flush());
 }
 
-/// A progress line on standard error that is rewritten in place. It is shown only if it is enabled and standard error
-/// is an ANSI terminal.
+/// A progress line on standard error that is rewritten in place. It is never shown unless standard error is an ANSI
+/// terminal.
 pub struct ProgressLine {
     is_enabled: bool,
 }
@@ -115,7 +117,8 @@ impl ProgressLine {
     }
 }
 
-/// Combines the exit codes of several checks. Code 1, a definite failure, takes precedence; otherwise the highest does.
+/// Combines the exit codes of several checks into one result. Code 1 takes precedence, because it means that a check
+/// definitely failed. Otherwise the highest code is used.
 pub fn combine_exit_codes(codes: &[u8]) -> Result<(), Failure> {
     match if codes.contains(&1) { 1 } else { codes.iter().copied().max().unwrap_or(0) } {
         0 => Ok(()),

@@ -13,12 +13,13 @@ use crate::terminal::output::Failure;
 /// ANSI colour codes: cyan, yellow, green, magenta, blue, red, bright cyan, bright yellow and bright green.
 const COLORS: [u8; 9] = [36, 33, 32, 35, 34, 31, 96, 93, 92];
 
-/// Returns true if standard output is an ANSI terminal, and neither `NO_COLOR` nor `TERM=dumb` disables colours.
+/// Returns true if standard output is an ANSI terminal and colours are not disabled by `NO_COLOR` or `TERM=dumb`.
 pub fn use_colors() -> bool {
     is_ansi_terminal(&io::stdout()) && !is_color_disabled(env_var)
 }
 
-/// Returns true if a node in Docker Compose would print colours, given this process's environment variables.
+/// Returns true if the nodes in Docker Compose print colours, so that log output relayed by the client can look alike.
+/// Compose passes the nodes' `COLOR` and `NO_COLOR` values to the relaying client too, so they are read locally.
 pub fn nodes_use_colors() -> bool {
     env_var("COLOR").is_some_and(|color| color == "always") && !is_color_disabled(env_var)
 }

@@ -11,19 +11,21 @@ use super::width;
 
 /// The width to assume if the terminal does not report its size.
 const DEFAULT_WIDTH: usize = 80;
-/// A gap this long between ticks means that the program was suspended. Typing Ctrl-Z and `fg` takes longer.
+/// The shortest pause in execution that counts as a suspension. A user needs more than a second to type Ctrl-Z and then
+/// `fg`.
 const SUSPEND_THRESHOLD: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
 pub struct Screen {
     pub width: usize,
-    /// Whether the program may move the cursor up and rewrite its last rows.
+    /// Whether the program may move the cursor up and redraw the rows that it printed last.
     pub is_rewritable: bool,
 }
 
 impl Screen {
-    /// Returns the current state of the terminal. Call it before each write: the window may have been resized, or the
-    /// program moved to the background, where it shares the terminal with the shell.
+    /// Returns the current state of the terminal. Call it before each write, because the state can change. The window
+    /// may have been resized. The program may also have become a background job, which shares the terminal with the
+    /// shell.
     pub fn current() -> Screen {
         let width = width::terminal_width_without_waiting()
             .and_then(|columns| columns.try_into().ok())
@@ -33,13 +35,17 @@ impl Screen {
     }
 }
 
-/// Returns true if the program was suspended since the last call, for example by Ctrl-Z. The shell has then printed
-/// below the program's output. The standard library has no signal handlers, so a thread records a timestamp (a tick) at
-/// short intervals, and a gap between ticks indicates a suspension.
+/// Returns true if the program was suspended since the last call, for example by Ctrl-Z. During a suspension the shell
+/// prints its prompt below the program's rows, so redrawing them would overwrite the wrong lines.
+///
+/// The standard library has no signal handlers. Instead, a background thread ticks: it records the time at short
+/// intervals. A long gap between two ticks indicates a suspension.
 fn was_suspended() -> bool {
     /// The time of the last tick, and whether a gap has occurred that `was_suspended` has not reported yet.
     static LAST_TICK: Mutex<Option<(Instant, bool)>> = Mutex::new(None);
     static START_TICKER: Once = Once::new();
+    // Records a tick, and returns whether there is an unreported gap. The background thread leaves the gap pending, so
+    // that the next call of `was_suspended` reports it.
     let tick = |leave_gap_pending: bool| {
         let mut last_tick = unpoisoned(LAST_TICK.lock());
         let had_gap = last_tick.is_some_and(|(ticked_at, had_gap)| had_gap || ticked_at.elapsed() > SUSPEND_THRESHOLD);
@@ -47,7 +53,8 @@ fn was_suspended() -> bool {
         had_gap
     };
     START_TICKER.call_once(|| {
-        // If spawning fails, any long interval between calls looks like a suspension, which only disables redrawing.
+        // A failure to spawn is harmless. A long interval between two calls then looks like a suspension, and the
+        // caller merely skips a redraw.
         let _ = thread::Builder::new().name("suspension".to_string()).spawn(move || {
             loop {
                 thread::sleep(SUSPEND_THRESHOLD / 4);
@@ -58,7 +65,8 @@ fn was_suspended() -> bool {
     tick(false)
 }
 
-/// Returns true if this program is a background job, as after `client cluster &`. Always false without `/proc`.
+/// Returns true if this program is a background job, as after `client cluster &`. Returns false on systems that have no
+/// `/proc`.
 pub fn in_background() -> bool {
     let Ok(stat) = fs::read_to_string("/proc/self/stat") else { return false };
     // The parenthesised program name is followed by: state, parent pid, process group, session, terminal, and the

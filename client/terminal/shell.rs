@@ -14,8 +14,8 @@ pub fn quote_program(path: &str) -> String {
     if cfg!(windows) && quoted != path { format!("& {quoted}") } else { quoted }
 }
 
-/// Returns a shell expression for the files in `dir` that match `pattern`. PowerShell does not expand globs in the
-/// arguments of an external program, so it needs `Convert-Path`.
+/// Returns a shell expression for the files in `dir` that match `pattern`. On Windows the glob is wrapped in
+/// `Convert-Path`, because PowerShell does not expand globs in the arguments of an external program.
 pub fn format_glob(dir: &str, pattern: &str) -> String {
     match cfg!(windows) {
         true => format!("(Convert-Path {})", quote_word(&format!("{dir}\\{pattern}"))),

@@ -7,8 +7,8 @@ use std::sync::Once;
 use std::thread;
 use std::time::Duration;
 
-/// Returns the width in columns of the terminal on standard output. The first call may wait for the terminal's size to
-/// be set (see [`wait_for_width`]).
+/// Returns the terminal's width in columns, or `None` if standard output is not a terminal of known width. The first
+/// call may block briefly (see [`wait_for_width`]).
 pub fn terminal_width() -> Option<u64> {
     wait_for_width().filter(|columns| *columns > 0)
 }
@@ -18,14 +18,14 @@ pub fn terminal_width_without_waiting() -> Option<u64> {
     stty_columns().filter(|columns| *columns > 0)
 }
 
-/// Returns true if standard output is an interactive terminal. docker-compose 1.29 allocates a terminal even if the
-/// output is redirected to a file, but that terminal has a size of zero.
+/// Returns true if standard output is an interactive terminal. A terminal of width zero does not count, because
+/// docker-compose 1.29 allocates one when the output is redirected to a file.
 pub fn is_interactive() -> bool {
     io::stdout().is_terminal() && wait_for_width() != Some(0)
 }
 
-/// Returns the terminal width. The first call waits up to 1 s for a non-zero width, because `docker run -t` and `docker
-/// exec -t` set the size shortly after the program starts.
+/// Returns the terminal width. The first call waits up to 1 s for a non-zero width, because Docker's `-t` option sets
+/// the terminal's size only shortly after the program starts.
 fn wait_for_width() -> Option<u64> {
     static INITIAL_WAIT: Once = Once::new();
     INITIAL_WAIT.call_once(|| {

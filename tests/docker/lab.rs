@@ -1,5 +1,9 @@
-//! Starts the cluster with Docker Compose, and runs commands against it. Besides the nodes, the cluster has three kinds
-//! of container: `client` runs a demo and exits, `lab` stays up to run client commands, and `web` serves HTTP.
+//! Starts the cluster with Docker Compose, and runs commands against it. Besides the nodes, Compose starts these
+//! containers:
+//!
+//! - `client` runs a demo that appends sample strings, and then exits.
+//! - `lab` keeps running, so that client commands can be executed in it.
+//! - `web` serves the HTTP API. With five nodes, `web_five` serves it for nodes 4 and 5.
 
 use std::env;
 use std::path::Path;
@@ -8,10 +12,12 @@ use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
+/// The Compose project name, which separates the tests' volumes from those of a developer's own cluster.
 pub const PROJECT: &str = "raft-lab-test";
 pub const NODES: [&str; 3] = ["node_1", "node_2", "node_3"];
 pub const FIVE_NODES: [&str; 5] = ["node_1", "node_2", "node_3", "node_4", "node_5"];
-/// The first published port. It is above the ports of `tests/nodes`, which may run at the same time.
+/// The host port of node 1's HTTP API. The other nodes use the following ports. The tests in `tests/nodes` may run at
+/// the same time, but use only lower ports.
 pub const HTTP_BASE_PORT: u16 = 31_080;
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -87,13 +93,14 @@ pub fn is_compose_1() -> bool {
     run_ok(&mut compose(&["version", "--short"])).starts_with("1.")
 }
 
-/// Builds the image once. Uses the classic builder, as `.ci/run` does, so that the cached layers are reused.
+/// Builds the image once. It disables BuildKit to reuse the layers that `.ci/run` has cached with the classic builder.
 pub fn build_image() {
     static BUILT: OnceLock<()> = OnceLock::new();
     BUILT.get_or_init(|| _ = run_ok(compose(&["build"]).env("DOCKER_BUILDKIT", "0")));
 }
 
-/// Calls `poll` until it returns a value. Panics with the cluster's log output after `WAIT_TIMEOUT`.
+/// Calls `poll` until it returns a value. After `WAIT_TIMEOUT`, panics with a message that includes the cluster's log
+/// output.
 pub fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let started_at = Instant::now();
     loop {
@@ -107,15 +114,16 @@ pub fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T 
                 String::from_utf8_lossy(&logs.stdout)
             );
         }
-        // Most checks start a Docker command, which is expensive.
+        // Poll slowly, because most callers run an expensive Docker command each time.
         thread::sleep(Duration::from_millis(500));
     }
 }
 
 impl Lab {
-    /// Waits until no other test uses the containers, and starts them with this Compose command.
+    /// Waits until no other test uses the containers, and then starts them with `up_command`.
     pub fn start(mut up_command: Command) -> Lab {
         let guard = CLUSTER_LOCK.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+        // Container names are fixed, so fail early if another Compose project is using one of them.
         let format = "{{.Names}} {{.Label \"com.docker.compose.project\"}}";
         for line in docker(&["ps", "-a", "--format", format]).lines() {
             let (name, owner) = line.split_once(' ').unwrap_or((line, ""));
@@ -132,7 +140,7 @@ impl Lab {
         cluster
     }
 
-    /// Runs the client in the `lab` container, and returns its standard output.
+    /// Runs the client in the container named `lab`, and returns its standard output.
     pub fn run_client(&self, arguments: &[&str]) -> String {
         docker(&[&["exec", "lab", "client"], arguments].concat())
     }
@@ -164,8 +172,8 @@ impl Lab {
         .collect()
     }
 
-    /// Waits until these nodes are one leader and its followers, with the same term and applied index. Returns the
-    /// leader.
+    /// Waits until one of `nodes` is the leader, the others are followers, and all have the same term and applied
+    /// index. Returns the leader's status.
     pub fn wait_until_settled(&self, nodes: &[&str]) -> NodeStatus {
         wait_for(&format!("{nodes:?} have a leader and the same applied index"), || {
             let rows = self.node_statuses(nodes[0]);
@@ -184,7 +192,7 @@ impl Lab {
         docker(&["exec", node, "client", "log", "--node", &node["node_".len()..]])
     }
 
-    /// Waits until the nodes have settled. Asserts that their logs are equal, and contain each of `texts` exactly once.
+    /// Waits until `nodes` have settled. Asserts that their logs are equal, and contain each of `texts` exactly once.
     pub fn assert_replicated(&self, nodes: &[&str], texts: &[&str]) {
         self.wait_until_settled(nodes);
         let first_log = self.replicated_log(nodes[0]);
@@ -200,7 +208,8 @@ impl Lab {
         }
     }
 
-    /// Stops a container. Asserts that it exited on SIGTERM (code 143), and was not killed after 10 s (code 137).
+    /// Stops a node's container, and asserts that the node exited on SIGTERM (code 143). If the node ignored SIGTERM,
+    /// Docker would kill it after 10 s (code 137).
     pub fn stop_node(&self, node: &str) {
         docker(&["container", "stop", node]);
         assert_eq!(docker(&["inspect", "-f", "{{.State.ExitCode}}", node]).trim(), "143", "{node} ignored SIGTERM");

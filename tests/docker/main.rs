@@ -1,9 +1,11 @@
-//! End-to-end tests of the Docker Compose cluster, and of the exam (the autograder for students' Python nodes) in its
-//! container. `.ci/run` runs them with `cargo test --test docker -- --ignored`.
+//! End-to-end tests of the project's Docker images. They cover the Compose cluster and `client exam`, the autograder
+//! for students' Python nodes. `.ci/run` runs them with `cargo test --test docker -- --ignored`.
 //!
-//! The container names are fixed, so only one cluster runs at a time, with fresh volumes and the tests' own project
-//! name. Each cluster runs several checks in sequence. Every wait is for a condition, with a timeout that only a broken
-//! cluster reaches.
+//! Besides the nodes, Compose starts three containers. `client` runs a demo and exits, `web` serves HTTP, and `lab`
+//! stays up so that client commands can be executed in it.
+//!
+//! The container names are fixed, so only one cluster can run at a time. Each cluster test starts a fresh cluster and
+//! runs several checks on it in sequence. Timeouts are generous, so only a broken cluster should exceed them.
 
 mod lab;
 mod readme;
@@ -36,8 +38,8 @@ fn run_on_fresh_cluster(nodes: &'static [&'static str], checks: &[fn(&Lab)]) {
     }
 }
 
-/// Performs the runs that the assignment requires: the typical run, a dead leader and a dead follower. This is the only
-/// test with the default timers. `.ci/run` runs it with Compose 1 and with Compose 2.
+/// Checks the scenarios that the university assignment requires: normal operation (the "typical run"), a dead leader
+/// and a dead follower. This is the only test with the default timers. `.ci/run` runs it with Compose 1 and Compose 2.
 #[test]
 #[ignore = "needs Docker"]
 fn required_scenarios_pass_with_default_timers() {
@@ -50,7 +52,7 @@ fn required_scenarios_pass_with_default_timers() {
         let logging = docker(&["inspect", "-f", "{{.HostConfig.LogConfig}}", container]);
         assert_eq!(logging, "{json-file map[max-file:4 max-size:50m]}\n", "{container}");
     }
-    // Capture the output of an attached `docker compose up`, which exits when the cluster is removed.
+    // Attach `docker compose up` to the running cluster, and capture its output until the cluster is removed.
     let output_path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("up.txt");
     let mut attached_up = compose_with_real_timers(3, &["up", "--no-color"]);
     let mut attached_up = attached_up.stdout(fs::File::create(&output_path).unwrap()).spawn().unwrap();
@@ -58,7 +60,9 @@ fn required_scenarios_pass_with_default_timers() {
         let text = fs::read_to_string(&output_path).unwrap_or_default();
         text.lines().filter(|line| parts.iter().all(|part| line.contains(part))).count()
     };
-    wait_for("`up` shows the demo", || (count_lines(&["client", "exited"]) > 0).then_some(()));
+    wait_for("`compose up` reports that the demo has exited", || {
+        (count_lines(&["client", "exited"]) > 0).then_some(())
+    });
     for check in [check_dead_leader, check_dead_leader, check_dead_follower] {
         check(&cluster);
         let leader = cluster.wait_until_settled(&NODES);
@@ -66,21 +70,22 @@ fn required_scenarios_pass_with_default_timers() {
         for node in other_nodes(&leader.node) {
             let heartbeat_parts = [&*format!(" {node} t{} ", leader.term), &heartbeat];
             let old_count = count_lines(&heartbeat_parts);
-            wait_for(&format!("`up` shows a new heartbeat at {node}"), || {
+            wait_for(&format!("`compose up` shows a new heartbeat at {node}"), || {
                 (count_lines(&heartbeat_parts) > old_count).then_some(())
             });
         }
     }
-    // Compose 1 attaches to a restarted container only after its start, so it may miss the first lines.
+    // Each of the three checks restarted a node. Compose 1 is exempt, because it may reattach after the START line.
     let is_compose_1 = lab::is_compose_1();
-    assert!(is_compose_1 || count_lines(&[" START ", "log through"]) >= 3, "`up` must show each restart");
+    assert!(is_compose_1 || count_lines(&[" START ", "log through"]) >= 3, "`compose up` must show each restart");
+    // Compose 2 does not show the output of a restarted node, so the `lab` container relays that output instead.
     assert_eq!(
         count_lines(&["lab ", " HEARTBEAT "]) == 0,
         is_compose_1,
-        "`lab` must relay log lines only with Compose 2"
+        "the `lab` container must relay log lines with Compose 2, but not with Compose 1"
     );
     assert_log_verifies(&run_ok(&mut readme::compose("logs")), &["typical run", "dead leader", "dead follower"]);
-    // The `lab` container must keep running after all nodes have stopped and its `client` process is killed.
+    // Stop all nodes, and kill the relay process in the `lab` container. The container must still accept commands.
     docker(&[&["container", "stop"], &NODES[..]].concat());
     let kill_client_script =
         "for p in /proc/[0-9]*; do if [ $(cat $p/comm) = client ]; then kill ${p#/proc/}; fi; done; sleep 1";
@@ -88,14 +93,15 @@ fn required_scenarios_pass_with_default_timers() {
     cluster.run_client(&["--version"]);
     drop(cluster);
     attached_up.wait().unwrap();
-    assert_eq!(count_lines(&["run.log"]), 0, "`up` must not show the report of `verify`");
+    assert_eq!(count_lines(&["run.log"]), 0, "the report of `client verify` must not appear in `compose up`");
 }
 
-/// Asserts that the log output passes the README's `client verify` command, and that the report lists these runs.
+/// Asserts that `log_output` passes the README's `client verify` command, and that the report lists all `scenarios`.
 fn assert_log_verifies(log_output: &str, scenarios: &[&str]) {
     let dir = env!("CARGO_TARGET_TMPDIR");
     fs::write(Path::new(dir).join("run.log"), log_output).unwrap_or_else(|error| panic!("{error}"));
-    // BuildKit puts these labels on the image. The classic builder, which these tests use, does not.
+    // Add the Compose labels by hand, to imitate an image built with BuildKit. These tests use the classic builder,
+    // which omits them. The README's command must clear the project label, or `compose up` would show the report.
     let docker_run = format!("docker run -l com.docker.compose.project={PROJECT} -l com.docker.compose.service=node_1");
     let result = run_in_shell(&readme::command("client verify").replace("docker run", &docker_run), dir);
     let report = String::from_utf8_lossy(&result.stdout);
@@ -138,7 +144,7 @@ fn five_node_cluster_works() {
     );
 }
 
-/// Runs the commands of client/docs/teachers.md on a directory of two submissions, with only the `votes` checks.
+/// Grades two submissions with the commands from client/docs/teachers.md. Only the checks named `votes` are run.
 #[test]
 #[ignore = "needs Docker"]
 fn exam_grades_all_submissions_in_directory() {
@@ -185,11 +191,12 @@ server.serve_forever()
     );
     let report = String::from_utf8_lossy(&exam_output.stdout);
     assert!(report.contains("2 of 2 checks: votes done"), "with -t, the exam must show its progress: {report}");
-    // The report suggests a command that reproduces the failure. That command must match the one in the manual.
+    // The report suggests a command that reproduces the failure. It must match the command in client/docs/exam.md.
     let hint = report.split_once("See it: ").and_then(|(_, rest)| rest.split_once(" broken.py story.lab.3.."));
     let (command, _) = hint.unwrap_or_else(|| panic!("{report}"));
     assert!(docs[0].contains(&format!("{command} node_JaneDoe.py\n")), "{command}");
-    // The image's Python must also support `client play FILE.py`, which runs a student's node from a script.
+    // The image must also support `client play FILE.py`. That command drives a student's node with a text script, which
+    // is called a story.
     let story =
         "lab 3\\nvote 1 5 2\\nvote 1 5 3\\nsee 1: request_vote(5, 2) = True\\nnever 1: request_vote(5, 3) = True\\n";
     let play_args = "-v \"${PWD}/handed-in:/files:ro\" --entrypoint client raft-lab-exam play";
@@ -219,9 +226,11 @@ fn missing_file_error_suggests_working_mount_flags() {
     assert!(String::from_utf8_lossy(&with_mount.stdout).contains("two-votes.log: FAIL: "), "{flags}: {with_mount:?}");
 }
 
-/// In the container the client is PID 1, so the kernel discards any signal for which it has no handler.
+/// Checks Ctrl-C for `client cluster`, which runs all nodes in one container. The client is PID 1 there, so the kernel
+/// discards SIGINT unless the client handles it.
 fn ctrl_c_stops_single_container_cluster(_: &Lab) {
     let command = "docker run --rm -it --name raft-lab-test-cluster raft-lab client cluster";
+    // `script` provides the terminal that `docker run -it` needs.
     let mut terminal = Command::new("script");
     terminal.args(["-qec", command, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut terminal = terminal.spawn().unwrap_or_else(|error| panic!("{terminal:?}: {error}"));
@@ -274,7 +283,8 @@ fn check_typical_run(cluster: &Lab) {
     assert_eq!(table.lines().filter(|row| row.starts_with("node_")).count(), 3, "{table}");
 }
 
-/// Runs `up --wait` twice, the second time with all services already running. `web` also starts `lab`, its dependency.
+/// Runs `compose up --wait` twice: first with the `lab` container removed, and then with all services running. Starting
+/// `web` must also start the `lab` container, because `web` depends on it.
 fn nodes_respond_after_compose_up_wait(cluster: &Lab) {
     docker(&["rm", "-f", "lab"]);
     for _ in 0..2 {
@@ -287,7 +297,7 @@ fn check_dead_leader(cluster: &Lab) {
     let old_leader = cluster.wait_until_settled(&NODES);
     cluster.stop_node(&old_leader.node);
     let running_nodes = other_nodes(&old_leader.node);
-    // The stopped container's name no longer resolves, which the client and the other nodes must tolerate.
+    // Docker no longer resolves the stopped node's host name. The append must succeed despite the failing lookups.
     let text = format!("after term {}", old_leader.term);
     let reply = cluster.run_client(&["append", &text]);
     assert!(reply.starts_with("ok "), "{reply}");
@@ -327,7 +337,7 @@ fn cluster_recovers_when_node_addresses_change(cluster: &Lab) {
         String::from_utf8_lossy(&minority_write.stderr).contains("; node_1 and node_2 are unreachable"),
         "{minority_write:?}"
     );
-    // Starting the containers in reverse order lets Docker swap their IP addresses.
+    // Start the containers in reverse order, so that Docker is likely to swap their IP addresses.
     docker(&["container", "start", "node_2"]);
     docker(&["container", "start", "node_1"]);
     assert!(cluster.run_client(&["append", "together"]).starts_with("ok "));
@@ -352,7 +362,7 @@ fn cluster_tolerates_two_stopped_nodes(cluster: &Lab) {
     cluster.stop_node(follower);
     let running_nodes: Vec<&str> =
         FIVE_NODES.into_iter().filter(|node| ![old_leader.node.as_str(), follower].contains(node)).collect();
-    // Three of five are a majority.
+    // The three remaining nodes are a majority, so the write must succeed.
     let put_reply = cluster.run_client(&["put", "a", "cat", "dog"]);
     assert!(put_reply.starts_with("ok ") && put_reply.ends_with(" put \"a\" \"cat\" \"dog\"\n"), "{put_reply}");
     assert_eq!(docker(&["exec", running_nodes[0], "client", "get", "a"]), "\"cat\"\n\"dog\"\n");
@@ -371,8 +381,8 @@ fn http_api_works_and_is_published_on_localhost_only(cluster: &Lab) {
     let (code, _) = http_request(HTTP_BASE_PORT + 2, "POST /keys/a", &headers, put_body);
     assert_eq!(code, "204");
     for port in HTTP_BASE_PORT..HTTP_BASE_PORT + 3 {
-        // Each port reads from its own node, which may lag briefly.
-        wait_for("the list is on every node", || {
+        // Each port serves reads from a different node. Poll, because a follower may lag briefly.
+        wait_for("the value is on every node", || {
             (http_request(port, "GET /keys/a", "", "") == ("200".to_string(), "[\"cat\",\"dog\"]".to_string()))
                 .then_some(())
         });
@@ -423,14 +433,15 @@ fn fresh_five_node_cluster_is_usable(cluster: &Lab) {
         (cluster.replicated_log("node_1"), run_ok(compose_with_size(5, &["up"]).args(["client"])));
     assert!(demo_output.contains("already has the sample strings"), "{demo_output}");
     assert_eq!(cluster.replicated_log("node_1"), log_before);
-    // The log output is coloured even without a terminal.
+    // The Compose file forces colours, so the log output must have them even without a terminal.
     assert!(docker(&["logs", "node_1"]).contains("\x1b["), "the log output has no colour codes");
     // The web service is reachable from another container on the Compose network.
     let request =
         "exec 3<>/dev/tcp/web/8080; printf 'HEAD / HTTP/1.1\\r\\nHost: web:8080\\r\\n\\r\\n' >&3; head -1 <&3";
     let response = docker(&["exec", "node_2", "bash", "-c", request]);
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
-    // `client verify` works through Compose, for teachers without Rust. Exit code 3 means that the log is incomplete.
+    // `client verify` must work through Compose, for teachers who have not installed Rust. Accept exit code 0 (pass)
+    // and exit code 3 (the log output is too incomplete to check).
     let mut verify = compose_with_size(5, &["run", "--rm", "-T", "client", "verify", "-"]);
     verify.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut verify = verify.spawn().unwrap_or_else(|error| panic!("{verify:?}: {error}"));
@@ -441,8 +452,8 @@ fn fresh_five_node_cluster_is_usable(cluster: &Lab) {
     assert!(has_verdict && matches!(write_result, Some(Ok(()))), "{result:?}");
 }
 
-/// Runs the partition example of client/docs/http.md. The HTTP server can reach both sides, so `?only=node` is needed
-/// to send a write to the minority.
+/// Runs the partition example of client/docs/http.md. The HTTP server can reach both sides of the partition, and
+/// normally forwards a write to the majority. The query `?only=node` restricts a write to the node that owns the port.
 fn http_write_succeeds_only_in_majority_partition(cluster: &Lab) {
     let leader = cluster.wait_until_settled(&FIVE_NODES).node;
     let node_number = |node: &str| node["node_".len()..].parse::<u16>().unwrap_or_default();
@@ -482,7 +493,7 @@ fn port_conflict_affects_only_web_service(cluster: &Lab) {
     let stderr = String::from_utf8_lossy(&up.stderr).into_owned();
     assert!(
         !up.status.success() && stderr.contains("address already in use"),
-        "expected the error that the manual quotes: {stderr}"
+        "expected the error that the documentation quotes: {stderr}"
     );
     cluster.run_client(&["status"]);
     let ports = format!("{}-{}", HTTP_BASE_PORT + 20, HTTP_BASE_PORT + 22);
@@ -496,8 +507,8 @@ fn port_conflict_affects_only_web_service(cluster: &Lab) {
     drop(port_blocker);
 }
 
-/// Runs two recovery procedures of client/docs/data.md. The first deletes only the file `committed`. The second deletes
-/// all files, so the node must be readmitted: the cluster must accept its new disk.
+/// Runs two recovery procedures of client/docs/data.md on node 3. The first deletes only the node's `committed` file.
+/// The second deletes all its files. The other nodes then distrust node 3 until `client readmit` approves its new disk.
 fn documented_data_recovery_procedures_work(cluster: &Lab) {
     for heading in ["## A missing entry\n", "### A disk that forgets\n"] {
         let (_, section) =
@@ -513,7 +524,8 @@ fn documented_data_recovery_procedures_work(cluster: &Lab) {
     cluster.assert_replicated(&NODES, &["SET 5"]);
 }
 
-/// Runs the README's `client scenario` command, with extra flags for the test cluster's short timers.
+/// Runs the README's `client scenario` command, with extra flags for the test cluster's short timers. Then checks the
+/// documented commands that save and read the resulting log output.
 fn readme_scenarios_pass(_: &Lab) {
     run_ok(&mut compose(&["up", "-d", "lab"]));
     let command = readme::command("four-runs");
@@ -535,7 +547,7 @@ fn readme_scenarios_pass(_: &Lab) {
     let plain_output = plain_output.unwrap_or_else(|error| panic!("{error}"));
     assert!(!plain_output.contains('\x1b'));
     assert_log_verifies(&plain_output, &["typical run", "split vote", "dead leader", "dead follower"]);
-    // The Docker command in client/docs/log.md must accept the saved log.
+    // The Docker command in client/docs/log.md must accept `run.log`, which `assert_log_verifies` has just written.
     let command = include_str!("../../client/docs/log.md").lines().find(|line| line.starts_with("docker "));
     let result = run_in_shell(command.expect("a command"), env!("CARGO_TARGET_TMPDIR"));
     assert!(result.status.success(), "{result:?}");
@@ -548,17 +560,19 @@ fn image_is_set_up_correctly(_: &Lab) {
     });
     assert_eq!(docker(&["exec", "node_1", "id", "-un"]).trim(), "raft");
     assert_eq!(docker(&["exec", "node_1", "stat", "-c", "%U", "/data", "/data/wal.1"]), "raft\nraft\n");
-    // Release binaries must not contain the test switch that imitates Windows sockets.
+    // Only debug builds may read `RAFT_LAB_WINDOWS_SOCKETS`, which makes tests imitate Windows sockets. Check that the
+    // image's binaries do not contain that name.
     let grep_script = "grep -c -a RAFT_LAB_WINDOWS_SOCKETS /usr/local/bin/node /usr/local/bin/client || true";
     assert_eq!(
         docker(&["exec", "node_1", "sh", "-c", grep_script]),
         "/usr/local/bin/node:0\n/usr/local/bin/client:0\n"
     );
-    // Outside the project's image, for example in a dev container, the client also looks for a local `client cluster`.
+    // Unset `RAFT_LAB_IMAGE` to imitate another container, such as a dev container. The client must then also look for
+    // nodes that `client cluster` has started on localhost.
     let command = "docker run --rm --network none raft-lab env -u RAFT_LAB_IMAGE client status";
     let stderr = String::from_utf8_lossy(&run_in_shell(command, "").stderr).into_owned();
     assert!(stderr.contains("127.0.0.1:26001: no `client cluster` is running"), "{stderr}");
-    // Neither the health check nor `client status` may cause a log line.
+    // Neither the health check nor `client status` may cause a log line. Ignore the lines that a leader logs for reads.
     let logs = docker(&["logs", "node_2"]).replace(" CLIENT     read: ", "");
     assert!(!logs.contains(" CLIENT ") && !logs.contains(" ERROR "), "{logs}");
 }

@@ -1,8 +1,9 @@
 //! Forces an election that no candidate wins (§5.2), for `client split-vote` and the *Split vote* button of the web UI.
 //!
-//! The steps are generated as an ordinary story (a text script for a cluster). All candidates request votes before any
-//! request is delivered, and each voter receives the request of its assigned candidate first. This spreads the votes
-//! evenly. The old leader receives no request, and no candidate reaches a majority without the old leader's vote.
+//! The steps are generated as a story, which is a text script that controls a cluster. All candidates request votes
+//! before any request is delivered. Each voter is assigned to one candidate and receives that candidate's request
+//! first, which spreads the votes evenly. The old leader receives no request. Without its vote, no candidate reaches a
+//! majority.
 
 use std::time::{Duration, Instant};
 
@@ -30,8 +31,8 @@ struct SplitVote {
     voters: Vec<NodeId>,
 }
 
-/// Forces a split vote in a running cluster, removes the injected faults, and waits until a leader is elected. The
-/// candidates are the `requested_candidates` nodes or, if that list is empty, all running followers.
+/// Forces a split vote in a running cluster, removes the injected faults, and waits until a leader is elected. If
+/// `requested_candidates` is empty, all running followers become candidates.
 pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: Narrator) -> Result<(), Failure> {
     let split = SplitVote::assign_roles(options, requested_candidates)?;
     let size = options.cluster.size();
@@ -41,6 +42,8 @@ pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: 
     let mut harness = Harness::new(ScenarioNodes::attach(options)?, narrator, HEARTBEAT_INTERVAL);
     let is_running =
         |node: &NodeId| split.leader == Some(*node) || split.candidates.contains(node) || split.voters.contains(node);
+    // A new harness assumes that all nodes are running. Record the stopped ones, so that it does not wait for them. The
+    // value 0 means that the harness did not stop the node itself.
     harness.dead_nodes =
         harness.running_nodes().into_iter().filter(|node| !is_running(node)).map(|node| (node, 0)).collect();
     let result = Interpreter::play(&script, &mut harness);
@@ -50,7 +53,7 @@ pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: 
         PlayError::Violation(reason) => Failure::Failed(reason),
         PlayError::Failed(failure) => failure,
     };
-    // The split vote takes place in the term after the one that `play` returns.
+    // `play` returns the term before the story. Add 1 to get the term of the split vote.
     let split_term = result.map_err(|error| match error {
         PlayError::Violation(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
             let start_hint = options.runner().start_hint(&Vec::from_iter(harness.dead_nodes.keys().copied()));
@@ -61,9 +64,9 @@ pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: 
     heal_result?;
     let started_at = Instant::now();
     let elected =
-        harness.wait_for("the next leader", &|harness| harness.leader().filter(|leader| leader.1 > split_term));
+        harness.wait_for("the next leader", &|harness| harness.leader().filter(|(_, term)| *term > split_term));
     let (leader, next_term) = elected.map_err(to_failure)?;
-    // Do not reword the last line: scripts may parse it, and released versions guarantee its format.
+    // Do not reword the "Split vote in term" message: its format is stable across releases, and scripts may parse it.
     harness.narrator.print(&format!(
         "\nSplit vote in term {split_term}: {} voted for themselves, and none got a majority.\n\
          {leader} leads t{next_term}, {:.1} s later: look for STATE candidate -> leader\n",
@@ -105,6 +108,7 @@ impl SplitVote {
             let pairs = from.iter().flat_map(|from| to.iter().map(move |to| (from, to)));
             pairs.filter(|(from, to)| from != to).map(format_link).collect::<Vec<_>>().join(" ")
         };
+        // The story command `lab` sets the number of nodes.
         let mut lines = vec![format!("lab {cluster_size}")];
         lines.push("# The timers of all nodes are paused, and messages are delivered step by step.".to_string());
         if let Some(leader) = self.leader {
@@ -113,13 +117,16 @@ impl SplitVote {
         }
         lines.push("# Next: the candidates time out before any RequestVote arrives.".to_string());
         lines.extend(candidates.iter().map(|node| format!("timer {}", node.0)));
-        // The same round is delivered twice, for the pre-vote and the vote. Each voter receives its assigned
-        // candidate's request first.
+        // In one round, each voter first receives its assigned candidate's request. Then the other requests are
+        // delivered, and finally the replies. The round is delivered twice: once for the pre-vote and once for the
+        // vote.
         let assigned_links: Vec<String> = candidates.iter().cycle().zip(voters).map(format_link).collect();
         let round =
             [assigned_links.join(" "), format_links(candidates, &followers), format_links(&followers, candidates)];
         let steps = round.iter().chain(&round).filter(|links| !links.is_empty());
         lines.extend(steps.map(|links| format!("deliver {links}")));
+        // Assert the outcome. `see` requires a matching log line, and `never` forbids one. `t1` is the story's first
+        // term.
         lines.extend(candidates.iter().map(|node| format!("see {}: t1 VOTE voted {node}", node.0)));
         lines.extend(candidates.iter().take(voters.len()).map(|node| format!("see {}: t1 VOTE received", node.0)));
         lines.push("never t1 LEADER".to_string());
