@@ -8,14 +8,14 @@ const README: &str = include_str!("../../README.md");
 /// The number of lines at the top of the README that are visible without scrolling.
 const FIRST_SCREEN_LINES: usize = 25;
 
-/// Returns the commands in the first `lines` lines of the README. A command is an indented line in backticks.
-fn commands(lines: usize) -> impl Iterator<Item = &'static str> {
-    README.lines().take(lines).filter_map(|line| line.strip_prefix("  `")?.strip_suffix('`'))
+/// Returns the commands in the first `line_count` lines of the README. A command is an indented line in backticks.
+fn readme_commands(line_count: usize) -> impl Iterator<Item = &'static str> {
+    README.lines().take(line_count).filter_map(|line| line.strip_prefix("  `")?.strip_suffix('`'))
 }
 
 /// Returns the first command that contains `part`.
 pub fn command(part: &str) -> &'static str {
-    commands(usize::MAX).find(|command| command.contains(part)).unwrap_or_else(|| panic!("README lacks {part}"))
+    readme_commands(usize::MAX).find(|command| command.contains(part)).unwrap_or_else(|| panic!("README lacks {part}"))
 }
 
 /// Returns the Compose command that contains `part`, with the tests' project name and ports, and without a redirection.
@@ -28,14 +28,15 @@ pub fn compose(part: &str) -> Command {
     compose
 }
 
-fn run_command(part: &str) -> String {
+fn run_readme_command(part: &str) -> String {
     run_ok(Command::new("sh").args(["-c", command(part)]))
 }
 
 #[test]
 fn first_screen_has_the_basic_commands() {
-    let basic = ["up --build", "client append", "container stop", "container start", "client log", "cargo test"];
-    assert_eq!(Vec::from_iter(commands(FIRST_SCREEN_LINES)), basic.map(command));
+    let basic_commands =
+        ["up --build", "client append", "container stop", "container start", "client log", "cargo test"];
+    assert_eq!(Vec::from_iter(readme_commands(FIRST_SCREEN_LINES)), basic_commands.map(command));
 }
 
 #[test]
@@ -44,16 +45,16 @@ fn first_screen_fits_in_80_columns() {
 }
 
 /// Runs the README's basic commands on a cluster with pre-vote off, and then removes the containers.
-pub fn first_steps_work_without_pre_vote(lab: &Lab) {
-    let mut up = compose("PRE_VOTE=off");
-    run_ok(up.arg("-d").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500"));
-    assert!(run_command("client append").starts_with("ok "));
-    lab.wait_until_settled(&NODES);
-    run_command("container stop");
-    run_command("container start");
-    assert!(run_command("client log").contains(" \"hello\"\n"));
-    lab.wait_until_settled(&NODES);
-    assert!(run_command("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
+pub fn first_steps_work_without_pre_vote(cluster: &Lab) {
+    let mut compose_up = compose("PRE_VOTE=off");
+    run_ok(compose_up.arg("-d").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500"));
+    assert!(run_readme_command("client append").starts_with("ok "));
+    cluster.wait_until_settled(&NODES);
+    run_readme_command("container stop");
+    run_readme_command("container start");
+    assert!(run_readme_command("client log").contains(" \"hello\"\n"));
+    cluster.wait_until_settled(&NODES);
+    assert!(run_readme_command("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
     if !is_compose_1() {
         wait_for("the `lab` container relays the restarted node's output", || {
             docker(&["logs", "lab"]).contains(" COMMIT ").then_some(())

@@ -10,7 +10,7 @@ use crate::common::{Connection, LabCluster, TEST_TIMEOUT, while_sending_slowly};
 /// The handshake with which the tests pose as node 3.
 const VALID_HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
 
-/// Invalid client requests. The last line of this list and of the next two is a template for [`expand_templates`].
+/// Invalid client requests. The last line of this list and of the next two is a template for [`expand_last_line`].
 const BAD_CLIENT_LINES: [&str; 7] = [
     "nonsense",
     "append \"x\" ",
@@ -42,19 +42,19 @@ const BAD_HELLOS: [&str; 6] = [
 
 /// Returns the lines as newline-terminated bytes. The last line is returned in several versions, in which its `#` is
 /// replaced with control characters, invalid UTF-8 or an oversized string.
-fn expand_templates(templates: &[&str]) -> Vec<Vec<u8>> {
-    let (before, after) = templates[templates.len() - 1].split_once('#').unwrap_or_default();
-    let invalid: [&[u8]; 7] = [b"\0", b"\x1b[31m", b"\t", b"a\rb", b"\xff", b"\xed\xa0\x80", "\u{85}".as_bytes()];
+fn expand_last_line(lines: &[&str]) -> Vec<Vec<u8>> {
+    let (prefix, suffix) = lines[lines.len() - 1].split_once('#').unwrap_or_default();
+    let invalid_bytes: [&[u8]; 7] = [b"\0", b"\x1b[31m", b"\t", b"a\rb", b"\xff", b"\xed\xa0\x80", "\u{85}".as_bytes()];
     let oversized = [64 * 1024 + 1, 1024 * 1024, 3 * 1024 * 1024].map(|len| "x".repeat(len).into_bytes());
-    let fillers = invalid.iter().map(|bytes| bytes.to_vec()).chain(oversized);
-    let filled = fillers.map(|bytes| [before.as_bytes(), &bytes, after.as_bytes()].concat());
-    let plain = templates[..templates.len() - 1].iter().map(|line| line.as_bytes().to_vec());
-    plain.chain(filled).map(|line| [line, vec![b'\n']].concat()).collect()
+    let fillers = invalid_bytes.iter().map(|bytes| bytes.to_vec()).chain(oversized);
+    let expanded_lines = fillers.map(|bytes| [prefix.as_bytes(), &bytes, suffix.as_bytes()].concat());
+    let literal_lines = lines[..lines.len() - 1].iter().map(|line| line.as_bytes().to_vec());
+    literal_lines.chain(expanded_lines).map(|line| [line, vec![b'\n']].concat()).collect()
 }
 
 /// Opens a connection and completes the peer handshake.
-fn connect_as_peer(lab: &LabCluster, node: usize) -> Connection {
-    let mut connection = lab.connect_or_fail(node);
+fn connect_as_peer(cluster: &LabCluster, node: usize) -> Connection {
+    let mut connection = cluster.connect_or_fail(node);
     let sent = connection.send(VALID_HELLO);
     let reply = connection.read_line().unwrap_or_default();
     assert!(sent.is_ok() && reply.starts_with(&format!("hello node_{node} of 3 disk=")), "{reply:?}");
@@ -64,19 +64,19 @@ fn connect_as_peer(lab: &LabCluster, node: usize) -> Connection {
 /// Sends `input`, and returns the reply lines once the node has closed the connection. Asserts that the node's state is
 /// unchanged. With `half_close`, shuts down the write half of the connection after sending.
 fn send_bad_input(
-    lab: &LabCluster,
+    cluster: &LabCluster,
     node: usize,
     mut connection: Connection,
     input: &[u8],
     half_close: bool,
 ) -> Vec<String> {
-    let state = || {
-        lab.wait_until("the node reports its status", || {
-            lab.status(node).map(|status| (status.term, status.last, status.commit))
+    let term_and_log_position = || {
+        cluster.wait_until("the node reports its status", || {
+            cluster.status(node).map(|status| (status.term, status.last, status.commit))
         })
     };
-    let (before, preview) =
-        (state(), String::from_utf8_lossy(&input[..input.len().min(120)]).escape_debug().to_string());
+    let (state_before, preview) =
+        (term_and_log_position(), String::from_utf8_lossy(&input[..input.len().min(120)]).escape_debug().to_string());
     // The write may fail, because the node can reject a long line before it has arrived in full.
     let _ = connection.send_bytes(input);
     if half_close {
@@ -87,29 +87,29 @@ fn send_bad_input(
     if let Err(error) = connection.reader.read_to_end(&mut bytes)
         && matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
     {
-        lab.fail(&format!("the node did not close the connection after {preview}"));
+        cluster.fail(&format!("the node did not close the connection after {preview}"));
     }
-    assert_eq!(state(), before, "{preview}\n{}", lab.recent_output());
+    assert_eq!(term_and_log_position(), state_before, "{preview}\n{}", cluster.recent_output());
     let reply: Vec<String> = String::from_utf8_lossy(&bytes).lines().map(str::to_string).collect();
-    let are_short_errors = reply.iter().all(|line| line.starts_with("error ") && line.len() < 400);
-    assert!(reply.len() < 2 && are_short_errors, "unexpected reply to {preview}: {reply:?}");
+    let has_only_short_errors = reply.iter().all(|line| line.starts_with("error ") && line.len() < 400);
+    assert!(reply.len() < 2 && has_only_short_errors, "unexpected reply to {preview}: {reply:?}");
     reply
 }
 
 #[test]
 fn leader_and_follower_reject_bad_lines() {
-    let lab = LabCluster::start_two_of_three();
+    let cluster = LabCluster::start_two_of_three();
     for node in [1, 2] {
-        let own_hello = format!("hello node_{node} of 3 disk=0000000000000003\n");
+        let hello_with_own_id = format!("hello node_{node} of 3 disk=0000000000000003\n");
         assert_eq!(
-            send_bad_input(&lab, node, lab.connect_or_fail(node), own_hello.as_bytes(), false).len(),
+            send_bad_input(&cluster, node, cluster.connect_or_fail(node), hello_with_own_id.as_bytes(), false).len(),
             1,
-            "{own_hello}"
+            "{hello_with_own_id}"
         );
-        for (templates, is_peer) in [(&BAD_CLIENT_LINES[..], false), (&BAD_PEER_LINES, true), (&BAD_HELLOS, false)] {
-            for input in expand_templates(templates) {
-                let connection = if is_peer { connect_as_peer(&lab, node) } else { lab.connect_or_fail(node) };
-                let reply = send_bad_input(&lab, node, connection, &input, false);
+        for (lines, is_peer) in [(&BAD_CLIENT_LINES[..], false), (&BAD_PEER_LINES, true), (&BAD_HELLOS, false)] {
+            for input in expand_last_line(lines) {
+                let connection = if is_peer { connect_as_peer(&cluster, node) } else { cluster.connect_or_fail(node) };
+                let reply = send_bad_input(&cluster, node, connection, &input, false);
                 // If the node rejects a line that is still arriving, a connection reset may discard the reply.
                 assert!(reply.len() == 1 || input.len() > 512 * 1024, "{}", String::from_utf8_lossy(&input));
             }
@@ -117,14 +117,17 @@ fn leader_and_follower_reject_bad_lines() {
         // A peer's unterminated message must be ignored, because it may be truncated: 99 could be the start of 991.
         for input in ["", "request-vote term=99 last=99@98", "request-vote term=99 last=99@9", "append-entries term=99"]
         {
-            assert_eq!(send_bad_input(&lab, node, connect_as_peer(&lab, node), input.as_bytes(), true), [""; 0]);
+            assert_eq!(
+                send_bad_input(&cluster, node, connect_as_peer(&cluster, node), input.as_bytes(), true),
+                [""; 0]
+            );
         }
-        send_bad_input(&lab, node, lab.connect_or_fail(node), VALID_HELLO.as_bytes(), true);
+        send_bad_input(&cluster, node, cluster.connect_or_fail(node), VALID_HELLO.as_bytes(), true);
     }
-    assert_eq!(lab.leaders_by_term().len(), 1, "{}", lab.recent_output());
-    lab.append("still here");
-    assert_eq!(lab.wait_for_equal_logs().len(), 2);
-    lab.assert_no_violations();
+    assert_eq!(cluster.leaders_by_term().len(), 1, "{}", cluster.recent_output());
+    cluster.append("still here");
+    assert_eq!(cluster.wait_for_equal_logs().len(), 2);
+    cluster.assert_no_violations();
 }
 
 /// The client keeps sending bytes slowly, but never sends a newline. The timeout for a peer's message is one minute,
@@ -132,10 +135,10 @@ fn leader_and_follower_reject_bad_lines() {
 #[test]
 #[ignore = "long"]
 fn node_closes_connection_if_line_never_ends() {
-    let lab = LabCluster::start_two_of_three();
+    let cluster = LabCluster::start_two_of_three();
     std::thread::scope(|scope| {
         for prefix in ["append \"", "hello node_"] {
-            let mut connection = lab.connect_or_fail(1);
+            let mut connection = cluster.connect_or_fail(1);
             scope.spawn(move || {
                 connection.stream.set_read_timeout(Some(2 * TEST_TIMEOUT)).unwrap();
                 connection.send_bytes(prefix.as_bytes()).unwrap();
@@ -150,6 +153,6 @@ fn node_closes_connection_if_line_never_ends() {
             });
         }
     });
-    assert_eq!(lab.wait_for_equal_logs().len(), 1);
-    lab.assert_no_violations();
+    assert_eq!(cluster.wait_for_equal_logs().len(), 1);
+    cluster.assert_no_violations();
 }

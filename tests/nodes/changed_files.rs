@@ -9,45 +9,45 @@ use crate::disk::wait_for_error_exit;
 
 /// Asserts that the node exits with an error that reports this `change` to its files, and logs that error once.
 #[track_caller]
-fn assert_exits(lab: &mut LabCluster, node: usize, change: &str) {
+fn assert_exits_with_change_error(cluster: &mut LabCluster, node: usize, change: &str) {
     let (error, expected) =
-        (wait_for_error_exit(lab, node), format!("the file was {change} while the node was running"));
+        (wait_for_error_exit(cluster, node), format!("the file was {change} while the node was running"));
     assert!(error.contains(&expected), "{error}");
-    assert_eq!(lab.log_lines_with(node, &expected).len(), 1, "{}", lab.recent_output());
+    assert_eq!(cluster.log_lines_with(node, &expected).len(), 1, "{}", cluster.recent_output());
 }
 
 #[test]
 fn idle_node_exits_if_its_directory_is_deleted() {
     // No peer, client or Raft timer wakes the node.
-    let mut lab = LabCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "500000-600000")]);
-    lab.start_node(1);
-    lab.wait_for_log_lines(1, " offline", 2);
-    fs::remove_dir_all(lab.data_dir(1)).unwrap();
-    assert_exits(&mut lab, 1, "deleted or moved");
-    assert!(!lab.data_dir(1).exists());
+    let mut cluster = LabCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "500000-600000")]);
+    cluster.start_node(1);
+    cluster.wait_for_log_lines(1, " offline", 2);
+    fs::remove_dir_all(cluster.data_dir(1)).unwrap();
+    assert_exits_with_change_error(&mut cluster, 1, "deleted or moved");
+    assert!(!cluster.data_dir(1).exists());
 }
 
 #[test]
 fn node_recovers_after_its_directory_is_moved_back() {
-    let mut lab = LabCluster::start(1);
-    lab.append("kept");
+    let mut cluster = LabCluster::start(1);
+    cluster.append("kept");
     // There is no node 9, so its path is unused.
-    let (log, moved) = (lab.wait_for_equal_logs(), lab.data_dir(9));
-    fs::rename(lab.data_dir(1), &moved).unwrap();
-    assert_exits(&mut lab, 1, "deleted or moved");
-    fs::rename(moved, lab.data_dir(1)).unwrap();
-    lab.start_node(1);
-    assert_eq!(lab.wait_for_equal_logs(), log);
+    let (log_before, moved_dir) = (cluster.wait_for_equal_logs(), cluster.data_dir(9));
+    fs::rename(cluster.data_dir(1), &moved_dir).unwrap();
+    assert_exits_with_change_error(&mut cluster, 1, "deleted or moved");
+    fs::rename(moved_dir, cluster.data_dir(1)).unwrap();
+    cluster.start_node(1);
+    assert_eq!(cluster.wait_for_equal_logs(), log_before);
 }
 
 #[test]
 fn node_exits_if_backup_overwrites_its_files() {
-    let (mut lab, backup) = (LabCluster::start(1), TempDir::new());
-    lab.append("old");
-    copy_dir(&lab.data_dir(1), backup.path());
-    lab.append("new");
-    copy_dir(backup.path(), &lab.data_dir(1));
-    assert_exits(&mut lab, 1, "overwritten");
+    let (mut cluster, backup) = (LabCluster::start(1), TempDir::new());
+    cluster.append("old");
+    copy_dir(&cluster.data_dir(1), backup.path());
+    cluster.append("new");
+    copy_dir(backup.path(), &cluster.data_dir(1));
+    assert_exits_with_change_error(&mut cluster, 1, "overwritten");
 }
 
 /// Creates or replaces a symbolic link atomically.
@@ -58,20 +58,20 @@ fn set_link(link: &Path, target: &Path) {
 
 #[test]
 fn inaccessible_directory_only_postpones_snapshots() {
-    let mut lab = LabCluster::new_stopped(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("SNAPSHOT_LOG_BYTES", "2000")]);
-    let (link, target) = (lab.data_dir(1), TempDir::new());
+    let mut cluster = LabCluster::new_stopped(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("SNAPSHOT_LOG_BYTES", "2000")]);
+    let (link, target) = (cluster.data_dir(1), TempDir::new());
     set_link(&link, target.path());
-    (1..=3).for_each(|node| lab.start_node(node));
-    lab.start_first_election();
-    lab.wait_until_all_trusted();
+    (1..=3).for_each(|node| cluster.start_node(node));
+    cluster.start_first_election();
+    cluster.wait_until_all_trusted();
 
     // A link to itself makes every access fail, even for root.
     set_link(&link, &link);
-    lab.kill(2);
-    (0..3).for_each(|_| _ = lab.append(&"x".repeat(2000)));
-    lab.wait_for_log_lines(1, "cannot check the file", 1);
-    assert!(lab.log_lines_with(1, " SNAPSHOT ").is_empty(), "{}", lab.recent_output());
+    cluster.kill(2);
+    (0..3).for_each(|_| _ = cluster.append(&"x".repeat(2000)));
+    cluster.wait_for_log_lines(1, "cannot check the file", 1);
+    assert!(cluster.log_lines_with(1, " SNAPSHOT ").is_empty(), "{}", cluster.recent_output());
     set_link(&link, target.path());
-    lab.wait_for_log_lines(1, "SNAPSHOT   made", 1);
-    assert_eq!(lab.log_lines_with(1, " ERROR ").len(), 1, "{}", lab.recent_output());
+    cluster.wait_for_log_lines(1, "SNAPSHOT   made", 1);
+    assert_eq!(cluster.log_lines_with(1, " ERROR ").len(), 1, "{}", cluster.recent_output());
 }

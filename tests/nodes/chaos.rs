@@ -30,29 +30,29 @@ fn env_number(variable: &str) -> Option<u64> {
 #[ignore = "long"]
 fn writes_survive_random_kills_exactly_once() {
     // The nodes take a snapshot after about ten entries.
-    let mut lab = LabCluster::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000")]);
-    let log = run_chaos(&mut lab, 30, kill_and_restart_nodes);
+    let mut cluster = LabCluster::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000")]);
+    let log = run_chaos(&mut cluster, 30, kill_and_restart_nodes);
     for node in 1..=3 {
-        let status = lab.wait_until("the log is compacted", || {
+        let status = cluster.wait_until("the log is compacted", || {
             // The log grows to twice the size of the snapshot, plus the entries that were copied into its new file.
-            lab.status(node).filter(|status| status.log_bytes <= 3 * status.snapshot_bytes.max(1000))
+            cluster.status(node).filter(|status| status.log_bytes <= 3 * status.snapshot_bytes.max(1000))
         });
         assert!(status.snapshot.index > 0 && status.log_len == status.last.index - status.snapshot.index, "{status:?}");
     }
     // Restart all nodes, so that they must recover the log from disk.
-    (1..=3).for_each(|node| lab.kill(node));
-    (1..=3).for_each(|node| lab.start_node(node));
-    assert!(lab.wait_for_equal_logs() == log, "{}", lab.recent_output());
-    lab.assert_no_violations();
+    (1..=3).for_each(|node| cluster.kill(node));
+    (1..=3).for_each(|node| cluster.start_node(node));
+    assert!(cluster.wait_for_equal_logs() == log, "{}", cluster.recent_output());
+    cluster.assert_no_violations();
 }
 
 #[test]
 #[ignore = "long"]
 fn writes_survive_random_faults_exactly_once() {
-    let mut lab = LabCluster::start(3);
+    let mut cluster = LabCluster::start(3);
     let mut injector = FaultInjector::new();
-    run_chaos(&mut lab, 20, |lab, rng| injector.run_round(lab, rng));
-    lab.assert_no_violations();
+    run_chaos(&mut cluster, 20, |cluster, rng| injector.run_round(cluster, rng));
+    cluster.assert_no_violations();
 }
 
 /// Kills nodes, wipes their disks, and starts them on a data directory of another cluster. A wiped node rejoins the
@@ -66,50 +66,50 @@ fn writes_survive_disk_replacement_exactly_once() {
     (0..5).for_each(|number| _ = other_cluster.append(&format!("of the other cluster {number}")));
     other_cluster.wait_for_equal_logs();
     (1..=3).for_each(|node| other_cluster.kill(node));
-    run_chaos(&mut LabCluster::start(3), 15, |lab, rng| {
+    run_chaos(&mut LabCluster::start(3), 15, |cluster, rng| {
         let node = 1 + rng.below(3) as usize;
-        restart_dead_nodes(lab, |_| true);
+        restart_dead_nodes(cluster, |_| true);
         match rng.below(3) {
             0 => {
-                lab.wait_until_all_trusted();
-                lab.kill(node);
-                fs::remove_dir_all(lab.data_dir(node)).unwrap_or_else(|error| panic!("{error}"));
-                lab.start_node(node);
-                lab.readmit(node);
+                cluster.wait_until_all_trusted();
+                cluster.kill(node);
+                fs::remove_dir_all(cluster.data_dir(node)).unwrap_or_else(|error| panic!("{error}"));
+                cluster.start_node(node);
+                cluster.readmit(node);
             }
-            1 => start_on_foreign_disk(lab, node, &other_cluster.data_dir(node), rng),
-            _ => kill_and_restart_nodes(lab, rng),
+            1 => run_briefly_on_foreign_disk(cluster, node, &other_cluster.data_dir(node), rng),
+            _ => kill_and_restart_nodes(cluster, rng),
         }
     });
 }
 
-fn restart_dead_nodes(lab: &mut LabCluster, mut should_restart: impl FnMut(usize) -> bool) {
-    for node in 1..=lab.size() {
-        if !lab.is_running(node) && should_restart(node) {
-            lab.start_node(node);
+fn restart_dead_nodes(cluster: &mut LabCluster, mut should_restart: impl FnMut(usize) -> bool) {
+    for node in 1..=cluster.size() {
+        if !cluster.is_running(node) && should_restart(node) {
+            cluster.start_node(node);
         }
     }
 }
 
 /// Runs the node on a copy of `foreign_dir` for a random time, and then restarts it on its own directory.
-fn start_on_foreign_disk(lab: &mut LabCluster, node: usize, foreign_dir: &Path, rng: &mut Random) {
-    lab.kill(node);
-    let (data_dir, saved_dir) = (lab.data_dir(node), lab.data_dir(node).with_extension("kept"));
+fn run_briefly_on_foreign_disk(cluster: &mut LabCluster, node: usize, foreign_dir: &Path, rng: &mut Random) {
+    cluster.kill(node);
+    let (data_dir, saved_dir) = (cluster.data_dir(node), cluster.data_dir(node).with_extension("kept"));
     fs::rename(&data_dir, &saved_dir).unwrap_or_else(|error| panic!("{error}"));
     copy_dir(foreign_dir, &data_dir);
-    lab.start_node(node);
+    cluster.start_node(node);
     thread::sleep(rng.duration(Duration::from_millis(100), Duration::from_millis(1500)));
-    lab.kill(node);
+    cluster.kill(node);
     fs::remove_dir_all(&data_dir)
         .and_then(|()| fs::rename(&saved_dir, &data_dir))
         .unwrap_or_else(|error| panic!("{error}"));
-    lab.start_node(node);
+    cluster.start_node(node);
 }
 
 /// Calls `inject_faults` repeatedly while clients write. Then heals the cluster, checks that the log consists of
 /// exactly the acknowledged strings, and returns the log.
 fn run_chaos(
-    lab: &mut LabCluster,
+    cluster: &mut LabCluster,
     default_seconds: u64,
     mut inject_faults: impl FnMut(&mut LabCluster, &mut Random),
 ) -> Vec<String> {
@@ -117,55 +117,56 @@ fn run_chaos(
     let seed = env_number("CHAOS_SEED").unwrap_or_else(|| Random::from_os().next_u64());
     println!("CHAOS_SEED={seed} CHAOS_SECONDS={seconds}");
     let mut rng = Random::from_seed(seed);
-    lab.wait_for_leader();
+    cluster.wait_for_leader();
 
-    let nodes: Vec<_> = (1..=3).map(|node| lab.address(node)).collect();
+    let addresses: Vec<_> = (1..=3).map(|node| cluster.address(node)).collect();
     let stop = AtomicBool::new(false);
-    let written: Result<Vec<_>, String> = thread::scope(|scope| {
+    let acknowledged: Result<Vec<_>, String> = thread::scope(|scope| {
         let spawn_client = |client_index| {
-            let (nodes, stop) = (nodes.clone(), &stop);
-            scope.spawn(move || write_until_stopped(stop, nodes, client_index))
+            let (addresses, stop) = (addresses.clone(), &stop);
+            scope.spawn(move || write_until_stopped(stop, addresses, client_index))
         };
         let clients: Vec<_> = (0..CLIENTS).map(spawn_client).collect();
         let deadline = Instant::now() + Duration::from_secs(seconds);
         while Instant::now() < deadline && !clients.iter().any(|client| client.is_finished()) {
-            inject_faults(lab, &mut rng);
+            inject_faults(cluster, &mut rng);
         }
-        heal_all(lab);
+        heal_all(cluster);
         stop.store(true, Ordering::Relaxed);
         clients
             .into_iter()
             .map(|client| client.join().unwrap_or_else(|_| Err("a client panicked".to_string())))
             .collect()
     });
-    let mut written = written.unwrap_or_else(|error| lab.fail(&format!("CHAOS_SEED={seed}: {error}"))).concat();
-    written.sort();
+    let mut acknowledged =
+        acknowledged.unwrap_or_else(|error| cluster.fail(&format!("CHAOS_SEED={seed}: {error}"))).concat();
+    acknowledged.sort();
     // Every client has waited for its last reply, so the log cannot contain unacknowledged strings.
-    let expected: Vec<String> = written.iter().map(|(id, text)| format!("{id} \"{text}\"")).collect();
-    let log = lab.wait_for_equal_logs();
+    let expected: Vec<String> = acknowledged.iter().map(|(id, text)| format!("{id} \"{text}\"")).collect();
+    let log = cluster.wait_for_equal_logs();
     let mismatch = log.iter().zip(&expected).find(|(actual, expected)| actual != expected);
     if log.is_empty() || log.len() != expected.len() || mismatch.is_some() {
-        lab.fail(&format!("{} strings, {} acknowledged, first mismatch: {mismatch:?}", log.len(), expected.len()));
+        cluster.fail(&format!("{} strings, {} acknowledged, first mismatch: {mismatch:?}", log.len(), expected.len()));
     }
-    println!("{} appends of {CLIENTS} clients acknowledged, newest term {}", log.len(), lab.newest_term());
+    println!("{} appends of {CLIENTS} clients acknowledged, newest term {}", log.len(), cluster.newest_term());
     log
 }
 
 /// Appends strings until `stop` is set. Returns each string with the id of its entry.
 fn write_until_stopped(
     stop: &AtomicBool,
-    nodes: Vec<SocketAddr>,
+    addresses: Vec<SocketAddr>,
     client_index: usize,
 ) -> Result<Vec<(EntryId, String)>, String> {
-    let (mut client, mut written) = (RetryingClient::new(nodes, client_index), Vec::new());
-    let key_and_value = format!("\"a\" \"{}\"", "y".repeat(200));
+    let (mut client, mut acknowledged) = (RetryingClient::new(addresses, client_index), Vec::new());
+    let put_arguments = format!("\"a\" \"{}\"", "y".repeat(200));
     while !stop.load(Ordering::Relaxed) {
-        let text = format!("client {client_index} string {}", written.len());
-        written.push((client.append(&text, Instant::now() + RECOVERY_TIMEOUT)?, text));
+        let text = format!("client {client_index} string {}", acknowledged.len());
+        acknowledged.push((client.append(&text, Instant::now() + RECOVERY_TIMEOUT)?, text));
         // Overwriting one key makes the log grow much faster than the state, so snapshots are frequent.
-        client.write("put", &key_and_value, Instant::now() + RECOVERY_TIMEOUT)?;
+        client.write("put", &put_arguments, Instant::now() + RECOVERY_TIMEOUT)?;
     }
-    Ok(written)
+    Ok(acknowledged)
 }
 
 /// The faults to inject. Each is used equally often.
@@ -199,22 +200,22 @@ impl FaultInjector {
     }
 
     /// Injects up to three faults after a random delay. After another delay, restarts or heals some of the nodes.
-    fn run_round(&mut self, lab: &mut LabCluster, rng: &mut Random) {
+    fn run_round(&mut self, cluster: &mut LabCluster, rng: &mut Random) {
         thread::sleep(rng.duration(Duration::from_millis(50), Duration::from_millis(1000)));
         for _ in 0..=rng.below(3) {
             let node = 1 + rng.below(3) as usize;
-            if lab.is_running(node) && self.down_until[node - 1] < Instant::now() {
+            if cluster.is_running(node) && self.down_until[node - 1] < Instant::now() {
                 let fault = self.next_fault(node, rng);
-                try_inject(lab, node, &fault);
+                try_inject(cluster, node, &fault);
             }
         }
         thread::sleep(rng.duration(Duration::ZERO, Duration::from_millis(1000)));
         for node in 1..=3 {
-            reap_if_exited(lab, node);
-            if !lab.is_running(node) && rng.below(4) > 0 {
-                lab.start_node(node);
-            } else if lab.is_running(node) && rng.below(3) == 0 && self.down_until[node - 1] < Instant::now() {
-                try_inject(lab, node, "heal");
+            reap_if_exited(cluster, node);
+            if !cluster.is_running(node) && rng.below(4) > 0 {
+                cluster.start_node(node);
+            } else if cluster.is_running(node) && rng.below(3) == 0 && self.down_until[node - 1] < Instant::now() {
+                try_inject(cluster, node, "heal");
             }
         }
     }
@@ -228,14 +229,14 @@ impl FaultInjector {
         if rng.below(2) == 0 {
             peers.remove(rng.below(2) as usize);
         }
-        let mut random_in = |low, high| low + rng.below(high - low);
-        let back_at = |duration_ms: u64| Instant::now() + Duration::from_millis(duration_ms + 200);
+        let mut random_between = |low, high| low + rng.below(high - low);
+        let recovery_time = |duration_ms: u64| Instant::now() + Duration::from_millis(duration_ms + 200);
         match kind {
-            "delay" => format!("delay {} {}ms", peers[0], random_in(5, 600)),
-            "loss" => format!("loss {} {}%", peers[0], random_in(5, 100)),
+            "delay" => format!("delay {} {}ms", peers[0], random_between(5, 600)),
+            "loss" => format!("loss {} {}%", peers[0], random_between(5, 100)),
             "pause" | "crash --for" => {
-                let duration_ms = random_in(50, 2000);
-                self.down_until[node - 1] = back_at(duration_ms);
+                let duration_ms = random_between(50, 2000);
+                self.down_until[node - 1] = recovery_time(duration_ms);
                 format!("{kind} {duration_ms}ms")
             }
             "timer off" | "timeout" | "crash" => kind.to_string(),
@@ -245,27 +246,27 @@ impl FaultInjector {
 }
 
 /// Injects a fault. Returns false if the node is unreachable, because it has just crashed or is still restarting.
-fn try_inject(lab: &LabCluster, node: usize, fault: &str) -> bool {
-    let reply = lab.inject_fault(node, fault).unwrap_or_default();
+fn try_inject(cluster: &LabCluster, node: usize, fault: &str) -> bool {
+    let reply = cluster.inject_fault(node, fault).unwrap_or_default();
     assert!(reply.is_empty() || reply == "ok fault", "node {node}: {fault}: {reply}");
     !reply.is_empty()
 }
 
 /// Reaps the node's process if it has exited. The only valid cause is the `crash` fault, whose exit code is 137.
-fn reap_if_exited(lab: &mut LabCluster, node: usize) {
-    if let Some(status) = lab.exit_status(node) {
-        assert_eq!(status.code(), Some(137), "node {node} exited unexpectedly: {:?}", lab.stderr_lines(node));
+fn reap_if_exited(cluster: &mut LabCluster, node: usize) {
+    if let Some(status) = cluster.exit_status(node) {
+        assert_eq!(status.code(), Some(137), "node {node} exited unexpectedly: {:?}", cluster.stderr_lines(node));
     }
 }
 
 /// Restarts dead nodes, and clears the faults on all nodes.
-fn heal_all(lab: &mut LabCluster) {
+fn heal_all(cluster: &mut LabCluster) {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
     for node in 1..=3 {
-        while !try_inject(lab, node, "heal") {
-            reap_if_exited(lab, node);
-            if !lab.is_running(node) {
-                lab.start_node(node);
+        while !try_inject(cluster, node, "heal") {
+            reap_if_exited(cluster, node);
+            if !cluster.is_running(node) {
+                cluster.start_node(node);
             }
             assert!(Instant::now() < deadline, "node {node} did not recover");
             thread::sleep(Duration::from_millis(20));
@@ -274,17 +275,17 @@ fn heal_all(lab: &mut LabCluster) {
 }
 
 /// Kills one, two or all three nodes after a random delay, and then restarts some of the dead nodes.
-fn kill_and_restart_nodes(lab: &mut LabCluster, rng: &mut Random) {
+fn kill_and_restart_nodes(cluster: &mut LabCluster, rng: &mut Random) {
     thread::sleep(rng.duration(Duration::from_millis(50), Duration::from_millis(1500)));
-    (1..=3).for_each(|node| reap_if_exited(lab, node));
+    (1..=3).for_each(|node| reap_if_exited(cluster, node));
     // Kill one node with a probability of 70%, two with 20%, and all three with 10%.
     for _ in 0..[3, 2, 2, 1, 1, 1, 1, 1, 1, 1][rng.below(10) as usize] {
-        let running = lab.running_nodes();
+        let running = cluster.running_nodes();
         if !running.is_empty() {
-            lab.kill(running[rng.below(running.len() as u64) as usize]);
+            cluster.kill(running[rng.below(running.len() as u64) as usize]);
         }
     }
     // Vary the downtime, so that the other nodes sometimes make progress before the restart.
     thread::sleep(rng.duration(Duration::ZERO, Duration::from_millis(1500)));
-    restart_dead_nodes(lab, |_| rng.below(4) > 0);
+    restart_dead_nodes(cluster, |_| rng.below(4) > 0);
 }

@@ -26,7 +26,7 @@ fn client_reaches_leader_at_configured_address() {
 
 #[test]
 fn append_waits_for_election_and_retries() {
-    let (mut appends, mut status_requests) = (0, 0);
+    let (mut append_count, mut status_count) = (0, 0);
     let node = MockNode::new(move |line| {
         if line == "session" {
             return Reply::Text(SESSION_REPLY.to_string());
@@ -34,16 +34,16 @@ fn append_waits_for_election_and_retries() {
         if line == "status" {
             // While there is no leader, the client must only poll the status, so that the node logs no refused
             // requests.
-            status_requests += 1;
+            status_count += 1;
             let leader_status = swap_nodes_1_and_2(LEADER_STATUS);
-            return reply_line(&if status_requests > 3 {
+            return reply_line(&if status_count > 3 {
                 leader_status
             } else {
                 FOLLOWER_STATUS.replace("leader=node_1", "leader=none")
             });
         }
-        appends += 1;
-        match appends {
+        append_count += 1;
+        match append_count {
             1 => reply_line("error no-leader an election is on"),
             2 => reply_line("error busy too much at a time"),
             3 => reply_line("unknown 7@2 node_1 is no longer the leader"),
@@ -56,22 +56,22 @@ fn append_waits_for_election_and_retries() {
 }
 
 #[test]
-fn append_leaves_silent_node_and_keeps_sequence_number() {
-    let silent = MockNode::with_status(LEADER_STATUS, |line| {
+fn append_fails_over_from_silent_node_with_same_sequence_number() {
+    let silent_leader = MockNode::with_status(LEADER_STATUS, |line| {
         if line == "session" { Reply::Text(SESSION_REPLY.to_string()) } else { Reply::Hang }
     });
     let leader = mock_leader();
-    assert_success(&run_client(&[&silent.address, &leader.address], &["append", "x"]), "ok 2@1 \"x\"\n");
-    assert_eq!(silent.append_requests(), leader.append_requests());
+    assert_success(&run_client(&[&silent_leader.address, &leader.address], &["append", "x"]), "ok 2@1 \"x\"\n");
+    assert_eq!(silent_leader.append_requests(), leader.append_requests());
 }
 
 #[test]
-fn session_expired_before_first_write_is_replaced() {
-    let mut sessions = 0;
+fn client_replaces_session_that_expired_before_first_write() {
+    let mut session_count = 0;
     let node = MockNode::with_status(LEADER_STATUS, move |line| {
         if line == "session" {
-            sessions += 1;
-            return reply_line(&format!("session {sessions}-00000000000000aa"));
+            session_count += 1;
+            return reply_line(&format!("session {session_count}-00000000000000aa"));
         }
         reply_line(if line.contains(" 1-") { "error session-expired it is forgotten" } else { "ok 9@2" })
     });
@@ -81,13 +81,13 @@ fn session_expired_before_first_write_is_replaced() {
 
 /// Other sessions have evicted this one while it was idle. The next line was not accepted, so a new session is safe.
 #[test]
-fn session_expired_between_input_lines_is_replaced() {
-    let mut sessions = 0;
+fn client_replaces_session_that_expired_between_input_lines() {
+    let mut session_count = 0;
     let node = MockNode::with_status(LEADER_STATUS, move |line| match line.split(' ').nth(2) {
         None if line == "log from=2" => reply_line("2@1 \"one\"\nend next=3 commit=2"),
         None => {
-            sessions += 1;
-            reply_line(&format!("session {sessions}-00000000000000aa"))
+            session_count += 1;
+            reply_line(&format!("session {session_count}-00000000000000aa"))
         }
         Some("2") if line.contains(" 1-") => reply_line("error session-expired it is forgotten"),
         _ => reply_line("ok 2@1"),
@@ -106,7 +106,7 @@ fn session_expired_between_input_lines_is_replaced() {
 }
 
 #[test]
-fn expired_session_from_lagging_node_is_replaced() {
+fn client_replaces_expired_session_from_lagging_node() {
     let leader = MockNode::new(|line| match line {
         "session" => Reply::Text(SESSION_REPLY.to_string()),
         "status" => reply_line(&swap_nodes_1_and_2(LEADER_STATUS)),
@@ -114,24 +114,24 @@ fn expired_session_from_lagging_node_is_replaced() {
         _ => reply_line("ok 9@2"),
     });
     let redirect = format!("redirect node_2 {}", leader.address);
-    let lagging = MockNode::with_status(&swap_nodes_1_and_2(FOLLOWER_STATUS), move |line| match line {
+    let lagging_node = MockNode::with_status(&swap_nodes_1_and_2(FOLLOWER_STATUS), move |line| match line {
         "session" => reply_line("session 0-00000000000000aa"),
         _ => reply_line(&redirect),
     });
     // The lagging node only redirected the request, so a retry in a new session cannot create a duplicate.
-    assert_success(&run_client(&[&lagging.address], &["append", "x"]), "ok 9@2 \"x\"\n");
-    assert_eq!(lagging.append_requests().len(), 1);
+    assert_success(&run_client(&[&lagging_node.address], &["append", "x"]), "ok 9@2 \"x\"\n");
+    assert_eq!(lagging_node.append_requests().len(), 1);
 }
 
 #[test]
-fn session_expired_after_send_reports_unknown_outcome() {
-    let mut sent = 0;
+fn client_reports_unknown_outcome_if_session_expires_after_send() {
+    let mut append_count = 0;
     let node = MockNode::with_status(LEADER_STATUS, move |line| {
         if line == "session" {
             return Reply::Text(SESSION_REPLY.to_string());
         }
-        sent += 1;
-        if sent == 1 { Reply::Close } else { reply_line("error session-expired it is forgotten") }
+        append_count += 1;
+        if append_count == 1 { Reply::Close } else { reply_line("error session-expired it is forgotten") }
     });
     let output = run_client(&[&node.address], &["append", "x"]);
     assert_failure(&output, 1, &["not confirmed: \"x\" (it may still be committed)", "client log"]);
@@ -143,12 +143,13 @@ fn timeout_error_states_whether_append_may_still_commit() {
         &[&unused_address(), &unused_address(), &unused_address()],
         &["--timeout", REFUSAL_TIMEOUT, "append", "x", "y"],
     );
-    let parts = ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
-    assert_gave_up(&output, &parts);
+    let expected_parts =
+        ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
+    assert_gave_up(&output, &expected_parts);
     // The mock steps down when it refuses the request. Otherwise a retry could be in flight at the timeout, and its
     // outcome would be unknown.
     let mut status = LEADER_STATUS.to_string();
-    let refusing = MockNode::new(move |line| match line {
+    let refusing_node = MockNode::new(move |line| match line {
         "status" => reply_line(&status),
         "session" => Reply::Text(SESSION_REPLY.to_string()),
         _ => {
@@ -156,12 +157,12 @@ fn timeout_error_states_whether_append_may_still_commit() {
             reply_line("error no-leader an election is on")
         }
     });
-    let output = run_client(&[&refusing.address], &["--timeout", "0.5", "append", "x"]);
+    let output = run_client(&[&refusing_node.address], &["--timeout", "0.5", "append", "x"]);
     assert_gave_up(&output, &["\"x\" (no node accepted it, so it is not in the log)"]);
-    let silent = MockNode::with_status(LEADER_STATUS, |line| {
+    let silent_leader = MockNode::with_status(LEADER_STATUS, |line| {
         if line == "session" { Reply::Text(SESSION_REPLY.to_string()) } else { Reply::Hang }
     });
-    let output = run_client(&[&silent.address], &["--timeout", "0.5", "append", "x"]);
+    let output = run_client(&[&silent_leader.address], &["--timeout", "0.5", "append", "x"]);
     let unconfirmed = "is the leader, but has not confirmed the request; it may lack a majority";
     assert_gave_up(
         &output,
@@ -189,15 +190,15 @@ fn stdin_lines_are_sent_in_one_session() {
 
 #[test]
 fn in_flight_appends_are_resent_in_order_after_disconnect() {
-    let (mut sessions, mut next_seq) = (0, 1);
-    let mut requests = 0;
+    let (mut session_count, mut next_seq) = (0, 1);
+    let mut request_count = 0;
     let node = MockNode::with_status(LEADER_STATUS, move |line| {
         if line == "session" {
-            sessions += 1;
-            return reply_line(&format!("session {sessions}-00000000000000aa"));
+            session_count += 1;
+            return reply_line(&format!("session {session_count}-00000000000000aa"));
         }
-        requests += 1;
-        if requests == 10 {
+        request_count += 1;
+        if request_count == 10 {
             return Reply::Close;
         }
         let seq: u64 = line.split(' ').nth(2).unwrap().parse().unwrap();
@@ -254,10 +255,10 @@ fn paged_log_read_resumes_after_disconnect() {
     let follower = MockNode::with_status(&swap_nodes_1_and_2(FOLLOWER_STATUS), |_| {
         reply_line("redirect node_2 node_2.invalid:1234")
     });
-    let mut requests = 0;
+    let mut request_count = 0;
     let leader = MockNode::with_status(&swap_nodes_1_and_2(LEADER_STATUS), move |line| {
-        requests += 1;
-        match (line, requests) {
+        request_count += 1;
+        match (line, request_count) {
             ("log", _) => reply_line("2@1 \"a\"\n3@1 \"b\\n\"\nend next=4 commit=5"),
             // Close the connection instead of sending the second page. No entry may be printed twice.
             ("log from=4", 2) => Reply::Close,
@@ -271,7 +272,7 @@ fn paged_log_read_resumes_after_disconnect() {
 }
 
 #[test]
-fn log_with_node_flag_reads_that_nodes_local_copy() {
+fn log_command_with_node_flag_reads_local_copy() {
     let node = MockNode::new(|line| match line {
         "status" => reply_line(FOLLOWER_STATUS),
         "log from=3 local" => reply_line("3@1 \"b\"\nend next=4 commit=3"),
@@ -289,14 +290,14 @@ fn log_with_node_flag_reads_that_nodes_local_copy() {
 }
 
 #[test]
-fn log_exits_successfully_if_stdout_is_closed() {
+fn log_command_succeeds_if_stdout_is_closed() {
     let page: String = (2..900).map(|n| format!("{n}@1 \"{}\"\n", "x".repeat(500))).collect();
     let node = MockNode::with_status(LEADER_STATUS, move |_| reply_line(&format!("{page}end next=900 commit=899")));
     let mut process =
         client_command(&[&node.address], &["log"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut first = String::new();
-    BufReader::new(process.stdout.take().unwrap()).read_line(&mut first).unwrap();
-    assert!(first.starts_with("2@1 "));
+    let mut first_line = String::new();
+    BufReader::new(process.stdout.take().unwrap()).read_line(&mut first_line).unwrap();
+    assert!(first_line.starts_with("2@1 "));
     let output = process.wait_with_output().unwrap();
     assert_eq!((output.status.code(), utf8(&output.stderr)), (Some(0), ""));
 }
@@ -354,13 +355,13 @@ fn status_fails_but_prints_rows_if_all_nodes_are_down() {
 /// The node is running, so the help must not suggest starting it.
 #[test]
 fn node_at_connection_limit_is_not_reported_as_down() {
-    let full_node = MockNode::new(|_| reply_line("error too-many-connections all places are taken"));
+    let saturated_node = MockNode::new(|_| reply_line("error too-many-connections all places are taken"));
     for arguments in [&["log", "--node", "1"][..], &["get", "a", "--stale"], &["append", "x", "--node", "1"]] {
-        let output = run_client(&[&full_node.address], &[&["--timeout", "0.5"], arguments].concat());
+        let output = run_client(&[&saturated_node.address], &[&["--timeout", "0.5"], arguments].concat());
         assert_gave_up(&output, &["help: too many clients are connected"]);
         assert!(!utf8(&output.stderr).contains("start"), "{output:?}");
     }
-    let status = run_client(&[&full_node.address], &["status"]);
+    let status = run_client(&[&saturated_node.address], &["status"]);
     assert_failure(&status, 1, &["\nhelp: too many clients are connected"]);
     assert!(utf8(&status.stdout).contains("\nnode_1  busy"), "{status:?}");
 }
@@ -368,10 +369,10 @@ fn node_at_connection_limit_is_not_reported_as_down() {
 #[test]
 fn watch_prints_log_lines_and_reports_lost_node() {
     let line = "12:00:00.002 node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1";
-    let mut requests = 0;
+    let mut request_count = 0;
     let node = MockNode::new(move |_| {
-        requests += 1;
-        if requests > 2 { Reply::Hang } else { reply_line(&format!("ok watching node_2\n{line}")) }
+        request_count += 1;
+        if request_count > 2 { Reply::Hang } else { reply_line(&format!("ok watching node_2\n{line}")) }
     });
     // `watch` never exits by itself, so check only the first line of each output stream.
     let mut process = client_command(&[&unused_address(), &node.address], &["watch"])
@@ -393,7 +394,7 @@ fn watch_prints_log_lines_and_reports_lost_node() {
 fn usage_error_prints_one_line_and_exits_with_2() {
     #[cfg(unix)] // a command line on Windows has at most 32,767 characters
     let long_string = "x".repeat(65_537);
-    for (arguments, parts) in [
+    for (arguments, expected_parts) in [
         (&["append"][..], &["append expects TEXT"][..]),
         #[cfg(unix)]
         (&["append", &long_string], &["append: the text has 65537 bytes, at most 65536"]),
@@ -419,44 +420,51 @@ fn usage_error_prints_one_line_and_exits_with_2() {
         (&["cluster", "--election-timeout-ms", "5-1"], &["--election-timeout-ms", "5-1"]),
         (&["demo", "--pause", "x"], &["--pause: expected seconds", "\"x\""]),
     ] {
-        assert_failure(&run_client(&["127.0.0.1:1"], arguments), 2, parts);
+        assert_failure(&run_client(&["127.0.0.1:1"], arguments), 2, expected_parts);
     }
 }
 
 #[test]
 fn offline_command_ignores_invalid_cluster_variable() {
-    let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
-    assert_eq!(run_client(&["foo"], &["verify", log]).status.code(), Some(0));
-    assert_failure(&run_client(&["foo"], &["--cluster", "foo", "verify", log]), 2, &["--cluster: expected host:port"]);
+    let log_path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
+    assert_eq!(run_client(&["foo"], &["verify", log_path]).status.code(), Some(0));
+    assert_failure(
+        &run_client(&["foo"], &["--cluster", "foo", "verify", log_path]),
+        2,
+        &["--cluster: expected host:port"],
+    );
 }
 
 #[test]
 fn short_help_fits_terminal_and_points_to_all_commands() {
-    let help = |args: &[&str]| {
+    let help_output = |args: &[&str]| {
         let output = run_client(&["127.0.0.1:1"], args);
         assert_eq!(output.status.code(), Some(0), "{args:?}");
         utf8(&output.stdout).to_string()
     };
-    let commands = |page: &str| -> Vec<String> {
-        let rows = page.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let listed_commands = |help_text: &str| -> Vec<String> {
+        let rows = help_text.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
         rows.filter(|name| name.starts_with(char::is_lowercase)).map(str::to_string).collect()
     };
-    let short_help = help(&["--help"]);
-    assert_eq!(commands(&short_help), ["append", "log", "status", "watch", "cluster", "fault", "partition", "heal"]);
+    let short_help = help_output(&["--help"]);
+    assert_eq!(
+        listed_commands(&short_help),
+        ["append", "log", "status", "watch", "cluster", "fault", "partition", "heal"]
+    );
     // A terminal has 24 rows. The command line and the next prompt take two of them.
     assert!(short_help.lines().count() <= 22 && short_help.contains("`client help all`"), "{short_help}");
-    let all_commands = commands(&help(&["help", "all"]));
+    let all_commands = listed_commands(&help_output(&["help", "all"]));
     assert_eq!(all_commands.len(), 22, "{all_commands:?}");
     for name in &all_commands {
-        assert!(help(&["help", name]).starts_with(&format!("Usage: client {name}")), "{name}");
+        assert!(help_output(&["help", name]).starts_with(&format!("Usage: client {name}")), "{name}");
     }
 }
 
 #[test]
 fn usage_error_points_to_help_of_its_command() {
-    let error = |args: &[&str]| utf8(&run_client(&["127.0.0.1:1"], args).stderr).to_string();
-    assert!(error(&["shout"]).ends_with("(see client help all)\n"));
-    assert!(error(&["get"]).ends_with("(see client get --help)\n"));
+    let error_output = |args: &[&str]| utf8(&run_client(&["127.0.0.1:1"], args).stderr).to_string();
+    assert!(error_output(&["shout"]).ends_with("(see client help all)\n"));
+    assert!(error_output(&["get"]).ends_with("(see client get --help)\n"));
 }
 
 #[test]
@@ -470,15 +478,15 @@ fn unknown_option_error_omits_obsolete_options() {
 /// The frozen node accepts a connection but never replies. The healthy node must receive its `heal` in the meantime.
 #[test]
 fn frozen_node_does_not_delay_healing_of_other_nodes() {
-    let ((request_sender, request_receiver), (result_sender, result_receiver)) = (channel(), channel());
-    let healthy = MockNode::with_status(LEADER_STATUS, move |line| {
+    let ((request_sender, request_receiver), (observed_sender, observed_receiver)) = (channel(), channel());
+    let healthy_node = MockNode::with_status(LEADER_STATUS, move |line| {
         let _ = request_sender.send(line.to_string());
         reply_line("ok fault")
     });
-    let frozen = MockNode::new(move |_| {
-        let _ = result_sender.send(request_receiver.recv_timeout(Duration::from_secs(2)));
+    let frozen_node = MockNode::new(move |_| {
+        let _ = observed_sender.send(request_receiver.recv_timeout(Duration::from_secs(2)));
         Reply::Close
     });
-    run_client(&[&healthy.address, &frozen.address], &["heal"]);
-    assert_eq!(result_receiver.recv(), Ok(Ok("fault heal".to_string())));
+    run_client(&[&healthy_node.address, &frozen_node.address], &["heal"]);
+    assert_eq!(observed_receiver.recv(), Ok(Ok("fault heal".to_string())));
 }

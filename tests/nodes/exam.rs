@@ -23,7 +23,7 @@ use crate::common::sample::{sample_unless_full, test_seed};
 use crate::common::{TempDir, binary_path};
 
 const CORRECT_NODE: &str = include_str!("exam/good.py");
-const CHANGES: &str = include_str!("exam/changes.txt");
+const VARIANT_DEFINITIONS: &str = include_str!("exam/changes.txt");
 
 /// The number of exams that run at the same time.
 const PARALLEL_EXAMS: usize = 2;
@@ -45,7 +45,7 @@ fn correct_variant(name: &'static str) -> Variant {
 
 /// Parses `exam/changes.txt`.
 fn variants() -> Vec<Variant> {
-    let sections = CHANGES.split("\n== ").skip(1);
+    let sections = VARIANT_DEFINITIONS.split("\n== ").skip(1);
     let variants = sections.map(|section| {
         let (header, changes) =
             section.split_once('\n').unwrap_or_else(|| panic!("section {section:?} has no changes"));
@@ -66,14 +66,14 @@ fn variant(name: &str) -> Variant {
 }
 
 /// Applies a diff-style change. Its `-` lines and context lines must match exactly one place in `code`.
-fn apply_change(code: &str, change: &str, name: &str) -> String {
-    let lines_without = |prefix: char| -> String {
+fn apply_change(code: &str, change: &str, variant_name: &str) -> String {
+    let lines_except = |prefix: char| -> String {
         let lines = change.lines().filter(|line| !line.starts_with(prefix));
         lines.map(|line| format!("{}\n", line.get(2..).unwrap_or_default())).collect()
     };
-    let (old, new) = (format!("\n{}", lines_without('+')), format!("\n{}", lines_without('-')));
+    let (old, new) = (format!("\n{}", lines_except('+')), format!("\n{}", lines_except('-')));
     let code = format!("\n{code}");
-    assert_eq!(code.matches(&old).count(), 1, "{name}: these lines must occur exactly once in good.py:{old}");
+    assert_eq!(code.matches(&old).count(), 1, "{variant_name}: these lines must occur exactly once in good.py:{old}");
     code.replacen(&old, &new, 1)[1..].to_string()
 }
 
@@ -136,11 +136,15 @@ impl Verdicts {
     }
 }
 
-/// Runs `check` on all items in `jobs` threads, and returns the failure messages.
-fn collect_failures<T: Sync>(items: &[T], jobs: usize, check: impl Fn(&T) -> Option<String> + Sync) -> Vec<String> {
+/// Runs `check` on all items in `thread_count` threads, and returns the failure messages.
+fn collect_failures<T: Sync>(
+    items: &[T],
+    thread_count: usize,
+    check: impl Fn(&T) -> Option<String> + Sync,
+) -> Vec<String> {
     let (next, failures) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     thread::scope(|scope| {
-        for _ in 0..jobs {
+        for _ in 0..thread_count {
             scope.spawn(|| {
                 while let Some(item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
                     let failure = check(item);
@@ -154,8 +158,8 @@ fn collect_failures<T: Sync>(items: &[T], jobs: usize, check: impl Fn(&T) -> Opt
 
 /// Returns a command for the client. Fails the test if `python3` is not installed.
 fn client_command() -> Command {
-    static CHECKED: Once = Once::new();
-    CHECKED.call_once_force(|_| require_program("python3"));
+    static PYTHON_CHECK: Once = Once::new();
+    PYTHON_CHECK.call_once_force(|_| require_program("python3"));
     Command::new(binary_path("client"))
 }
 
@@ -170,13 +174,13 @@ fn run_to_completion(command: &mut Command) -> Output {
 }
 
 /// Creates a virtual environment with this file in its `site-packages`. Returns the directory of its `python3`.
-fn create_venv_with(dir: &TempDir, name: &str, code: &str) -> PathBuf {
+fn create_venv_with(dir: &TempDir, file_name: &str, code: &str) -> PathBuf {
     let venv = dir.path().join("venv");
     assert!(
         run_to_completion(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(&venv)).status.success()
     );
     let python_lib = fs::read_dir(venv.join("lib")).unwrap().next().unwrap().unwrap().path();
-    fs::write(python_lib.join("site-packages").join(name), code).unwrap();
+    fs::write(python_lib.join("site-packages").join(file_name), code).unwrap();
     venv.join("bin")
 }
 
@@ -192,7 +196,7 @@ fn assert_verdicts(nodes: &[Variant], seed: u64) {
             .report
             .split("\nFAIL  ")
             .skip(1)
-            .find_map(|failure_report| check_failure_story(&node.code, failure_report, &seed));
+            .find_map(|failure_report| find_reproduction_error(&node.code, failure_report, &seed));
         Some(format!("{}: {}", node.name, verdict_error.or(story_error)?))
     };
     let failures = collect_failures(nodes, PARALLEL_EXAMS, check_variant);
@@ -201,7 +205,7 @@ fn assert_verdicts(nodes: &[Variant], seed: u64) {
 
 /// Each FAIL in the report links to a story (a script of commands for `client play`). Runs that story, and returns an
 /// error message if it does not reproduce the failure.
-fn check_failure_story(code: &str, failure_report: &str, seed: &str) -> Option<String> {
+fn find_reproduction_error(code: &str, failure_report: &str, seed: &str) -> Option<String> {
     let Some((_, link)) =
         failure_report.split_once(" play ").and_then(|(_, rest)| rest.lines().next()?.split_once(' '))
     else {
@@ -216,12 +220,12 @@ fn check_failure_story(code: &str, failure_report: &str, seed: &str) -> Option<S
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     // The failure is visible if the client flags a violation, the story explains it in a `#` line, the node does not
     // start, or the assertion in the story's last line fails.
-    let last_line = format!("line {}, ", story.lines().count());
-    let is_shown = stdout.contains('✗')
+    let last_line_reference = format!("line {}, ", story.lines().count());
+    let is_reproduced = stdout.contains('✗')
         || story.contains("\n# ")
         || stderr.contains("does not start")
-        || stderr.contains(&last_line);
-    (!is_shown).then(|| format!("{failure_report}\n{story}\n{stdout}{stderr}"))
+        || stderr.contains(&last_line_reference);
+    (!is_reproduced).then(|| format!("{failure_report}\n{story}\n{stdout}{stderr}"))
 }
 
 /// Decodes the story in a link. `client/stories/link.rs` describes the encoding.
@@ -242,9 +246,9 @@ fn decode_story_link(link: &str) -> String {
 #[ignore = "needs python3"]
 fn correct_node_passes_all_checks() {
     // The node must also pass with the much shorter timeouts of the Raft paper.
-    let paper_timeouts =
+    let fast_node =
         Variant { code: CORRECT_NODE.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..correct_variant("paper") };
-    let verdicts = run_exam([&correct_variant("good"), &paper_timeouts], &[], "");
+    let verdicts = run_exam([&correct_variant("good"), &fast_node], &[], "");
     assert_eq!(verdicts.checks_with("ok").len(), 2 * verdicts.checks.len(), "{}", verdicts.report);
     for text in ["In a container its output is buffered", "the lab's 6 to 10 s; heartbeats 0."] {
         assert!(verdicts.report.contains(text), "{}", verdicts.report);
@@ -253,7 +257,7 @@ fn correct_node_passes_all_checks() {
 
 #[test]
 #[ignore = "needs python3"]
-fn unreachable_node_and_double_voter_fail() {
+fn exam_fails_unreachable_node_and_node_that_votes_twice() {
     assert_verdicts(&["localhost_only", "candidate_votes_twice"].map(variant), test_seed());
 }
 
@@ -290,13 +294,13 @@ fn verdicts_do_not_depend_on_machine_load() {
         let exam_output = run_to_completion(shell.args(["exam", "--csv", "-"]).arg(dir.path()));
         String::from_utf8(exam_output.stdout).unwrap()
     };
-    let first = run_exam_csv();
+    let idle_results = run_exam_csv();
     // Keep one core busy until `keep_spinning` is dropped.
     let keep_spinning = Arc::new(());
     let spin_guard = Arc::downgrade(&keep_spinning);
     thread::spawn(move || while spin_guard.strong_count() > 0 {});
-    let second = run_exam_csv();
+    let loaded_results = run_exam_csv();
     drop(keep_spinning);
-    assert!(first.lines().count() > nodes.len(), "{first}");
-    assert_eq!(first, second);
+    assert!(idle_results.lines().count() > nodes.len(), "{idle_results}");
+    assert_eq!(idle_results, loaded_results);
 }

@@ -51,9 +51,9 @@ pub fn read_rpc_response(connection: &mut Connection) -> String {
 }
 
 /// Sends a request on a new connection, and returns the response in the format of [`read_rpc_response`].
-fn send_request(lab: &LabCluster, node: usize, request: &str) -> String {
-    let mut connection = lab.connect_or_fail(node);
-    connection.send_bytes(request.as_bytes()).unwrap_or_else(|error| lab.fail(&error.to_string()));
+fn send_request(cluster: &LabCluster, node: usize, request: &str) -> String {
+    let mut connection = cluster.connect_or_fail(node);
+    connection.send_bytes(request.as_bytes()).unwrap_or_else(|error| cluster.fail(&error.to_string()));
     read_rpc_response(&mut connection)
 }
 
@@ -70,19 +70,19 @@ fn append_call_xml(text: &str) -> String {
 }
 
 /// Waits until all nodes have the same log, and returns its strings without their entry ids.
-fn logged_strings(lab: &LabCluster) -> Vec<String> {
-    let lines = lab.wait_for_equal_logs();
+fn wait_for_log_strings(cluster: &LabCluster) -> Vec<String> {
+    let lines = cluster.wait_for_equal_logs();
     lines.iter().filter_map(|line| Some(line.split_once(' ')?.1.to_string())).collect()
 }
 
 #[test]
 fn xml_rpc_calls_return_true_only_on_leader() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
     for node in 1..=3 {
         let expected = if node == leader { "200 1" } else { "200 0" };
         // Use one connection for all calls, as Python does.
-        let mut connection = lab.connect_or_fail(node);
+        let mut connection = cluster.connect_or_fail(node);
         for call in [IS_LEADER_CALL, SET_5_CALL, SPECIAL_CHARS_CALL, IS_LEADER_CALL] {
             let (head, body) = call.split_once("\r\n\r\n").unwrap_or_default();
             let sent = connection.send_bytes(format!("{head}\r\n\r\n").as_bytes());
@@ -91,39 +91,39 @@ fn xml_rpc_calls_return_true_only_on_leader() {
             assert_eq!(read_rpc_response(&mut connection), expected, "node {node}: {call}");
         }
         if node != leader {
-            lab.wait_for_log_lines(node, &format!("CLIENT     append \"SET 5\" redirected to node_{leader}"), 1);
+            cluster.wait_for_log_lines(node, &format!("CLIENT     append \"SET 5\" redirected to node_{leader}"), 1);
         }
     }
     let as_http_1_0 = |call: &str| call.replace("HTTP/1.1\r\nHost: 127.0.0.1:1234", "HTTP/1.0");
-    let mut connection = lab.connect_or_fail(leader);
+    let mut connection = cluster.connect_or_fail(leader);
     assert!(connection.send_bytes(as_http_1_0(SET_5_CALL).as_bytes()).is_ok());
     assert_eq!(read_rpc_response(&mut connection), "200 1");
     assert_eq!(connection.read_line().ok().as_deref(), Some(""), "the node must close an HTTP/1.0 connection");
     let special_string = r#""a < b & \"c\"\r\n\té🐭 ]]> \u{1}""#;
-    assert_eq!(logged_strings(&lab), [r#""SET 5""#, special_string, r#""SET 5""#]);
-    lab.assert_no_violations();
+    assert_eq!(wait_for_log_strings(&cluster), [r#""SET 5""#, special_string, r#""SET 5""#]);
+    cluster.assert_no_violations();
 }
 
 #[test]
 fn xml_rpc_append_returns_false_without_majority() {
-    let mut lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
-    (1..=3).filter(|node| *node != leader).for_each(|node| lab.kill(node));
-    assert_eq!(send_request(&lab, leader, SET_5_CALL), "200 0");
-    assert_eq!(send_request(&lab, leader, IS_LEADER_CALL), "200 0", "the leader must have stepped down");
-    assert_eq!(send_request(&lab, leader, SET_5_CALL), "200 0");
-    lab.wait_for_log_lines(leader, "CLIENT     append \"SET 5\" refused: no leader is known", 1);
+    let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
+    (1..=3).filter(|node| *node != leader).for_each(|node| cluster.kill(node));
+    assert_eq!(send_request(&cluster, leader, SET_5_CALL), "200 0");
+    assert_eq!(send_request(&cluster, leader, IS_LEADER_CALL), "200 0", "the leader must have stepped down");
+    assert_eq!(send_request(&cluster, leader, SET_5_CALL), "200 0");
+    cluster.wait_for_log_lines(leader, "CLIENT     append \"SET 5\" refused: no leader is known", 1);
 }
 
 #[test]
 fn invalid_xml_rpc_requests_are_rejected_without_effect() {
-    let lab = LabCluster::start_with(1, &SLOW_TIMERS);
-    lab.wait_for_leader();
+    let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
+    cluster.wait_for_leader();
     let xml_headers = "Host: localhost\r\nContent-Type: text/xml";
-    let long_call = |bytes: usize| append_call_xml(&"x".repeat(bytes));
+    let call_with_length = |bytes: usize| append_call_xml(&"x".repeat(bytes));
     // A value at the maximum depth must fit on the small stack of a connection thread.
-    let (open, close) = ("<struct><member><name/><value>", "</value></member></struct>");
-    let nested_call = |depth: usize| append_call_xml(&(open.repeat(depth) + &close.repeat(depth)));
+    let (opening_tags, closing_tags) = ("<struct><member><name/><value>", "</value></member></struct>");
+    let call_with_depth = |depth: usize| append_call_xml(&(opening_tags.repeat(depth) + &closing_tags.repeat(depth)));
     for (request, expected) in [
         (
             http_post(xml_headers, &call_xml("heartbeat", "<param><value><int>5</int></value></param>")),
@@ -135,12 +135,12 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
             "200 fault: is_leader takes no parameters",
         ),
         (http_post(xml_headers, &append_call_xml("<i4>5</i4>")), "200 fault: leader_receive_log takes one string"),
-        (http_post(xml_headers, &nested_call(16)), "200 fault: leader_receive_log takes one string"),
-        (http_post(xml_headers, &nested_call(17)), "200 fault: expected at most 16 nested arrays and structs"),
+        (http_post(xml_headers, &call_with_depth(16)), "200 fault: leader_receive_log takes one string"),
+        (http_post(xml_headers, &call_with_depth(17)), "200 fault: expected at most 16 nested arrays and structs"),
         (http_post(xml_headers, append_call_xml("cut").trim_end_matches("</methodCall>")), "200 fault: "),
         (http_post(xml_headers, "append \"x\"\n"), "200 fault: expected &lt;methodCall&gt;"),
-        (http_post(xml_headers, &long_call(65_537)), "200 fault: expected a string of at most 65536 bytes"),
-        (http_post(xml_headers, &long_call(1024 * 1024)), "413 "),
+        (http_post(xml_headers, &call_with_length(65_537)), "200 fault: expected a string of at most 65536 bytes"),
+        (http_post(xml_headers, &call_with_length(1024 * 1024)), "413 "),
         // A browser can send these for another site: cross-origin requests, with or without a preflight, and DNS
         // rebinding.
         (
@@ -157,26 +157,26 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
         ("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_string(), "405 this port serves no web page, only"),
         ("GET / HTTP/1.1\r\n\r\n".to_string(), "400 "),
     ] {
-        let response = send_request(&lab, 1, &request);
+        let response = send_request(&cluster, 1, &request);
         assert!(response.starts_with(expected), "{}: {response}", &request[..request.len().min(300)]);
     }
     // Close the connection before the last byte of a call.
-    let mut truncated = lab.connect_or_fail(1);
-    let sent = truncated.send_bytes(&SET_5_CALL.as_bytes()[..SET_5_CALL.len() - 1]);
-    assert!(sent.and_then(|()| truncated.stream.shutdown(Shutdown::Write)).is_ok());
-    assert_eq!(truncated.read_line().ok().as_deref(), Some(""), "a truncated call must get no response");
-    assert!(logged_strings(&lab).is_empty());
-    lab.wait_for_log_lines(1, "sent an invalid request: unknown method \"heartbeat\"", 1);
-    assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &long_call(65_536))), "200 1");
+    let mut connection = cluster.connect_or_fail(1);
+    let sent = connection.send_bytes(&SET_5_CALL.as_bytes()[..SET_5_CALL.len() - 1]);
+    assert!(sent.and_then(|()| connection.stream.shutdown(Shutdown::Write)).is_ok());
+    assert_eq!(connection.read_line().ok().as_deref(), Some(""), "a truncated call must get no response");
+    assert!(wait_for_log_strings(&cluster).is_empty());
+    cluster.wait_for_log_lines(1, "sent an invalid request: unknown method \"heartbeat\"", 1);
+    assert_eq!(send_request(&cluster, 1, &http_post(xml_headers, &call_with_length(65_536))), "200 1");
     // The longest allowed string must be accepted even if every character is escaped.
-    assert_eq!(send_request(&lab, 1, &http_post(xml_headers, &append_call_xml(&"&lt;".repeat(65_536)))), "200 1");
-    assert_eq!(logged_strings(&lab).len(), 2);
+    assert_eq!(send_request(&cluster, 1, &http_post(xml_headers, &append_call_xml(&"&lt;".repeat(65_536)))), "200 1");
+    assert_eq!(wait_for_log_strings(&cluster).len(), 2);
 }
 
 /// Like the course's client, the script calls `is_leader` on each node. Only the leader may accept its strings.
 #[test]
 #[ignore = "needs python3"]
-fn python_finds_the_leader_and_appends() {
+fn python_client_finds_leader_and_appends() {
     const SCRIPT: &str = r#"
 import sys
 from xmlrpc.client import Fault, ServerProxy
@@ -197,9 +197,9 @@ assert leaders == 1, leaders
 print("all as it should be")
 "#;
     require_program(PYTHON);
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    let ports = (1..=3).map(|node| lab.address(node).port().to_string());
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    let ports = (1..=3).map(|node| cluster.address(node).port().to_string());
     let output = Command::new(PYTHON).args(["-c", SCRIPT]).args(ports).output();
     let output = output.unwrap_or_else(|error| panic!("python3: {error}"));
     let stdout = String::from_utf8_lossy(&output.stdout);
@@ -209,7 +209,7 @@ print("all as it should be")
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    let strings = logged_strings(&lab);
+    let strings = wait_for_log_strings(&cluster);
     let expected = [r#""SET 5""#, r#""""#, r#""a < b & 'c' > \"d\"\n\r\n\t""#, r#""möuse 🐭 ]]>""#];
     assert_eq!(strings[..4], expected);
     assert_eq!((strings.len(), strings[4].len()), (5, 65_002));
@@ -219,7 +219,7 @@ print("all as it should be")
 #[test]
 #[ignore = "needs python3"]
 fn xml_rpc_values_round_trip_through_python() {
-    const ECHO: &str = r#"
+    const ECHO_SCRIPT: &str = r#"
 import sys
 from xmlrpc.client import Fault, dumps, loads
 for call in sys.stdin.buffer.read().split(b"\0"):
@@ -246,7 +246,7 @@ sys.stdout.buffer.write(dumps(Fault(1, "a < b")).encode())
         MethodCall { method: "f".to_string(), params: vec![text("\0\u{1}\u{b}\u{1f}\u{fffe}\u{ffff}")] };
 
     let mut python = Command::new(PYTHON);
-    let python = python.args(["-c", ECHO]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+    let python = python.args(["-c", ECHO_SCRIPT]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
     let mut python = python.unwrap_or_else(|error| panic!("python3: {error}"));
     let sent = python
         .stdin

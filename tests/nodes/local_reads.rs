@@ -10,100 +10,105 @@ use crate::common::{LabCluster, TempDir, client_harness, copy_dir};
 use crate::missing_entry::{commit_on_all_nodes, kill_all};
 use raft_lab::event::EventKind;
 
-fn client(lab: &LabCluster, arguments: &[&str]) -> Output {
-    client_harness::run_client(&[&lab.peer_list()], arguments)
+fn run_client_on(cluster: &LabCluster, arguments: &[&str]) -> Output {
+    client_harness::run_client(&[&cluster.peer_list()], arguments)
 }
 
 /// Starts a cluster, and writes the key "a" and some strings. Returns the cluster and the expected output of `client
 /// log`.
 fn start_with_data(settings: &[(&str, &str)]) -> (LabCluster, String) {
-    let lab = LabCluster::start_with(3, settings);
-    (1..=20).for_each(|number| _ = lab.append(&format!("string {number}")));
-    assert!(client(&lab, &["put", "a", "cat"]).status.success());
-    commit_on_all_nodes(&lab, "last");
-    lab.wait_until_all_trusted();
-    let log = lab.wait_for_equal_logs().join("\n") + "\n";
-    (lab, log)
+    let cluster = LabCluster::start_with(3, settings);
+    (1..=20).for_each(|number| _ = cluster.append(&format!("string {number}")));
+    assert!(run_client_on(&cluster, &["put", "a", "cat"]).status.success());
+    commit_on_all_nodes(&cluster, "last");
+    cluster.wait_until_all_trusted();
+    let log = cluster.wait_for_equal_logs().join("\n") + "\n";
+    (cluster, log)
 }
 
-fn wait_until_not_ready(lab: &LabCluster, node: usize, reason: &str) {
+fn wait_for_not_ready_error(cluster: &LabCluster, node: usize, reason: &str) {
     let expected = format!("error no-leader not ready: {reason}");
     for request in ["log local", "get \"a\" local", "keys local"] {
-        lab.wait_until(&expected, || lab.request(node, request).ok().filter(|reply| *reply == [expected.clone()]));
+        cluster
+            .wait_until(&expected, || cluster.request(node, request).ok().filter(|reply| *reply == [expected.clone()]));
     }
 }
 
-fn check_single_survivor_serves_data(settings: &[(&str, &str)]) {
-    let (mut lab, log) = start_with_data(settings);
-    kill_all(&mut lab);
-    let old_event_count = lab.events(2).len();
-    lab.start_node(2);
-    let before = lab.wait_until("the node reports its status", || lab.status(2));
-    let output = client(&lab, &["log", "--stale"]);
+fn check_lone_node_serves_data(settings: &[(&str, &str)]) {
+    let (mut cluster, log) = start_with_data(settings);
+    kill_all(&mut cluster);
+    let old_event_count = cluster.events(2).len();
+    cluster.start_node(2);
+    let status_before = cluster.wait_until("the node reports its status", || cluster.status(2));
+    let output = run_client_on(&cluster, &["log", "--stale"]);
     client_harness::assert_success(&output, &log);
-    let applied = format!("applied through {},", before.last.index);
-    assert!(client_harness::utf8(&output.stderr).contains(&applied), "{}", client_harness::utf8(&output.stderr));
-    client_harness::assert_success(&client(&lab, &["get", "a", "--node", "2"]), "\"cat\"\n");
-    client_harness::assert_success(&client(&lab, &["keys", "--stale"]), "\"a\" values=1\n\"log\" values=21\n");
-    assert_eq!(WebServer::start(&lab, &[]).get(2, "/keys/a").expect_status(200).body, "[\"cat\"]\n");
+    let applied_notice = format!("applied through {},", status_before.last.index);
+    assert!(client_harness::utf8(&output.stderr).contains(&applied_notice), "{}", client_harness::utf8(&output.stderr));
+    client_harness::assert_success(&run_client_on(&cluster, &["get", "a", "--node", "2"]), "\"cat\"\n");
+    client_harness::assert_success(
+        &run_client_on(&cluster, &["keys", "--stale"]),
+        "\"a\" values=1\n\"log\" values=21\n",
+    );
+    assert_eq!(WebServer::start(&cluster, &[]).get(2, "/keys/a").expect_status(200).body, "[\"cat\"]\n");
 
-    let after = lab.wait_until("the node reports its status", || lab.status(2));
+    let status_after = cluster.wait_until("the node reports its status", || cluster.status(2));
     assert_eq!(
-        [after.commit, after.applied],
-        [before.snapshot.index; 2],
+        [status_after.commit, status_after.applied],
+        [status_before.snapshot.index; 2],
         "a local read must not advance these indexes"
     );
-    assert_eq!(after.snapshot, before.snapshot);
+    assert_eq!(status_after.snapshot, status_before.snapshot);
     assert!(
-        !lab.events(2)[old_event_count..].iter().any(|event| matches!(event.fact, EventKind::Commit { .. })),
+        !cluster.events(2)[old_event_count..].iter().any(|event| matches!(event.fact, EventKind::Commit { .. })),
         "{}",
-        lab.recent_output()
+        cluster.recent_output()
     );
-    lab.start_node(1);
-    let added = format!("{} \"added\"\n", lab.append("added"));
-    assert_eq!(lab.wait_for_equal_logs().join("\n") + "\n", log + &added, "each string must appear once");
-    lab.assert_no_violations();
+    cluster.start_node(1);
+    let added_line = format!("{} \"added\"\n", cluster.append("added"));
+    assert_eq!(cluster.wait_for_equal_logs().join("\n") + "\n", log + &added_line, "each string must appear once");
+    cluster.assert_no_violations();
 }
 
 #[test]
-fn single_survivor_serves_its_log() {
-    check_single_survivor_serves_data(&[]);
+fn lone_restarted_node_serves_its_log() {
+    check_lone_node_serves_data(&[]);
 }
 
 #[test]
-fn single_survivor_serves_snapshot_and_later_entries() {
-    check_single_survivor_serves_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
+fn lone_restarted_node_serves_snapshot_and_later_entries() {
+    check_lone_node_serves_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
 }
 
 /// The file `committed` is never synced, so a power failure can leave an older version.
 #[test]
 fn read_after_power_failure_reports_omitted_entries() {
-    let (mut lab, log) = start_with_data(&[]);
-    let file = lab.data_dir(2).join("committed");
-    let old = fs::read_to_string(&file).unwrap();
-    ["one", "two"].iter().for_each(|text| commit_on_all_nodes(&lab, text));
-    kill_all(&mut lab);
-    fs::write(file, &old).unwrap();
-    lab.start_node(2);
-    let output = client(&lab, &["log", "--node", "2"]);
+    let (mut cluster, log) = start_with_data(&[]);
+    let committed_file = cluster.data_dir(2).join("committed");
+    let old_content = fs::read_to_string(&committed_file).unwrap();
+    ["one", "two"].iter().for_each(|text| commit_on_all_nodes(&cluster, text));
+    kill_all(&mut cluster);
+    fs::write(committed_file, &old_content).unwrap();
+    cluster.start_node(2);
+    let output = run_client_on(&cluster, &["log", "--node", "2"]);
     client_harness::assert_success(&output, &log);
-    let omitted = lab.status(2).unwrap().last.index - old.split('@').next().unwrap().parse::<u64>().unwrap();
+    let omitted_count =
+        cluster.status(2).unwrap().last.index - old_content.split('@').next().unwrap().parse::<u64>().unwrap();
     assert!(
-        client_harness::utf8(&output.stderr).contains(&format!("omits {omitted} entries of the node's log")),
+        client_harness::utf8(&output.stderr).contains(&format!("omits {omitted_count} entries of the node's log")),
         "{output:?}"
     );
 }
 
 #[test]
 fn http_and_status_show_follower_lag() {
-    let mut commit = 1000;
+    let mut leader_commit = 1000;
     let node = client_harness::MockNode::new(move |line| match line {
         "status" => client_harness::reply_line(
             &client_harness::swap_nodes_1_and_2(client_harness::FOLLOWER_STATUS)
-                .replace("commit=7", &format!("commit={commit}")),
+                .replace("commit=7", &format!("commit={leader_commit}")),
         ),
         "keys local" => {
-            commit += 1000;
+            leader_commit += 1000;
             client_harness::reply_line("end-of-keys applied=5 heard=0.200")
         }
         _ => client_harness::Reply::Close,
@@ -112,45 +117,49 @@ fn http_and_status_show_follower_lag() {
     assert!(client_harness::utf8(&status.stdout).contains("\"lag\":995,"), "{status:?}");
     let web = WebServer::start_for_cluster(&node.address, 1, &[]);
     // The second request reuses the connection to the node.
-    for commit in ["1000", "2000"] {
+    for leader_commit in ["1000", "2000"] {
         let response = web.get(1, "/keys").expect_status(200);
         let headers = ["Raft-Leader-Commit-Index", "Raft-Last-Log-Index"].map(|name| response.header(name).unwrap());
-        assert_eq!(headers, [commit, "7"]);
+        assert_eq!(headers, [leader_commit, "7"]);
     }
 }
 
 #[test]
-fn node_without_valid_committed_file_needs_leader_to_read() {
-    let (mut lab, log) = start_with_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
-    kill_all(&mut lab);
-    let (web, file) = (WebServer::start(&lab, &[]), lab.data_dir(1).join("committed"));
-    let commit_unknown = "it does not know yet which entries are committed";
+fn local_read_needs_leader_if_committed_file_is_invalid() {
+    let (mut cluster, log) = start_with_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
+    kill_all(&mut cluster);
+    let (web, committed_file) = (WebServer::start(&cluster, &[]), cluster.data_dir(1).join("committed"));
+    let commit_unknown_reason = "it does not know yet which entries are committed";
     // The last case keeps the file from the previous start. That start must not have overwritten the file with the
     // snapshot's last entry id, which would make the node ready.
     for (content, reason) in [
         (Some("99@1 00000000\n"), "it is missing committed entry 99@1"),
-        (Some("junk"), commit_unknown),
-        (Some("99@999999999 00000000\n"), commit_unknown),
-        (Some("1@1 00000000\n"), commit_unknown),
-        (None, commit_unknown),
+        (Some("junk"), commit_unknown_reason),
+        (Some("99@999999999 00000000\n"), commit_unknown_reason),
+        (Some("1@1 00000000\n"), commit_unknown_reason),
+        (None, commit_unknown_reason),
     ] {
-        lab.kill(1);
-        content.into_iter().for_each(|content| fs::write(&file, content).unwrap());
-        lab.start_node(1);
-        wait_until_not_ready(&lab, 1, reason);
+        cluster.kill(1);
+        content.into_iter().for_each(|content| fs::write(&committed_file, content).unwrap());
+        cluster.start_node(1);
+        wait_for_not_ready_error(&cluster, 1, reason);
         let response = web.get(1, "/keys/a").expect_status(503);
         assert!(response.error().starts_with(&format!("node_1 is not ready: {reason}; ")), "{}", response.error());
     }
     for target_flags in [&["--stale"][..], &["--node", "1"]] {
-        let output = client(&lab, &[&["--timeout", client_harness::REFUSAL_TIMEOUT, "log"], target_flags].concat());
+        let output =
+            run_client_on(&cluster, &[&["--timeout", client_harness::REFUSAL_TIMEOUT, "log"], target_flags].concat());
         client_harness::assert_gave_up(
             &output,
-            &[&format!(": not ready: {commit_unknown}\n"), "If node_2 and node_3 are stopped, type `start 2` in"],
+            &[
+                &format!(": not ready: {commit_unknown_reason}\n"),
+                "If node_2 and node_3 are stopped, type `start 2` in",
+            ],
         );
         assert_eq!(client_harness::utf8(&output.stdout), "");
     }
-    lab.start_node(2);
-    client_harness::assert_success(&client(&lab, &["log", "--node", "1"]), &log);
+    cluster.start_node(2);
+    client_harness::assert_success(&run_client_on(&cluster, &["log", "--node", "1"]), &log);
     web.get(1, "/keys/a").expect_status(200);
 }
 
@@ -158,74 +167,74 @@ fn node_without_valid_committed_file_needs_leader_to_read() {
 /// returns to its old disk, which is no longer trusted.
 #[test]
 fn stale_read_skips_untrusted_node() {
-    let (mut lab, log) = start_with_data(&[]);
-    let assert_node_1_is_skipped = |lab: &LabCluster, peers_up: usize, log: &str| {
+    let (mut cluster, log) = start_with_data(&[]);
+    let assert_node_1_is_skipped = |cluster: &LabCluster, peers_up: usize, log: &str| {
         // Wait for the connections first. The node forgets a peer's rejection when it connects to that peer, and is
         // rejected again with its next message.
-        let connected_peers = || Some(lab.status(1)?.peers.iter().filter(|(_, up)| *up).count());
-        lab.wait_until("node_1 is connected to all running peers", || {
+        let connected_peers = || Some(cluster.status(1)?.peers.iter().filter(|(_, up)| *up).count());
+        cluster.wait_until("node_1 is connected to all running peers", || {
             connected_peers().filter(|count| *count == peers_up)
         });
-        wait_until_not_ready(lab, 1, "the cluster does not trust its disk");
-        client_harness::assert_success(&client(lab, &["log", "--stale"]), log);
+        wait_for_not_ready_error(cluster, 1, "the cluster does not trust its disk");
+        client_harness::assert_success(&run_client_on(cluster, &["log", "--stale"]), log);
     };
-    let (data_dir, old_dir) = (lab.data_dir(1), lab.data_dir(1).with_extension("old"));
-    lab.kill(1);
+    let (data_dir, old_dir) = (cluster.data_dir(1), cluster.data_dir(1).with_extension("old"));
+    cluster.kill(1);
     fs::rename(&data_dir, &old_dir).unwrap();
-    lab.start_node(1);
-    assert_node_1_is_skipped(&lab, 2, &log);
-    lab.readmit(1);
-    commit_on_all_nodes(&lab, "newer");
-    let log = lab.wait_for_equal_logs().join("\n") + "\n";
-    client_harness::assert_success(&client(&lab, &["log", "--node", "1"]), &log);
+    cluster.start_node(1);
+    assert_node_1_is_skipped(&cluster, 2, &log);
+    cluster.readmit(1);
+    commit_on_all_nodes(&cluster, "newer");
+    let log = cluster.wait_for_equal_logs().join("\n") + "\n";
+    client_harness::assert_success(&run_client_on(&cluster, &["log", "--node", "1"]), &log);
 
-    lab.kill(1);
+    cluster.kill(1);
     fs::remove_dir_all(&data_dir).and_then(|()| fs::rename(&old_dir, &data_dir)).unwrap();
-    lab.kill(3);
-    lab.start_node(1);
-    assert_node_1_is_skipped(&lab, 1, &log);
+    cluster.kill(3);
+    cluster.start_node(1);
+    assert_node_1_is_skipped(&cluster, 1, &log);
 }
 
 #[test]
 fn stale_read_skips_node_of_another_cluster() {
-    let (mut lab, log) = start_with_data(&[]);
+    let (mut cluster, log) = start_with_data(&[]);
     let mut other_cluster = LabCluster::start(3);
     commit_on_all_nodes(&other_cluster, "foreign");
     kill_all(&mut other_cluster);
-    lab.kill(1);
-    fs::remove_dir_all(lab.data_dir(1)).unwrap();
-    copy_dir(&other_cluster.data_dir(1), &lab.data_dir(1));
-    lab.start_node(1);
-    wait_until_not_ready(&lab, 1, "a majority of the nodes rejects it");
-    client_harness::assert_success(&client(&lab, &["log", "--stale"]), &log);
-    (2..=3).for_each(|node| lab.kill(node));
-    lab.wait_until("node_1 serves its own data once it is alone", || {
-        lab.committed_strings(1).filter(|log| log.len() == 1)
+    cluster.kill(1);
+    fs::remove_dir_all(cluster.data_dir(1)).unwrap();
+    copy_dir(&other_cluster.data_dir(1), &cluster.data_dir(1));
+    cluster.start_node(1);
+    wait_for_not_ready_error(&cluster, 1, "a majority of the nodes rejects it");
+    client_harness::assert_success(&run_client_on(&cluster, &["log", "--stale"]), &log);
+    (2..=3).for_each(|node| cluster.kill(node));
+    cluster.wait_until("node_1 serves its own data once it is alone", || {
+        cluster.committed_strings(1).filter(|log| log.len() == 1)
     });
 }
 
 /// node_1 keeps its data while the other two nodes are restored from older copies.
 #[test]
-fn conflicting_log_is_read_only_with_node_flag() {
-    let (mut lab, old_log) = start_with_data(&[]);
+fn reading_conflicting_log_requires_node_flag() {
+    let (mut cluster, old_log) = start_with_data(&[]);
     let backup = TempDir::new();
-    (2..=3).for_each(|node| copy_dir(&lab.data_dir(node), &backup.path().join(node.to_string())));
-    commit_on_all_nodes(&lab, "only on node_1");
-    let new_log = lab.wait_for_equal_logs().join("\n") + "\n";
-    kill_all(&mut lab);
+    (2..=3).for_each(|node| copy_dir(&cluster.data_dir(node), &backup.path().join(node.to_string())));
+    commit_on_all_nodes(&cluster, "only on node_1");
+    let new_log = cluster.wait_for_equal_logs().join("\n") + "\n";
+    kill_all(&mut cluster);
     for node in 2..=3 {
-        copy_dir(&backup.path().join(node.to_string()), &lab.data_dir(node));
-        lab.start_node(node);
+        copy_dir(&backup.path().join(node.to_string()), &cluster.data_dir(node));
+        cluster.start_node(node);
     }
-    let added = format!("{} \"since the restore\"\n", lab.append("since the restore"));
-    lab.wait_for_equal_logs();
-    lab.start_node(1);
-    lab.wait_for_log_lines(1, "has a conflicting log", 1);
-    client_harness::assert_success(&client(&lab, &["log", "--node", "1"]), &new_log);
-    client_harness::assert_success(&client(&lab, &["log", "--stale"]), &(old_log + &added));
-    (2..=3).for_each(|node| lab.kill(node));
+    let added_line = format!("{} \"since the restore\"\n", cluster.append("since the restore"));
+    cluster.wait_for_equal_logs();
+    cluster.start_node(1);
+    cluster.wait_for_log_lines(1, "has a conflicting log", 1);
+    client_harness::assert_success(&run_client_on(&cluster, &["log", "--node", "1"]), &new_log);
+    client_harness::assert_success(&run_client_on(&cluster, &["log", "--stale"]), &(old_log + &added_line));
+    (2..=3).for_each(|node| cluster.kill(node));
     client_harness::assert_gave_up(
-        &client(&lab, &["--timeout", "2", "log", "--stale"]),
+        &run_client_on(&cluster, &["--timeout", "2", "log", "--stale"]),
         &["conflicts with the leader's; use --node"],
     );
 }
