@@ -1,4 +1,4 @@
-//! Runs the commands of README.md verbatim against the Docker Compose cluster.
+//! Runs the commands from README.md against the Docker Compose cluster, and checks the README's first screen.
 
 use std::process::Command;
 
@@ -8,22 +8,25 @@ const README: &str = include_str!("../../README.md");
 /// The number of lines at the top of the README that are visible without scrolling.
 const FIRST_SCREEN_LINES: usize = 25;
 
-/// Returns the commands in the first `line_count` lines of the README. A command is an indented line in backticks.
+/// Returns the shell commands in the first `line_count` lines of the README. A command is an indented line in
+/// backticks.
 fn readme_commands(line_count: usize) -> impl Iterator<Item = &'static str> {
     README.lines().take(line_count).filter_map(|line| line.strip_prefix("  `")?.strip_suffix('`'))
 }
 
-/// Returns the first command that contains `part`.
+/// Returns the first README command that contains `part`.
 pub fn command(part: &str) -> &'static str {
     readme_commands(usize::MAX).find(|command| command.contains(part)).unwrap_or_else(|| panic!("README lacks {part}"))
 }
 
-/// Returns the Compose command that contains `part`, with the tests' project name and ports, and without a redirection.
+/// Builds the README's `docker compose` command that contains `part`. Adds the test cluster's project name and ports,
+/// and drops any `> file` redirection.
 pub fn compose(part: &str) -> Command {
     let (variables, arguments) = command(part).split_once("docker compose ").expect("a Compose command");
     let mut compose =
         compose_with_real_timers(3, &Vec::from_iter(arguments.split(' ').take_while(|word| *word != ">")));
-    // The image was built with the classic builder, so `--build` finds all steps in its cache.
+    // Disable BuildKit. The tests have already built the image with the classic builder, so `--build` can then reuse
+    // the cached layers.
     compose.env("DOCKER_BUILDKIT", "0").envs(variables.split(' ').filter_map(|variable| variable.split_once('=')));
     compose
 }
@@ -55,12 +58,14 @@ pub fn first_steps_work_without_pre_vote(cluster: &Lab) {
     assert!(run_readme_command("client log").contains(" \"hello\"\n"));
     cluster.wait_until_settled(&NODES);
     assert!(run_readme_command("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
+    // Compose 2 stops showing the output of a restarted node, so the client's container (`lab`) must relay it.
     if !is_compose_1() {
-        wait_for("the `lab` container relays the restarted node's output", || {
+        wait_for("the client's container relays the restarted node's output", || {
             docker(&["logs", "lab"]).contains(" COMMIT ").then_some(())
         });
     }
     let output = run_ok(&mut compose("logs"));
+    // The README's command also sets `MARKS=off`, which removes the `#` line number and checksum from each log line.
     assert!(output.contains("pre-vote off") && !output.contains("PRE-CAND") && !output.contains('#'), "{output}");
     run_ok(&mut compose("down"));
 }

@@ -1,5 +1,6 @@
-//! Sends malformed and unterminated lines to real nodes. A node must reply with at most one `error` line, close the
-//! connection, and keep running with its term and log unchanged. The unit tests in `src/wire` cover many more lines.
+//! Sends malformed and unterminated lines to node processes. A node must reply with at most one `error` line, close the
+//! connection, and keep running with its term and log unchanged. The unit tests in `src/wire` cover more kinds of
+//! malformed input.
 
 use std::io::{ErrorKind, Read};
 use std::net::Shutdown;
@@ -7,10 +8,10 @@ use std::time::Duration;
 
 use crate::common::{Connection, LabCluster, TEST_TIMEOUT, while_sending_slowly};
 
-/// The handshake with which the tests pose as node 3.
+/// A valid peer handshake. The tests send it to pose as node 3.
 const VALID_HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
 
-/// Invalid client requests. The last line of this list and of the next two is a template for [`expand_last_line`].
+/// Invalid client requests. The `#` in the last one is a placeholder, which [`expand_last_line`] fills in.
 const BAD_CLIENT_LINES: [&str; 7] = [
     "nonsense",
     "append \"x\" ",
@@ -20,7 +21,7 @@ const BAD_CLIENT_LINES: [&str; 7] = [
     "append 0-9f3a 1 \"x\"",
     "append \"#\"",
 ];
-/// Invalid messages from a peer that has completed its handshake.
+/// Invalid messages from a peer that has completed its handshake. The `#` in the last one is a placeholder.
 const BAD_PEER_LINES: [&str; 7] = [
     "",
     "append \"x\"",
@@ -30,7 +31,7 @@ const BAD_PEER_LINES: [&str; 7] = [
     "append-entries term=9 prev=0@0 commit=0 heartbeat=yes round=0 entries=1000000000 1@1 no-op",
     "append-entries term=9 prev=0@0 commit=0 heartbeat=yes round=0 entries=1 1@1 append \"#\"",
 ];
-/// Invalid handshakes.
+/// Invalid handshakes. The `#` in the last one is a placeholder.
 const BAD_HELLOS: [&str; 6] = [
     "hello node_3 of 5 disk=0000000000000003",
     "hello node_2 of 2 disk=0000000000000003",
@@ -40,8 +41,8 @@ const BAD_HELLOS: [&str; 6] = [
     "hello node_3 of 3 disk=#",
 ];
 
-/// Returns the lines as newline-terminated bytes. The last line is returned in several versions, in which its `#` is
-/// replaced with control characters, invalid UTF-8 or an oversized string.
+/// Returns `lines` as newline-terminated bytes. Expands the last line into several lines, by replacing its `#` with
+/// control characters, invalid UTF-8 and oversized strings.
 fn expand_last_line(lines: &[&str]) -> Vec<Vec<u8>> {
     let (prefix, suffix) = lines[lines.len() - 1].split_once('#').unwrap_or_default();
     let invalid_bytes: [&[u8]; 7] = [b"\0", b"\x1b[31m", b"\t", b"a\rb", b"\xff", b"\xed\xa0\x80", "\u{85}".as_bytes()];
@@ -61,8 +62,8 @@ fn connect_as_peer(cluster: &LabCluster, node: usize) -> Connection {
     connection
 }
 
-/// Sends `input`, and returns the reply lines once the node has closed the connection. Asserts that the node's state is
-/// unchanged. With `half_close`, shuts down the write half of the connection after sending.
+/// Sends `input`, waits for the node to close the connection, and returns the reply lines. Asserts that the node's term
+/// and log are unchanged. If `half_close` is true, shuts down the write half of the connection after sending.
 fn send_bad_input(
     cluster: &LabCluster,
     node: usize,
@@ -83,7 +84,8 @@ fn send_bad_input(
         let _ = connection.stream.shutdown(Shutdown::Write);
     }
     let mut bytes = Vec::new();
-    // A connection reset counts as a close.
+    // Only a read timeout means that the connection is still open. Any other error, such as a reset, means that the
+    // node has closed it.
     if let Err(error) = connection.reader.read_to_end(&mut bytes)
         && matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
     {
@@ -110,11 +112,13 @@ fn leader_and_follower_reject_bad_lines() {
             for input in expand_last_line(lines) {
                 let connection = if is_peer { connect_as_peer(&cluster, node) } else { cluster.connect_or_fail(node) };
                 let reply = send_bad_input(&cluster, node, connection, &input, false);
-                // If the node rejects a line that is still arriving, a connection reset may discard the reply.
+                // Allow a missing reply for a very long line. The node closes the connection while the line is still
+                // arriving, and the resulting reset may discard the reply.
                 assert!(reply.len() == 1 || input.len() > 512 * 1024, "{}", String::from_utf8_lossy(&input));
             }
         }
-        // A peer's unterminated message must be ignored, because it may be truncated: 99 could be the start of 991.
+        // Send peer messages without a newline. The node must ignore them, because they may be truncated: for example,
+        // 99 could be the start of 991.
         for input in ["", "request-vote term=99 last=99@98", "request-vote term=99 last=99@9", "append-entries term=99"]
         {
             assert_eq!(
@@ -130,8 +134,8 @@ fn leader_and_follower_reject_bad_lines() {
     cluster.assert_no_violations();
 }
 
-/// The client keeps sending bytes slowly, but never sends a newline. The timeout for a peer's message is one minute,
-/// and is tested in `node::connections::deadline_reader`.
+/// The test keeps sending bytes slowly, but never sends a newline. It covers client requests and handshakes. Peer
+/// messages have a longer timeout of one minute, which `node::connections::deadline_reader` tests.
 #[test]
 #[ignore = "long"]
 fn node_closes_connection_if_line_never_ends() {

@@ -1,4 +1,4 @@
-//! Tests real nodes whose data directory is deleted, moved, overwritten or made inaccessible while they run.
+//! Tests node processes whose data directory is deleted, moved, overwritten or made inaccessible while they run.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::common::{LabCluster, SLOW_TIMERS, TempDir, copy_dir};
 use crate::disk::wait_for_error_exit;
 
-/// Asserts that the node exits with an error that reports this `change` to its files, and logs that error once.
+/// Asserts that the node exits with an error that names `change`, such as "overwritten", and logs the error once.
 #[track_caller]
 fn assert_exits_with_change_error(cluster: &mut LabCluster, node: usize, change: &str) {
     let (error, expected) =
@@ -18,7 +18,8 @@ fn assert_exits_with_change_error(cluster: &mut LabCluster, node: usize, change:
 
 #[test]
 fn idle_node_exits_if_its_directory_is_deleted() {
-    // No peer, client or Raft timer wakes the node.
+    // Start only node 1, with a very long election timeout. It must then notice the deletion even though no peer,
+    // client or Raft timer wakes it.
     let mut cluster = LabCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "500000-600000")]);
     cluster.start_node(1);
     cluster.wait_for_log_lines(1, " offline", 2);
@@ -31,7 +32,7 @@ fn idle_node_exits_if_its_directory_is_deleted() {
 fn node_recovers_after_its_directory_is_moved_back() {
     let mut cluster = LabCluster::start(1);
     cluster.append("kept");
-    // There is no node 9, so its path is unused.
+    // Use the path of the non-existent node 9 as a temporary location.
     let (log_before, moved_dir) = (cluster.wait_for_equal_logs(), cluster.data_dir(9));
     fs::rename(cluster.data_dir(1), &moved_dir).unwrap();
     assert_exits_with_change_error(&mut cluster, 1, "deleted or moved");
@@ -65,8 +66,9 @@ fn inaccessible_directory_only_postpones_snapshots() {
     cluster.start_first_election();
     cluster.wait_until_all_trusted();
 
-    // A link to itself makes every access fail, even for root.
+    // Point the link at itself. Unlike a change of permissions, this makes every access fail even for root.
     set_link(&link, &link);
+    // Kill node 2, so that every commit needs node 1. The appends then make a snapshot due.
     cluster.kill(2);
     (0..3).for_each(|_| _ = cluster.append(&"x".repeat(2000)));
     cluster.wait_for_log_lines(1, "cannot check the file", 1);

@@ -1,8 +1,9 @@
-//! Chaos tests: clients append strings while nodes are killed, suffer random faults, or get an empty or foreign disk.
-//! At the end, all nodes must have the same log, which must contain every acknowledged string exactly once.
+//! Chaos tests: clients append strings while nodes are killed, suffer random faults, or have their data directory wiped
+//! or replaced by one from another cluster. At the end, all nodes must have the same log, which must contain every
+//! acknowledged string exactly once.
 //!
-//! `CHAOS_SECONDS` sets the duration. The default is 30 for kills, 20 for faults and 15 for disks. `CHAOS_SEED` repeats
-//! the random choices of a run, but not its timing.
+//! `CHAOS_SECONDS` overrides the duration of each test. `CHAOS_SEED` repeats the random choices of a run, but not its
+//! timing.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -17,8 +18,8 @@ use raft_lab::text::random::Random;
 use raft_lab::types::EntryId;
 
 const CLIENTS: usize = 8;
-/// The time limit for one write, and for healing the cluster. While a majority is running, a write waits for at most
-/// two elections.
+/// The time limit for one write, and for healing the cluster. It is generous: once a majority is running, a write waits
+/// for at most two elections.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn env_number(variable: &str) -> Option<u64> {
@@ -34,7 +35,8 @@ fn writes_survive_random_kills_exactly_once() {
     let log = run_chaos(&mut cluster, 30, kill_and_restart_nodes);
     for node in 1..=3 {
         let status = cluster.wait_until("the log is compacted", || {
-            // The log grows to twice the size of the snapshot, plus the entries that were copied into its new file.
+            // Allow a log of three times the snapshot size. A log file starts with the entries that the snapshot does
+            // not cover, and then grows by twice the snapshot size before the next compaction.
             cluster.status(node).filter(|status| status.log_bytes <= 3 * status.snapshot_bytes.max(1000))
         });
         assert!(status.snapshot.index > 0 && status.log_len == status.last.index - status.snapshot.index, "{status:?}");
@@ -55,10 +57,12 @@ fn writes_survive_random_faults_exactly_once() {
     cluster.assert_no_violations();
 }
 
-/// Kills nodes, wipes their disks, and starts them on a data directory of another cluster. A wiped node rejoins the
-/// cluster with the `readmit` command. A disk is wiped only while all nodes are up and trusted, as
-/// `client/docs/data.md` requires. The log output is not checked for violations, because some of its lines describe the
-/// other cluster's log.
+/// Randomly kills nodes, wipes their disks, or starts them on a data directory from another cluster. A wiped node
+/// rejoins the cluster with the `readmit` command. Before each wipe, the test waits until all nodes are up and trust
+/// each other's disks, as `client/docs/data.md` requires.
+///
+/// This test does not call `assert_no_violations`. A node on a foreign disk prints the other cluster's entries, which
+/// would be reported as violations.
 #[test]
 #[ignore = "long"]
 fn writes_survive_disk_replacement_exactly_once() {
@@ -141,7 +145,8 @@ fn run_chaos(
     let mut acknowledged =
         acknowledged.unwrap_or_else(|error| cluster.fail(&format!("CHAOS_SEED={seed}: {error}"))).concat();
     acknowledged.sort();
-    // Every client has waited for its last reply, so the log cannot contain unacknowledged strings.
+    // Expect only the acknowledged strings in the log. No write is pending, because every client has waited for its
+    // last reply.
     let expected: Vec<String> = acknowledged.iter().map(|(id, text)| format!("{id} \"{text}\"")).collect();
     let log = cluster.wait_for_equal_logs();
     let mismatch = log.iter().zip(&expected).find(|(actual, expected)| actual != expected);
@@ -163,13 +168,13 @@ fn write_until_stopped(
     while !stop.load(Ordering::Relaxed) {
         let text = format!("client {client_index} string {}", acknowledged.len());
         acknowledged.push((client.append(&text, Instant::now() + RECOVERY_TIMEOUT)?, text));
-        // Overwriting one key makes the log grow much faster than the state, so snapshots are frequent.
+        // Also overwrite one key, to trigger frequent snapshots. This grows the log without growing the state.
         client.write("put", &put_arguments, Instant::now() + RECOVERY_TIMEOUT)?;
     }
     Ok(acknowledged)
 }
 
-/// The faults to inject. Each is used equally often.
+/// The faults to inject, as described in `client/docs/faults.md`. Each is used equally often.
 const FAULT_KINDS: [&str; 13] = [
     "cut",
     "cut --from",
@@ -188,9 +193,10 @@ const FAULT_KINDS: [&str; 13] = [
 
 /// Injects faults in random order.
 struct FaultInjector {
-    /// The fault kinds that have not been used since this list was last refilled.
+    /// The fault kinds that are still unused in the current cycle. Refilled from `FAULT_KINDS` when empty.
     remaining_kinds: Vec<&'static str>,
-    /// The time at which each node's pause or timed crash is over. The node gets no further faults until then.
+    /// For each node, the time at which its `pause` or `crash --for` fault ends. The node gets no further faults until
+    /// then.
     down_until: [Instant; 3],
 }
 
@@ -245,14 +251,14 @@ impl FaultInjector {
     }
 }
 
-/// Injects a fault. Returns false if the node is unreachable, because it has just crashed or is still restarting.
+/// Injects a fault. Returns false if the node is unreachable, for example because it has crashed or is restarting.
 fn try_inject(cluster: &LabCluster, node: usize, fault: &str) -> bool {
     let reply = cluster.inject_fault(node, fault).unwrap_or_default();
     assert!(reply.is_empty() || reply == "ok fault", "node {node}: {fault}: {reply}");
     !reply.is_empty()
 }
 
-/// Reaps the node's process if it has exited. The only valid cause is the `crash` fault, whose exit code is 137.
+/// Reaps the node's process if it has exited. Asserts that the exit code is 137, which only a `crash` fault produces.
 fn reap_if_exited(cluster: &mut LabCluster, node: usize) {
     if let Some(status) = cluster.exit_status(node) {
         assert_eq!(status.code(), Some(137), "node {node} exited unexpectedly: {:?}", cluster.stderr_lines(node));

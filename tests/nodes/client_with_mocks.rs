@@ -14,7 +14,8 @@ fn client_reaches_leader_at_configured_address() {
     let leader = mock_leader();
     let follower = MockNode::with_status(&swap_nodes_1_and_2(FOLLOWER_STATUS), |line| match line {
         "session" => Reply::Text(SESSION_REPLY.to_string()),
-        // This host name resolves only inside the cluster's own network.
+        // The client must not use the address in this redirect. It stands for a host name that resolves only inside the
+        // cluster's own network.
         _ => reply_line("redirect node_2 node_2.invalid:1234"),
     });
     let output = run_client(&[&follower.address, &leader.address], &["append", "SET 5", "say \"x\""]);
@@ -32,8 +33,8 @@ fn append_waits_for_election_and_retries() {
             return Reply::Text(SESSION_REPLY.to_string());
         }
         if line == "status" {
-            // While there is no leader, the client must only poll the status, so that the node logs no refused
-            // requests.
+            // Report no leader in the first three replies. Until there is one, the client must send only `status`
+            // requests, because a real node would log each refused write.
             status_count += 1;
             let leader_status = swap_nodes_1_and_2(LEADER_STATUS);
             return reply_line(&if status_count > 3 {
@@ -73,16 +74,20 @@ fn client_replaces_session_that_expired_before_first_write() {
             session_count += 1;
             return reply_line(&format!("session {session_count}-00000000000000aa"));
         }
+        // Reject writes in the first session, whose id starts with `1-`.
         reply_line(if line.contains(" 1-") { "error session-expired it is forgotten" } else { "ok 9@2" })
     });
     assert_success(&run_client(&[&node.address], &["append", "x"]), "ok 9@2 \"x\"\n");
     assert_eq!(node.append_requests(), ["append 1-00000000000000aa 1 \"x\"", "append 2-00000000000000aa 1 \"x\""]);
 }
 
-/// Other sessions have evicted this one while it was idle. The next line was not accepted, so a new session is safe.
+/// The session expires while the client waits for its second input line. The node rejects that line, so the client can
+/// resend it in a new session without creating a duplicate.
 #[test]
 fn client_replaces_session_that_expired_between_input_lines() {
     let mut session_count = 0;
+    // An append has the form `append SESSION SEQ TEXT`. The mock matches on SEQ, and rejects the second append of the
+    // first session.
     let node = MockNode::with_status(LEADER_STATUS, move |line| match line.split(' ').nth(2) {
         None if line == "log from=2" => reply_line("2@1 \"one\"\nend next=3 commit=2"),
         None => {
@@ -102,7 +107,7 @@ fn client_replaces_session_that_expired_between_input_lines() {
     }
     drop(input);
     let output = process.wait_with_output().unwrap();
-    assert!(utf8(&output.stderr).contains("+1\n"), "the resume token must count the first line: {output:?}");
+    assert!(utf8(&output.stderr).contains("+1\n"), "the `--resume` hint must count one committed line: {output:?}");
 }
 
 #[test]
@@ -118,7 +123,8 @@ fn client_replaces_expired_session_from_lagging_node() {
         "session" => reply_line("session 0-00000000000000aa"),
         _ => reply_line(&redirect),
     });
-    // The lagging node only redirected the request, so a retry in a new session cannot create a duplicate.
+    // The client may retry in a new session without creating a duplicate, because the lagging node only redirected the
+    // first attempt and the leader rejected it.
     assert_success(&run_client(&[&lagging_node.address], &["append", "x"]), "ok 9@2 \"x\"\n");
     assert_eq!(lagging_node.append_requests().len(), 1);
 }
@@ -146,8 +152,8 @@ fn timeout_error_states_whether_append_may_still_commit() {
     let expected_parts =
         ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
     assert_gave_up(&output, &expected_parts);
-    // The mock steps down when it refuses the request. Otherwise a retry could be in flight at the timeout, and its
-    // outcome would be unknown.
+    // After refusing the append, the mock reports that there is no leader, so the client stops retrying. Otherwise a
+    // retry could be in flight at the timeout, and the client would report an unknown outcome.
     let mut status = LEADER_STATUS.to_string();
     let refusing_node = MockNode::new(move |line| match line {
         "status" => reply_line(&status),
@@ -202,7 +208,7 @@ fn in_flight_appends_are_resent_in_order_after_disconnect() {
             return Reply::Close;
         }
         let seq: u64 = line.split(' ').nth(2).unwrap().parse().unwrap();
-        // Like a real node, apply the next sequence number, and answer an earlier one with its original result.
+        // Imitate a real node: accept the next sequence number, and answer a repeated one with its original result.
         assert!(seq <= next_seq, "skipped a sequence number: {line}");
         next_seq = next_seq.max(seq + 1);
         reply_line(&format!("ok {}@1", seq + 1))
@@ -243,7 +249,8 @@ fn invalid_stdin_line_fails_even_if_stdout_is_closed() {
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(process.stdout.take());
     process.stdin.take().unwrap().write_all(b"good\n\xff\n").unwrap();
-    // The error depends on whether the client reads the second line before the first reply arrives.
+    // Accept either error. Which one occurs depends on whether the client reads the invalid line before it tries to
+    // print the first reply.
     let output = process.wait_with_output().unwrap();
     let stderr = utf8(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
@@ -260,9 +267,9 @@ fn paged_log_read_resumes_after_disconnect() {
         request_count += 1;
         match (line, request_count) {
             ("log", _) => reply_line("2@1 \"a\"\n3@1 \"b\\n\"\nend next=4 commit=5"),
-            // Close the connection instead of sending the second page. No entry may be printed twice.
+            // Close the connection instead of sending the second page.
             ("log from=4", 2) => Reply::Close,
-            // After reconnecting, the client reads the last printed entry again.
+            // After reconnecting, the client requests the last printed entry again. It must not print it twice.
             ("log from=3", _) => reply_line("3@1 \"b\\n\"\n5@3 \"c\"\nend next=6 commit=5"),
             _ => reply_line("error bad-request unexpected"),
         }
@@ -352,7 +359,7 @@ fn status_fails_but_prints_rows_if_all_nodes_are_down() {
     assert_eq!(utf8(&output.stdout).matches("down").count(), 2);
 }
 
-/// The node is running, so the help must not suggest starting it.
+/// The node is running, so the error's `help:` line must not suggest starting it.
 #[test]
 fn node_at_connection_limit_is_not_reported_as_down() {
     let saturated_node = MockNode::new(|_| reply_line("error too-many-connections all places are taken"));
@@ -451,7 +458,7 @@ fn short_help_fits_terminal_and_points_to_all_commands() {
         listed_commands(&short_help),
         ["append", "log", "status", "watch", "cluster", "fault", "partition", "heal"]
     );
-    // A terminal has 24 rows. The command line and the next prompt take two of them.
+    // The help must fit on a 24-row terminal, together with the command line and the next prompt.
     assert!(short_help.lines().count() <= 22 && short_help.contains("`client help all`"), "{short_help}");
     let all_commands = listed_commands(&help_output(&["help", "all"]));
     assert_eq!(all_commands.len(), 22, "{all_commands:?}");
@@ -476,6 +483,7 @@ fn unknown_option_error_omits_obsolete_options() {
 }
 
 /// The frozen node accepts a connection but never replies. The healthy node must receive its `heal` in the meantime.
+/// The frozen node's handler waits for that request, and forwards it to the test.
 #[test]
 fn frozen_node_does_not_delay_healing_of_other_nodes() {
     let ((request_sender, request_receiver), (observed_sender, observed_receiver)) = (channel(), channel());

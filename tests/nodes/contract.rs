@@ -1,9 +1,10 @@
-//! Backward-compatibility tests: every future version must keep the interfaces that past releases offer to programs.
-//! Most modules cover the release at commit cbf6e5b. `later_additions` covers the additions in commit 4624594, and
-//! `stories` covers the text scripts of `client play`, which were released after that.
+//! Backward-compatibility tests: the machine-readable interfaces of past releases must keep working.
 //!
-//! The expected texts are literals, and do not come from the project's own encoders or parsers. Change one only if the
-//! released reply was wrong. Any reply may have additional fields at its end.
+//! Most submodules test the interfaces as released in commit cbf6e5b. `later_additions` tests the interfaces added by
+//! commit 4624594. `stories` tests the script format of `client play`, which was released later still.
+//!
+//! The expected replies are string literals, so that they are independent of the project's own encoders and parsers.
+//! Change an expected reply only if the release had a bug. A newer version may add fields to the end of any reply.
 
 mod compose;
 mod http;
@@ -14,11 +15,11 @@ mod programs;
 mod stories;
 mod versions;
 
-/// The version number changes with each release, but the text around it must not.
+/// The expected output of `node --version`. Only the version number may change between releases.
 const NODE_VERSION: &str = concat!("node (raft-lab) ", env!("CARGO_PKG_VERSION"), "\n");
 
-/// Returns true if `text` matches `pattern`, optionally followed by more words. In a pattern, `#` matches a number, and
-/// `*` matches one or more characters up to the next space.
+/// Returns true if `text` matches `pattern`. The text may have extra words at its end. In a pattern, `#` matches a
+/// number, and `*` matches one or more characters up to the next space.
 fn matches_pattern(text: &str, pattern: &str) -> bool {
     let Some(first) = pattern.chars().next() else { return text.is_empty() || text.starts_with(' ') };
     let rest = match first {

@@ -1,5 +1,5 @@
-//! Tests real nodes that start from copies of their data directories, such as backups. Besides the log, a data
-//! directory contains the file `committed`, which holds the id of the node's last committed entry.
+//! Tests node processes that start from copies of their data directories, such as backups. Besides the log, a data
+//! directory contains a `committed` file, which holds the id of the node's last committed entry.
 
 use std::fs;
 use std::process::Stdio;
@@ -20,9 +20,10 @@ fn kill_all_and_restore(cluster: &mut LabCluster, backup: &TempDir) {
     }
 }
 
-/// Restores a backup in which node_3 has the newest copy. If the other two nodes elect a leader before node_3 starts,
-/// node_3 reports a conflict. Starting node_3 first recovers all entries, as "Copies of a running cluster" in
-/// `client/docs/data.md` describes.
+/// Backs up a running cluster so that node_3's copy is the newest, and restores the backup twice:
+///
+/// 1. Nodes 1 and 2 elect a leader before node_3 starts. node_3 must report that its log conflicts.
+/// 2. node_3 starts first, as `client/docs/data.md` advises. All entries must be recovered.
 fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
     let mut cluster = LabCluster::start_with(3, &[&TIMERS[..], &[("SNAPSHOT_LOG_BYTES", snapshot_log_bytes)]].concat());
     cluster.wait_until_all_trusted();
@@ -53,7 +54,7 @@ fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
         stdout.contains("\nnode_3 has a log that conflicts with the leader's, and accepts no entries; "),
         "{stdout}"
     );
-    // The leader is node 1 or 2. Kill the other of the two, so that a commit would need node_3.
+    // Kill the other follower (node 1 or 2), so that a commit needs node_3. The append must then fail.
     cluster.kill(3 - leader);
     let output = client_harness::run_client(&[&cluster.peer_list()], &["--timeout", "2", "append", "on one node"]);
     assert_eq!(output.status.code(), Some(1), "{}\n{}", client_harness::utf8(&output.stdout), cluster.recent_output());
@@ -80,8 +81,8 @@ fn restore_from_newest_copy_works_with_snapshot() {
     check_restore_from_live_backup("256");
 }
 
-/// Starts the newest copy together with an older one, whose file `committed` refers to an entry that no log contains.
-/// No leader is elected until that file is deleted.
+/// node_1's `committed` file is copied later than all logs, so it refers to an entry that is missing from the backup.
+/// After the restore, node_1 and node_3 cannot elect a leader until the file is deleted.
 #[test]
 fn restore_works_after_deleting_mismatched_committed_file() {
     let (mut cluster, backup) = (LabCluster::start_with(3, &TIMERS), TempDir::new());
@@ -112,8 +113,9 @@ fn restore_works_after_deleting_mismatched_committed_file() {
     assert_eq!(cluster.wait_for_equal_logs()[..full_log.len()], full_log, "{}", cluster.recent_output());
 }
 
-/// The backup is copied over a directory that has a newer snapshot. The node must log which files it removes. Restoring
-/// into an empty directory, as its message advises, must work.
+/// Copies an old backup over a data directory that has a newer snapshot. The node removes the backup's files as
+/// obsolete, and must log their names. The log message advises restoring into an empty directory, so the test checks
+/// that this works.
 #[test]
 fn node_reports_removing_files_of_older_backup() {
     let mut cluster = LabCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "1000")]);
@@ -140,8 +142,8 @@ fn node_reports_removing_files_of_older_backup() {
     assert_eq!(cluster.wait_for_equal_logs(), backed_up_log);
 }
 
-/// A second process runs on a copy of a follower's directory. Both send the same handshake, so the leader can detect
-/// them only because they keep replacing each other's connection.
+/// Starts a second process on a copy of a follower's directory. The two processes send identical handshakes. The leader
+/// must still detect the duplicate, because each process keeps replacing the other's connection.
 #[test]
 fn leader_reports_two_processes_with_copied_directory() {
     let cluster = LabCluster::start_with(3, &TIMERS);

@@ -1,6 +1,8 @@
-//! Tests real nodes with disk failures: a full disk, torn writes, corruption, and a data directory that is locked or
-//! belongs to another node. It also covers a closed standard output. `src/disk` has the unit tests for each file
-//! format.
+//! Tests how node processes handle I/O failures: a full disk, torn writes, corruption, a closed standard output, and a
+//! data directory that is locked or belongs to another node. `src/disk` has the unit tests for each file format.
+//!
+//! A data directory holds numbered files: `wal.N` is a write-ahead log (WAL) file, and `snapshot.N` covers everything
+//! before `wal.N`.
 
 use std::fs;
 use std::io::{Seek, SeekFrom, Write};
@@ -56,15 +58,16 @@ fn assert_contains_all(line: &str, parts: &[&str]) {
     assert!(parts.iter().all(|part| line.contains(part)), "expected {parts:?} in: {line}");
 }
 
-/// Returns the command for node 1 with a file size limit, in blocks of 512 bytes. The node ignores `SIGXFSZ`, so a
-/// write beyond the limit is partly done and then fails, as on a full disk.
+/// Returns a command that starts node 1 with a file size limit, given in blocks of 512 bytes. This imitates a full
+/// disk: `SIGXFSZ` is ignored, so a write that crosses the limit writes some bytes and then fails.
 #[cfg(target_os = "linux")] // the macOS shell uses a larger block size
 fn command_with_file_size_limit(cluster: &LabCluster, blocks: u32) -> Command {
     with_resource_limit(&cluster.node_command(1), &format!("trap '' XFSZ; ulimit -f {blocks}"))
 }
 
-/// Starts three nodes, and limits the files of node 1 to `blocks`. Appends strings of slightly more than `string_bytes`
-/// until node 1 has logged `error_count` errors. Returns the cluster and the number of strings, all acknowledged.
+/// Starts three nodes, with node 1's file size limited to `blocks` blocks of 512 bytes. Appends strings of about
+/// `string_bytes` bytes until node 1 has logged `error_count` errors. Returns the cluster and the number of appended
+/// strings.
 #[cfg(target_os = "linux")]
 fn append_until_errors(
     settings: &[(&str, &str)],
@@ -81,8 +84,8 @@ fn append_until_errors(
     let mut string_count = 0;
     while cluster.log_lines_with(1, " ERROR ").len() < error_count {
         let text = format!("{string_count} {}", "x".repeat(string_bytes));
-        // Each append has its own deadline, because there are hundreds and a busy disk is slow. Each also opens a new
-        // session, which makes the snapshots larger.
+        // Give each append its own deadline, because hundreds of appends can take long on a busy disk. Use a new client
+        // each time, so that the added sessions make the snapshots larger.
         let appended = RetryingClient::new(nodes.clone(), leader - 1).append(&text, Instant::now() + TEST_TIMEOUT);
         appended.unwrap_or_else(|error| cluster.fail(&error));
         string_count += 1;
@@ -99,13 +102,14 @@ fn node_exits_on_full_disk_without_losing_data() {
     assert_contains_all(&error, &["/wal.1: cannot write batch", "at byte", "free some disk space"]);
     assert!(cluster.connect(1).is_err());
     cluster.append("the others go on");
-    // Without the limit, the node truncates the partial write and gets the missing entries from the leader.
+    // Restart node 1 without the limit. It must truncate the partial write and get the missing entries from the leader.
     cluster.start_node(1);
     assert_eq!(cluster.wait_for_equal_logs().len(), string_count + 1);
     cluster.assert_no_violations();
 }
 
-/// The test kills all nodes, because a running leader would still have the followers' earlier acknowledgements.
+/// The test kills all nodes before it changes their files. A leader that kept running would assume that the followers
+/// still have every entry that they had acknowledged.
 #[test]
 fn torn_tail_is_truncated_but_corruption_prevents_start() {
     let mut cluster = LabCluster::start_with(3, &STABLE_TIMERS);
@@ -113,10 +117,11 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
     cluster.wait_for_equal_logs();
     (1..=3).for_each(|node| cluster.kill(node));
     let (mut torn_wal, mut corrupt_wal) = (read(&wal_path(&cluster, 1)), read(&wal_path(&cluster, 2)));
-    // The file is padded with zeros. Put a torn record at the end of its content.
+    // Give node 1 a torn record: replace the zero padding at the end of its WAL with an incomplete line.
     let end = torn_wal.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     torn_wal.splice(end.., *b"deadbeef 99.1/2 entry 11@1 app");
     write(&wal_path(&cluster, 1), &torn_wal);
+    // Give node 2 a corrupt record: flip one bit in the middle of its WAL.
     let offset = offset_of(&corrupt_wal, "\"SET 4\"");
     corrupt_wal[offset + 5] ^= 1;
     write(&wal_path(&cluster, 2), &corrupt_wal);
@@ -150,14 +155,14 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
     cluster.assert_no_violations();
 }
 
-/// Covers mistakes in starting a node by hand. No failed start may change any data.
+/// Covers mistakes that a user can make when starting a node by hand. A failed start must not change any data.
 #[test]
 fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
     let mut cluster = LabCluster::start_with(3, &STABLE_TIMERS);
     cluster.append("SET 5");
     let log_before = cluster.wait_for_equal_logs();
     let (free_address, busy_address) = (format!("127.0.0.1:{}", free_port()), cluster.address(2).to_string());
-    // There are no nodes 8 and 9, so their directory paths are unused.
+    // Use the paths of the non-existent nodes 8 and 9 as spare directories.
     #[cfg(target_os = "linux")] // /dev/null fails to sync
     let dev_null_dir = {
         let dir = cluster.data_dir(8);
@@ -194,7 +199,7 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
         let error = String::from_utf8_lossy(&output.stderr);
         assert_eq!((output.status.code(), error.lines().count()), (Some(1), 1), "{error}");
         assert_contains_all(&error, expected_parts);
-        // Only the first case needs node 1 to be running.
+        // The first case needs node 1 to be running, so that its directory is locked. The others need it stopped.
         cluster.kill(1);
     }
     assert!(!new_dir.exists(), "a node that failed to start has created its data directory");
@@ -233,12 +238,13 @@ fn leader_rewrites_corrupt_snapshot_from_memory() {
 #[test]
 #[ignore = "long"]
 fn leader_rewrites_corrupt_snapshot_of_several_chunks() {
-    // A snapshot is sent in chunks of 256 KiB.
+    // Use strings of 60 kB, so that the snapshot is larger than one 256 KiB chunk.
     check_corrupt_snapshot_is_rewritten(60_000);
 }
 
-/// Corrupts the leader's log file, which is harmless because a snapshot replaces it. Then corrupts the snapshot that a
-/// lagging follower needs. The leader must rewrite it from memory, and log one ERROR line, not one per heartbeat.
+/// First corrupts the leader's WAL, which must be harmless because a snapshot soon replaces it. Then corrupts the
+/// snapshot that a lagging follower needs. The leader must rewrite the snapshot from memory, and log the error only
+/// once.
 fn check_corrupt_snapshot_is_rewritten(string_bytes: usize) {
     let mut cluster = LabCluster::start_with(3, &[FREQUENT_SNAPSHOTS, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     let leader = cluster.wait_for_leader();
@@ -248,7 +254,8 @@ fn check_corrupt_snapshot_is_rewritten(string_bytes: usize) {
     cluster.kill(lagging);
     let leader_wal = wal_path(&cluster, leader);
     write_byte(&leader_wal, offset_of(&read(&leader_wal), "SET 0"), b'X');
-    // Append until a large snapshot has just been taken. The next one is not due until the log is twice as large.
+    // Append until a large snapshot has just been taken. The corrupted snapshot will then stay current, because the
+    // next one is not due until the log has grown by twice the snapshot's size.
     let (mut string_count, text) = (1, "é\"".repeat(string_bytes / 3));
     let path = cluster.wait_until("a large snapshot is complete", || {
         cluster.append(&format!("{string_count} {text}"));
@@ -279,17 +286,14 @@ fn check_corrupt_snapshot_is_rewritten(string_bytes: usize) {
 #[ignore = "long"]
 #[cfg(target_os = "linux")] // ulimit -f
 fn failed_snapshot_is_retried_only_after_log_grows() {
-    // Files are limited to 20 KiB. The log files and the first snapshot fit. The second snapshot is three times as
-    // large as the first, and does not fit.
+    // Limit files to 20 KiB (40 blocks). The WAL files and the first snapshot fit. The second snapshot is three times
+    // as large as the first, and does not fit.
     let (mut cluster, string_count) = append_until_errors(&[("SNAPSHOT_LOG_BYTES", "8000")], 40, 100, 2);
     let newest_number = |prefix| newest_file(&cluster, 1, prefix).map(|(number, _)| number);
-    assert_eq!(
-        newest_number("wal."),
-        Some(4),
-        "expected one good and two failed snapshots: {}",
-        cluster.recent_output()
-    );
+    // Each snapshot attempt starts a new WAL file, so one success and two failures lead to `wal.4`.
+    assert_eq!(newest_number("wal."), Some(4), "expected three snapshot attempts: {}", cluster.recent_output());
     assert_eq!(newest_number("snapshot."), Some(2));
+    // `wal.3` was written between the two failed attempts. Its size shows that the node waited for the log to grow.
     assert!(read(&cluster.data_dir(1).join("wal.3")).len() > 16_000, "{}", cluster.recent_output());
     assert!(!cluster.data_dir(1).join("snapshot.4.tmp").exists());
     for error in cluster.log_lines_with(1, " ERROR ") {
@@ -321,7 +325,7 @@ fn follower_discards_received_snapshot_while_disk_is_full() {
     }
     let command = command_with_file_size_limit(&cluster, 8);
     cluster.start_node_with(1, command);
-    // The node keeps running, and logs one error for all three attempts.
+    // Wait for three attempts to transfer the snapshot. The node must keep running, and log the error only once.
     cluster.wait_for_log_lines(1, "SNAPSHOT   receiving", 3);
     let errors = cluster.log_lines_with(1, " ERROR ");
     assert_eq!(errors.len(), 1, "{}", cluster.recent_output());

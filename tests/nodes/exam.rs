@@ -1,7 +1,9 @@
 //! Tests `client exam`, the autograder for students' Python nodes: correct nodes must pass, and broken nodes must fail.
-//! The nodes choose random election timeouts from the exam's seed, which most tests change on each run.
+//! The exam runs named checks on each node, and gives one verdict per check.
 //!
 //! `exam/good.py` is the reference node. `exam/changes.txt` defines variants of it, both broken and correct.
+//!
+//! A seed determines the nodes' random election timeouts. Most tests pick a new seed on each run.
 
 mod cluster;
 mod exit_codes;
@@ -28,10 +30,10 @@ const VARIANT_DEFINITIONS: &str = include_str!("exam/changes.txt");
 /// The number of exams that run at the same time.
 const PARALLEL_EXAMS: usize = 2;
 
-/// A copy of the reference node with a few lines changed.
+/// A variant of the reference node, with a few lines changed.
 #[derive(Clone)]
 struct Variant {
-    /// The verdict that each of `checks` must give: `FAIL`, `ok` or `-` (inconclusive).
+    /// The verdict that every check in `checks` must give: `FAIL`, `ok` or `-` (inconclusive).
     expected: &'static str,
     checks: Vec<&'static str>,
     name: &'static str,
@@ -43,7 +45,7 @@ fn correct_variant(name: &'static str) -> Variant {
     Variant { expected: "ok", checks: Vec::new(), name, code: CORRECT_NODE.to_string() }
 }
 
-/// Parses `exam/changes.txt`.
+/// Returns all variants defined in `exam/changes.txt`.
 fn variants() -> Vec<Variant> {
     let sections = VARIANT_DEFINITIONS.split("\n== ").skip(1);
     let variants = sections.map(|section| {
@@ -65,7 +67,7 @@ fn variant(name: &str) -> Variant {
     variants().into_iter().find(|node| node.name == name).unwrap_or_else(|| panic!("changes.txt has no variant {name}"))
 }
 
-/// Applies a diff-style change. Its `-` lines and context lines must match exactly one place in `code`.
+/// Applies a diff-style change to `code`. The removed lines and context lines together must match exactly one place.
 fn apply_change(code: &str, change: &str, variant_name: &str) -> String {
     let lines_except = |prefix: char| -> String {
         let lines = change.lines().filter(|line| !line.starts_with(prefix));
@@ -83,10 +85,12 @@ struct Verdicts {
     checks: Vec<String>,
     /// The name of each node, with one verdict per check. An empty verdict means that the check did not run.
     rows: Vec<(String, Vec<String>)>,
+    /// The exam's human-readable report, from its standard error.
     report: String,
 }
 
-/// Runs the given checks on the nodes. If `checks` is empty, runs all checks.
+/// Runs the given checks on the nodes. If `checks` is empty, runs all checks. `seed` seeds the nodes' random number
+/// generators.
 fn run_exam<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], seed: &str) -> Verdicts {
     let dir = TempDir::new();
     let mut command = exam_command();
@@ -106,8 +110,8 @@ fn run_exam<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], s
     let header = rows.next().unwrap_or_else(|| panic!("the CSV is empty: {report}"));
     let ok_column =
         header.iter().position(|cell| cell == "ok").unwrap_or_else(|| panic!("no column `ok` in {header:?}"));
-    // The columns are `file`, the checks, `ok`, `findings` and `same-log`. `findings` may contain commas, so the
-    // columns after it are counted from the end of the row.
+    // The CSV columns are `file`, one column per check, `ok`, `findings`, and a final check named `same-log`. Locate
+    // the final check from the end of the row, because `findings` may contain commas.
     let verdict_cells =
         |row: &[String]| [&row[1..ok_column], &row[row.len() - (header.len() - ok_column - 2)..]].concat();
     let node_name = |file: &str| file.rsplit('/').next().unwrap_or_default().trim_end_matches(".py").to_string();
@@ -126,7 +130,7 @@ impl Verdicts {
         row.map_or("no row", |(_, verdicts)| &verdicts[column])
     }
 
-    /// Returns `node: check` for each check that gave this verdict.
+    /// Returns a `node: check` string for each result that equals `verdict`.
     fn checks_with(&self, verdict: &str) -> Vec<String> {
         let matching_checks = |(name, verdicts): &(String, Vec<String>)| {
             let checks = self.checks.iter().zip(verdicts).filter(|(_, actual)| *actual == verdict);
@@ -136,7 +140,7 @@ impl Verdicts {
     }
 }
 
-/// Runs `check` on all items in `thread_count` threads, and returns the failure messages.
+/// Runs `check` on all items, using `thread_count` threads. Returns the failure messages.
 fn collect_failures<T: Sync>(
     items: &[T],
     thread_count: usize,
@@ -173,7 +177,8 @@ fn run_to_completion(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
 }
 
-/// Creates a virtual environment with this file in its `site-packages`. Returns the directory of its `python3`.
+/// Creates a Python virtual environment, and writes `code` to `file_name` in its `site-packages`. Returns the
+/// environment's `bin` directory.
 fn create_venv_with(dir: &TempDir, file_name: &str, code: &str) -> PathBuf {
     let venv = dir.path().join("venv");
     assert!(
@@ -203,8 +208,8 @@ fn assert_verdicts(nodes: &[Variant], seed: u64) {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
-/// Each FAIL in the report links to a story (a script of commands for `client play`). Runs that story, and returns an
-/// error message if it does not reproduce the failure.
+/// Checks that a reported failure can be reproduced, and returns an error message if not. Each FAIL in the exam's
+/// report has a link that encodes a story, which is a script of commands. `client play` runs the story.
 fn find_reproduction_error(code: &str, failure_report: &str, seed: &str) -> Option<String> {
     let Some((_, link)) =
         failure_report.split_once(" play ").and_then(|(_, rest)| rest.lines().next()?.split_once(' '))
@@ -218,8 +223,11 @@ fn find_reproduction_error(code: &str, failure_report: &str, seed: &str) -> Opti
     command.current_dir(dir.path()).args(["play", "node.py", "-"]).env("HELD_SEED", seed);
     let output = virtual_time::run_with_story(&mut command, &story);
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    // The failure is visible if the client flags a violation, the story explains it in a `#` line, the node does not
-    // start, or the assertion in the story's last line fails.
+    // The failure counts as reproduced in any of these cases:
+    // - The client prints `✗` for a violation.
+    // - The story has a `#` comment that explains the failure.
+    // - The node does not start.
+    // - The assertion in the story's last line fails.
     let last_line_reference = format!("line {}, ", story.lines().count());
     let is_reproduced = stdout.contains('✗')
         || story.contains("\n# ")
@@ -261,8 +269,8 @@ fn exam_fails_unreachable_node_and_node_that_votes_twice() {
     assert_verdicts(&["localhost_only", "candidate_votes_twice"].map(variant), test_seed());
 }
 
-/// Unless `FULL=1` is set, tests a random sample: one broken node per check, one inconclusive node and three correct
-/// nodes.
+/// Tests all variants if `FULL=1` is set. Otherwise tests a random sample: one broken node per check, one node with an
+/// inconclusive verdict, and three correct nodes.
 #[test]
 #[ignore = "long, needs python3"]
 fn each_node_gets_expected_verdict() {
@@ -277,12 +285,13 @@ fn each_node_gets_expected_verdict() {
     assert_verdicts(&nodes.collect::<Vec<_>>(), seed);
 }
 
-/// Each check runs only once, so neither CPU load nor a low limit on open files may affect its verdict.
+/// The exam never retries a check, so its verdicts must be deterministic. Neither CPU load nor a low limit on open
+/// files may affect them.
 #[test]
 #[ignore = "long, needs python3"]
 fn verdicts_do_not_depend_on_machine_load() {
     let dir = TempDir::new();
-    // Even with `FULL=1`, only every eleventh variant is tested.
+    // Sample from every eleventh variant only, to limit the running time with `FULL=1`.
     let nodes = sample_unless_full(variants().into_iter().step_by(11), 1, test_seed());
     for node in &nodes {
         println!("{}", node.name);

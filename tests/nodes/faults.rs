@@ -1,5 +1,6 @@
-//! Tests the faults that a client can inject into real nodes. Each fault must take effect, be logged, and end on time.
-//! `client/docs/faults.md` describes the fault commands.
+//! Tests the faults that a client can inject into node processes. Each fault must take effect, be logged, and end on
+//! time. `client/docs/faults.md` describes the fault commands. The `heal` command clears a node's network faults and
+//! resumes its timers.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -32,7 +33,8 @@ fn delay_preserves_order_and_affects_only_one_peer() {
     texts.iter().for_each(|text| _ = cluster.append(text.trim_matches('"')));
     let log = cluster.wait_for_equal_logs();
     assert!(log.len() == 20 && log.iter().zip(&texts).all(|(line, text)| line.ends_with(text)), "{log:?}");
-    // Returns how much later than the leader a node appended each string, according to the log timestamps.
+    // For each string, returns the time between the leader's append and `node`'s append, according to the log
+    // timestamps.
     let append_lags = |node: usize| {
         let appended_at = |node: usize, text: &String| {
             let mut events = cluster.events(node).into_iter().map(|event| (event.at, event.to_string()));
@@ -50,7 +52,7 @@ fn delay_preserves_order_and_affects_only_one_peer() {
         "{}",
         cluster.recent_output()
     );
-    // When a delay ends, all delayed messages arrive.
+    // Healing a long delay must deliver the messages that are still delayed.
     inject(&cluster, leader, &format!("delay {delayed_follower} 60s"));
     cluster.append("on its way");
     inject(&cluster, leader, "heal");
@@ -63,7 +65,8 @@ fn one_way_cut_and_loss_drop_messages() {
     let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let [follower_a, follower_b] = cluster.other_nodes(leader)[..] else { panic!() };
-    // The leader drops the followers' acknowledgements, so the entry does not count as replicated.
+    // Drop the followers' acknowledgements. The followers receive the entry, but the leader must not count it as
+    // replicated.
     inject(&cluster, leader, &format!("cut --from {follower_a} {follower_b}"));
     let mut client = cluster.connect_or_fail(leader);
     client.send("append \"nobody says yes\"").unwrap();
@@ -72,13 +75,14 @@ fn one_way_cut_and_loss_drop_messages() {
     cluster.wait_for_log_lines(leader, "no majority has answered", 1);
     inject(&cluster, leader, "heal");
 
-    // In the other direction, the leader's messages to one follower are dropped, so that follower times out.
+    // Now drop the leader's messages to one follower. That follower's election timer must fire.
     for (fault, loss_rate) in [("cut --to", ""), ("loss", " 100%")] {
         let leader = cluster.wait_for_leader();
         let follower = cluster.other_nodes(leader)[0];
         let count_before = cluster.log_lines_with(follower, "follower -> pre-candidate").len();
         inject(&cluster, leader, &format!("{fault} {follower}{loss_rate}"));
         cluster.wait_for_log_lines(follower, "follower -> pre-candidate", count_before + 1);
+        // Heal twice. The second `heal` must report that no fault is left.
         for line in ["heal: everything passes again between this node and node_", "heal: there is nothing to heal"] {
             let count_before = cluster.log_lines_with(leader, line).len();
             inject(&cluster, leader, "heal");
@@ -90,8 +94,14 @@ fn one_way_cut_and_loss_drop_messages() {
     cluster.assert_no_violations();
 }
 
-/// `hold` queues the messages to a peer. `pass` delivers the queued messages, `lose` drops them, and `flow` delivers
-/// them and ends the hold. The timers are off for most of the test, so no heartbeat or election interferes.
+/// Tests the commands that control message delivery by hand:
+///
+/// - `hold` starts queueing the messages to a peer.
+/// - `pass` delivers the queued messages.
+/// - `lose` drops the queued messages.
+/// - `flow` delivers the queued messages and stops queueing.
+///
+/// The timers are off for most of the test, so that no heartbeat or election interferes.
 #[test]
 fn held_messages_arrive_only_when_released() {
     let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
@@ -115,7 +125,8 @@ fn held_messages_arrive_only_when_released() {
     inject(&cluster, follower_a, &format!("hold {leader}"));
     inject(&cluster, leader, &format!("pass {follower_a}"));
     cluster.wait_for_log_lines(follower_a, "\"held\" from leader", 1);
-    // Wait longer than both the election timeout and the timeout for a peer's reply.
+    // The follower's acknowledgement is now held. Wait longer than the election timeout and the peer reply timeout, to
+    // check that nothing is committed and no timeout fires.
     thread::sleep(Duration::from_millis(2200));
     assert!(
         cluster.log_lines_with(leader, "COMMIT").iter().all(|line| !line.contains("\"held\"")),
@@ -132,7 +143,8 @@ fn held_messages_arrive_only_when_released() {
         cluster.recent_output()
     );
 
-    // The leader detects the lost entries with its next heartbeat, and resends each in a separate message.
+    // Drop the messages that carry two new entries. The leader detects the loss with its next heartbeat, and resends
+    // each entry in a separate message, so keep delivering messages until both entries arrive.
     client.send("append \"one\"\nappend \"two\"").unwrap();
     cluster.wait_for_log_lines(leader, "\"two\" from client", 1);
     inject(&cluster, leader, &format!("lose {follower_a}"));
@@ -157,7 +169,8 @@ fn held_messages_arrive_only_when_released() {
     cluster.assert_no_violations();
 }
 
-/// The candidate gets no reply, so it reconnects to the voter. The held vote must still arrive when it is released.
+/// The vote is held back, so the candidate gets no reply and reconnects to the voter. The vote must still arrive when
+/// it is released.
 #[test]
 fn held_vote_survives_reconnection_of_candidate() {
     let cluster = LabCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
@@ -165,8 +178,9 @@ fn held_vote_survives_reconnection_of_candidate() {
     let [candidate, voter] = cluster.other_nodes(leader)[..] else { panic!() };
     (1..=3).for_each(|node| inject(&cluster, node, "timer off"));
     [leader, voter].iter().for_each(|node| inject(&cluster, *node, &format!("hold {candidate}")));
-    // A message that the voter sent before the hold may arrive after the vote request and count as a reply. The
-    // connection then stays open, so start another election.
+    // Trigger an election, and repeat it if the candidate is still connected after 8 s. The connection stays open if an
+    // earlier message from the voter arrives after the vote request, because the candidate treats that message as a
+    // reply.
     let mut triggered_at: Option<Instant> = None;
     cluster.wait_until("the candidate drops its connection to the voter", || {
         let is_disconnected = !cluster.log_lines_with(candidate, &format!("node_{voter} lost: no answer")).is_empty();
@@ -186,7 +200,7 @@ fn held_vote_survives_reconnection_of_candidate() {
     cluster.assert_no_violations();
 }
 
-/// The reply to the fault command is also sent before the fault takes effect.
+/// The node must log a fault, and reply to the fault command, before the fault takes effect.
 #[test]
 fn fault_is_logged_before_its_effect() {
     let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
@@ -238,8 +252,8 @@ fn paused_node_does_nothing_until_pause_ends() {
     cluster.assert_no_violations();
 }
 
-/// On Unix, the node restarts within the same process. On Linux, this must work without the original binary, because a
-/// new build may have replaced it.
+/// `crash --for` makes the node crash and restart after a delay. On Unix, the restart reuses the process. On Linux, the
+/// test also deletes the node's binary, because the restart must work after a new build has replaced that file.
 #[test]
 fn timed_crash_keeps_data_and_clears_other_faults() {
     let mut cluster = LabCluster::new_stopped(3, &[]);
@@ -274,14 +288,15 @@ fn timed_crash_keeps_data_and_clears_other_faults() {
     let start_line = last_line_index(&cluster, leader, " START ");
     assert_eq!(start_line, last_line_index(&cluster, leader, "FAULT      crash --for 3s: the process dies") + 1);
     assert!(last_line_index(&cluster, leader, "the crash is over: back from the disk after 3.000 s") > start_line);
-    // The node can crash again. Closing its standard input stops it, even while it is waiting to restart.
+    // A restarted node must accept further crashes. Finally, `stop` closes the node's standard input, which must end
+    // the process even while it is waiting to restart.
     inject(&cluster, leader, "crash --for 100ms");
     cluster.wait_for_log_lines(leader, " START ", 3);
     cluster.wait_until("the node has restarted", || cluster.status(leader));
     inject(&cluster, leader, "crash --for 60s");
     cluster.wait_until("the port is closed", || cluster.connect(leader).is_err().then_some(()));
-    // On Windows, this is the exit code of the first process. `stop` also waits until the last process has closed its
-    // output.
+    // On Windows, each restart creates a new process. `stop` waits for the last one to close its output, but returns
+    // the exit code of the first one, which crashed with code 137.
     assert_eq!(cluster.stop(leader).code(), Some(if cfg!(windows) { 137 } else { 0 }));
     cluster.assert_no_violations();
 }

@@ -1,5 +1,6 @@
-//! Tests the XML-RPC interface that the course's Python client uses. The tests send recorded requests of Python's
-//! `xmlrpc.client`, run Python itself, and send requests that a browser could make.
+//! Tests the XML-RPC interface that the university course's Python client uses. Some tests replay requests recorded
+//! from Python's `xmlrpc.client`, and some run Python itself. One sends invalid requests, including cross-site requests
+//! from a browser.
 
 use std::io::{Read, Write};
 use std::net::Shutdown;
@@ -10,7 +11,7 @@ use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use crate::common::prerequisites::{PYTHON, require_program};
 use crate::common::{Connection, LabCluster, SLOW_TIMERS};
 
-/// This constant and the next two are the exact requests that Python 3.11 sends to `http://127.0.0.1:1234`.
+// The `*_CALL` constants are the exact requests that Python 3.11 sends to `http://127.0.0.1:1234`.
 const IS_LEADER_CALL: &str = "\
     POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:1234\r\nAccept-Encoding: gzip\r\nContent-Type: text/xml\r\n\
     User-Agent: Python-xmlrpc/3.11\r\nContent-Length: 103\r\n\r\n\
@@ -28,8 +29,8 @@ const SPECIAL_CHARS_CALL: &str = "\
     <value><string>a &lt; b &amp; \"c\"\r\n\t\u{e9}\u{1f42d} ]]&gt; \u{1}</string></value>\n</param>\n</params>\n\
     </methodCall>\n";
 
-/// Reads an HTTP response, and returns its status code followed by the boolean result, the fault message or the raw
-/// body. For example, "200 1" is a call that returned true.
+/// Reads an HTTP response, and summarises it as "STATUS RESULT". RESULT is the XML-RPC boolean, the fault message or
+/// the raw body. For example, "200 1" means that the call returned true.
 pub fn read_rpc_response(connection: &mut Connection) -> String {
     let (mut status, mut length) = (String::new(), 0);
     loop {
@@ -121,7 +122,8 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
     cluster.wait_for_leader();
     let xml_headers = "Host: localhost\r\nContent-Type: text/xml";
     let call_with_length = |bytes: usize| append_call_xml(&"x".repeat(bytes));
-    // A value at the maximum depth must fit on the small stack of a connection thread.
+    // Values may be nested up to 16 levels deep. Parsing 16 levels must not overflow the small stack of a connection
+    // thread.
     let (opening_tags, closing_tags) = ("<struct><member><name/><value>", "</value></member></struct>");
     let call_with_depth = |depth: usize| append_call_xml(&(opening_tags.repeat(depth) + &closing_tags.repeat(depth)));
     for (request, expected) in [
@@ -141,8 +143,8 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
         (http_post(xml_headers, "append \"x\"\n"), "200 fault: expected &lt;methodCall&gt;"),
         (http_post(xml_headers, &call_with_length(65_537)), "200 fault: expected a string of at most 65536 bytes"),
         (http_post(xml_headers, &call_with_length(1024 * 1024)), "413 "),
-        // A browser can send these for another site: cross-origin requests, with or without a preflight, and DNS
-        // rebinding.
+        // A malicious web page could make a browser send the following requests: cross-origin posts, a request after
+        // DNS rebinding, and a CORS preflight.
         (
             http_post("Host: localhost\r\nContent-Type: text/plain", &append_call_xml("x")),
             "415 Content-Type: expected text/xml",
@@ -160,7 +162,7 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
         let response = send_request(&cluster, 1, &request);
         assert!(response.starts_with(expected), "{}: {response}", &request[..request.len().min(300)]);
     }
-    // Close the connection before the last byte of a call.
+    // Send a call without its last byte, and then close the write half of the connection.
     let mut connection = cluster.connect_or_fail(1);
     let sent = connection.send_bytes(&SET_5_CALL.as_bytes()[..SET_5_CALL.len() - 1]);
     assert!(sent.and_then(|()| connection.stream.shutdown(Shutdown::Write)).is_ok());
@@ -173,7 +175,8 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
     assert_eq!(wait_for_log_strings(&cluster).len(), 2);
 }
 
-/// Like the course's client, the script calls `is_leader` on each node. Only the leader may accept its strings.
+/// Like the course's client, the script calls `is_leader` on each node. It then sends strings to each node, and only
+/// the leader may accept them.
 #[test]
 #[ignore = "needs python3"]
 fn python_client_finds_leader_and_appends() {
@@ -215,7 +218,9 @@ print("all as it should be")
     assert_eq!((strings.len(), strings[4].len()), (5, 65_002));
 }
 
-/// Python must parse our encoding and format the values as we do, and we must parse Python's encoding.
+/// Checks that our XML-RPC codec agrees with Python's. For each call that we encode, the script prints the call's text
+/// form, a re-encoded call with only the first parameter, and one response per parameter. The output ends with a fault
+/// response. NUL bytes separate the parts.
 #[test]
 #[ignore = "needs python3"]
 fn xml_rpc_values_round_trip_through_python() {
@@ -259,11 +264,14 @@ sys.stdout.buffer.write(dumps(Fault(1, "a < b")).encode())
     let mut next_part = || parts.next().unwrap_or_default();
     assert_eq!(next_part(), call.to_string());
     assert_eq!(MethodCall::read(next_part().as_bytes()), Ok(MethodCall { params: vec![Value::Nil], ..call.clone() }));
+    // Skip the last parameter. Python cannot encode an integer of more than 32 bits, so it prints no response for it.
     for value in &call.params[..call.params.len() - 1] {
         assert_eq!(MethodResponse::read(next_part().as_bytes()), Ok(MethodResponse::Value(value.clone())));
     }
-    // XML forbids these control characters, and Python would reject the whole message, so the encoder replaces them.
+    // Our encoder must replace the six characters that XML forbids with U+FFFD. Otherwise Python would reject the whole
+    // message.
     assert_eq!(next_part(), format!("f('{}')", "\u{fffd}".repeat(6)));
+    // Skip the re-encoded call and the response for `control_chars_call`.
     assert_eq!((next_part().is_empty(), next_part().is_empty()), (false, false));
     assert_eq!(MethodResponse::read(next_part().as_bytes()), Ok(MethodResponse::Fault("a < b".to_string())));
 }

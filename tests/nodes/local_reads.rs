@@ -1,6 +1,6 @@
-//! Tests local reads (`--stale` and `--node`), which a real node serves from its own data without a majority. The node
-//! must either serve that data or report that it is not ready. After a restart, it finds its last committed entry in
-//! the file `committed`.
+//! Tests local reads (`--stale` and `--node`), which a node serves from its own data without contacting a majority. The
+//! node must either serve its data or report that it is not ready. After a restart, a node reads the id of its last
+//! committed entry from its `committed` file.
 
 use std::fs;
 use std::process::Output;
@@ -14,8 +14,8 @@ fn run_client_on(cluster: &LabCluster, arguments: &[&str]) -> Output {
     client_harness::run_client(&[&cluster.peer_list()], arguments)
 }
 
-/// Starts a cluster, and writes the key "a" and some strings. Returns the cluster and the expected output of `client
-/// log`.
+/// Starts a cluster, appends some strings, and sets the key "a". Returns the cluster and the output that `client log`
+/// should print.
 fn start_with_data(settings: &[(&str, &str)]) -> (LabCluster, String) {
     let cluster = LabCluster::start_with(3, settings);
     (1..=20).for_each(|number| _ = cluster.append(&format!("string {number}")));
@@ -55,7 +55,7 @@ fn check_lone_node_serves_data(settings: &[(&str, &str)]) {
     assert_eq!(
         [status_after.commit, status_after.applied],
         [status_before.snapshot.index; 2],
-        "a local read must not advance these indexes"
+        "a local read must not advance the commit index or the applied index"
     );
     assert_eq!(status_after.snapshot, status_before.snapshot);
     assert!(
@@ -79,7 +79,8 @@ fn lone_restarted_node_serves_snapshot_and_later_entries() {
     check_lone_node_serves_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
 }
 
-/// The file `committed` is never synced, so a power failure can leave an older version.
+/// The `committed` file is never synced, so a power failure can leave an older version. The test imitates this by
+/// writing back the file's old content.
 #[test]
 fn read_after_power_failure_reports_omitted_entries() {
     let (mut cluster, log) = start_with_data(&[]);
@@ -116,7 +117,8 @@ fn http_and_status_show_follower_lag() {
     let status = client_harness::run_client(&[&node.address], &["status", "--json"]);
     assert!(client_harness::utf8(&status.stdout).contains("\"lag\":995,"), "{status:?}");
     let web = WebServer::start_for_cluster(&node.address, 1, &[]);
-    // The second request reuses the connection to the node.
+    // Send two requests. The second reuses the web server's connection to the node, and must still report the new
+    // commit index.
     for leader_commit in ["1000", "2000"] {
         let response = web.get(1, "/keys").expect_status(200);
         let headers = ["Raft-Leader-Commit-Index", "Raft-Last-Log-Index"].map(|name| response.header(name).unwrap());
@@ -130,8 +132,8 @@ fn local_read_needs_leader_if_committed_file_is_invalid() {
     kill_all(&mut cluster);
     let (web, committed_file) = (WebServer::start(&cluster, &[]), cluster.data_dir(1).join("committed"));
     let commit_unknown_reason = "it does not know yet which entries are committed";
-    // The last case keeps the file from the previous start. That start must not have overwritten the file with the
-    // snapshot's last entry id, which would make the node ready.
+    // The last case (`None`) restarts the node without writing the file. It checks that the previous start did not
+    // overwrite the file with the snapshot's last entry id, which would make the node ready.
     for (content, reason) in [
         (Some("99@1 00000000\n"), "it is missing committed entry 99@1"),
         (Some("junk"), commit_unknown_reason),
@@ -163,14 +165,14 @@ fn local_read_needs_leader_if_committed_file_is_invalid() {
     web.get(1, "/keys/a").expect_status(200);
 }
 
-/// The node first runs on a new disk, which is untrusted until the `readmit` command registers it. The node then
-/// returns to its old disk, which is no longer trusted.
+/// The cluster trusts only one registered disk per node. node_1 first runs on a new disk, which is untrusted until the
+/// `readmit` command registers it. node_1 then returns to its old disk, which is no longer trusted.
 #[test]
 fn stale_read_skips_untrusted_node() {
     let (mut cluster, log) = start_with_data(&[]);
     let assert_node_1_is_skipped = |cluster: &LabCluster, peers_up: usize, log: &str| {
-        // Wait for the connections first. The node forgets a peer's rejection when it connects to that peer, and is
-        // rejected again with its next message.
+        // Wait until node_1 has connected to its peers. Each new connection clears that peer's earlier rejection of
+        // node_1's disk, so node_1 could briefly serve reads again.
         let connected_peers = || Some(cluster.status(1)?.peers.iter().filter(|(_, up)| *up).count());
         cluster.wait_until("node_1 is connected to all running peers", || {
             connected_peers().filter(|count| *count == peers_up)
@@ -213,7 +215,8 @@ fn stale_read_skips_node_of_another_cluster() {
     });
 }
 
-/// node_1 keeps its data while the other two nodes are restored from older copies.
+/// Nodes 2 and 3 are restored from older copies and commit a new entry. node_1 keeps its data, so its log conflicts
+/// with theirs.
 #[test]
 fn reading_conflicting_log_requires_node_flag() {
     let (mut cluster, old_log) = start_with_data(&[]);

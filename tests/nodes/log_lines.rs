@@ -1,4 +1,4 @@
-//! Tests the log output of real nodes: each line must match the node's role, elections must be logged with correct
+//! Tests the log output of node processes: each line must match the node's role, elections must be logged with correct
 //! times, and repeated events must not flood the output.
 
 use std::time::Duration;
@@ -7,7 +7,8 @@ use raft_lab::event::{Event, EventKind, Reason};
 
 use crate::common::{LabCluster, VERY_SLOW_TIMERS};
 
-/// Sends three appends to each follower. A follower logs the first redirect, and later logs a count of the others.
+/// Sends the same append three times to each follower. A follower logs the first redirect at once, and later logs one
+/// summary line for the other two.
 fn append_via_followers(cluster: &LabCluster, text: &str) {
     for follower in cluster.running_nodes().into_iter().filter(|node| cluster.leader() != Some(*node)) {
         (0..3).for_each(|_| drop(cluster.request(follower, &format!("append {text:?}"))));
@@ -25,7 +26,8 @@ fn make_leader(cluster: &LabCluster, node: usize) {
     });
 }
 
-/// Performs the four runs of the lab assignment: a typical run, a dead leader, a dead follower and a split vote.
+/// Runs the four scenarios that the course assignment requires: normal operation, a dead leader, a dead follower and a
+/// split vote. `assert_no_violations` then checks each log line against the node's role.
 #[test]
 fn log_lines_match_node_role_in_required_scenarios() {
     let mut cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
@@ -42,6 +44,7 @@ fn log_lines_match_node_role_in_required_scenarios() {
     cluster.append("dead leader");
     cluster.start_node(old_leader);
     cluster.wait_for_equal_logs();
+    // Each redirect summary must show the role that the node had when it redirected the requests.
     for node in [new_leader, follower] {
         let summary = format!("redirected to node_{old_leader} (2 times since this was logged last)");
         let lines = cluster.log_lines_with(node, &summary);
@@ -77,11 +80,13 @@ fn voter_logs_remaining_time_of_its_election_timer() {
         let remaining = text.strip_prefix(&format!("t0 -> t1: node_{leader} is at t1; my own timer had "));
         let remaining: f64 =
             remaining.and_then(|remaining| remaining.strip_suffix(" s left")?.parse().ok()).expect(&text);
-        // The timer starts shortly after the START line, once the disk has synced. Timestamps wrap at midnight.
+        // The timer starts shortly after the START line, so the remaining and elapsed times must add up to at least the
+        // 60 s timeout. Compute the elapsed time modulo one day, because timestamps wrap at midnight.
         let elapsed = (term_event.at + Duration::from_secs(86_400) - start_event.at).as_secs_f64() % 86_400.0;
         assert!(remaining <= 60.002 && remaining + elapsed >= 59.99, "{text} after {elapsed} s");
     }
-    // A node that gets the new term from the leader has missed the election, so it must not mention its timer.
+    // Let one node miss the next election. It then gets the new term from the leader instead of a vote request, so its
+    // TERM line must not mention its timer.
     let lagging = cluster.other_nodes(leader)[0];
     cluster.kill(lagging);
     let next_leader = cluster.other_nodes(leader)[1];
@@ -100,7 +105,8 @@ fn logged_time_since_last_heartbeat_matches_timestamps() {
     let leader = cluster.wait_for_leader();
     cluster.append("x");
     cluster.wait_for_equal_logs();
-    // Stop all timers, so that the read causes the last heartbeat, and no follower times out on its own.
+    // Stop all timers, so that there are no periodic heartbeats or spontaneous elections. The `log` read below then
+    // triggers the follower's last heartbeat.
     (1..=3).for_each(|node| drop(cluster.inject_fault(node, "timer off").unwrap()));
     std::thread::sleep(Duration::from_millis(600));
     let follower = cluster.other_nodes(leader)[0];
@@ -119,7 +125,7 @@ fn logged_time_since_last_heartbeat_matches_timestamps() {
     });
     let [earlier_events @ .., timeout] = &events[..] else { panic!() };
     let last_heartbeat = earlier_events.iter().rfind(|event| event.fact.is_heartbeat()).unwrap();
-    // Timestamps wrap at midnight.
+    // Compute the difference modulo one day, because timestamps wrap at midnight.
     let millis = (timeout.at + Duration::from_secs(86_400) - last_heartbeat.at).as_millis() % 86_400_000;
     let expected = format!("no heartbeat for {}.{:03} s", millis / 1000, millis % 1000);
     assert!(timeout.to_string().ends_with(&expected), "{last_heartbeat}\n{timeout}");
@@ -156,7 +162,8 @@ fn retried_append_is_logged_once_with_both_entry_ids() {
         &first_reply["ok ".len()..]
     );
     (1..=3).for_each(|node| cluster.wait_for_log_lines(node, &retry_message, 1));
-    // A node logs a skipped request when it catches up. After a restart, it must not log an earlier one again.
+    // Sequence number 5 is out of order, so the nodes skip the request. A lagging node must log the skip when it
+    // catches up. A restarted node must not log the earlier retry a second time.
     cluster.kill(lagging);
     append(&cluster, 5);
     cluster.start_node(lagging);

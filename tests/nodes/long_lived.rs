@@ -1,5 +1,6 @@
-//! Tests long-running client processes. While they run, the cluster's data is replaced, their sessions expire, they are
-//! suspended, or nodes restart. `tests/simulation/long_lived.rs` combines these events at random.
+//! Tests how long-running client processes handle four events: the cluster's data is replaced, the client's session
+//! expires, the client is suspended, or a node restarts. `tests/simulation/long_lived.rs` combines these events at
+//! random.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -76,7 +77,7 @@ fn take_backup(cluster: &mut LabCluster) -> TempDir {
     backup
 }
 
-/// Restarts the node from `backup`. Without a backup, the node starts as a new, empty cluster.
+/// Restarts a single-node cluster from `backup`. If `backup` is `None`, the node starts as a new, empty cluster.
 fn restart_from_backup(cluster: &mut LabCluster, backup: Option<&TempDir>) {
     cluster.kill(1);
     fs::remove_dir_all(cluster.data_dir(1)).unwrap();
@@ -85,8 +86,8 @@ fn restart_from_backup(cluster: &mut LabCluster, backup: Option<&TempDir>) {
     cluster.wait_for_leader();
 }
 
-/// Fills the node's session table with new sessions. A session id consists of a committed log index and a unique
-/// number.
+/// Evicts all existing sessions, by filling the node's session table with new ones. Each `put` opens a session with a
+/// new id, which consists of a committed log index and a unique number.
 fn evict_all_sessions(cluster: &LabCluster) {
     let (applied_index, mut connection) = (cluster.status(1).unwrap().applied, cluster.connect_or_fail(1));
     let puts: Vec<String> = (1..=MAX_SESSIONS).map(|n| format!("put {applied_index}-{n:016x} 1 \"crowd\"")).collect();
@@ -106,7 +107,8 @@ fn resume_appends_no_duplicates_if_session_expires() {
     let output = first_run.finish_with_exit_code(&cluster, 0);
     let resume_token = output.split_once("--resume ").unwrap().1.lines().next().unwrap();
     let mut resumed_run = BackgroundClient::start(&cluster, &["append", "-", "--resume", resume_token]);
-    // The client skips all but the last 64 lines, which it resends because their replies may not have been printed.
+    // Of the 100 committed lines, the client skips 36. It resends the last 64, because the first run might have been
+    // interrupted before it printed their replies.
     resumed_run.wait_for_output(&cluster, "skipping the first 36 lines");
     evict_all_sessions(&cluster);
     resumed_run.write_stdin(&numbered_lines("line", 110));
@@ -117,8 +119,9 @@ fn resume_appends_no_duplicates_if_session_expires() {
 #[test]
 fn append_survives_session_eviction_but_not_data_loss() {
     for arguments in [&["append", "-"][..], &["append", "-", "--key", "a"]] {
-        // The last two cases restart with an empty cluster, which rejects the session for different reasons. The
-        // original session has a gap in its sequence numbers. A session opened after the eviction counts as expired.
+        // The cases without a backup restart with an empty cluster, which can reject the client's session in two ways.
+        // Without an eviction, the session has a gap in its sequence numbers. After an eviction, the client has a
+        // newer session, which the empty cluster treats as expired.
         for (has_backup, is_evicted) in [(true, false), (false, false), (false, true)] {
             let mut cluster = LabCluster::start(1);
             let mut append_client = BackgroundClient::start(&cluster, arguments);
@@ -136,6 +139,7 @@ fn append_survives_session_eviction_but_not_data_loss() {
             let output = append_client.finish_with_exit_code(&cluster, 1);
             assert!(output.contains("\"three\" (no node accepted it"), "{output}");
             assert!(output.contains("the cluster has lost committed writes, including entry "), "{output}");
+            // The rejected append occupies one log entry. A retry would add another.
             assert_eq!(
                 cluster.status(1).unwrap().last.index,
                 last_index_before + 1,
@@ -174,7 +178,8 @@ fn log_follow_fails_only_if_printed_entries_are_lost() {
             process
         })
     };
-    // The backup lacks only these puts, which `log` does not print. After the restore, new strings reuse their indexes.
+    // Add five puts that the backup lacks. `log` does not print puts, so losing them in the restore must not be an
+    // error. The clients must then print the new strings that reuse the puts' log indexes.
     (0..5).for_each(|_| assert_client_succeeds(&cluster, &["put", "a", "x"]));
     let [linearizable_client, stale_client] = start_follow_clients(&cluster, "kept");
     restart_from_backup(&mut cluster, Some(&backup));
@@ -185,7 +190,7 @@ fn log_follow_fails_only_if_printed_entries_are_lost() {
         assert_eq!((output.matches("kept").count(), output.matches("\"lost").count()), (1, 5), "{output}");
     }
 
-    // This restore removes strings that the clients have already printed.
+    // The second restore removes strings that the clients have already printed, so both clients must fail.
     restart_from_backup(&mut cluster, Some(&backup));
     assert!(linearizable_client.finish_with_exit_code(&cluster, 1).contains("this is a different log"));
     stale_client.wait_for_output(&cluster, "waiting: node_1 does not have entry ");
@@ -271,7 +276,8 @@ fn timeout_excludes_time_blocked_on_stdout() {
     );
 }
 
-/// A node may stop reading a request before its end, for example if the client is suspended in the middle of a line.
+/// A node may reject a request before it has read all of it, for example if the client is suspended in the middle of a
+/// line. The client must then send the request again.
 #[test]
 fn client_resends_request_that_node_did_not_fully_read() {
     let mut replies = [
