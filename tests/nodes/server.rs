@@ -224,7 +224,7 @@ fn error_503_states_whether_write_may_still_commit() {
         // Windows cannot pause a process with a signal, so the followers hold back their replies instead.
         #[cfg(windows)]
         for fault in ["timer off".to_string(), format!("hold {leader}")] {
-            assert_eq!(lab.fault(*node, &fault).unwrap(), "ok fault");
+            assert_eq!(lab.inject_fault(*node, &fault).unwrap(), "ok fault");
         }
     }
     // The leader accepts the write, but cannot reach a majority.
