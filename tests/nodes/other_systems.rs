@@ -28,7 +28,7 @@ impl ImitatedSystem {
         ImitatedSystem { behaviours, dir }
     }
 
-    fn apply(&self, mut command: Command) -> Command {
+    fn preload_into(&self, mut command: Command) -> Command {
         command.env("LD_PRELOAD", self.dir.path().join("preload.so")).env("IMITATE", self.behaviours);
         if self.behaviours.contains("windows") {
             command.env("RAFT_LAB_WINDOWS_SOCKETS", "1");
@@ -39,25 +39,25 @@ impl ImitatedSystem {
     /// This method and the next always use the binaries of this build. Those in `$PROGRAMS` ignore
     /// `RAFT_LAB_WINDOWS_SOCKETS`, and may be linked statically.
     fn client(&self) -> Command {
-        self.apply(clean_command(env!("CARGO_BIN_EXE_client")))
+        self.preload_into(clean_command(env!("CARGO_BIN_EXE_client")))
     }
 
     fn start_cluster(&self) -> LabCluster {
-        let mut lab = LabCluster::new_stopped(3, &SLOW_TIMERS);
+        let mut cluster = LabCluster::new_stopped(3, &SLOW_TIMERS);
         for node in 1..=3 {
-            lab.start_node_with(
+            cluster.start_node_with(
                 node,
-                self.apply(replace_program(env!("CARGO_BIN_EXE_node"), &[], &lab.node_command(node))),
+                self.preload_into(replace_program(env!("CARGO_BIN_EXE_node"), &[], &cluster.node_command(node))),
             );
         }
-        lab.start_first_election();
-        lab
+        cluster.start_first_election();
+        cluster
     }
 
     /// Runs a client command that must succeed, and returns its output.
-    fn run(&self, lab: &LabCluster, arguments: &[&str]) -> String {
-        let output = self.client().env("CLUSTER", lab.peer_list()).args(arguments).output().unwrap();
-        assert!(output.status.success(), "{output:?}\n{}", lab.recent_output());
+    fn run_client(&self, cluster: &LabCluster, arguments: &[&str]) -> String {
+        let output = self.client().env("CLUSTER", cluster.peer_list()).args(arguments).output().unwrap();
+        assert!(output.status.success(), "{output:?}\n{}", cluster.recent_output());
         String::from_utf8(output.stdout).unwrap()
     }
 }
@@ -78,7 +78,7 @@ impl ClusterProcess {
     }
 
     /// Waits for a line with this text, and returns it.
-    fn wait_for(&self, text: &str) -> String {
+    fn wait_for_line(&self, text: &str) -> String {
         let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             let output = fs::read_to_string(self.1.path().join("output")).unwrap();
@@ -100,58 +100,58 @@ impl Drop for ClusterProcess {
 
 /// Windows cannot open a socket without `SystemRoot`.
 #[test]
-fn client_cluster_nodes_inherit_env_except_node_settings() {
+fn cluster_command_passes_on_env_except_node_settings() {
     let mut client = clean_command(env!("CARGO_BIN_EXE_client"));
     client.env("SystemRoot", r"C:\Windows").env("PRE_VOTE", "invalid").env("NODE_ID", "7");
     let cluster = ClusterProcess::start(client);
-    cluster.wait_for("START      node_1 of 1");
-    let line = cluster.wait_for("node_1 runs at");
+    cluster.wait_for_line("START      node_1 of 1");
+    let line = cluster.wait_for_line("node_1 runs at");
     let environment = fs::read_to_string(format!("/proc/{}/environ", line.rsplit(' ').next().unwrap()));
     assert_eq!(environment.unwrap(), "SystemRoot=C:\\Windows\0");
 }
 
 #[test]
-fn windows_client_cluster_outlives_its_last_node() {
+fn windows_cluster_command_keeps_running_after_last_node_stops() {
     let windows = ImitatedSystem::new("windows");
     let mut cluster = ClusterProcess::start(windows.client());
-    cluster.wait_for("START");
+    cluster.wait_for_line("START");
     cluster.type_line("stop 1");
-    cluster.wait_for("node_1 has exited (exit status: 1)");
+    cluster.wait_for_line("node_1 has exited (exit status: 1)");
     cluster.type_line("start 1");
-    cluster.wait_for("node_1 restarted");
+    cluster.wait_for_line("node_1 restarted");
 }
 
 #[test]
 fn windows_stopped_node_is_reported_as_connection_refused() {
     let windows = ImitatedSystem::new("windows,slow-refusal");
-    let mut lab = windows.start_cluster();
-    lab.kill(3);
-    assert!(windows.run(&lab, &["status"]).contains("connection refused"));
-    let offline = lab.wait_until("node_3 is offline", || lab.log_lines_with(1, "node_3 offline").pop());
-    assert!(offline.contains("refused"), "{offline}");
+    let mut cluster = windows.start_cluster();
+    cluster.kill(3);
+    assert!(windows.run_client(&cluster, &["status"]).contains("connection refused"));
+    let offline_line = cluster.wait_until("node_3 is offline", || cluster.log_lines_with(1, "node_3 offline").pop());
+    assert!(offline_line.contains("refused"), "{offline_line}");
 }
 
 #[test]
 fn ipv6_only_host_name_is_reported() {
-    let (system, mut lab) = (ImitatedSystem::new("ipv6-only"), LabCluster::new_stopped(1, &SLOW_TIMERS));
-    let port = lab.address(1).port();
+    let (system, mut cluster) = (ImitatedSystem::new("ipv6-only"), LabCluster::new_stopped(1, &SLOW_TIMERS));
+    let port = cluster.address(1).port();
     let output = system.client().env("CLUSTER", format!("node.invalid:{port}")).arg("status").output().unwrap();
     assert!(String::from_utf8_lossy(&output.stdout).contains("--listen a node listens on 0.0.0.0"), "{output:?}");
-    let mut node = system.apply(replace_program(env!("CARGO_BIN_EXE_node"), &[], &lab.node_command(1)));
+    let mut node = system.preload_into(replace_program(env!("CARGO_BIN_EXE_node"), &[], &cluster.node_command(1)));
     node.env("PEERS", format!("1=node.invalid:{port}")).env_remove("LISTEN");
-    lab.start_node_with(1, node);
-    lab.wait_for_log_lines(1, &format!("listens on 0.0.0.0:{port}, which is IPv4; help: set --listen"), 1);
+    cluster.start_node_with(1, node);
+    cluster.wait_for_log_lines(1, &format!("listens on 0.0.0.0:{port}, which is IPv4; help: set --listen"), 1);
 }
 
 /// After each "not ready" reply, the client searches for another node. It does so long before a stopped node's port
 /// refuses the connection, which takes 2 s on Windows.
 #[test]
-fn windows_client_lists_stopped_nodes_despite_unready_node() {
+fn windows_client_names_stopped_nodes_while_another_is_not_ready() {
     let windows = ImitatedSystem::new("windows,slow-refusal");
-    let mut lab = LabCluster::new_stopped(3, &SLOW_TIMERS);
-    lab.start_node(1);
+    let mut cluster = LabCluster::new_stopped(3, &SLOW_TIMERS);
+    cluster.start_node(1);
     let output =
-        windows.client().env("CLUSTER", lab.peer_list()).args(["--timeout=4", "log", "--stale"]).output().unwrap();
+        windows.client().env("CLUSTER", cluster.peer_list()).args(["--timeout=4", "log", "--stale"]).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("If node_2 and node_3 are stopped"), "{output:?}");
 }
 
@@ -159,48 +159,48 @@ fn windows_client_lists_stopped_nodes_despite_unready_node() {
 /// their timers, so the election timeout must be longer than that.
 #[test]
 fn windows_live_scenario_detects_crashed_nodes() {
-    let lab = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
-    lab.wait_for_leader();
+    let cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
+    cluster.wait_for_leader();
     let timers = ["--election-timeout-ms", VERY_SLOW_TIMERS[0].1, "--heartbeat-interval-ms", VERY_SLOW_TIMERS[1].1];
     ImitatedSystem::new("windows,slow-refusal")
-        .run(&lab, &[&["scenario", "--live", "crash-and-recovery"], &timers[..]].concat());
+        .run_client(&cluster, &[&["scenario", "--live", "crash-and-recovery"], &timers[..]].concat());
 }
 
 #[test]
-fn windows_frozen_peer_is_reported_as_lost() {
+fn windows_paused_peer_is_reported_as_lost() {
     let windows = ImitatedSystem::new("windows");
-    let lab = windows.start_cluster();
-    let leader = lab.wait_for_leader();
-    let frozen = lab.other_nodes(leader)[0];
-    lab.pause(frozen);
-    lab.wait_for_log_lines(leader, &format!("node_{frozen} lost: no answer"), 1);
-    lab.resume_all(&[frozen]);
-    lab.append("after the pause");
-    lab.wait_for_equal_logs();
+    let cluster = windows.start_cluster();
+    let leader = cluster.wait_for_leader();
+    let paused_node = cluster.other_nodes(leader)[0];
+    cluster.pause(paused_node);
+    cluster.wait_for_log_lines(leader, &format!("node_{paused_node} lost: no answer"), 1);
+    cluster.resume_all(&[paused_node]);
+    cluster.append("after the pause");
+    cluster.wait_for_equal_logs();
 }
 
 #[test]
 fn windows_socket_is_never_used_after_timeout() {
     let windows = ImitatedSystem::new("windows");
-    let lab = windows.start_cluster();
+    let cluster = windows.start_cluster();
     // Delay the reply to the client for longer than the client's poll interval.
-    let leader = lab.wait_for_leader();
-    for node in lab.other_nodes(leader) {
-        lab.inject_fault(leader, &format!("delay {node} 200ms")).unwrap();
+    let leader = cluster.wait_for_leader();
+    for node in cluster.other_nodes(leader) {
+        cluster.inject_fault(leader, &format!("delay {node} 200ms")).unwrap();
     }
-    windows.run(&lab, &["append", "slow"]);
-    windows.run(&lab, &["heal"]);
+    windows.run_client(&cluster, &["append", "slow"]);
+    windows.run_client(&cluster, &["heal"]);
 
     // The node's writes block, because the replies exceed the socket buffer and the client starts reading late.
     let long_string = "x".repeat(60_000);
-    lab.append(&long_string);
-    let mut connection = lab.connect_or_fail(lab.wait_for_leader());
+    cluster.append(&long_string);
+    let mut connection = cluster.connect_or_fail(cluster.wait_for_leader());
     connection.send(&"log\n".repeat(200)).unwrap();
     thread::sleep(Duration::from_millis(1500));
     let mut replies = 0;
     while replies < 200 {
         let line = connection.read_line().unwrap();
-        assert!(!line.is_empty(), "closed after {replies} replies\n{}", lab.recent_output());
+        assert!(!line.is_empty(), "closed after {replies} replies\n{}", cluster.recent_output());
         replies += usize::from(line.contains(&long_string));
     }
 }
@@ -216,7 +216,7 @@ fn windows_client_refuses_to_write_locked_file() {
 }
 
 #[test]
-fn windows_verify_reports_directory_argument() {
+fn windows_verify_command_rejects_directory_argument() {
     let windows = ImitatedSystem::new("windows,no-open-directory");
     let output = windows.client().arg("verify").arg(windows.dir.path()).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("is a directory; pass the files in it"), "{output:?}");
@@ -225,15 +225,17 @@ fn windows_verify_reports_directory_argument() {
 #[test]
 fn macos_failed_socket_option_does_not_lose_reply() {
     let macos = ImitatedSystem::new("macos");
-    let lab = macos.start_cluster();
-    assert!(macos.run(&lab, &["append", "hello"]).ends_with("\"hello\"\n"));
+    let cluster = macos.start_cluster();
+    assert!(macos.run_client(&cluster, &["append", "hello"]).ends_with("\"hello\"\n"));
 }
 
 /// The classic Windows console sets neither variable, and prints escape codes as text.
 #[test]
 #[ignore = "needs python3"]
 fn escape_codes_require_term_or_wt_session() {
-    for (variable, has_codes) in [("TERM=xterm", true), ("WT_SESSION=1", true), ("TERM=dumb", false), ("", false)] {
+    for (variable, expects_escape_codes) in
+        [("TERM=xterm", true), ("WT_SESSION=1", true), ("TERM=dumb", false), ("", false)]
+    {
         // `A=1` is a dummy, because `export` without an argument would print the environment.
         let (setup, port) =
             (format!("stty cols 80 rows 24; unset TERM WT_SESSION NO_COLOR; export A=1 {variable}"), free_ports(2));
@@ -245,6 +247,11 @@ fn escape_codes_require_term_or_wt_session() {
             thread::sleep(Duration::from_millis(20));
         }
         cluster.type_keys("quit\n");
-        assert_eq!(cluster.raw_output().contains('\x1b'), has_codes, "{variable}: {:?}", cluster.raw_output());
+        assert_eq!(
+            cluster.raw_output().contains('\x1b'),
+            expects_escape_codes,
+            "{variable}: {:?}",
+            cluster.raw_output()
+        );
     }
 }

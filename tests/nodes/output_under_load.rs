@@ -19,12 +19,12 @@ use crate::common::terminal::Terminal;
 use crate::common::web::WebServer;
 use crate::common::{Connection, LabCluster, TEST_TIMEOUT, VERY_SLOW_TIMERS, client_harness};
 
-const NO_SNAPSHOTS: [(&str, &str); 3] =
+const NO_SNAPSHOTS_SLOW_TIMERS: [(&str, &str); 3] =
     [("SNAPSHOT_LOG_BYTES", "1073741824"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]];
 
 /// Appends the string `item<number>` for each number, as fast as the leader accepts them.
-pub fn append_items(lab: &LabCluster, numbers: Range<usize>) {
-    let mut connection = lab.connect_or_fail(lab.wait_for_leader());
+pub fn append_items(cluster: &LabCluster, numbers: Range<usize>) {
+    let mut connection = cluster.connect_or_fail(cluster.wait_for_leader());
     for batch in numbers.collect::<Vec<_>>().chunks(500) {
         let lines: Vec<_> = batch.iter().map(|number| format!("append \"item{number}\"")).collect();
         connection.send(&lines.join("\n")).unwrap();
@@ -37,7 +37,7 @@ pub fn append_items(lab: &LabCluster, numbers: Range<usize>) {
 
 /// Returns the lines of a pipe, which is read only as fast as the caller consumes them. The iterator ends after a
 /// timeout, so that a test cannot hang.
-fn lines_of(pipe: impl Read + Send + 'static) -> impl Iterator<Item = String> + Send {
+fn read_lines_lazily(pipe: impl Read + Send + 'static) -> impl Iterator<Item = String> + Send {
     let ((sender, lines), deadline) = (sync_channel(100), Instant::now() + 4 * TEST_TIMEOUT);
     thread::spawn(move || BufReader::new(pipe).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
     std::iter::from_fn(move || lines.recv_timeout(deadline.checked_duration_since(Instant::now())?).ok())
@@ -47,9 +47,9 @@ fn lines_of(pipe: impl Read + Send + 'static) -> impl Iterator<Item = String> + 
 struct WatchProcess(Child);
 
 impl WatchProcess {
-    fn start(lab: &LabCluster, output: Stdio) -> WatchProcess {
+    fn start(cluster: &LabCluster, output: Stdio) -> WatchProcess {
         WatchProcess(
-            client_harness::client_command(&[&lab.peer_list()], &["watch"])
+            client_harness::client_command(&[&cluster.peer_list()], &["watch"])
                 .stdout(output)
                 .stderr(Stdio::piped())
                 .spawn()
@@ -59,7 +59,7 @@ impl WatchProcess {
 
     /// Kills the process, and returns the number of lines that it has reported as skipped.
     fn stop_and_count_skipped(mut self) -> usize {
-        let messages = lines_of(self.0.stderr.take().unwrap());
+        let messages = read_lines_lazily(self.0.stderr.take().unwrap());
         drop(self);
         messages.filter_map(|line| line.strip_prefix("-- skipped ")?.split(' ').next()?.parse::<usize>().ok()).sum()
     }
@@ -75,88 +75,88 @@ impl Drop for WatchProcess {
 /// Returns the numbers of the items that have their own APPEND line, and of those that have their own COMMIT line.
 fn items_with_own_line(events: &[Event]) -> [Vec<usize>; 2] {
     ["APPEND", "COMMIT"].map(|topic| {
-        let number = |event: &Event| match &event.fact {
+        let item_number = |event: &Event| match &event.fact {
             EventKind::Append { span, .. } | EventKind::Commit { span } if span.count() == 1 => match &span.closing {
                 EntryText::Text(text) => text.strip_prefix("item")?.parse().ok(),
                 _ => None,
             },
             _ => None,
         };
-        events.iter().filter(|event| event.fact.topic() == topic).filter_map(number).collect()
+        events.iter().filter(|event| event.fact.topic() == topic).filter_map(item_number).collect()
     })
 }
 
 #[test]
 fn every_node_logs_append_and_commit_of_each_entry() {
-    const STRINGS: usize = 2000;
-    let mut lab = LabCluster::start_with(3, &NO_SNAPSHOTS);
-    let lagging = lab.other_nodes(lab.wait_for_leader())[0];
-    lab.kill(lagging);
-    append_items(&lab, 0..STRINGS);
-    lab.start_node(lagging);
-    let expected: Vec<usize> = (0..STRINGS).collect();
+    const ITEM_COUNT: usize = 2000;
+    let mut cluster = LabCluster::start_with(3, &NO_SNAPSHOTS_SLOW_TIMERS);
+    let lagging = cluster.other_nodes(cluster.wait_for_leader())[0];
+    cluster.kill(lagging);
+    append_items(&cluster, 0..ITEM_COUNT);
+    cluster.start_node(lagging);
+    let expected: Vec<usize> = (0..ITEM_COUNT).collect();
     for node in 1..=3 {
-        lab.wait_for_log_lines(node, &format!("\"item{}\"", STRINGS - 1), 2);
-        assert!(items_with_own_line(&lab.events(node)) == [expected.clone(), expected.clone()], "node_{node}");
+        cluster.wait_for_log_lines(node, &format!("\"item{}\"", ITEM_COUNT - 1), 2);
+        assert!(items_with_own_line(&cluster.events(node)) == [expected.clone(), expected.clone()], "node_{node}");
     }
-    lab.assert_no_violations();
+    cluster.assert_no_violations();
 }
 
 /// The restarted leader needs the lagging follower for a majority, so one message commits all entries on that follower.
 #[test]
 #[ignore = "long"]
 fn follower_logs_each_entry_of_huge_commit() {
-    const STRINGS: usize = 140_000;
-    let mut lab = LabCluster::new_stopped(3, &NO_SNAPSHOTS);
-    let start_without_output = |lab: &mut LabCluster, node| {
-        let mut command = lab.node_command(node);
+    const ITEM_COUNT: usize = 140_000;
+    let mut cluster = LabCluster::new_stopped(3, &NO_SNAPSHOTS_SLOW_TIMERS);
+    let start_without_output = |cluster: &mut LabCluster, node| {
+        let mut command = cluster.node_command(node);
         command.stdout(Stdio::null());
-        lab.start_node_with(node, command);
+        cluster.start_node_with(node, command);
     };
-    (1..=3).for_each(|node| start_without_output(&mut lab, node));
-    lab.start_first_election();
-    lab.wait_until_all_trusted();
-    let leader = lab.wait_for_leader();
-    let [lagging, other] = lab.other_nodes(leader)[..] else { panic!() };
-    lab.kill(lagging);
-    append_items(&lab, 0..STRINGS);
-    [leader, other].into_iter().for_each(|node| lab.kill(node));
-    start_without_output(&mut lab, leader);
-    let (mut command, file) = (lab.node_command(lagging), lab.data_dir(lagging).with_file_name("late.log"));
+    (1..=3).for_each(|node| start_without_output(&mut cluster, node));
+    cluster.start_first_election();
+    cluster.wait_until_all_trusted();
+    let leader = cluster.wait_for_leader();
+    let [lagging, other_follower] = cluster.other_nodes(leader)[..] else { panic!() };
+    cluster.kill(lagging);
+    append_items(&cluster, 0..ITEM_COUNT);
+    [leader, other_follower].into_iter().for_each(|node| cluster.kill(node));
+    start_without_output(&mut cluster, leader);
+    let (mut command, file) = (cluster.node_command(lagging), cluster.data_dir(lagging).with_file_name("late.log"));
     command.stdout(File::create(&file).unwrap());
-    lab.start_node_with(lagging, command);
-    lab.wait_until("the follower has caught up", || {
-        lab.status(lagging).filter(|status| status.applied > STRINGS as u64)
+    cluster.start_node_with(lagging, command);
+    cluster.wait_until("the follower has caught up", || {
+        cluster.status(lagging).filter(|status| status.applied > ITEM_COUNT as u64)
     });
-    let last = format!("\"item{}\"", STRINGS - 1);
-    let is_complete = |text: &String| text.matches(&last).count() == 2;
-    let text = lab
+    let last_item = format!("\"item{}\"", ITEM_COUNT - 1);
+    let is_complete = |text: &String| text.matches(&last_item).count() == 2;
+    let text = cluster
         .wait_until("the follower has logged the last commit", || fs::read_to_string(&file).ok().filter(is_complete));
-    assert_eq!(text.matches("\"item").count(), 2 * STRINGS);
+    assert_eq!(text.matches("\"item").count(), 2 * ITEM_COUNT);
 }
 
 /// The heartbeat interval is longer than the test, so the leader must send the commit index in an extra message after
 /// each burst.
 #[test]
 fn followers_commit_last_entry_of_burst_without_heartbeat() {
-    let lab =
+    let cluster =
         LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "500000-600000"), ("HEARTBEAT_INTERVAL_MS", "200000")]);
-    let leader = lab.wait_for_leader();
-    let mut connection = lab.connect_or_fail(leader);
+    let leader = cluster.wait_for_leader();
+    let mut connection = cluster.connect_or_fail(leader);
     for burst in 0..10 {
         // Alternate between sending 40 strings one by one and sending them in one batch.
-        let (rounds, batch_size) = if burst % 2 == 0 { (40, 1) } else { (1, 40) };
+        let (batch_count, batch_size) = if burst % 2 == 0 { (40, 1) } else { (1, 40) };
         let mut reply = String::new();
-        for _ in 0..rounds {
+        for _ in 0..batch_count {
             connection.send(&vec!["append \"x\""; batch_size].join("\n")).unwrap();
             (0..batch_size).for_each(|_| reply = connection.read_line().unwrap());
         }
-        let last = reply.strip_prefix("ok ").expect(&reply);
-        for follower in lab.other_nodes(leader) {
-            lab.wait_until("the follower has committed the last entry", || {
-                let saved = fs::read_to_string(lab.data_dir(follower).join("committed")).ok()?;
-                let logged = lab.committed_strings(follower)?.pop()?;
-                [saved, logged].iter().all(|text| text.starts_with(&format!("{last} "))).then_some(())
+        let last_id = reply.strip_prefix("ok ").expect(&reply);
+        for follower in cluster.other_nodes(leader) {
+            cluster.wait_until("the follower has committed the last entry", || {
+                let saved_id = fs::read_to_string(cluster.data_dir(follower).join("committed")).ok()?;
+                let last_string = cluster.committed_strings(follower)?.pop()?;
+                [saved_id, last_string].iter().all(|text| text.starts_with(&format!("{last_id} "))).then_some(())
             });
         }
     }
@@ -167,33 +167,35 @@ fn followers_commit_last_entry_of_burst_without_heartbeat() {
 #[test]
 #[ignore = "long"]
 fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
-    const STRINGS: usize = 100_000;
-    let mut lab = LabCluster::new_stopped(1, &NO_SNAPSHOTS);
+    const ITEM_COUNT: usize = 100_000;
+    let mut cluster = LabCluster::new_stopped(1, &NO_SNAPSHOTS_SLOW_TIMERS);
     let (reader, writer) = io::pipe()?;
-    let mut command = lab.node_command(1);
+    let mut command = cluster.node_command(1);
     command.stdout(writer);
-    lab.start_node_with(1, command);
-    lab.start_first_election();
-    append_items(&lab, 0..STRINGS);
+    cluster.start_node_with(1, command);
+    cluster.start_first_election();
+    append_items(&cluster, 0..ITEM_COUNT);
 
-    let (mut lines, mut text) = (lines_of(reader), String::new());
-    let mut read_past = |part: &str| {
+    let (mut lines, mut text) = (read_lines_lazily(reader), String::new());
+    let mut read_through_line_with = |part: &str| {
         let found = lines.by_ref().inspect(|line| text.extend([line, "\n"])).any(|line| line.contains(part));
         assert!(found, "no line contains {part}");
     };
-    read_past(&format!("\"item{}\"", STRINGS - 1));
-    read_past("DISK       standard output has caught up");
-    append_items(&lab, STRINGS..STRINGS + 500);
-    let last = format!("\"item{}\"", STRINGS + 499);
-    (0..2).for_each(|_| read_past(&last));
+    read_through_line_with(&format!("\"item{}\"", ITEM_COUNT - 1));
+    read_through_line_with("DISK       standard output has caught up");
+    append_items(&cluster, ITEM_COUNT..ITEM_COUNT + 500);
+    let last_item = format!("\"item{}\"", ITEM_COUNT + 499);
+    (0..2).for_each(|_| read_through_line_with(&last_item));
 
     let events: Vec<Event> = text.lines().map(|line| Mark::strip(line).parse().unwrap()).collect();
-    let parts: Vec<_> = events.split(|event| event.text().to_string().starts_with("standard output")).collect();
-    let [before, lagging, after] = parts[..] else { panic!("{} lines about standard output", parts.len() - 1) };
-    let [appended, committed] = items_with_own_line(before);
+    let phases: Vec<_> = events.split(|event| event.text().to_string().starts_with("standard output")).collect();
+    let [before_lag, during_lag, after_lag] = phases[..] else {
+        panic!("{} lines about standard output", phases.len() - 1)
+    };
+    let [appended, committed] = items_with_own_line(before_lag);
     assert!(committed.len() >= 50_000 && appended.iter().copied().eq(0..appended.len()), "{}", appended.len());
-    assert!(lagging.iter().any(|event| matches!(&event.fact, EventKind::Append { span, .. } if span.count() > 1)));
-    assert!(items_with_own_line(after).iter().all(|items| items.iter().copied().eq(STRINGS..STRINGS + 500)));
+    assert!(during_lag.iter().any(|event| matches!(&event.fact, EventKind::Append { span, .. } if span.count() > 1)));
+    assert!(items_with_own_line(after_lag).iter().all(|items| items.iter().copied().eq(ITEM_COUNT..ITEM_COUNT + 500)));
     let mut logs = LogReader::new();
     logs.read("the pipe", text.as_bytes()).unwrap();
     let logs = logs.finish();
@@ -205,41 +207,41 @@ fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
 #[test]
 #[ignore = "long"]
 fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
-    let mut lab = LabCluster::new_stopped(3, &NO_SNAPSHOTS);
-    let (_unread, pipe) = io::pipe()?;
+    let mut cluster = LabCluster::new_stopped(3, &NO_SNAPSHOTS_SLOW_TIMERS);
+    let (_unread_end, pipe) = io::pipe()?;
     for node in 1..=3 {
-        let mut command = lab.node_command(node);
+        let mut command = cluster.node_command(node);
         command.stdout(if node == 1 { pipe.try_clone()?.into() } else { Stdio::null() });
-        lab.start_node_with(node, command);
+        cluster.start_node_with(node, command);
     }
-    lab.start_election(1);
-    assert_eq!(lab.wait_for_leader(), 1);
-    append_items(&lab, 0..65_000);
+    cluster.start_election(1);
+    assert_eq!(cluster.wait_for_leader(), 1);
+    append_items(&cluster, 0..65_000);
     // The node now merges the lines for entries, so fill its output queue with fault commands instead. Each logs one
     // line and needs no sync.
-    while !lab.request(1, "session\n")?[0].starts_with("error busy ") {
-        assert_eq!(lab.request(1, &"fault timer on\n".repeat(500))?, ["ok fault"; 500]);
+    while !cluster.request(1, "session\n")?[0].starts_with("error busy ") {
+        assert_eq!(cluster.request(1, &"fault timer on\n".repeat(500))?, ["ok fault"; 500]);
     }
 
-    let (peers, cause) = (lab.peer_list(), "standard output is read too slowly");
-    let run = |arguments: &[&str]| client_harness::run_client(&[&peers], arguments);
-    let status = run(&["status"]);
+    let (peers, cause) = (cluster.peer_list(), "standard output is read too slowly");
+    let run_client = |arguments: &[&str]| client_harness::run_client(&[&peers], arguments);
+    let status = run_client(&["status"]);
     let last_line = client_harness::utf8(&status.stdout).lines().last().unwrap();
     assert!(last_line.starts_with("Cannot commit: node_1 ") && last_line.contains(cause), "{status:?}");
-    assert!(client_harness::utf8(&run(&["status", "--json"]).stdout).contains(cause));
-    client_harness::assert_success(&run(&["--timeout=10", "keys", "--stale"]), "\"log\" values=65000\n");
+    assert!(client_harness::utf8(&run_client(&["status", "--json"]).stdout).contains(cause));
+    client_harness::assert_success(&run_client(&["--timeout=10", "keys", "--stale"]), "\"log\" values=65000\n");
     client_harness::assert_gave_up(
-        &run(&["--timeout=3", "append", "x"]),
+        &run_client(&["--timeout=3", "append", "x"]),
         &["the leader is busy, and", cause, "client status"],
     );
-    assert!(run(&["heal"]).status.success());
+    assert!(run_client(&["heal"]).status.success());
 
-    assert!(run(&["--timeout=90", "append", "x"]).status.success());
-    assert_eq!(lab.wait_for_exit(1).code(), Some(1));
+    assert!(run_client(&["--timeout=90", "append", "x"]).status.success());
+    assert_eq!(cluster.wait_for_exit(1).code(), Some(1));
     assert!(
-        lab.stderr_lines(1).concat().contains("standard output has been blocked for 30 s"),
+        cluster.stderr_lines(1).concat().contains("standard output has been blocked for 30 s"),
         "{:?}",
-        lab.stderr_lines(1)
+        cluster.stderr_lines(1)
     );
     Ok(())
 }
@@ -247,54 +249,54 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
 /// The nodes print colour codes, as they do under Compose. These codes must not reach any watcher.
 #[test]
 #[ignore = "long, needs python3"]
-fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
-    const STRINGS: usize = 10_000;
-    let lab = LabCluster::start_with(3, &[("COLOR", "always"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]]);
-    let web = WebServer::start(&lab, &[]);
-    let mut stream = Connection::open(web.address(1))?;
-    stream.send_bytes(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
+fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Result<()> {
+    const ITEM_COUNT: usize = 10_000;
+    let cluster = LabCluster::start_with(3, &[("COLOR", "always"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]]);
+    let web = WebServer::start(&cluster, &[]);
+    let mut event_stream = Connection::open(web.address(1))?;
+    event_stream.send_bytes(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
     #[cfg(unix)] // pseudo-terminals
-    let terminal = Terminal::start(&["--cluster", &lab.peer_list(), "watch"]);
-    let file = lab.data_dir(1).with_file_name("watch.log");
+    let terminal = Terminal::start(&["--cluster", &cluster.peer_list(), "watch"]);
+    let file = cluster.data_dir(1).with_file_name("watch.log");
     let (file_watch, mut pipe_watch) =
-        (WatchProcess::start(&lab, File::create(&file)?.into()), WatchProcess::start(&lab, Stdio::piped()));
-    let mut pipe_lines = lines_of(pipe_watch.0.stdout.take().unwrap());
+        (WatchProcess::start(&cluster, File::create(&file)?.into()), WatchProcess::start(&cluster, Stdio::piped()));
+    let mut pipe_lines = read_lines_lazily(pipe_watch.0.stdout.take().unwrap());
     let wait_for_file_text = |part: &str, count| {
         let has_text = |text: &String| text.matches(part).count() >= count;
-        lab.wait_until("the file contains the expected lines", || fs::read_to_string(&file).ok().filter(has_text))
+        cluster.wait_until("the file contains the expected lines", || fs::read_to_string(&file).ok().filter(has_text))
     };
     // Wait until every watcher is connected to all nodes.
     for node_prefix in (1..=3).map(|node| format!(" node_{node} t")) {
         wait_for_file_text(&node_prefix, 1);
         assert!(pipe_lines.any(|line| line.contains(&node_prefix)));
-        while !stream.read_line()?.contains(&node_prefix) {}
+        while !event_stream.read_line()?.contains(&node_prefix) {}
     }
     #[cfg(unix)]
     terminal.wait_for_row(0, &["HEARTBEAT"]);
 
-    append_items(&lab, 0..STRINGS);
-    // Send this only to the leader. A follower would log its redirect, and `count_items` would count that line.
-    lab.request(lab.wait_for_leader(), "append \"the end\"\n")?;
+    append_items(&cluster, 0..ITEM_COUNT);
+    // Send this only to the leader. A follower would log its redirect, and `count_item_lines` would count that line.
+    cluster.request(cluster.wait_for_leader(), "append \"the end\"\n")?;
     // Each string has six lines: APPEND and COMMIT on each of three nodes.
-    assert_eq!(count_items(std::iter::from_fn(|| stream.read_line().ok())), 6 * STRINGS);
+    assert_eq!(count_item_lines(std::iter::from_fn(|| event_stream.read_line().ok())), 6 * ITEM_COUNT);
     assert_eq!(
         (
-            count_items(wait_for_file_text("\"the end\"", 6).lines().map(String::from)),
+            count_item_lines(wait_for_file_text("\"the end\"", 6).lines().map(String::from)),
             file_watch.stop_and_count_skipped()
         ),
-        (6 * STRINGS, 0)
+        (6 * ITEM_COUNT, 0)
     );
     // Start reading the pipe only now, at no more than 4,000 lines per second.
-    let received = count_items(pipe_lines.enumerate().map(|(number, line)| {
+    let received = count_item_lines(pipe_lines.enumerate().map(|(number, line)| {
         thread::sleep(Duration::from_millis(if number % 100 == 0 { 25 } else { 0 }));
         line
     }));
     let skipped = pipe_watch.stop_and_count_skipped();
-    assert!(skipped > 0 && received + skipped >= 6 * STRINGS, "{received} lines, {skipped} skipped");
+    assert!(skipped > 0 && received + skipped >= 6 * ITEM_COUNT, "{received} lines, {skipped} skipped");
     #[cfg(unix)]
     {
-        let notice_offset = terminal.wait_for_row(0, &["-- skipped ", " lines to keep up"]);
-        terminal.wait_for_row(notice_offset, &["L t", " COMMIT ", "\"the end\""]);
+        let notice_row = terminal.wait_for_row(0, &["-- skipped ", " lines to keep up"]);
+        terminal.wait_for_row(notice_row, &["L t", " COMMIT ", "\"the end\""]);
     }
     Ok(())
 }
@@ -303,44 +305,44 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skips() -> io::Result<()> {
 /// output.
 #[test]
 fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
-    let mut lab = LabCluster::start(1);
-    let proxy = Proxy::start(lab.address(1));
+    let mut cluster = LabCluster::start(1);
+    let proxy = Proxy::start(cluster.address(1));
     let mut command = client_harness::client_command(&[&proxy.address()], &["watch", "--restarted"]);
     let mut watch = WatchProcess(command.stdout(Stdio::piped()).spawn()?);
-    let mut lines = lines_of(watch.0.stdout.take().unwrap());
+    let mut lines = read_lines_lazily(watch.0.stdout.take().unwrap());
     // The client closes one connection after it has identified the node's process, and another when the node becomes
     // unreachable.
-    let wait_for_closed = |count| {
-        lab.wait_until("the client has identified the process", || {
+    let wait_for_closed_connections = |count| {
+        cluster.wait_until("the client has identified the process", || {
             (proxy.connections_closed_by_client() >= count).then_some(())
         });
     };
-    wait_for_closed(1);
-    append_items(&lab, 0..2000);
-    lab.wait_for_log_lines(1, "\"item1999\"", 2);
-    let printed = lab.marked_log_lines(1).concat().len();
-    assert!(proxy.bytes_from_server() < printed / 2, "{} of {printed} bytes", proxy.bytes_from_server());
+    wait_for_closed_connections(1);
+    append_items(&cluster, 0..2000);
+    cluster.wait_for_log_lines(1, "\"item1999\"", 2);
+    let printed_bytes = cluster.marked_log_lines(1).concat().len();
+    assert!(proxy.bytes_from_server() < printed_bytes / 2, "{} of {printed_bytes} bytes", proxy.bytes_from_server());
 
     // A lost connection and `crash --for` must not count as restarts, because Compose still shows the node's output.
     proxy.cut();
     proxy.repair();
-    wait_for_closed(3);
-    lab.inject_fault(1, "crash --for 100ms")?;
-    wait_for_closed(5);
-    lab.stop(1);
+    wait_for_closed_connections(3);
+    cluster.inject_fault(1, "crash --for 100ms")?;
+    wait_for_closed_connections(5);
+    cluster.stop(1);
 
-    let before = lab.log_lines(1).len();
-    lab.start_node(1);
-    lab.append("after the restart");
-    lab.wait_for_log_lines(1, "after the restart", 2);
+    let old_line_count = cluster.log_lines(1).len();
+    cluster.start_node(1);
+    cluster.append("after the restart");
+    cluster.wait_for_log_lines(1, "after the restart", 2);
     assert_eq!(lines.next().unwrap(), "node_1 was restarted. Its log output continues here.");
-    let expected = &lab.marked_log_lines(1)[before..];
+    let expected = &cluster.marked_log_lines(1)[old_line_count..];
     assert_eq!(lines.take(expected.len()).collect::<Vec<_>>(), expected);
     Ok(())
 }
 
 /// Counts the lines that contain a string from [`append_items`], until all nodes have appended and committed "the end".
-fn count_items(mut lines: impl Iterator<Item = String>) -> usize {
+fn count_item_lines(mut lines: impl Iterator<Item = String>) -> usize {
     let (mut items, mut end_lines) = (0, 0);
     while end_lines < 6 {
         let line = lines.next().expect("each node logs an APPEND and a COMMIT line for the last string");

@@ -22,28 +22,30 @@ fn subdirs(path: &Path) -> Vec<PathBuf> {
 
 /// Starts three nodes on copies of the fixture's data directories.
 fn start_from_fixture(fixture: &Path) -> LabCluster {
-    let mut lab = LabCluster::new_stopped(3, &[]);
+    let mut cluster = LabCluster::new_stopped(3, &[]);
     for node in 1..=3 {
-        copy_dir(&fixture.join(format!("node_{node}")), &lab.data_dir(node));
-        lab.start_node(node);
+        copy_dir(&fixture.join(format!("node_{node}")), &cluster.data_dir(node));
+        cluster.start_node(node);
     }
-    lab.start_first_election();
-    lab
+    cluster.start_first_election();
+    cluster
 }
 
 /// Returns one line for each key in the node's store, with the key and its values. Omits the key "log".
-fn key_value_lines(lab: &LabCluster, node: usize) -> Vec<String> {
-    let request = |line: &str| lab.request(node, line).unwrap_or_else(|error| lab.fail(&format!("{line}: {error}")));
-    let keys = request("keys local").into_iter().filter_map(|line| {
+fn key_value_lines(cluster: &LabCluster, node: usize) -> Vec<String> {
+    let send_request =
+        |line: &str| cluster.request(node, line).unwrap_or_else(|error| cluster.fail(&format!("{line}: {error}")));
+    let keys = send_request("keys local").into_iter().filter_map(|line| {
         let (key, _) = line.strip_prefix("key ")?.rsplit_once(" values=")?;
         (key != "\"log\"").then(|| key.to_owned())
     });
-    let values = |key: &String| request(&format!("get {key} local")).into_iter();
-    let line = |key: String| {
-        let values: Vec<_> = values(&key).filter_map(|line| Some(line.strip_prefix("value ")?.to_owned())).collect();
+    let get_values = |key: &String| send_request(&format!("get {key} local")).into_iter();
+    let format_line = |key: String| {
+        let values: Vec<_> =
+            get_values(&key).filter_map(|line| Some(line.strip_prefix("value ")?.to_owned())).collect();
         [vec![key], values].concat().join(" ")
     };
-    keys.map(line).collect()
+    keys.map(format_line).collect()
 }
 
 fn read_lines(fixture: &Path, name: &str) -> Vec<String> {
@@ -51,72 +53,77 @@ fn read_lines(fixture: &Path, name: &str) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// Asserts that all nodes have the fixture's data, and that the log ends with the `added` strings.
-fn assert_has_fixture_data(lab: &LabCluster, fixture: &Path, added: &[String]) {
-    let log = lab.wait_for_equal_logs();
-    assert!(log == [read_lines(fixture, "log.txt"), added.to_vec()].concat(), "{}: {log:#?}", fixture.display());
+/// Asserts that all nodes have the fixture's data, and that the log ends with the `added_lines` strings.
+fn assert_has_fixture_data(cluster: &LabCluster, fixture: &Path, added_lines: &[String]) {
+    let log = cluster.wait_for_equal_logs();
+    assert!(log == [read_lines(fixture, "log.txt"), added_lines.to_vec()].concat(), "{}: {log:#?}", fixture.display());
     for node in 1..=3 {
-        assert_eq!(key_value_lines(lab, node), read_lines(fixture, "lists.txt"), "{}, node {node}", fixture.display());
+        assert_eq!(
+            key_value_lines(cluster, node),
+            read_lines(fixture, "lists.txt"),
+            "{}, node {node}",
+            fixture.display()
+        );
     }
 }
 
-fn check_fixture_opens(fixture: &Path) {
-    let mut lab = start_from_fixture(fixture);
-    let mut added = Vec::new();
+fn check_fixture_opens_without_loss(fixture: &Path) {
+    let mut cluster = start_from_fixture(fixture);
+    let mut added_lines = Vec::new();
     for text in ["of today", "after a kill"] {
-        added.push(format!("{} \"{text}\"", lab.append(text)));
-        assert_has_fixture_data(&lab, fixture, &added);
-        (1..=3).for_each(|node| lab.kill(node));
-        (1..=3).for_each(|node| lab.start_node(node));
-        lab.start_first_election();
+        added_lines.push(format!("{} \"{text}\"", cluster.append(text)));
+        assert_has_fixture_data(&cluster, fixture, &added_lines);
+        (1..=3).for_each(|node| cluster.kill(node));
+        (1..=3).for_each(|node| cluster.start_node(node));
+        cluster.start_first_election();
     }
-    let retry = read_lines(fixture, "retry.txt");
-    let leader = lab.wait_for_leader();
-    lab.wait_until("a retried request gets its original reply", || {
-        (lab.request(leader, &retry[0]).ok()? == retry[1..]).then_some(())
+    let request_and_reply = read_lines(fixture, "retry.txt");
+    let leader = cluster.wait_for_leader();
+    cluster.wait_until("a retried request gets its original reply", || {
+        (cluster.request(leader, &request_and_reply[0]).ok()? == request_and_reply[1..]).then_some(())
     });
-    assert_has_fixture_data(&lab, fixture, &added);
-    lab.wait_until_all_trusted();
-    lab.assert_no_violations();
+    assert_has_fixture_data(&cluster, fixture, &added_lines);
+    cluster.wait_until_all_trusted();
+    cluster.assert_no_violations();
 }
 
 /// Writes sample data to a new cluster, kills all nodes, and saves their data as a fixture. With `lose_disk`, one node
 /// first loses its disk, and rejoins the cluster with the `readmit` command.
 fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
-    let mut lab = LabCluster::start_with(3, settings);
-    let session = lab.request(lab.wait_for_leader(), "session").unwrap().remove(0).split_off("session ".len());
-    let write = |lab: &LabCluster, request: &str| {
-        lab.wait_until(request, || {
-            let reply = lab.request(lab.leader()?, request).ok()?.pop()?;
+    let mut cluster = LabCluster::start_with(3, settings);
+    let session = cluster.request(cluster.wait_for_leader(), "session").unwrap().remove(0).split_off("session ".len());
+    let send_write = |cluster: &LabCluster, request: &str| {
+        cluster.wait_until(request, || {
+            let reply = cluster.request(cluster.leader()?, request).ok()?.pop()?;
             reply.starts_with("ok ").then_some(reply)
         })
     };
-    let mut retry = String::new();
+    let mut request_and_reply = String::new();
     for number in 1..=80 {
         let request = format!("append {session} {number} \"string {number}, é 猫\"");
-        retry = format!("{request}\n{}\n", write(&lab, &request));
+        request_and_reply = format!("{request}\n{}\n", send_write(&cluster, &request));
     }
     for request in
         [r#"put "a" "cat" "dog""#, r#"append-to "a" "mouse""#, r#"put "a b/c" "x" "" "\u{202e}""#, r#"put "empty""#]
     {
-        write(&lab, request);
+        send_write(&cluster, request);
     }
     if lose_disk {
-        lab.kill(3);
-        fs::remove_dir_all(lab.data_dir(3)).unwrap();
-        lab.start_node(3);
-        write(&lab, "readmit node_3");
-        write(&lab, "append \"after the readmission\"");
+        cluster.kill(3);
+        fs::remove_dir_all(cluster.data_dir(3)).unwrap();
+        cluster.start_node(3);
+        send_write(&cluster, "readmit node_3");
+        send_write(&cluster, "append \"after the readmission\"");
     }
-    let log = lab.wait_for_equal_logs();
+    let log = cluster.wait_for_equal_logs();
     let files = [
         ("log.txt", log.join("\n") + "\n"),
-        ("lists.txt", key_value_lines(&lab, 1).join("\n") + "\n"),
-        ("retry.txt", retry),
+        ("lists.txt", key_value_lines(&cluster, 1).join("\n") + "\n"),
+        ("retry.txt", request_and_reply),
     ];
     for node in 1..=3 {
-        lab.kill(node);
-        copy_dir(&lab.data_dir(node), &fixture.join(format!("node_{node}")));
+        cluster.kill(node);
+        copy_dir(&cluster.data_dir(node), &fixture.join(format!("node_{node}")));
         fs::remove_file(fixture.join(format!("node_{node}/lock"))).unwrap();
         shorten_padding(&fixture.join(format!("node_{node}")));
     }
@@ -135,18 +142,20 @@ fn shorten_padding(dir: &Path) {
 /// With `ADD_RELEASED=<commit>`, this first creates the fixtures of a new release.
 #[test]
 fn data_of_every_release_opens_without_loss() {
-    if let Ok(version) = std::env::var("ADD_RELEASED") {
-        let release_dir = releases_dir().join(version);
+    if let Ok(commit) = std::env::var("ADD_RELEASED") {
+        let release_dir = releases_dir().join(commit);
         create_fixture(&release_dir.join("plain"), &[], false);
         create_fixture(&release_dir.join("snapshots"), &[("SNAPSHOT_LOG_BYTES", "2000")], false);
         create_fixture(&release_dir.join("lost-disk"), &[("SNAPSHOT_LOG_BYTES", "2000")], true);
     }
-    let fixtures: Vec<PathBuf> = subdirs(&releases_dir()).iter().flat_map(|version| subdirs(version)).collect();
+    let fixtures: Vec<PathBuf> = subdirs(&releases_dir()).iter().flat_map(|release_dir| subdirs(release_dir)).collect();
     assert!(fixtures.len() >= 6, "{fixtures:?}");
     // Limit the parallelism. A cluster needs about 11 open files, and macOS by default allows 256 for all tests
     // together.
     for batch in fixtures.chunks(6) {
-        thread::scope(|scope| batch.iter().for_each(|fixture| drop(scope.spawn(|| check_fixture_opens(fixture)))));
+        thread::scope(|scope| {
+            batch.iter().for_each(|fixture| drop(scope.spawn(|| check_fixture_opens_without_loss(fixture))))
+        });
     }
 }
 
@@ -154,16 +163,16 @@ fn data_of_every_release_opens_without_loss() {
 #[test]
 fn disk_lost_during_upgrade_is_detected() {
     let fixture = releases_dir().join("98df1f8/plain");
-    let mut lab = LabCluster::new_stopped(3, &[]);
+    let mut cluster = LabCluster::new_stopped(3, &[]);
     for node in 1..=2 {
-        copy_dir(&fixture.join(format!("node_{node}")), &lab.data_dir(node));
+        copy_dir(&fixture.join(format!("node_{node}")), &cluster.data_dir(node));
     }
-    (1..=3).for_each(|node| lab.start_node(node));
-    let leader = lab.wait_for_leader();
+    (1..=3).for_each(|node| cluster.start_node(node));
+    let leader = cluster.wait_for_leader();
     assert_ne!(leader, 3);
-    lab.wait_for_log_lines(leader, "client readmit node_3", 1);
-    lab.readmit(3);
-    assert_has_fixture_data(&lab, &fixture, &[]);
+    cluster.wait_for_log_lines(leader, "client readmit node_3", 1);
+    cluster.readmit(3);
+    assert_has_fixture_data(&cluster, &fixture, &[]);
 }
 
 /// The table in tests/README.md has a row for each stored release, and its last row is this version.
@@ -180,9 +189,13 @@ fn release_table_ends_with_current_version() {
             release_dir.display()
         );
     }
-    let [earlier @ .., last] = &rows[..] else { panic!("tests/README.md has no table of releases") };
-    assert_eq!([last[0], last[2]], [env!("CARGO_PKG_VERSION"), &raft_lab::program::DATA_FORMAT.to_string()]);
-    assert!(earlier.iter().all(|row| row[0] != last[0]), "an earlier release has the same version");
+    let [earlier_rows @ .., last_row] = &rows[..] else { panic!("tests/README.md has no table of releases") };
+    assert_eq!([last_row[0], last_row[2]], [env!("CARGO_PKG_VERSION"), &raft_lab::program::DATA_FORMAT.to_string()]);
+    assert!(earlier_rows.iter().all(|row| row[0] != last_row[0]), "an earlier release has the same version");
     let data_manual = include_str!("../../client/docs/data.md");
-    assert!(data_manual.contains(&format!("\n| {} | ", last[2])), "client/docs/data.md lacks format {}", last[2]);
+    assert!(
+        data_manual.contains(&format!("\n| {} | ", last_row[2])),
+        "client/docs/data.md lacks format {}",
+        last_row[2]
+    );
 }

@@ -19,11 +19,11 @@ use crate::common::{
 
 #[test]
 #[ignore = "needs curl"]
-fn assignment_requests_work_with_curl() {
+fn example_requests_from_assignment_succeed_with_curl() {
     require_program("curl");
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    let web = WebServer::start(&lab, &["--timeout", "20"]);
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    let web = WebServer::start(&cluster, &["--timeout", "20"]);
     let curl = |arguments: &[&str]| {
         let output =
             Command::new("curl").args(["-s", "--max-time", "30", "-w", "%{http_code}"]).args(arguments).output();
@@ -31,21 +31,24 @@ fn assignment_requests_work_with_curl() {
     };
     let content_type = "Content-Type: application/json";
     for node in 1..=3 {
-        let key = format!("/keys/a{node}");
-        let put = "{\"type\": \"PUT\",\n\"value\": [\"cat\", \"dog\"]\n}\n";
-        assert_eq!(curl(&["-H", content_type, "-d", put, &web.url(node, &key)]), "204");
-        let append = "{\"type\": \"APPEND\",\n\"value\": [\"mouse\"]\n}\n";
-        assert_eq!(curl(&["-H", content_type, "-d", append, &web.url(node, &key)]), "204");
-        let response = curl(&[&web.url(node % 3 + 1, &format!("{key}?consistency=linearizable"))]);
+        let path = format!("/keys/a{node}");
+        let put_body = "{\"type\": \"PUT\",\n\"value\": [\"cat\", \"dog\"]\n}\n";
+        assert_eq!(curl(&["-H", content_type, "-d", put_body, &web.url(node, &path)]), "204");
+        let append_body = "{\"type\": \"APPEND\",\n\"value\": [\"mouse\"]\n}\n";
+        assert_eq!(curl(&["-H", content_type, "-d", append_body, &web.url(node, &path)]), "204");
+        let response = curl(&[&web.url(node % 3 + 1, &format!("{path}?consistency=linearizable"))]);
         assert_eq!(response, "[\"cat\",\"dog\",\"mouse\"]\n200");
         // A node may apply the write shortly after the response is sent.
-        lab.wait_until("the list is on each node", || {
-            (web.get(node, &key).body == "[\"cat\",\"dog\",\"mouse\"]\n").then_some(())
+        cluster.wait_until("the list is on each node", || {
+            (web.get(node, &path).body == "[\"cat\",\"dog\",\"mouse\"]\n").then_some(())
         });
         let status = curl(&[&web.url(node, "/admin/status")]);
-        let (fields, syncing) = status.split_once("\"syncing_seconds\":").expect(&status);
+        let (fields, syncing_seconds) = status.split_once("\"syncing_seconds\":").expect(&status);
         assert!(fields.trim_end().ends_with("\"enabled_code_version\":0,"), "{status}");
-        assert!(syncing.strip_suffix("}\n200").is_some_and(|seconds| seconds.parse::<f64>().is_ok()), "{status}");
+        assert!(
+            syncing_seconds.strip_suffix("}\n200").is_some_and(|seconds| seconds.parse::<f64>().is_ok()),
+            "{status}"
+        );
     }
     // Send a large body in chunks, and then with `Expect: 100-continue`.
     let long_body = format!("{{\"type\": \"PUT\", \"value\": [\"{}\"]}}", "x".repeat(60_000));
@@ -71,8 +74,8 @@ fn assignment_requests_work_with_curl() {
 #[test]
 #[ignore = "long"]
 fn slow_request_head_times_out_with_408() {
-    let lab = LabCluster::new_stopped(1, &[]);
-    let web = WebServer::start(&lab, &[]);
+    let cluster = LabCluster::new_stopped(1, &[]);
+    let web = WebServer::start(&cluster, &[]);
     thread::scope(|scope| {
         scope.spawn(|| assert_eq!(web.send_raw(1, b"GET /keys HTTP/1.1\r\nHost: ").get(9..12), Some("408")));
         let mut slow_client = TcpStream::connect(web.address(1)).unwrap();
@@ -89,18 +92,23 @@ fn slow_request_head_times_out_with_408() {
 
 /// The addresses are listed in reverse order, but each HTTP port must still serve the node with its number.
 #[test]
-fn ports_map_to_nodes_and_requests_are_validated() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    let addresses = [3, 2, 1].map(|node| lab.address(node).to_string()).join(",");
+fn each_port_serves_its_node_and_validates_requests() {
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    let addresses = [3, 2, 1].map(|node| cluster.address(node).to_string()).join(",");
     let web = WebServer::start_for_cluster(&addresses, 3, &["--host", "Lab.example,other"]);
-    for port in 1..=3 {
-        let log = web.request(port, "GET", "/keys/log", &[("Host", "lab.example:9")], "").expect_status(200);
-        assert_eq!((&*log.body, log.header("Raft-Node")), ("[]\n", Some(format!("node_{port}"))), "{}", log.head);
+    for node in 1..=3 {
+        let response = web.request(node, "GET", "/keys/log", &[("Host", "lab.example:9")], "").expect_status(200);
+        assert_eq!(
+            (&*response.body, response.header("Raft-Node")),
+            ("[]\n", Some(format!("node_{node}"))),
+            "{}",
+            response.head
+        );
     }
     let put_many_values = |count: usize| format!(r#"{{"type":"PUT","value":[{}]}}"#, vec!["\"\""; count].join(","));
     let put_long_value = |bytes: usize| format!(r#"{{"type":"PUT","value":"{}"}}"#, "x".repeat(bytes));
-    for (body, status, part) in [
+    for (body, status, expected_error) in [
         ("", 400, "expected a JSON value"),
         ("[]", 400, "it is an array"),
         ("{“type”: 1}", 400, "line 1, column 2"),
@@ -117,23 +125,23 @@ fn ports_map_to_nodes_and_requests_are_validated() {
         (&put_long_value(65_536), 413, "65536 bytes"),
     ] {
         let response = web.post(1, "/keys/a", body).expect_status(status);
-        assert!(response.error().contains(part), "{body}: {}", response.body);
+        assert!(response.error().contains(expected_error), "{body}: {}", response.body);
     }
-    let put = r#"{"type":"PUT","value":["x"]}"#;
+    let put_body = r#"{"type":"PUT","value":["x"]}"#;
     // Another site could send these content types from a form, or from a script without a CORS preflight.
     for content_type in ["text/plain", "multipart/form-data; boundary=application/json", "text/plain; application/json"]
     {
-        web.request(1, "POST", "/keys/a", &[("Content-Type", content_type)], put).expect_status(415);
+        web.request(1, "POST", "/keys/a", &[("Content-Type", content_type)], put_body).expect_status(415);
     }
     for query in ["x=1", "consistency=strong", "consistency=local&consistency=local", "only=node"] {
         web.get(2, &format!("/keys/a?{query}")).expect_status(400);
     }
     for query in ["only=nodes", "only=node&x", "consistency=local"] {
-        web.post(1, &format!("/keys/a?{query}"), put).expect_status(400);
+        web.post(1, &format!("/keys/a?{query}"), put_body).expect_status(400);
     }
-    let raw = web.send_raw(2, "GET /keys/é HTTP/1.1\r\nHost: localhost\r\n\r\n".as_bytes());
-    assert!(raw.starts_with("HTTP/1.1 400 ") && raw.contains("percent-encode it"), "{raw}");
-    for (method, path, allowed) in [
+    let raw_response = web.send_raw(2, "GET /keys/é HTTP/1.1\r\nHost: localhost\r\n\r\n".as_bytes());
+    assert!(raw_response.starts_with("HTTP/1.1 400 ") && raw_response.contains("percent-encode it"), "{raw_response}");
+    for (method, path, allowed_methods) in [
         ("PUT", "/keys/a", "GET, HEAD, POST"),
         ("OPTIONS", "/keys/a", "GET, HEAD, POST"),
         ("POST", "/keys", "GET, HEAD"),
@@ -141,7 +149,7 @@ fn ports_map_to_nodes_and_requests_are_validated() {
     ] {
         let response = web.request(1, method, path, &[("Content-Type", "application/json")], "{}").expect_status(405);
         assert_eq!(response.body.contains("help: POST"), method == "PUT", "{}", response.body);
-        assert_eq!(response.header("Allow").as_deref(), Some(allowed));
+        assert_eq!(response.header("Allow").as_deref(), Some(allowed_methods));
     }
     web.get(1, "/keys/a?consistency=linearizable").expect_status(404);
     web.post(1, "/keys/a", &put_many_values(1024)).expect_status(204);
@@ -164,9 +172,9 @@ fn ports_map_to_nodes_and_requests_are_validated() {
 #[test]
 fn http_writes_survive_leader_crash_exactly_once() {
     const WRITES: usize = 40;
-    let mut lab = LabCluster::start(3);
-    let leader = lab.wait_for_leader();
-    let web = WebServer::start(&lab, &["--timeout", "25"]);
+    let mut cluster = LabCluster::start(3);
+    let leader = cluster.wait_for_leader();
+    let web = WebServer::start(&cluster, &["--timeout", "25"]);
     thread::scope(|scope| {
         let clients: Vec<_> = (1..=3)
             .map(|node| {
@@ -179,12 +187,12 @@ fn http_writes_survive_leader_crash_exactly_once() {
                 })
             })
             .collect();
-        lab.wait_until("each port has served a write", || {
-            (1..=3).all(|key| any_node_has_value(&lab, key)).then_some(())
+        cluster.wait_until("each port has served a write", || {
+            (1..=3).all(|key| any_node_has_value(&cluster, key)).then_some(())
         });
-        lab.kill(leader);
-        lab.wait_for_leader();
-        lab.start_node(leader);
+        cluster.kill(leader);
+        cluster.wait_for_leader();
+        cluster.start_node(leader);
         clients.into_iter().for_each(|client| client.join().unwrap());
     });
     let expected: Vec<String> = (0..WRITES).map(|number| format!("\"{number}\"")).collect();
@@ -194,23 +202,23 @@ fn http_writes_survive_leader_crash_exactly_once() {
     }
 }
 
-fn any_node_has_value(lab: &LabCluster, key: usize) -> bool {
-    lab.running_nodes().iter().any(|node| {
-        lab.request(*node, &format!("get \"{key}\" local")).is_ok_and(|lines| lines[0].starts_with("value"))
+fn any_node_has_value(cluster: &LabCluster, key: usize) -> bool {
+    cluster.running_nodes().iter().any(|node| {
+        cluster.request(*node, &format!("get \"{key}\" local")).is_ok_and(|lines| lines[0].starts_with("value"))
     })
 }
 
 #[test]
 fn error_503_states_whether_write_may_still_commit() {
-    let mut lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
-    let web = WebServer::start(&lab, &["--timeout", "1"]);
-    let followers = lab.other_nodes(leader);
-    let assert_refused = |node: usize, path: &str, reason: &str, may_still_happen: bool| {
+    let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
+    let web = WebServer::start(&cluster, &["--timeout", "1"]);
+    let followers = cluster.other_nodes(leader);
+    let assert_refused = |node: usize, path: &str, reason: &str, may_still_commit: bool| {
         let response = web.post(node, path, r#"{"type":"APPEND","value":"dog"}"#).expect_status(503);
         assert_eq!(
             json_member(&response.json(), "may_still_happen"),
-            Some(Json::Bool(may_still_happen)),
+            Some(Json::Bool(may_still_commit)),
             "{}",
             response.body
         );
@@ -220,26 +228,26 @@ fn error_503_states_whether_write_may_still_commit() {
     assert_refused(followers[0], "/keys/a?only=node", &format!("is not the leader (node_{leader} is)"), false);
     for node in &followers {
         #[cfg(unix)]
-        lab.pause(*node);
+        cluster.pause(*node);
         // Windows cannot pause a process with a signal, so the followers hold back their replies instead.
         #[cfg(windows)]
         for fault in ["timer off".to_string(), format!("hold {leader}")] {
-            assert_eq!(lab.inject_fault(*node, &fault).unwrap(), "ok fault");
+            assert_eq!(cluster.inject_fault(*node, &fault).unwrap(), "ok fault");
         }
     }
     // The leader accepts the write, but cannot reach a majority.
     assert_refused(followers[0], "/keys/a", "may still be committed", true);
-    followers.iter().for_each(|node| lab.kill(*node));
-    lab.wait_until("the leader steps down", || (lab.status(leader)?.leader.is_none()).then_some(()));
+    followers.iter().for_each(|node| cluster.kill(*node));
+    cluster.wait_until("the leader steps down", || (cluster.status(leader)?.leader.is_none()).then_some(()));
     assert_refused(leader, "/keys/a", "", false);
-    let read = web.get(leader, "/keys").expect_status(200);
-    let seconds = read.header("Raft-Heard-Leader-Seconds").and_then(|seconds| seconds.parse::<f64>().ok());
+    let read_response = web.get(leader, "/keys").expect_status(200);
+    let seconds = read_response.header("Raft-Heard-Leader-Seconds").and_then(|seconds| seconds.parse::<f64>().ok());
     assert!(
         seconds.is_some_and(|seconds| seconds > 0.0),
         "expected the time since the node stepped down: {}",
-        read.head
+        read_response.head
     );
-    let web = if cfg!(windows) { WebServer::start(&lab, &["--timeout", REFUSAL_TIMEOUT]) } else { web };
+    let web = if cfg!(windows) { WebServer::start(&cluster, &["--timeout", REFUSAL_TIMEOUT]) } else { web };
     let response = web.get(followers[1], "/keys/a").expect_status(503);
     assert_eq!(json_member(&response.json(), "node"), Some(Json::string(format!("node_{}", followers[1]))));
     assert_eq!(response.header("Retry-After").as_deref(), Some("1"));
@@ -248,12 +256,12 @@ fn error_503_states_whether_write_may_still_commit() {
 
 /// The default ports are 8080 to 8082. If one is taken, the server tries 8090, 8100 and so on.
 #[test]
-fn web_uses_next_free_ports_if_default_is_taken() {
-    let lab = LabCluster::new_stopped(3, &[]);
+fn web_server_uses_next_free_ports_if_default_is_taken() {
+    let cluster = LabCluster::new_stopped(3, &[]);
     // If binding fails, another program already has the port, which is just as good for this test.
-    let _taken = TcpListener::bind(("127.0.0.1", 8081));
+    let _occupied_port = TcpListener::bind(("127.0.0.1", 8081));
     let mut child = clean_command(binary_path("client"))
-        .env("CLUSTER", lab.peer_list())
+        .env("CLUSTER", cluster.peer_list())
         .args(["web", "--stop-with-stdin"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -264,8 +272,8 @@ fn web_uses_next_free_ports_if_default_is_taken() {
     drop(child.stdin.take());
     child.wait().unwrap();
     let stdout = String::from_utf8_lossy(&stdout).into_owned();
-    let port = |node: usize| {
-        let line = stdout.lines().nth(node).and_then(|line| line.rsplit_once(':'));
+    let port = |line_index: usize| {
+        let line = stdout.lines().nth(line_index).and_then(|line| line.rsplit_once(':'));
         line.and_then(|(_, port)| port.parse::<u16>().ok()).unwrap_or_else(|| panic!("{stdout}"))
     };
     assert!(
@@ -275,45 +283,46 @@ fn web_uses_next_free_ports_if_default_is_taken() {
 }
 
 #[test]
-fn web_validates_ports_and_flags_before_printing() {
-    let lab = LabCluster::new_stopped(3, &[]);
-    let base = free_ports(3);
-    let _taken = TcpListener::bind(("127.0.0.1", base + 2)).unwrap();
-    for (arguments, code, part) in [
+fn web_server_validates_ports_and_flags_before_printing_urls() {
+    let cluster = LabCluster::new_stopped(3, &[]);
+    let base_port = free_ports(3);
+    let _occupied_port = TcpListener::bind(("127.0.0.1", base_port + 2)).unwrap();
+    for (arguments, exit_code, expected_error) in [
         (&[][..], 1, "--http-base"),
         (&["--bind", "localhost"], 2, "--bind: expected an address"),
         (&["--host", "a b"], 2, "--host: expected names"),
         (&["--host", "a:80"], 2, "--host: expected names"),
         (&["word"], 2, "web takes none"),
     ] {
-        let output = web_command(&lab, base, arguments).stdin(Stdio::null()).output().unwrap();
+        let output = web_command(&cluster, base_port, arguments).stdin(Stdio::null()).output().unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr);
-        assert_eq!((output.status.code(), output.stdout.len()), (Some(code), 0), "{stderr}");
-        assert!(stderr.contains(part), "{part:?} is not in {stderr}");
+        assert_eq!((output.status.code(), output.stdout.len()), (Some(exit_code), 0), "{stderr}");
+        assert!(stderr.contains(expected_error), "{expected_error:?} is not in {stderr}");
     }
 }
 
 #[test]
-fn web_replay_needs_only_one_port() {
-    let lab = LabCluster::new_stopped(3, &[]);
-    let base = free_ports(3);
-    let _taken = TcpListener::bind(("127.0.0.1", base + 2)).unwrap();
+fn web_server_needs_only_one_port_for_replay() {
+    let cluster = LabCluster::new_stopped(3, &[]);
+    let base_port = free_ports(3);
+    let _occupied_port = TcpListener::bind(("127.0.0.1", base_port + 2)).unwrap();
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
-    let output = web_command(&lab, base, &["--replay", log]).stdin(Stdio::null()).output().unwrap();
+    let output = web_command(&cluster, base_port, &["--replay", log]).stdin(Stdio::null()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]
-fn web_rejects_base_port_that_is_too_high() {
-    let lab = LabCluster::new_stopped(3, &[]);
-    let output = web_command(&lab, 65_534, &[]).stdin(Stdio::null()).output().unwrap();
+fn web_server_rejects_base_port_that_is_too_high() {
+    let cluster = LabCluster::new_stopped(3, &[]);
+    let output = web_command(&cluster, 65_534, &[]).stdin(Stdio::null()).output().unwrap();
     assert_eq!(output.status.code(), Some(2), "node 3 would have port 65536");
 }
 
 #[test]
-fn web_exits_when_stdin_closes() {
-    let lab = LabCluster::new_stopped(3, &[]);
-    let mut child = web_command(&lab, free_ports(3), &[]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+fn web_server_exits_when_stdin_closes() {
+    let cluster = LabCluster::new_stopped(3, &[]);
+    let mut child =
+        web_command(&cluster, free_ports(3), &[]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut first_bytes = [0; 9];
     child.stdout.as_mut().unwrap().read_exact(&mut first_bytes).unwrap();
     drop(child.stdin.take());
@@ -326,8 +335,8 @@ fn web_exits_when_stdin_closes() {
 
 #[test]
 fn body_may_start_with_byte_order_mark() {
-    let lab = LabCluster::start(1);
-    let web = WebServer::start(&lab, &[]);
+    let cluster = LabCluster::start(1);
+    let web = WebServer::start(&cluster, &[]);
     let body = "\u{feff}{\"type\": \"APPEND\", \"value\": \"Jürgen 🦀\"}\r\n";
     let utf16 = |to_bytes: fn(u16) -> [u8; 2]| body.encode_utf16().flat_map(to_bytes).collect::<Vec<u8>>();
     let truncated = utf16(u16::to_le_bytes).split_last().unwrap().1.to_vec();
@@ -349,15 +358,15 @@ fn body_may_start_with_byte_order_mark() {
 /// back their replies.
 #[test]
 fn leader_without_replies_from_majority_reports_no_quorum() {
-    let lab = LabCluster::start_with(3, &[("PRE_VOTE", "off"), ("ELECTION_TIMEOUT_MS", "1200-2000")]);
-    let (leader, web) = (lab.wait_for_leader(), WebServer::start(&lab, &[]));
-    assert_eq!(lab.request(leader, "timers").unwrap(), ["timers election-timeout-ms=1200-2000"]);
-    for follower in lab.other_nodes(leader) {
+    let cluster = LabCluster::start_with(3, &[("PRE_VOTE", "off"), ("ELECTION_TIMEOUT_MS", "1200-2000")]);
+    let (leader, web) = (cluster.wait_for_leader(), WebServer::start(&cluster, &[]));
+    assert_eq!(cluster.request(leader, "timers").unwrap(), ["timers election-timeout-ms=1200-2000"]);
+    for follower in cluster.other_nodes(leader) {
         for fault in ["timer off".to_string(), format!("hold {leader}")] {
-            assert_eq!(lab.inject_fault(follower, &fault).unwrap(), "ok fault");
+            assert_eq!(cluster.inject_fault(follower, &fault).unwrap(), "ok fault");
         }
     }
-    let seconds: f64 = lab.wait_until("the leader reports connections but no quorum", || {
+    let seconds: f64 = cluster.wait_until("the leader reports connections but no quorum", || {
         let explanation = web.get(leader, "/admin/status/explain").expect_status(200).body;
         explanation.split_once("but it has not heard from a majority for ")?.1.split(' ').next()?.parse().ok()
     });

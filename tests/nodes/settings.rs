@@ -16,7 +16,7 @@ fn run_node(args: &[&str], environment: &[(&str, &str)]) -> Output {
 
 /// Runs `node`, and returns its error message. Asserts that it exits with code 2, prints nothing to standard output,
 /// and prints one line to standard error.
-fn usage_error(args: &[&str], environment: &[(&str, &str)]) -> String {
+fn expect_usage_error(args: &[&str], environment: &[(&str, &str)]) -> String {
     let output = run_node(args, environment);
     let error = String::from_utf8_lossy(&output.stderr).into_owned();
     let context = format!("{args:?} {environment:?}: {output:?}");
@@ -26,7 +26,7 @@ fn usage_error(args: &[&str], environment: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn invalid_setting_error_shows_name_value_and_range() {
+fn error_for_invalid_setting_shows_name_value_and_valid_range() {
     let long_string = "x".repeat(5000);
     // Each case has a flag, its variable, an invalid value, and the expected description of the valid values.
     for (flag, variable, value, allowed) in [
@@ -54,26 +54,29 @@ fn invalid_setting_error_shows_name_value_and_range() {
         ("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "4k", "bytes from 256 to"),
         ("--color", "COLOR", "red", "auto, always or never"),
     ] {
-        let id: &[&str] = if flag == "--id" { &[] } else { &["1"] };
-        let value_part = value.split('=').next_back().map_or("", |tail| &tail[..tail.len().min(20)]);
-        let flag_error = usage_error(&[id, &[&format!("{flag}={value}")]].concat(), &[]);
-        assert!([flag, value_part, allowed].iter().all(|part| flag_error.contains(part)), "{flag_error}");
-        let variable_error = usage_error(id, &[(variable, value)]);
-        assert!([variable, value_part, allowed].iter().all(|part| variable_error.contains(part)), "{variable_error}");
+        let id_args: &[&str] = if flag == "--id" { &[] } else { &["1"] };
+        let value_excerpt = value.split('=').next_back().map_or("", |tail| &tail[..tail.len().min(20)]);
+        let flag_error = expect_usage_error(&[id_args, &[&format!("{flag}={value}")]].concat(), &[]);
+        assert!([flag, value_excerpt, allowed].iter().all(|part| flag_error.contains(part)), "{flag_error}");
+        let variable_error = expect_usage_error(id_args, &[(variable, value)]);
+        assert!(
+            [variable, value_excerpt, allowed].iter().all(|part| variable_error.contains(part)),
+            "{variable_error}"
+        );
     }
 }
 
 #[test]
 fn missing_unknown_and_duplicate_arguments_are_rejected() {
-    for (args, parts) in [
+    for (args, expected_parts) in [
         (&[][..], ["--id", "NODE_ID", "1 to 3"]),
         (&["1", "--peer", "x"], ["--peer\"", "unknown flag", "--peers"]),
         (&["1", "2"], ["\"2\"", "unknown word", "--id"]),
         (&["1", "--color"], ["--color", "needs a value", "auto|always|never"]),
         (&["1", "--id", "2"], ["--id", "given twice", "node --help"]),
     ] {
-        let error = usage_error(args, &[]);
-        assert!(parts.iter().all(|part| error.contains(part)), "{error}");
+        let error = expect_usage_error(args, &[]);
+        assert!(expected_parts.iter().all(|part| error.contains(part)), "{error}");
     }
 }
 
@@ -121,9 +124,9 @@ fn help_lists_each_flag_with_variable_and_default() {
             ["--color", "COLOR", "auto"],
             ["--marks", "MARKS", "on"],
         ] {
-            let row = help.lines().find(|line| line.starts_with(&format!("  {flag} ")));
-            let rest = row.and_then(|row| row.split_once(&format!("[{variable}, ")));
-            assert!(rest.is_some_and(|(_, rest)| rest.contains(default)), "{flag} in\n{help}");
+            let help_line = help.lines().find(|line| line.starts_with(&format!("  {flag} ")));
+            let around_variable = help_line.and_then(|help_line| help_line.split_once(&format!("[{variable}, ")));
+            assert!(around_variable.is_some_and(|(_, rest)| rest.contains(default)), "{flag} in\n{help}");
         }
     }
 }
@@ -140,27 +143,27 @@ fn version_flag_prints_version() {
 /// The other tests rely on `--stop-with-stdin` to avoid orphaned nodes.
 #[test]
 fn node_exits_when_stdin_closes() {
-    let mut lab = LabCluster::start(1);
-    lab.append("it runs");
-    assert_eq!(lab.stop(1).code(), Some(0));
+    let mut cluster = LabCluster::start(1);
+    cluster.append("it runs");
+    assert_eq!(cluster.stop(1).code(), Some(0));
 }
 
 /// A *mark* is the line number and checksum at the end of a log line, such as `#17zena`. With `MARKS=off`, a client
 /// that watches the node still receives marks.
 #[test]
-fn marks_off_affects_only_standard_output() -> std::io::Result<()> {
+fn disabling_marks_affects_only_standard_output() -> std::io::Result<()> {
     for color in ["never", "always"] {
-        let lab = LabCluster::start_with(1, &[("MARKS", "off"), ("COLOR", color)]);
-        lab.append("looks like #17zena");
-        lab.wait_for_log_lines(1, "looks like", 2);
-        let mut watcher = lab.connect_or_fail(1);
+        let cluster = LabCluster::start_with(1, &[("MARKS", "off"), ("COLOR", color)]);
+        cluster.append("looks like #17zena");
+        cluster.wait_for_log_lines(1, "looks like", 2);
+        let mut watcher = cluster.connect_or_fail(1);
         watcher.send("watch past marks")?;
         watcher.read_line()?;
-        for printed in lab.marked_log_lines(1) {
-            let watched = watcher.read_line()?;
-            let (text, _) = Mark::split(&watched).expect("a watched line has a mark");
-            let (before, after) = printed.split_once(text).expect(&printed);
-            assert_eq!(after, if before.is_empty() { "" } else { RESET }, "{printed:?}");
+        for printed_line in cluster.marked_log_lines(1) {
+            let watched_line = watcher.read_line()?;
+            let (text, _) = Mark::split(&watched_line).expect("a watched line has a mark");
+            let (color_prefix, suffix) = printed_line.split_once(text).expect(&printed_line);
+            assert_eq!(suffix, if color_prefix.is_empty() { "" } else { RESET }, "{printed_line:?}");
         }
     }
     Ok(())

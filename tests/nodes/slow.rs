@@ -52,8 +52,9 @@ fn forward(mut from: TcpStream, mut to: TcpStream, chunk_size: impl Fn() -> usiz
 }
 
 /// Returns the log lines in which the node became a pre-candidate or stepped down as leader.
-fn election_lines(lab: &LabCluster, node: usize) -> Vec<String> {
-    lab.log_lines(node)
+fn election_lines(cluster: &LabCluster, node: usize) -> Vec<String> {
+    cluster
+        .log_lines(node)
         .into_iter()
         .filter(|line| line.contains("-> pre-candidate") || line.contains("leader -> "))
         .collect()
@@ -62,85 +63,90 @@ fn election_lines(lab: &LabCluster, node: usize) -> Vec<String> {
 #[test]
 #[ignore = "long"]
 fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
-    let mut lab = LabCluster::new_stopped(3, &[]);
+    let mut cluster = LabCluster::new_stopped(3, &[]);
     let rate = Arc::new(AtomicU64::new(u64::MAX));
-    let proxy = start_slow_proxy(lab.address(3), &rate)?;
+    let proxy = start_slow_proxy(cluster.address(3), &rate)?;
     for node in [1, 2] {
-        let mut command = lab.node_command(node);
-        command.env("PEERS", lab.peer_list().replace(&lab.address(3).to_string(), &proxy.to_string()));
-        lab.start_node_with(node, command);
+        let mut command = cluster.node_command(node);
+        command.env("PEERS", cluster.peer_list().replace(&cluster.address(3).to_string(), &proxy.to_string()));
+        cluster.start_node_with(node, command);
     }
-    let leader = lab.wait_for_leader();
+    let leader = cluster.wait_for_leader();
     let text = "x".repeat(60_000);
     for _ in 0..16 {
-        lab.append(&text);
+        cluster.append(&text);
     }
     // At this rate, a message of 512 KiB takes three times as long as the maximum election timeout of 800 ms.
     rate.store(200_000, Ordering::Relaxed);
-    lab.start_node(3);
-    lab.wait_until("node_3 has caught up", || lab.status(3).filter(|status| status.commit.max(1) >= 17));
-    let election_lines_before = election_lines(&lab, 3).len() + election_lines(&lab, leader).len();
+    cluster.start_node(3);
+    cluster.wait_until("node_3 has caught up", || cluster.status(3).filter(|status| status.commit.max(1) >= 17));
+    let election_lines_before = election_lines(&cluster, 3).len() + election_lines(&cluster, leader).len();
 
     // The leader is node 1 or 2. Kill the other of the two, so that the leader needs node_3 for its majority.
-    lab.kill(3 - leader);
-    let before = lab.status(leader).map(|status| (status.role, status.term));
-    let mut client = lab.connect(leader)?;
+    cluster.kill(3 - leader);
+    let role_and_term_before = cluster.status(leader).map(|status| (status.role, status.term));
+    let mut client = cluster.connect(leader)?;
     client.send(&vec![format!("append \"{text}\""); 8].join("\n"))?;
     for _ in 0..8 {
         let reply = client.read_line()?;
-        assert!(reply.starts_with("ok "), "{reply}\n{}", lab.recent_output());
+        assert!(reply.starts_with("ok "), "{reply}\n{}", cluster.recent_output());
     }
-    assert_eq!(lab.status(leader).map(|status| (status.role, status.term)), before, "{}", lab.recent_output());
-    assert_eq!(before.map(|(role, _)| role), Some(Role::Leader));
     assert_eq!(
-        election_lines(&lab, 3).len() + election_lines(&lab, leader).len(),
+        cluster.status(leader).map(|status| (status.role, status.term)),
+        role_and_term_before,
+        "{}",
+        cluster.recent_output()
+    );
+    assert_eq!(role_and_term_before.map(|(role, _)| role), Some(Role::Leader));
+    assert_eq!(
+        election_lines(&cluster, 3).len() + election_lines(&cluster, leader).len(),
         election_lines_before,
         "{}",
-        lab.recent_output()
+        cluster.recent_output()
     );
-    assert_eq!(election_lines(&lab, 3), Vec::<String>::new(), "{}", lab.recent_output());
+    assert_eq!(election_lines(&cluster, 3), Vec::<String>::new(), "{}", cluster.recent_output());
     Ok(())
 }
 
 #[test]
 fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
-    let mut lab = LabCluster::new_stopped(3, &[]);
+    let mut cluster = LabCluster::new_stopped(3, &[]);
     // All three nodes write to one pipe, as they would to a shared terminal.
     let (reader, writer) = io::pipe()?;
     for node in 1..=3 {
-        let mut command = lab.node_command(node);
+        let mut command = cluster.node_command(node);
         command.stdout(Stdio::from(writer.try_clone()?));
-        lab.start_node_with(node, command);
+        cluster.start_node_with(node, command);
     }
     drop(writer);
-    let leader = lab.wait_for_leader();
+    let leader = cluster.wait_for_leader();
     // The pipe is not read yet. These lines fill it, but the nodes must keep sending heartbeats.
     for number in 0..60 {
-        lab.append(&format!("{number} {}", "x".repeat(900)));
+        cluster.append(&format!("{number} {}", "x".repeat(900)));
     }
-    let terms: Vec<_> = (1..=3).map(|node| lab.status(node).map(|status| status.term)).collect();
+    let terms: Vec<_> = (1..=3).map(|node| cluster.status(node).map(|status| status.term)).collect();
     // A node must tolerate blocked output for longer than the election timeout.
     thread::sleep(Duration::from_millis(1500));
-    (1..=3).for_each(|node| assert_eq!(lab.exit_status(node), None, "{:?}", lab.stderr_lines(node)));
-    assert_eq!((1..=3).map(|node| lab.status(node).map(|status| status.term)).collect::<Vec<_>>(), terms);
+    (1..=3).for_each(|node| assert_eq!(cluster.exit_status(node), None, "{:?}", cluster.stderr_lines(node)));
+    assert_eq!((1..=3).map(|node| cluster.status(node).map(|status| status.term)).collect::<Vec<_>>(), terms);
 
     // The time for which a process is paused must not count as blocked output.
     #[cfg(unix)] // SIGSTOP
     {
-        (1..=3).for_each(|node| lab.pause(node));
+        (1..=3).for_each(|node| cluster.pause(node));
         thread::sleep(Duration::from_millis(1500));
-        lab.resume_all(&[1, 2, 3]);
+        cluster.resume_all(&[1, 2, 3]);
     }
-    lab.append("after the stop");
-    (1..=3).for_each(|node| assert_eq!(lab.exit_status(node), None, "{:?}", lab.stderr_lines(node)));
+    cluster.append("after the stop");
+    (1..=3).for_each(|node| assert_eq!(cluster.exit_status(node), None, "{:?}", cluster.stderr_lines(node)));
 
     // Read the pipe now. No line may be missing.
     let (sender, lines) = mpsc::channel();
     thread::spawn(move || BufReader::new(reader).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
-    let (mut text, mut commits) = (String::new(), 0);
-    while commits < 3 {
+    let (mut text, mut nodes_committed) = (String::new(), 0);
+    while nodes_committed < 3 {
         let line = lines.recv_timeout(TEST_TIMEOUT).expect("each node logs the last commit");
-        commits += usize::from(line.contains(" COMMIT ") && line.contains("after the stop"));
+        nodes_committed += usize::from(line.contains(" COMMIT ") && line.contains("after the stop"));
         text += &(line + "\n");
     }
     // A lagging node may log several commits in one line, so check only that its COMMIT lines cover every entry.
