@@ -1,6 +1,5 @@
-//! Checks that clients cannot make a node slow or exhaust its memory. The tests use very many clients, idle clients,
-//! clients that never read, unfinished long lines, and readers of a long list. A *slot* is one of the limited number of
-//! client connections that a node accepts.
+//! Checks that clients cannot slow a node down or exhaust its memory. The tests open many connections that stay idle,
+//! never read their replies, leave a long line unfinished, or keep reading a long list.
 #![cfg(target_os = "linux")] // resource usage is read from /proc
 
 use std::fs;
@@ -18,9 +17,9 @@ use crate::common::{
 };
 use crate::lab_client::{SET_5_CALL, read_rpc_response};
 
-/// The handshake with which a test poses as node 3.
+/// The first line of a peer connection. A test sends it to pose as node 3.
 const NODE_3_HANDSHAKE: &str = "hello node_3 of 3 disk=0000000000000003";
-/// The election timeout leaves some margin for a busy machine.
+/// The election timeout is longer than in other tests, so that a busy machine causes no extra elections.
 const RELAXED_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1000-1500"), ("HEARTBEAT_INTERVAL_MS", "200")];
 
 fn send_request(connection: &mut Connection, line: &str) -> String {
@@ -65,7 +64,7 @@ fn unfinished_long_lines_use_bounded_memory() {
     cluster.assert_no_violations();
 }
 
-/// A limit on open files that leaves a node about 90 slots.
+/// A limit on open files that allows a node about 90 client connections.
 const LOW_FILE_LIMIT: &str = "200";
 
 #[test]
@@ -75,7 +74,8 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
     let mut cluster = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
     start_with_file_limit(&mut cluster, 1, LOW_FILE_LIMIT);
     cluster.wait_until("node 1 reports its status", || cluster.status(1));
-    // Connect three times as many clients as there are slots. Each must be served, which evicts the oldest ones.
+    // Connect about three times as many clients as the node allows. The node must serve each new client, and evict the
+    // oldest idle client to make room.
     let mut clients: Vec<Connection> = Vec::new();
     for number in 0..300 {
         let mut client = cluster.connect_or_fail(1);
@@ -86,8 +86,8 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
     assert_eq!(clients[0].read_line().ok().as_deref(), Some(""), "the oldest idle client must be disconnected");
     assert!(send_request(&mut clients[299], "status").starts_with("status node="));
     assert!(cluster.log_lines_with(1, "refused ").is_empty(), "{}", cluster.recent_output());
-    // A client in the middle of a line keeps its slot. The test cannot see when the node has read a partial line or
-    // noticed a disconnect, so it adds such clients until a new one is refused.
+    // The node does not evict a client that has sent part of a line, so fill the node with clients in that state. The
+    // number needed depends on timing, so add ten at a time until the node refuses a new client.
     let mut mid_line_clients: Vec<Connection> = Vec::new();
     let (output, refusal) = loop {
         for _ in 0..10 {
@@ -95,8 +95,8 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
             let _ = client.send_bytes(b"append \"");
             mid_line_clients.push(client);
         }
-        // A connection counts as idle until the node has read from it. Without this delay, the next request might
-        // always find an idle connection to evict.
+        // Give the node time to read the partial lines. Until it has, it treats those connections as idle, and would
+        // evict one of them instead of refusing the next client.
         thread::sleep(Duration::from_millis(mid_line_clients.len() as u64));
         let response = send_request(&mut cluster.connect_or_fail(1), "status");
         if response.starts_with("error ") {
@@ -115,15 +115,16 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
     assert!(refusal.starts_with("error too-many-connections "), "{refusal}");
     println!("{} clients filled a node limited to {LOW_FILE_LIMIT} files: {refusal}", mid_line_clients.len());
     cluster.wait_for_log_lines(1, "connections: too many active client connections", 1);
-    // A peer can still connect.
+    // The limit applies only to clients, so a peer can still connect.
     let mut peer = cluster.connect_or_fail(1);
     assert!(send_request(&mut peer, NODE_3_HANDSHAKE).starts_with("hello node_1 of 3 disk="));
     drop((mid_line_clients, clients));
-    cluster.wait_until("a client slot is free", || cluster.status(1));
+    cluster.wait_until("the node accepts a new client", || cluster.status(1));
     cluster.assert_no_violations();
 }
 
-/// Python resends an XML-RPC call if the connection closes without a response, which would append the string twice.
+/// The node must not evict a connection whose XML-RPC call is still pending. Python's XML-RPC client would resend the
+/// call, and the string would be appended twice.
 #[test]
 #[ignore = "needs prlimit"]
 fn pending_xml_rpc_call_is_not_evicted() {
@@ -145,7 +146,8 @@ fn pending_xml_rpc_call_is_not_evicted() {
         })
         .collect();
     cluster.resume_all(&followers);
-    // The response is the HTTP status and the call's result. The result is 0 (false) if the leader has stepped down.
+    // `read_rpc_response` returns the HTTP status and the call's boolean result. Accept 0 (false) too, because the
+    // leader may have stepped down while its followers were paused.
     let response = read_rpc_response(&mut rpc_client);
     assert!(["200 1", "200 0"].contains(&response.as_str()), "{response}");
 }
@@ -220,13 +222,13 @@ fn leader_stays_responsive_with_many_list_readers() {
     assert!(pages_read > reader_count, "only {pages_read} pages");
     assert_eq!(cluster.leaders_by_term(), leaders_before, "unexpected election\n{}", cluster.recent_output());
     assert!(peak_kib < 150 * 1024, "{peak_kib} KiB");
-    // The limit is generous, because other tests run at the same time.
+    // Allow a whole second, because other tests load the machine at the same time.
     assert!(median < Duration::from_secs(1), "{median:?}");
     cluster.assert_no_violations();
 }
 
-/// Raises this process's limit on open files, and fails the test if the limit is too low for `connection_count`. This uses
-/// `prlimit` from util-linux, because std cannot set the limit.
+/// Raises this process's limit on open files. Fails the test if the limit is still too low for `connection_count`
+/// connections. Runs `prlimit` from util-linux, because the standard library cannot set the limit.
 fn require_open_files(connection_count: usize) {
     let read_limits = || {
         let read_limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
@@ -240,7 +242,7 @@ fn require_open_files(connection_count: usize) {
         let pid = std::process::id().to_string();
         let _ = Command::new("prlimit").args(["--pid", &pid, &format!("--nofile={hard}:{hard}")]).status();
     }
-    // The other tests of this process open files, too.
+    // Reserve 2,000 files for the other tests that run in this process.
     let needed = connection_count + 2000;
     assert!(read_limits().0 >= needed, "this test needs prlimit, and `ulimit -Hn` of at least {needed}");
 }
@@ -266,7 +268,7 @@ fn node_reports_reaching_thread_limit() {
     };
     let mut cluster = LabCluster::new_stopped(3, &RELAXED_TIMERS);
     let (command, data_dir) = (cluster.node_command(1), cluster.data_dir(1));
-    // Copy the binary, because that user may have no access to the build directory.
+    // Copy the binary, because the unprivileged user may have no access to the build directory.
     let binary_copy = data_dir.with_file_name("node");
     copy_program("node", &binary_copy);
     fs::create_dir_all(&data_dir).and_then(|()| chown(&data_dir, user, None)).unwrap();
@@ -296,7 +298,8 @@ fn check_idle_connections_use_little_memory(connection_count: usize) {
     let wait_for_threads = |count: usize| {
         cluster.wait_until("each connection has a thread", || {
             let thread_count = proc_status_value(&cluster, 1, "Threads");
-            // Allow a margin of 8, because the initial count may include threads that served earlier requests.
+            // Accept up to 8 threads too few. `initial_threads` may include threads of earlier requests, which have
+            // exited since.
             (thread_count + 8 >= initial_threads + count as u64).then_some(thread_count.saturating_sub(initial_threads))
         })
     };
@@ -306,7 +309,8 @@ fn check_idle_connections_use_little_memory(connection_count: usize) {
             Ok(stream) => idle_streams.push(stream),
             Err(error) => cluster.fail(&format!("connection {number}: {error}")),
         }
-        // Let the node catch up. If its accept queue overflowed, each connection would wait a second for a TCP retry.
+        // Wait for the node after every 50 connections, so that its accept queue does not overflow. An overflow would
+        // delay each new connection by a second, until TCP retries.
         if idle_streams.len() % 50 == 0 {
             extra_threads = wait_for_threads(idle_streams.len());
         }
@@ -329,8 +333,8 @@ fn check_idle_connections_use_little_memory(connection_count: usize) {
     // Closing the connections must end their threads.
     drop(idle_streams);
     let (closed_at, mut remaining) = (Instant::now(), extra_threads);
-    // The C library frees thread stacks one at a time, which is slow on a busy machine. The timeout therefore restarts
-    // whenever another 100 threads have exited.
+    // Wait for 100 threads at a time, so that each wait gets its own timeout. One timeout for all threads could expire
+    // on a busy machine, because the C library frees thread stacks one by one.
     while remaining > 8 {
         let target = remaining.saturating_sub(100).max(8);
         let reached_target = || {
@@ -357,7 +361,8 @@ fn ten_thousand_idle_connections_use_little_memory() {
     check_idle_connections_use_little_memory(10_000);
 }
 
-/// The client requests the whole log repeatedly. The node must limit its memory usage and keep serving other clients.
+/// A client keeps requesting the whole log, but never reads the replies. The node must limit its memory usage, keep
+/// serving other clients, and eventually disconnect this client.
 #[test]
 #[ignore = "long"]
 fn node_disconnects_client_that_never_reads() {
@@ -368,7 +373,7 @@ fn node_disconnects_client_that_never_reads() {
     }
     let initial_kib = proc_status_value(&cluster, leader, "VmRSS");
     let mut stalled_client = cluster.connect_or_fail(leader);
-    // This client subscribes to the log output, and never reads either.
+    // A second client subscribes to the node's log output. It never reads from its connection either.
     let mut watcher = cluster.connect_or_fail(leader);
     assert!(watcher.send("watch").is_ok());
     let requests = "log\n".repeat(64);
@@ -378,7 +383,7 @@ fn node_disconnects_client_that_never_reads() {
     // Send requests until the node closes the connection. The replies far exceed the socket buffers.
     loop {
         match stalled_client.stream.write(requests.as_bytes()) {
-            // Each request has 4 bytes.
+            // Count the requests written. "log\n" is 4 bytes long.
             Ok(bytes) => requests_sent += bytes / 4,
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
             Err(_) => break,
@@ -399,6 +404,7 @@ fn node_disconnects_client_that_never_reads() {
     );
     assert!(peak_kib < initial_kib + 64 * 1024, "{peak_kib} KiB resident, {initial_kib} before");
     assert!(appends > 0);
+    // The log started with 13 strings: one from `start_two_of_three`, and the 12 long ones.
     assert_eq!(cluster.wait_for_equal_logs().len(), 13 + appends);
     cluster.assert_no_violations();
 }

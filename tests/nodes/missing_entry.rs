@@ -1,6 +1,8 @@
-//! Tests real nodes that have lost a committed entry, usually one with the string "precious". A node saves the id of
-//! its last committed entry in the file `committed`. If its log lacks that entry at startup, the node waits for the
-//! entry, and does not become a candidate.
+//! Tests nodes that have lost a committed entry from their log. In most tests, the lost entry contains the string
+//! "precious".
+//!
+//! A node saves the id of its last committed entry in a file named `committed`. If its log lacks that entry at startup,
+//! the node waits to receive the entry from a leader. It starts no election while it waits.
 
 use std::fs;
 
@@ -22,13 +24,13 @@ fn read_committed_file(cluster: &LabCluster, node: usize) -> String {
     fs::read_to_string(cluster.data_dir(node).join("committed")).unwrap_or_default()
 }
 
-/// Appends a string, and waits until every running node has saved its last entry id in the file `committed`.
+/// Appends a string, and waits until every running node has saved the id of its last entry in its `committed` file.
 pub fn commit_on_all_nodes(cluster: &LabCluster, text: &str) {
     cluster.append(text);
     cluster.wait_for_equal_logs();
     let has_saved_last_id =
         |node| Some(read_committed_file(cluster, node).starts_with(&format!("{} ", cluster.status(node)?.last)));
-    cluster.wait_until("every file `committed` contains the last entry id", || {
+    cluster.wait_until("every `committed` file contains the last entry id", || {
         cluster.running_nodes().into_iter().all(|node| has_saved_last_id(node) == Some(true)).then_some(())
     });
 }
@@ -37,7 +39,7 @@ pub fn kill_all(cluster: &mut LabCluster) {
     (1..=cluster.size()).for_each(|node| cluster.kill(node));
 }
 
-/// Returns the entry id in the node's file `committed`.
+/// Returns the entry id in the node's `committed` file.
 fn saved_commit_id(cluster: &LabCluster, node: usize) -> EntryId {
     let line = read_committed_file(cluster, node);
     let (index, term) =
@@ -45,8 +47,8 @@ fn saved_commit_id(cluster: &LabCluster, node: usize) -> EntryId {
     EntryId::new(index.parse().unwrap(), term.parse().unwrap())
 }
 
-/// Damages the log file's line with the string "precious". Also removes all later lines, which exist if a busy machine
-/// has caused another election.
+/// Damages the line of the node's log file that contains "precious". Also removes any later lines, so that the damage
+/// is always at the end of the file. (An extra election on a busy machine can add later lines.)
 fn damage_precious_entry(cluster: &LabCluster, node: usize, kind: Damage) {
     let path = cluster.data_dir(node).join("wal.1");
     let mut log = fs::read_to_string(&path).unwrap();
@@ -85,8 +87,11 @@ fn status_suggests_starting_stopped_node_with_lost_entry() {
     cluster.wait_until(expected, || client_harness::utf8(&status_output()).contains(expected).then_some(()));
 }
 
-/// Commits "precious" while the `lagging` nodes are down, stops all nodes, and damages that entry on node `damaged`.
-/// The damaged and lagging nodes form a majority, but must not elect a leader until the other nodes have restarted.
+/// Commits "precious" while the `lagging` nodes are down. Then kills all nodes, and damages that entry on the `damaged`
+/// node.
+///
+/// The damaged and lagging nodes restart first. They form a majority, but none of them has the entry, so they must not
+/// elect a leader until the other nodes have restarted.
 fn check_committed_entry_survives(cluster: &mut LabCluster, damaged: usize, lagging: &[usize], kind: Damage) {
     commit_on_all_nodes(cluster, "first");
     cluster.wait_until_all_trusted();
@@ -152,8 +157,9 @@ fn committed_entry_survives_in_five_node_cluster() {
     check_committed_entry_survives(&mut LabCluster::start(5), 2, &[4, 5], Damage::FlippedBit);
 }
 
-/// A node that has lost its disk is *readmitted* with a new one. It then skips `may_vote_in` for candidates that
-/// confirm the new disk, but it must still check for the missing entry.
+/// A node that has lost its disk rejoins the cluster through the `readmit` command. From then on, it skips the
+/// lost-disk check for candidates that confirm its new disk. It must still deny its vote to a candidate that lacks the
+/// missing entry.
 #[test]
 fn readmitted_node_waits_for_missing_entry() {
     let mut cluster = LabCluster::start(3);
@@ -201,8 +207,9 @@ fn deleting_committed_file_abandons_missing_entry() {
     assert!(!contains_precious(&cluster.wait_for_equal_logs()));
 }
 
-/// Replaces the log file of node_1 with an older version. The test then poses as a leader, which sends and commits only
-/// the first of the missing entries.
+/// Replaces the log file of node_1 with an older version, so that several committed entries are missing. The test then
+/// poses as a leader, and sends and commits only the first missing entry. After another restart, node_1 must still wait
+/// for the last one.
 #[test]
 fn node_keeps_waiting_after_restart_during_catch_up() {
     let mut cluster = LabCluster::start(3);
@@ -221,8 +228,8 @@ fn node_keeps_waiting_after_restart_during_catch_up() {
 
     cluster.start_node(1);
     cluster.wait_for_log_lines(1, &format!("-> t{}: entry {entry} is committed", entry.term), 1);
-    // Build the messages from the log file of node_3. It stores the disk id, the cluster id and the entries in the same
-    // format as the wire protocol.
+    // To pose as node_3, copy its disk id, its cluster id and the next entry from its log file. The file stores them in
+    // the same format as the wire protocol.
     let log = fs::read_to_string(cluster.data_dir(3).join("wal.1")).unwrap();
     let field = |name| log.split_whitespace().find(|word| word.starts_with(name)).expect("the log contains the field");
     let next_line = log.lines().rev().find_map(|line| line.split_once(&format!(" entry {}@", old_last_id.index + 1)));
@@ -247,8 +254,8 @@ fn node_keeps_waiting_after_restart_during_catch_up() {
     assert!(contains_precious(&cluster.wait_for_equal_logs()), "{}", cluster.recent_output());
 }
 
-/// Imitates `cp -r` of running nodes. On the nodes in `nodes_ahead`, the file `committed` refers to an entry that no log
-/// contains.
+/// Restarts a cluster from an inconsistent backup, as `cp -r` would make of running nodes. Each node in `nodes_ahead`
+/// gets a `committed` file that is newer than all logs, so the file refers to an entry that no node has.
 fn check_recovery_from_inconsistent_backup(size: usize, settings: &[(&str, &str)], nodes_ahead: &[usize]) {
     let mut cluster = LabCluster::start_with(size, settings);
     commit_on_all_nodes(&cluster, "first");
@@ -267,8 +274,9 @@ fn check_recovery_from_inconsistent_backup(size: usize, settings: &[(&str, &str)
 
     let missing_ids: Vec<EntryId> = nodes_ahead.iter().map(|node| saved_commit_id(&cluster, *node)).collect();
     (1..=size).for_each(|node| cluster.start_node(node));
-    // Committing an entry of a later term ends the wait. If there was an election during the copy, the new leader may
-    // reuse the missing entry's term. The log must then grow to that entry's index.
+    // A node stops waiting once the cluster commits an entry with a later term than the missing entry, or reaches the
+    // missing entry's index. If an election happened after the logs were copied, the new leader's term may not be
+    // later. In that case, append enough entries to reach the index.
     if missing_ids[0].term > backup_last_id.term {
         (0..missing_ids[0].index).for_each(|_| _ = cluster.append("more"));
     }
@@ -290,7 +298,8 @@ fn cluster_recovers_if_all_committed_files_are_ahead_of_logs() {
     check_recovery_from_inconsistent_backup(5, &NO_PRE_VOTE, &[1, 2, 3, 4, 5]);
 }
 
-/// Every log contains the saved entry id, so no peer is less up-to-date. However, no log matches the saved checksum.
+/// Gives every `committed` file the right entry id but a wrong checksum, so every node considers the entry missing. The
+/// nodes must stop waiting, although no peer's log ends before that entry id.
 #[test]
 fn cluster_recovers_if_all_committed_checksums_mismatch() {
     let mut cluster = LabCluster::start(3);

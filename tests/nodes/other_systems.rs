@@ -1,7 +1,9 @@
-//! Runs the programs on Linux while `other_systems/preload.rs` imitates the documented behaviour of Windows and macOS.
-//! The tests check how the programs handle that behaviour, not whether the real systems match the imitation.
+//! Tests how `node` and `client` handle behaviour that is specific to Windows and macOS.
+//!
+//! The tests run on Linux, where the library `other_systems/preload.rs` imitates the documented behaviour of those
+//! systems. They do not check that the imitation is accurate.
 #![cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
-#![cfg(debug_assertions)] // other builds ignore RAFT_LAB_WINDOWS_SOCKETS
+#![cfg(debug_assertions)] // RAFT_LAB_WINDOWS_SOCKETS has no effect without debug assertions
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -36,8 +38,11 @@ impl ImitatedSystem {
         command
     }
 
-    /// This method and the next always use the binaries of this build. Those in `$PROGRAMS` ignore
-    /// `RAFT_LAB_WINDOWS_SOCKETS`, and may be linked statically.
+    /// Returns a command that runs `client` on the imitated system.
+    ///
+    /// `client` and `start_cluster` always use the binaries that Cargo built for this test, even if `$PROGRAMS` selects
+    /// others. Other binaries may ignore `RAFT_LAB_WINDOWS_SOCKETS`, or be linked statically and so ignore
+    /// `LD_PRELOAD`.
     fn client(&self) -> Command {
         self.preload_into(clean_command(env!("CARGO_BIN_EXE_client")))
     }
@@ -62,7 +67,8 @@ impl ImitatedSystem {
     }
 }
 
-/// A running `client cluster` with one node, and the directory that contains its output file.
+/// The process of the command `client cluster`, which runs a one-node cluster here. Its standard output goes to a file
+/// in the temporary directory.
 struct ClusterProcess(Child, TempDir);
 
 impl ClusterProcess {
@@ -77,7 +83,7 @@ impl ClusterProcess {
         writeln!(self.0.stdin.as_mut().unwrap(), "{line}").unwrap();
     }
 
-    /// Waits for a line with this text, and returns it.
+    /// Waits for an output line that contains `text`, and returns the line.
     fn wait_for_line(&self, text: &str) -> String {
         let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
@@ -98,7 +104,8 @@ impl Drop for ClusterProcess {
     }
 }
 
-/// Windows cannot open a socket without `SystemRoot`.
+/// `client cluster` must pass its environment on to the nodes, because a Windows process cannot open a socket without
+/// `SystemRoot`. It must remove the variables that configure a node, such as `PRE_VOTE` and `NODE_ID`.
 #[test]
 fn cluster_command_passes_on_env_except_node_settings() {
     let mut client = clean_command(env!("CARGO_BIN_EXE_client"));
@@ -143,8 +150,9 @@ fn ipv6_only_host_name_is_reported() {
     cluster.wait_for_log_lines(1, &format!("listens on 0.0.0.0:{port}, which is IPv4; help: set --listen"), 1);
 }
 
-/// After each "not ready" reply, the client searches for another node. It does so long before a stopped node's port
-/// refuses the connection, which takes 2 s on Windows.
+/// Only node_1 is running, and it replies "not ready". Each reply makes the client search for another node again, long
+/// before Windows refuses a connection to a stopped node (after 2 s). The final error must still name the stopped
+/// nodes.
 #[test]
 fn windows_client_names_stopped_nodes_while_another_is_not_ready() {
     let windows = ImitatedSystem::new("windows,slow-refusal");
@@ -155,8 +163,8 @@ fn windows_client_names_stopped_nodes_while_another_is_not_ready() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("If node_2 and node_3 are stopped"), "{output:?}");
 }
 
-/// The scenario crashes all three nodes, which restart after 1 s. The client may need 2 s more to reconnect and stop
-/// their timers, so the election timeout must be longer than that.
+/// The scenario crashes all three nodes, which restart after 1 s. On Windows, the client may need another 2 s to
+/// reconnect and stop their election timers. The test uses `VERY_SLOW_TIMERS`, so that no election starts before then.
 #[test]
 fn windows_live_scenario_detects_crashed_nodes() {
     let cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
@@ -179,11 +187,13 @@ fn windows_paused_peer_is_reported_as_lost() {
     cluster.wait_for_equal_logs();
 }
 
+/// Windows makes a socket unusable once a blocking call on it has timed out. The imitation aborts any process that uses
+/// the socket again.
 #[test]
 fn windows_socket_is_never_used_after_timeout() {
     let windows = ImitatedSystem::new("windows");
     let cluster = windows.start_cluster();
-    // Delay the reply to the client for longer than the client's poll interval.
+    // Make the client wait to read: delay replication, so that the reply takes longer than the client's poll interval.
     let leader = cluster.wait_for_leader();
     for node in cluster.other_nodes(leader) {
         cluster.inject_fault(leader, &format!("delay {node} 200ms")).unwrap();
@@ -191,7 +201,7 @@ fn windows_socket_is_never_used_after_timeout() {
     windows.run_client(&cluster, &["append", "slow"]);
     windows.run_client(&cluster, &["heal"]);
 
-    // The node's writes block, because the replies exceed the socket buffer and the client starts reading late.
+    // Make the node wait to write: request more data than the socket buffer holds, and start reading late.
     let long_string = "x".repeat(60_000);
     cluster.append(&long_string);
     let mut connection = cluster.connect_or_fail(cluster.wait_for_leader());
@@ -229,14 +239,16 @@ fn macos_failed_socket_option_does_not_lose_reply() {
     assert!(macos.run_client(&cluster, &["append", "hello"]).ends_with("\"hello\"\n"));
 }
 
-/// The classic Windows console sets neither variable, and prints escape codes as text.
+/// The classic Windows console shows escape codes as text, and sets neither `TERM` nor `WT_SESSION`. The client must
+/// therefore print escape codes only if one of these two variables is set.
 #[test]
 #[ignore = "needs python3"]
 fn escape_codes_require_term_or_wt_session() {
     for (variable, expects_escape_codes) in
         [("TERM=xterm", true), ("WT_SESSION=1", true), ("TERM=dumb", false), ("", false)]
     {
-        // `A=1` is a dummy, because `export` without an argument would print the environment.
+        // `variable` may be empty, and `export` without an argument would print the environment. The dummy `A=1`
+        // prevents that.
         let (setup, port) =
             (format!("stty cols 80 rows 24; unset TERM WT_SESSION NO_COLOR; export A=1 {variable}"), free_ports(2));
         let ports = [format!("--base-port={port}"), format!("--http-base={}", port + 1)];

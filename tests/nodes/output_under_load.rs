@@ -1,5 +1,8 @@
-//! Tests the log output under load. Every node logs a separate APPEND and COMMIT line for each entry, unless its
-//! standard output lags. `client watch` and the `/events` stream must keep up, or report how many lines they skip.
+//! Tests the nodes' log output under load.
+//!
+//! A node normally prints one APPEND line and one COMMIT line for each entry. If its standard output is read too
+//! slowly, it merges the lines of several entries. `client watch` and the HTTP stream `/events` relay the output, and
+//! must either keep up or report how many lines they skip.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
@@ -35,8 +38,8 @@ pub fn append_items(cluster: &LabCluster, numbers: Range<usize>) {
     }
 }
 
-/// Returns the lines of a pipe, which is read only as fast as the caller consumes them. The iterator ends after a
-/// timeout, so that a test cannot hang.
+/// Returns an iterator over the lines of `pipe`. The pipe is read only as fast as the caller consumes the lines. The
+/// iterator ends after a timeout, so that a test cannot hang.
 fn read_lines_lazily(pipe: impl Read + Send + 'static) -> impl Iterator<Item = String> + Send {
     let ((sender, lines), deadline) = (sync_channel(100), Instant::now() + 4 * TEST_TIMEOUT);
     thread::spawn(move || BufReader::new(pipe).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
@@ -72,7 +75,8 @@ impl Drop for WatchProcess {
     }
 }
 
-/// Returns the numbers of the items that have their own APPEND line, and of those that have their own COMMIT line.
+/// Returns two lists of item numbers: the items that have their own APPEND line, and the items that have their own
+/// COMMIT line. Merged lines are ignored.
 fn items_with_own_line(events: &[Event]) -> [Vec<usize>; 2] {
     ["APPEND", "COMMIT"].map(|topic| {
         let item_number = |event: &Event| match &event.fact {
@@ -102,7 +106,8 @@ fn every_node_logs_append_and_commit_of_each_entry() {
     cluster.assert_no_violations();
 }
 
-/// The restarted leader needs the lagging follower for a majority, so one message commits all entries on that follower.
+/// Makes a follower commit 140,000 entries at once. The third node stays down, so the leader cannot advance its commit
+/// index until the lagging follower has caught up. A single message then commits all entries on that follower.
 #[test]
 #[ignore = "long"]
 fn follower_logs_each_entry_of_huge_commit() {
@@ -135,8 +140,8 @@ fn follower_logs_each_entry_of_huge_commit() {
     assert_eq!(text.matches("\"item").count(), 2 * ITEM_COUNT);
 }
 
-/// The heartbeat interval is longer than the test, so the leader must send the commit index in an extra message after
-/// each burst.
+/// Followers must learn the new commit index after each burst of appends. The heartbeat interval is longer than the
+/// whole test, so the leader has to send an extra message for that.
 #[test]
 fn followers_commit_last_entry_of_burst_without_heartbeat() {
     let cluster =
@@ -162,8 +167,9 @@ fn followers_commit_last_entry_of_burst_without_heartbeat() {
     }
 }
 
-/// Standard output is not read at first. If the node did not merge its pending lines into ranges of entries, they would
-/// exceed `LOG_BUSY_THRESHOLD`, and clients would get a `busy` error.
+/// The test appends many strings before it starts to read the node's standard output. The node must merge its pending
+/// lines, so that each covers a range of entries. Otherwise their number would exceed `LOG_BUSY_THRESHOLD`, and the
+/// appends would fail with a `busy` error.
 #[test]
 #[ignore = "long"]
 fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
@@ -217,8 +223,8 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
     cluster.start_election(1);
     assert_eq!(cluster.wait_for_leader(), 1);
     append_items(&cluster, 0..65_000);
-    // The node now merges the lines for entries, so fill its output queue with fault commands instead. Each logs one
-    // line and needs no sync.
+    // Fill the node's output queue until it replies "busy". More appends would not fill it, because the node now merges
+    // their lines. Send fault commands instead: each prints one line and needs no disk sync.
     while !cluster.request(1, "session\n")?[0].starts_with("error busy ") {
         assert_eq!(cluster.request(1, &"fault timer on\n".repeat(500))?, ["ok fault"; 500]);
     }
@@ -246,7 +252,8 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
     Ok(())
 }
 
-/// The nodes print colour codes, as they do under Compose. These codes must not reach any watcher.
+/// The nodes print colour codes, as they do under Docker Compose. `count_item_lines` checks that the watchers receive
+/// the lines without colour codes.
 #[test]
 #[ignore = "long, needs python3"]
 fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Result<()> {
@@ -255,7 +262,7 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
     let web = WebServer::start(&cluster, &[]);
     let mut event_stream = Connection::open(web.address(1))?;
     event_stream.send_bytes(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
-    #[cfg(unix)] // pseudo-terminals
+    #[cfg(unix)] // `Terminal` needs a pseudo-terminal
     let terminal = Terminal::start(&["--cluster", &cluster.peer_list(), "watch"]);
     let file = cluster.data_dir(1).with_file_name("watch.log");
     let (file_watch, mut pipe_watch) =
@@ -275,7 +282,8 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
     terminal.wait_for_row(0, &["HEARTBEAT"]);
 
     append_items(&cluster, 0..ITEM_COUNT);
-    // Send this only to the leader. A follower would log its redirect, and `count_item_lines` would count that line.
+    // Send the final string directly to the leader. A follower would log a redirect that contains "the end", and
+    // `count_item_lines` would stop one line early.
     cluster.request(cluster.wait_for_leader(), "append \"the end\"\n")?;
     // Each string has six lines: APPEND and COMMIT on each of three nodes.
     assert_eq!(count_item_lines(std::iter::from_fn(|| event_stream.read_line().ok())), 6 * ITEM_COUNT);
@@ -286,7 +294,7 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
         ),
         (6 * ITEM_COUNT, 0)
     );
-    // Start reading the pipe only now, at no more than 4,000 lines per second.
+    // Act as a slow watcher: start reading the pipe only now, and read at most 4,000 lines per second.
     let received = count_item_lines(pipe_lines.enumerate().map(|(number, line)| {
         thread::sleep(Duration::from_millis(if number % 100 == 0 { 25 } else { 0 }));
         line
@@ -301,8 +309,8 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
     Ok(())
 }
 
-/// `docker compose up` stops showing a container's output after a manual restart. `watch --restarted` prints that
-/// output.
+/// `docker compose up` stops showing a container's output once the container is restarted manually. `client watch
+/// --restarted` fills that gap: it prints a node's output only from the node's next restart on.
 #[test]
 fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     let mut cluster = LabCluster::start(1);
@@ -310,10 +318,10 @@ fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     let mut command = client_harness::client_command(&[&proxy.address()], &["watch", "--restarted"]);
     let mut watch = WatchProcess(command.stdout(Stdio::piped()).spawn()?);
     let mut lines = read_lines_lazily(watch.0.stdout.take().unwrap());
-    // The client closes one connection after it has identified the node's process, and another when the node becomes
-    // unreachable.
+    // Follow the client's progress by counting the connections that it closes. It closes one each time it has
+    // identified the node's process, and one each time the node becomes unreachable. Each outage therefore adds two.
     let wait_for_closed_connections = |count| {
-        cluster.wait_until("the client has identified the process", || {
+        cluster.wait_until("the client has closed the expected number of connections", || {
             (proxy.connections_closed_by_client() >= count).then_some(())
         });
     };
@@ -341,7 +349,8 @@ fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     Ok(())
 }
 
-/// Counts the lines that contain a string from [`append_items`], until all nodes have appended and committed "the end".
+/// Counts the lines that contain a string from [`append_items`]. Stops once all three nodes have logged the APPEND and
+/// the COMMIT of "the end". Also asserts that no line contains a colour code.
 fn count_item_lines(mut lines: impl Iterator<Item = String>) -> usize {
     let (mut items, mut end_lines) = (0, 0);
     while end_lines < 6 {

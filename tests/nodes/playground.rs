@@ -1,8 +1,11 @@
-//! Tests the single-file web page that `.ci/playground` builds, which embeds `client` as WebAssembly. The page must
-//! work offline in headless Chromium, and must produce the same output as the native `client` for each story (a script
-//! of commands such as `timer 1`).
+//! Tests the single-file web page that the script `.ci/playground` builds. The page embeds `client` as WebAssembly, and
+//! must work offline in headless Chromium.
 //!
-//! Building the page needs `rustup target add wasm32-wasip1`. `PLAYGROUND=play.html` tests an existing file instead.
+//! A *story* is a script of commands for a simulated cluster, such as `timer 1`. For each story, the embedded client
+//! must produce the same output as the native `client`.
+//!
+//! To build the page, first run `rustup target add wasm32-wasip1`. To test an existing file instead, set
+//! `PLAYGROUND=play.html`.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -14,7 +17,7 @@ use crate::common::web::json::Json;
 use crate::common::web::json_member;
 use crate::common::{TempDir, binary_path, clean_command};
 
-/// A command line, as a JavaScript array.
+/// The command line that runs a story from stdin, written as a JavaScript array.
 const PLAY_ARGUMENTS: &str = "['client', 'play', '--json', '-']";
 
 /// Runs `.ci/playground` in `dir`.
@@ -33,7 +36,8 @@ fn find_or_build_page(dir: &Path) -> PathBuf {
     dir.join("a page.html")
 }
 
-/// Returns the output of the native `client play --json LINK`. If `link` is `-`, the client reads `story` from stdin.
+/// Returns the output of the native `client play --json LINK`. A link is a story encoded as a URL fragment. If `link`
+/// is `-`, the client reads `story` from stdin instead.
 fn native_output(link: &str, story: &str) -> String {
     let mut client = clean_command(binary_path("client"));
     client.args(["play", "--json", link]).stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -60,6 +64,7 @@ fn single_file_page_works_offline_and_matches_client() {
     browser.run_script("document.querySelector('#ring .clock').dispatchEvent(new Event('click'))");
     browser.wait_until("document.querySelectorAll('.message').length === 2 && location.hash.endsWith('timer.1')");
 
+    // Given the empty link `#`, the client prints its catalogue of example stories ("ready") and puzzles ("levels").
     let catalogue = Json::parse(&native_output("#", "")).unwrap();
     let story_text = |story: &Json| match json_member(story, "text") {
         Some(Json::String(text)) => text,
@@ -78,14 +83,14 @@ fn single_file_page_works_offline_and_matches_client() {
         assert!(wasm_output(&browser, PLAY_ARGUMENTS, &story) == native_output("-", &story), "{story}");
     }
 
-    // A failed call does not affect the next one, because each call starts a new instance.
+    // A failed call does not affect the next call, because each call starts a new WebAssembly instance.
     let error = wasm_output(&browser, "['client', 'cluster']", "");
     assert!(error.starts_with("the program in this file has failed: "), "{error}");
     assert_eq!(wasm_output(&browser, PLAY_ARGUMENTS, "lab 3"), native_output("-", "lab 3"));
     assert_eq!(browser.console_errors(), [""; 0]);
     assert_eq!(browser.eval("performance.getEntriesByType('resource').length"), "0");
 
-    // The result of a solved puzzle is remembered, even for a page opened from a `file://` URL.
+    // Solve a puzzle. The page must remember the result, even though it was opened from a `file://` URL.
     browser.run_script("location.hash = '#nobody-wins'");
     for node in 1..=3 {
         browser.wait_until(&format!("document.querySelector('[data-node=\"{node}\"]')?.ariaLabel.includes('term 0')"));
@@ -103,7 +108,7 @@ fn single_file_page_works_offline_and_matches_client() {
     browser.wait_until("document.body.innerText.includes('<img')");
     assert_eq!(browser.eval("document.images.length"), "0");
 
-    // A browser that is too old gets an error message.
+    // Remove `DecompressionStream` to imitate an old browser. The page must show an error message.
     browser.add_init_script("delete globalThis.DecompressionStream");
     browser.run_script("location.reload()");
     browser.wait_until("document.body.innerText.includes('needs a browser from 2024')");
@@ -128,7 +133,8 @@ fn build_script_rejects_bad_output_path_without_overwriting() {
     assert_eq!(fs::read_to_string(dir.path().join("thesis.html")).unwrap(), "<p>mine");
 }
 
-/// Windows paths contain backslashes. The fake compiler prints such a sysroot, and exits with 7 when asked to compile.
+/// The build script must cope with the backslashes in Windows paths. A fake compiler prints a Windows path as its
+/// sysroot, and exits with code 7 when asked to compile. That exit code shows that the build got as far as compiling.
 #[test]
 #[ignore = "needs gzip and openssl"]
 fn build_script_accepts_compiler_with_windows_path() {

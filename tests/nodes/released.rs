@@ -1,9 +1,13 @@
-//! Checks that this version opens the data of every released version without loss. `tests/released` has a directory for
-//! each release, with several fixtures in it.
+//! Checks that the current version opens the data of every released version without loss.
 //!
-//! A fixture contains the data directories of three killed nodes, and their expected content: `log.txt` is the output
-//! of `client log`, `lists.txt` has each key with its values, and `retry.txt` has a request and its reply. Release
-//! 98df1f8 has additional fixtures, which `format_tests.rs` describes.
+//! `tests/released` has one directory per release, named after its commit. Each holds several fixtures. A fixture
+//! contains the data directories of three killed nodes, and three files with the expected results:
+//!
+//! - `log.txt`: the output of `client log`.
+//! - `lists.txt`: each key with its values.
+//! - `retry.txt`: a request that was already executed, and its reply.
+//!
+//! The first release (commit 98df1f8) has additional fixtures, which `src/disk/format_tests.rs` describes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,7 +35,8 @@ fn start_from_fixture(fixture: &Path) -> LabCluster {
     cluster
 }
 
-/// Returns one line for each key in the node's store, with the key and its values. Omits the key "log".
+/// Returns one line for each key in the node's store, with the key and its values. Omits the key "log", whose values
+/// `log.txt` already covers.
 fn key_value_lines(cluster: &LabCluster, node: usize) -> Vec<String> {
     let send_request =
         |line: &str| cluster.request(node, line).unwrap_or_else(|error| cluster.fail(&format!("{line}: {error}")));
@@ -53,7 +58,7 @@ fn read_lines(fixture: &Path, name: &str) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// Asserts that all nodes have the fixture's data, and that the log ends with the `added_lines` strings.
+/// Asserts that all nodes have the fixture's data, and that their logs end with `added_lines`.
 fn assert_has_fixture_data(cluster: &LabCluster, fixture: &Path, added_lines: &[String]) {
     let log = cluster.wait_for_equal_logs();
     assert!(log == [read_lines(fixture, "log.txt"), added_lines.to_vec()].concat(), "{}: {log:#?}", fixture.display());
@@ -87,8 +92,8 @@ fn check_fixture_opens_without_loss(fixture: &Path) {
     cluster.assert_no_violations();
 }
 
-/// Writes sample data to a new cluster, kills all nodes, and saves their data as a fixture. With `lose_disk`, one node
-/// first loses its disk, and rejoins the cluster with the `readmit` command.
+/// Writes sample data to a new cluster, kills all nodes, and saves their data as a fixture. If `lose_disk` is true,
+/// node 3 loses its disk before the save, and rejoins the cluster with the `readmit` command.
 fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
     let mut cluster = LabCluster::start_with(3, settings);
     let session = cluster.request(cluster.wait_for_leader(), "session").unwrap().remove(0).split_off("session ".len());
@@ -130,7 +135,7 @@ fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
     files.iter().for_each(|(name, text)| fs::write(fixture.join(name), text).unwrap());
 }
 
-/// Removes most of the zero padding at the end of the log files, which can be up to 4 MiB.
+/// Shortens the zero padding at the end of each log file, to keep the fixture small. The padding can be up to 4 MiB.
 fn shorten_padding(dir: &Path) {
     for path in fs::read_dir(dir).unwrap().map(|file| file.unwrap().path()) {
         let mut bytes = fs::read(&path).unwrap();
@@ -139,7 +144,7 @@ fn shorten_padding(dir: &Path) {
     }
 }
 
-/// With `ADD_RELEASED=<commit>`, this first creates the fixtures of a new release.
+/// If `ADD_RELEASED=<commit>` is set, the test first creates the fixtures for that commit as a new release.
 #[test]
 fn data_of_every_release_opens_without_loss() {
     if let Ok(commit) = std::env::var("ADD_RELEASED") {
@@ -150,8 +155,8 @@ fn data_of_every_release_opens_without_loss() {
     }
     let fixtures: Vec<PathBuf> = subdirs(&releases_dir()).iter().flat_map(|release_dir| subdirs(release_dir)).collect();
     assert!(fixtures.len() >= 6, "{fixtures:?}");
-    // Limit the parallelism. A cluster needs about 11 open files, and macOS by default allows 256 for all tests
-    // together.
+    // Check only six fixtures at a time, to stay below the limit on open files. A cluster needs about 11 files, and the
+    // default limit on macOS is 256 for all tests together.
     for batch in fixtures.chunks(6) {
         thread::scope(|scope| {
             batch.iter().for_each(|fixture| drop(scope.spawn(|| check_fixture_opens_without_loss(fixture))))
@@ -159,7 +164,8 @@ fn data_of_every_release_opens_without_loss() {
     }
 }
 
-/// A node must still recognise the disk ids that an earlier version recorded for its peers.
+/// Nodes 1 and 2 start from old data, and node 3 starts with an empty disk. To detect the loss, the leader must read
+/// the disk id that the old version recorded for node 3.
 #[test]
 fn disk_lost_during_upgrade_is_detected() {
     let fixture = releases_dir().join("98df1f8/plain");
@@ -175,7 +181,8 @@ fn disk_lost_during_upgrade_is_detected() {
     assert_has_fixture_data(&cluster, &fixture, &[]);
 }
 
-/// The table in tests/README.md has a row for each stored release, and its last row is this version.
+/// The table in tests/README.md must have a row for each directory in `tests/released`. Its last row must describe the
+/// current version.
 #[test]
 fn release_table_ends_with_current_version() {
     let rows = include_str!("../README.md").lines().skip_while(|line| !line.starts_with("| version |")).skip(2);

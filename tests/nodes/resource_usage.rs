@@ -1,4 +1,4 @@
-//! Checks the resource usage of real nodes: disk syncs, messages, bytes sent and written, and memory. The tests use
+//! Checks the resource usage of node processes: disk syncs, messages, bytes sent and written, and memory. The tests use
 //! counters, not timings. To print the numbers, run:
 //! `cargo test --test nodes resource_usage -- --include-ignored --nocapture`.
 
@@ -24,8 +24,8 @@ fn statuses(cluster: &LabCluster) -> Vec<NodeStatus> {
     (1..=cluster.size()).map(|node| status(cluster, node)).collect()
 }
 
-/// A node batches the requests that arrive during a sync. The test adds 20 ms to each sync, because a fast disk on a
-/// busy machine would get only small batches.
+/// A node batches the requests that arrive during a disk sync. The test adds 20 ms to each sync, so that many requests
+/// arrive in that time. Otherwise, the batches would be small on a busy machine with a fast disk.
 #[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 fn concurrent_appends_share_syncs_and_messages() {
@@ -73,16 +73,17 @@ fn concurrent_appends_share_syncs_and_messages() {
         let sent = after.sent - before.sent;
         println!("  {sent} messages, {bytes} bytes: {:.1} per entry", bytes as f64 / entries as f64);
         assert!(sent < entries, "{sent} messages for {entries} entries\n{}", cluster.recent_output());
-        // The leader sends each entry once to each of its two peers. An entry takes about 47 bytes, including its
-        // session, id and command name. The limits are 64 bytes per entry and 160 bytes of overhead per message.
+        // The leader sends each entry once to each of its two peers. An encoded entry is about 47 bytes long, so allow
+        // 64. Also allow every node 160 bytes of overhead per message.
         let entry_bytes = if after.node.0 == leader as u64 { 2 * 64 * entries } else { 0 };
         assert!(bytes <= entry_bytes + 160 * sent, "{bytes} bytes in {sent} messages\n{}", cluster.recent_output());
     }
     cluster.assert_no_violations();
 }
 
-/// Each snapshot contains the whole state. The next one is due when the log is twice as large as the last snapshot, so
-/// all snapshots together are about 1.5 times as large as the last one. The test allows a factor of 12/7.
+/// A node takes the next snapshot when its log is twice as large as the previous snapshot. Each snapshot contains the
+/// whole state, so it is about three times as large as the previous one. The sum of all sizes is therefore about 1.5
+/// times the last size. The test allows 12/7, which is about 1.7.
 #[test]
 fn snapshot_write_amplification_is_bounded() {
     let cluster = LabCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "20000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
@@ -103,8 +104,8 @@ fn snapshot_write_amplification_is_bounded() {
     cluster.assert_no_violations();
 }
 
-/// In a cluster of five, each new log file starts with records for five disks. These alone exceed the minimum of
-/// `SNAPSHOT_LOG_BYTES`, but must not trigger another snapshot.
+/// Each new log file starts with one record for each node's disk. With five nodes, these records alone exceed 256
+/// bytes, the smallest valid `SNAPSHOT_LOG_BYTES`. They must not trigger another snapshot.
 #[test]
 fn smallest_snapshot_threshold_does_not_snapshot_every_entry() {
     const STRING_COUNT: usize = 24;
@@ -119,8 +120,8 @@ fn smallest_snapshot_threshold_does_not_snapshot_every_entry() {
 /// Returns the highest memory usage and the highest disk usage of any node, in KiB.
 #[cfg(target_os = "linux")]
 fn max_memory_and_disk(cluster: &LabCluster) -> (u64, u64) {
-    // Count blocks of 512 bytes, as `du` does, because the log file is extended beyond its content in advance. A file
-    // may be deleted while the directory is being read.
+    // Count the allocated 512-byte blocks, as `du` does. The file length would overstate the usage, because the node
+    // extends its log file in advance. Skip any file that is deleted while the directory is being read.
     let disk_kib = |node| {
         let files = fs::read_dir(cluster.data_dir(node)).unwrap_or_else(|error| panic!("{error}"));
         files.filter_map(|file| Some(file.ok()?.metadata().ok()?.blocks() / 2)).sum()
@@ -132,8 +133,8 @@ fn max_memory_and_disk(cluster: &LabCluster) -> (u64, u64) {
     )
 }
 
-/// Sends 300,000 puts for 100 keys. The number of entries grows tenfold after the first sample, but memory and disk
-/// usage must not grow with it.
+/// Sends 300,000 puts that overwrite 100 keys, and samples memory and disk usage after every 30,000. The usage must not
+/// grow with the number of puts.
 #[test]
 #[ignore = "long"]
 #[cfg(target_os = "linux")] // memory use is read from /proc
@@ -147,7 +148,8 @@ fn overwriting_keys_uses_bounded_memory_and_disk() {
         let lines: String = (round * BATCH_SIZE..(round + 1) * BATCH_SIZE).map(put).collect();
         assert!(connection.send(&lines).is_ok());
         (0..BATCH_SIZE).for_each(|_| assert!(connection.read_line().is_ok_and(|line| line.starts_with("ok "))));
-        // Pending log output uses memory, so wait until the node is idle. Only then is its last line a heartbeat.
+        // Every 20 rounds, wait until each node has printed its pending log output, which would otherwise inflate its
+        // memory usage. A node has caught up when its last line is a heartbeat.
         for node in (1..=3).filter(|_| round % 20 == 0) {
             cluster.wait_until("the node has printed all pending lines", || {
                 cluster.last_log_line(node).contains(" HEARTBEAT ").then_some(())
@@ -158,19 +160,22 @@ fn overwriting_keys_uses_bounded_memory_and_disk() {
     println!("(memory, disk) in KiB after each tenth of the run: {samples:?}");
     let peak_memory = |samples: &[(u64, u64)]| samples.iter().map(|(memory, _)| *memory).max();
     assert!(peak_memory(&samples[5..]) < peak_memory(&samples[..5]).map(|peak| 2 * peak), "{samples:?}");
-    // A steady leak would at most double the peak, so it needs its own check. In at least three intervals between
-    // samples, memory must grow by less than a third of the data written.
+    // The check above would miss a steady leak, which at most doubles the peak. So also require three intervals between
+    // samples in which memory grows by less than a third of the data written.
     let kib_per_interval = (60 * BATCH_SIZE * 100 / 1024) as u64;
     let flat_intervals = samples.windows(2).filter(|pair| pair[1].0 < pair[0].0 + kib_per_interval / 3).count();
     assert!(flat_intervals >= 3, "{samples:?}");
     assert!(samples.iter().all(|(_, disk)| *disk < 16 * 1024), "{samples:?}");
 }
 
-/// A snapshot is written from a copy of the state machine that shares its strings with the original. If the state
-/// consists of long strings, snapshots stop once it is large, and the log continues in additional files.
+/// Checks that the peak memory usage stays close to the size of the stored strings:
 ///
-/// A restarted node reads one log file at a time. It applies 10,000 entries per step, and must not start a new file
-/// between the steps.
+/// - Writing a snapshot must not copy the strings. The snapshot's copy of the state machine shares them.
+/// - Once the state is large, the node stops taking snapshots of long strings, and starts additional log files.
+/// - After a restart, the node must read only one log file into memory at a time.
+///
+/// The restart must also leave the set of files unchanged. The node applies 10,000 entries at a time, and must not
+/// start a new log file between these batches.
 #[test]
 #[ignore = "long"]
 #[cfg(target_os = "linux")] // memory use is read from /proc
@@ -207,7 +212,8 @@ fn long_strings_are_not_duplicated_in_memory() {
     cluster.start_node(1);
     cluster.wait_for_leader();
     assert_eq!(cluster.wait_for_equal_logs().len(), STRING_COUNT);
-    // The node reads the larger of its two log files into memory. That file is twice as large as the snapshot.
+    // Allow extra memory for the larger of the two log files, which the node reads at startup. That file is twice as
+    // large as the snapshot.
     assert_peak_memory(&cluster, 2 * snapshot_bytes / 1024);
     assert_eq!(file_names(&cluster), files_before);
     cluster.assert_no_violations();
@@ -218,8 +224,8 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
     const HEARTBEATS: usize = 20;
     let cluster = LabCluster::start_with(3, &STABLE_TIMERS);
     cluster.append("only");
-    // Repeat the measurement if an election interrupts it. This can happen if a busy machine stalls a process for
-    // seconds.
+    // Repeat the measurement if an election interrupts it. An election can happen if a busy machine stalls a process
+    // for seconds.
     for _ in 0..5 {
         let leader = cluster.wait_for_leader();
         cluster.wait_for_equal_logs();
@@ -229,8 +235,9 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
         let logged_heartbeats =
             |cluster: &LabCluster, node| cluster.count_events(node, if node == leader { is_sent } else { is_received });
 
-        // A node counts a message before it logs it. The heartbeats logged between `before` and `after` therefore bound
-        // the messages counted between the two statuses, except for one heartbeat that may be in progress.
+        // Count the logged heartbeats just before the first status and just after the second. That interval covers
+        // every message counted between the two statuses. The assertions allow one extra heartbeat, because a node
+        // counts a message before it logs it.
         let heartbeats_before: Vec<usize> = (1..=3).map(|node| logged_heartbeats(&cluster, node)).collect();
         let statuses_before = statuses(&cluster);
         cluster.wait_until("enough heartbeats are logged", || {
@@ -281,8 +288,8 @@ fn restarting_follower_costs_leader_few_messages_and_no_syncs() {
         cluster.start_node(follower);
         cluster.wait_until("the follower receives a heartbeat", || (heartbeats(&cluster) > before).then_some(()));
     }
-    // Each restart costs at most one extra heartbeat, plus the messages that find the end of the follower's log. The
-    // leader also sends its regular heartbeats to both peers.
+    // The leader sends each regular heartbeat to both peers. Allow 6 more messages per restart, for one extra heartbeat
+    // and for finding the end of the follower's log. Allow another 20 for the election and the initial append.
     let after = status(&cluster, leader);
     let logged_heartbeats =
         cluster.count_events(leader, |event| matches!(event.fact, EventKind::HeartbeatSent { .. })) as u64;

@@ -1,5 +1,5 @@
-//! Tests the HTTP service (`client web`) with the requests of the course assignment, and with invalid requests.
-//! `src/http` has the unit tests for HTTP parsing.
+//! Tests the HTTP service that `client web` runs. The tests send invalid requests, and the example requests from the
+//! university assignment that this project implements. The unit tests for HTTP parsing are in `src/http`.
 
 mod experiment;
 
@@ -38,8 +38,8 @@ fn example_requests_from_assignment_succeed_with_curl() {
         assert_eq!(curl(&["-H", content_type, "-d", append_body, &web.url(node, &path)]), "204");
         let response = curl(&[&web.url(node % 3 + 1, &format!("{path}?consistency=linearizable"))]);
         assert_eq!(response, "[\"cat\",\"dog\",\"mouse\"]\n200");
-        // A node may apply the write shortly after the response is sent.
-        cluster.wait_until("the list is on each node", || {
+        // Retry the local read, because this node may apply the write only after the response was sent.
+        cluster.wait_until("the node has applied the write", || {
             (web.get(node, &path).body == "[\"cat\",\"dog\",\"mouse\"]\n").then_some(())
         });
         let status = curl(&[&web.url(node, "/admin/status")]);
@@ -69,8 +69,8 @@ fn example_requests_from_assignment_succeed_with_curl() {
     assert!(head.contains("200 OK") && head.contains("Content-Length: 22") && !head.contains("mouse"), "{head}");
 }
 
-/// One client stops in the middle of its headers, and the other sends them one byte at a time. The timeout applies to
-/// the whole request head.
+/// One client stops in the middle of its headers. Another keeps sending its headers, one byte at a time. Both must get
+/// status 408, because the timeout applies to the whole request head and not to each read.
 #[test]
 #[ignore = "long"]
 fn slow_request_head_times_out_with_408() {
@@ -90,7 +90,8 @@ fn slow_request_head_times_out_with_408() {
     });
 }
 
-/// The addresses are listed in reverse order, but each HTTP port must still serve the node with its number.
+/// The server gets the node addresses in reverse order. Its first port must still serve node 1, its second node 2, and
+/// so on.
 #[test]
 fn each_port_serves_its_node_and_validates_requests() {
     let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
@@ -128,7 +129,8 @@ fn each_port_serves_its_node_and_validates_requests() {
         assert!(response.error().contains(expected_error), "{body}: {}", response.body);
     }
     let put_body = r#"{"type":"PUT","value":["x"]}"#;
-    // Another site could send these content types from a form, or from a script without a CORS preflight.
+    // The server must reject these content types, because another website could send them without a CORS preflight,
+    // from a form or a script.
     for content_type in ["text/plain", "multipart/form-data; boundary=application/json", "text/plain; application/json"]
     {
         web.request(1, "POST", "/keys/a", &[("Content-Type", content_type)], put_body).expect_status(415);
@@ -168,7 +170,8 @@ fn each_port_serves_its_node_and_validates_requests() {
     }
 }
 
-/// A client writes through each port while the leader is killed. Every value must be stored once and in order.
+/// Three clients, one on each HTTP port, keep writing while the test kills the leader. Every value must be stored
+/// exactly once and in order.
 #[test]
 fn http_writes_survive_leader_crash_exactly_once() {
     const WRITES: usize = 40;
@@ -229,7 +232,8 @@ fn error_503_states_whether_write_may_still_commit() {
     for node in &followers {
         #[cfg(unix)]
         cluster.pause(*node);
-        // Windows cannot pause a process with a signal, so the followers hold back their replies instead.
+        // Windows cannot pause a process with a signal. Instead, stop each follower's election timer, and hold back its
+        // messages to the leader.
         #[cfg(windows)]
         for fault in ["timer off".to_string(), format!("hold {leader}")] {
             assert_eq!(cluster.inject_fault(*node, &fault).unwrap(), "ok fault");
@@ -254,11 +258,12 @@ fn error_503_states_whether_write_may_still_commit() {
     assert!(response.error().contains("does not answer: connection refused"), "{}", response.body);
 }
 
-/// The default ports are 8080 to 8082. If one is taken, the server tries 8090, 8100 and so on.
+/// By default, the server uses the ports 8080 to 8082. If any of them is taken, it tries the ranges that start at 8090,
+/// 8100 and so on.
 #[test]
 fn web_server_uses_next_free_ports_if_default_is_taken() {
     let cluster = LabCluster::new_stopped(3, &[]);
-    // If binding fails, another program already has the port, which is just as good for this test.
+    // Occupy one of the default ports. Ignore an error, which means that another program already occupies the port.
     let _occupied_port = TcpListener::bind(("127.0.0.1", 8081));
     let mut child = clean_command(binary_path("client"))
         .env("CLUSTER", cluster.peer_list())
@@ -315,7 +320,7 @@ fn web_server_needs_only_one_port_for_replay() {
 fn web_server_rejects_base_port_that_is_too_high() {
     let cluster = LabCluster::new_stopped(3, &[]);
     let output = web_command(&cluster, 65_534, &[]).stdin(Stdio::null()).output().unwrap();
-    assert_eq!(output.status.code(), Some(2), "node 3 would have port 65536");
+    assert_eq!(output.status.code(), Some(2), "base port 65534 must be rejected: node 3 would get port 65536");
 }
 
 #[test]
@@ -354,8 +359,8 @@ fn body_may_start_with_byte_order_mark() {
     assert_eq!(web.get(1, "/keys/a").expect_status(200).body.matches("\"Jürgen 🦀\"").count(), 3);
 }
 
-/// `PRE_VOTE=off` also disables check-quorum, so the leader does not step down. Its followers stay connected, but hold
-/// back their replies.
+/// The followers stay connected, but hold back their replies. A leader would normally step down then (check-quorum), so
+/// the test sets `PRE_VOTE=off`, which disables check-quorum too.
 #[test]
 fn leader_without_replies_from_majority_reports_no_quorum() {
     let cluster = LabCluster::start_with(3, &[("PRE_VOTE", "off"), ("ELECTION_TIMEOUT_MS", "1200-2000")]);

@@ -7,7 +7,8 @@ use raft_lab::event::paint::RESET;
 
 use crate::common::{LabCluster, binary_path, clean_command};
 
-/// Runs `node` with only these arguments and variables, and with an empty standard input.
+/// Runs `node` with `args` and an empty standard input. The node gets its settings only from `args` and `environment`,
+/// and inherits none from the test.
 fn run_node(args: &[&str], environment: &[(&str, &str)]) -> Output {
     let mut command = clean_command(binary_path("node"));
     command.args(args).envs(environment.iter().copied()).stdin(Stdio::null());
@@ -28,7 +29,8 @@ fn expect_usage_error(args: &[&str], environment: &[(&str, &str)]) -> String {
 #[test]
 fn error_for_invalid_setting_shows_name_value_and_valid_range() {
     let long_string = "x".repeat(5000);
-    // Each case has a flag, its variable, an invalid value, and the expected description of the valid values.
+    // Each case has a flag, the equivalent environment variable, an invalid value, and the text with which the error
+    // must describe the valid values.
     for (flag, variable, value, allowed) in [
         ("--id", "NODE_ID", "0", "a number from 1 to 3"),
         ("--id", "NODE_ID", "4", "a number from 1 to 3"),
@@ -107,6 +109,7 @@ fn non_utf8_setting_is_rejected() {
 #[test]
 fn help_lists_each_flag_with_variable_and_default() {
     for args in [&["--help"][..], &["-h"], &["help"], &["1", "--help"]] {
+        // The help must appear even if a setting is invalid.
         let output = run_node(args, &[("PRE_VOTE", "wrong")]);
         let help = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
@@ -140,7 +143,8 @@ fn version_flag_prints_version() {
     }
 }
 
-/// The other tests rely on `--stop-with-stdin` to avoid orphaned nodes.
+/// The test harness starts every node with `--stop-with-stdin`, so that no node outlives a killed test process. This
+/// test checks that the flag works.
 #[test]
 fn node_exits_when_stdin_closes() {
     let mut cluster = LabCluster::start(1);
@@ -148,8 +152,8 @@ fn node_exits_when_stdin_closes() {
     assert_eq!(cluster.stop(1).code(), Some(0));
 }
 
-/// A *mark* is the line number and checksum at the end of a log line, such as `#17zena`. With `MARKS=off`, a client
-/// that watches the node still receives marks.
+/// A *mark* is the line number and checksum at the end of a log line, such as `#17zena`. `MARKS=off` removes the marks
+/// from standard output. A client that subscribes to the log lines with `watch` must still receive them.
 #[test]
 fn disabling_marks_affects_only_standard_output() -> std::io::Result<()> {
     for color in ["never", "always"] {

@@ -1,5 +1,5 @@
-//! Checks that real nodes do not mistake slowness for failure. The tests use a slow link between nodes, a stalled
-//! reader of standard output, and paused processes.
+//! Checks that nodes do not mistake slowness for failure. The tests throttle a link between nodes, stop reading the
+//! nodes' standard output, and pause their processes.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -14,11 +14,11 @@ use raft_lab::event::EventKind;
 use raft_lab::types::{NodeId, Role};
 use raft_lab::verify::logs::LogReader;
 
-/// The delay after each chunk on a throttled link, which therefore forwards 100 chunks per second.
+/// A throttled link sleeps for this interval after each chunk of data, so it forwards 100 chunks per second.
 const CHUNK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Starts a proxy that forwards `bytes_per_second` to `target`, and returns its address. Replies are small, and are not
-/// throttled. The proxy runs until the test process exits.
+/// Starts a proxy for `target`, and returns the proxy's address. Traffic to `target` is limited to `bytes_per_second`.
+/// Replies are not throttled, because they are small. The proxy runs until the test process exits.
 fn start_slow_proxy(target: SocketAddr, bytes_per_second: &Arc<AtomicU64>) -> io::Result<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;
@@ -76,13 +76,15 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
     for _ in 0..16 {
         cluster.append(&text);
     }
-    // At this rate, a message of 512 KiB takes three times as long as the maximum election timeout of 800 ms.
+    // Throttle the link to 200 kB/s. A 512 KiB message then takes about 2.6 s, which is three times the maximum
+    // election timeout of 800 ms.
     rate.store(200_000, Ordering::Relaxed);
     cluster.start_node(3);
+    // The log has 17 entries: the leader's no-op and the 16 strings.
     cluster.wait_until("node_3 has caught up", || cluster.status(3).filter(|status| status.commit.max(1) >= 17));
     let election_lines_before = election_lines(&cluster, 3).len() + election_lines(&cluster, leader).len();
 
-    // The leader is node 1 or 2. Kill the other of the two, so that the leader needs node_3 for its majority.
+    // Kill whichever of nodes 1 and 2 is the follower, so that the leader needs node_3 for its majority.
     cluster.kill(3 - leader);
     let role_and_term_before = cluster.status(leader).map(|status| (status.role, status.term));
     let mut client = cluster.connect(leader)?;
@@ -120,17 +122,17 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     }
     drop(writer);
     let leader = cluster.wait_for_leader();
-    // The pipe is not read yet. These lines fill it, but the nodes must keep sending heartbeats.
+    // Fill the pipe, which the test does not read yet, with long log lines. The nodes must keep sending heartbeats.
     for number in 0..60 {
         cluster.append(&format!("{number} {}", "x".repeat(900)));
     }
     let terms: Vec<_> = (1..=3).map(|node| cluster.status(node).map(|status| status.term)).collect();
-    // A node must tolerate blocked output for longer than the election timeout.
+    // Leave the output blocked for longer than the election timeout. No node may exit or change its term.
     thread::sleep(Duration::from_millis(1500));
     (1..=3).for_each(|node| assert_eq!(cluster.exit_status(node), None, "{:?}", cluster.stderr_lines(node)));
     assert_eq!((1..=3).map(|node| cluster.status(node).map(|status| status.term)).collect::<Vec<_>>(), terms);
 
-    // The time for which a process is paused must not count as blocked output.
+    // Pause all nodes. When they resume, they must not count the pause as time in which their output was blocked.
     #[cfg(unix)] // SIGSTOP
     {
         (1..=3).for_each(|node| cluster.pause(node));
@@ -149,7 +151,8 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
         nodes_committed += usize::from(line.contains(" COMMIT ") && line.contains("after the stop"));
         text += &(line + "\n");
     }
-    // A lagging node may log several commits in one line, so check only that its COMMIT lines cover every entry.
+    // A node whose output was blocked may merge several commits into one line. So check only that its COMMIT lines
+    // together cover every entry.
     let mut logs = LogReader::new();
     logs.read("the terminal", text.as_bytes()).unwrap();
     let logs = logs.finish().split().remove(0);

@@ -1,5 +1,5 @@
 //! Checks that a slow disk or a slow link only delays requests, and causes no failures or duplicate entries. The tests
-//! use real nodes, the real client and the HTTP service.
+//! send requests to node processes through the `client` program and the HTTP service.
 #![cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 
 use std::io::Write;
@@ -27,7 +27,8 @@ impl SlowDiskCluster {
         build_preload_library("slow_disk", &library);
         let mut nodes = LabCluster::new_stopped(3, &TIMERS);
         for node in 1..=3 {
-            // Use the binary of this build, because the one in `$PROGRAMS` may be linked statically.
+            // Ignore `$PROGRAMS`, which can select another `node` binary. That binary may be linked statically, and
+            // `LD_PRELOAD` would then have no effect.
             let mut command = replace_program(env!("CARGO_BIN_EXE_node"), &[], &nodes.node_command(node));
             command.env("LD_PRELOAD", &library).env("SLOW_SYNC", dir.path().join("millis"));
             nodes.start_node_with(node, command);
@@ -39,7 +40,7 @@ impl SlowDiskCluster {
         SlowDiskCluster { nodes, dir, leader }
     }
 
-    /// Adds this delay to every later sync on all nodes.
+    /// Makes every later disk sync on all nodes take `millis` milliseconds longer.
     pub fn set_sync_delay_ms(&self, millis: u64) {
         std::fs::write(self.dir.path().join("millis"), millis.to_string()).unwrap();
     }
@@ -145,7 +146,8 @@ fn long_sync_is_reported_as_slow_disk_not_as_node_failure() {
     assert!(cluster.nodes.request(cluster.leader, "session").unwrap()[0].starts_with("session "));
 }
 
-/// The socket buffers fill up before the client has sent its window of 64 requests.
+/// The client keeps up to 64 requests in flight. The test pauses the leader and makes the requests large, so that the
+/// socket buffers fill up and the client blocks while sending. No string may be appended twice as a result.
 #[test]
 #[ignore = "long"]
 fn paused_leader_receives_each_string_once() {
@@ -157,7 +159,7 @@ fn paused_leader_receives_each_string_once() {
     cluster.wait_until("the first string is committed", || (cluster.committed_strings(1)?.len() == 1).then_some(()));
     let index_before = cluster.status(1).unwrap().last.index;
     cluster.pause(1);
-    // A control character is escaped to several bytes on the wire.
+    // Use control characters to enlarge the requests: each one is escaped to several bytes on the wire.
     (0..64).for_each(|_| writeln!(input, "{}", "\u{1}".repeat(60_000)).unwrap());
     drop(input);
     thread::sleep(std::time::Duration::from_secs(8));
