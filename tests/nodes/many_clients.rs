@@ -231,9 +231,9 @@ fn leader_stays_responsive_with_many_list_readers() {
 /// connections. Runs `prlimit` from util-linux, because the standard library cannot set the limit.
 fn require_open_files(connection_count: usize) {
     let read_limits = || {
-        let read_limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
+        let limits_text = fs::read_to_string("/proc/self/limits").unwrap_or_default();
         let line =
-            read_limits.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap_or_default().to_string();
+            limits_text.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap_or_default().to_string();
         let mut numbers = line.split_whitespace().map_while(|number| number.parse::<usize>().ok());
         (numbers.next().unwrap_or(256), numbers.next().unwrap_or(256))
     };
@@ -351,7 +351,7 @@ fn check_idle_connections_use_little_memory(connection_count: usize) {
 
 #[test]
 #[ignore = "needs prlimit"]
-fn idle_connections_use_little_memory() {
+fn one_thousand_idle_connections_use_little_memory() {
     check_idle_connections_use_little_memory(1_000);
 }
 
