@@ -14,8 +14,8 @@ const CHUNKS_PER_SECOND: usize = 10;
 
 /// Starts a proxy for node 1, and returns its address. Each connection waits for `delay`, as with a slow name server,
 /// and then forwards `bytes_per_second` in each direction.
-fn start_slow_proxy(lab: &LabCluster, delay: Duration, bytes_per_second: usize) -> String {
-    let (listener, node) = (TcpListener::bind("127.0.0.1:0").unwrap(), lab.address(1));
+fn start_slow_proxy(cluster: &LabCluster, delay: Duration, bytes_per_second: usize) -> String {
+    let (listener, node_address) = (TcpListener::bind("127.0.0.1:0").unwrap(), cluster.address(1));
     let address = listener.local_addr().unwrap().to_string();
     let forward = move |mut from: TcpStream, mut to: TcpStream| {
         thread::sleep(delay);
@@ -29,7 +29,7 @@ fn start_slow_proxy(lab: &LabCluster, delay: Duration, bytes_per_second: usize) 
     };
     thread::spawn(move || {
         for inbound in listener.incoming().flatten() {
-            let Ok(outbound) = TcpStream::connect(node) else { return };
+            let Ok(outbound) = TcpStream::connect(node_address) else { return };
             for (from, to) in [(&inbound, &outbound), (&outbound, &inbound)] {
                 let (from, to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
                 thread::spawn(move || forward(from, to));
@@ -42,9 +42,9 @@ fn start_slow_proxy(lab: &LabCluster, delay: Duration, bytes_per_second: usize) 
 #[test]
 #[ignore = "long"]
 fn commands_work_if_connecting_takes_four_seconds() {
-    let lab = LabCluster::start(1);
-    lab.append("first");
-    let proxy = start_slow_proxy(&lab, Duration::from_secs(4), 10_000_000);
+    let cluster = LabCluster::start(1);
+    cluster.append("first");
+    let proxy = start_slow_proxy(&cluster, Duration::from_secs(4), 10_000_000);
     // The second address fails at once. The client must still wait for the first.
     let addresses = format!("{proxy},{}", unused_address());
     let web = WebServer::start_for_cluster(&addresses, 2, &["--timeout", "20"]);
@@ -63,15 +63,15 @@ fn commands_work_if_connecting_takes_four_seconds() {
         let mut watch =
             client_command(&[&addresses], &["watch"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
-        let line = scope.spawn(move || lines.next());
+        let first_line = scope.spawn(move || lines.next());
         for _ in 0..TEST_TIMEOUT.as_secs() {
-            if !line.is_finished() {
-                lab.append("for watch");
+            if !first_line.is_finished() {
+                cluster.append("for watch");
                 thread::sleep(Duration::from_secs(1));
             }
         }
         let _ = (watch.kill(), watch.wait());
-        assert!(line.join().unwrap().is_some(), "`client watch` printed nothing");
+        assert!(first_line.join().unwrap().is_some(), "`client watch` printed nothing");
     });
 }
 
@@ -79,13 +79,16 @@ fn commands_work_if_connecting_takes_four_seconds() {
 #[test]
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
-fn long_strings_pass_low_bandwidth_link() {
-    let (lab, string) = (LabCluster::start(1), "x".repeat(60_000));
-    let proxy = start_slow_proxy(&lab, Duration::ZERO, 12_000);
-    let lines: String = (0..3).map(|_| format!("{} \"{string}\"\n", lab.append(&string))).collect();
+fn long_strings_transfer_over_low_bandwidth_link() {
+    let (cluster, string) = (LabCluster::start(1), "x".repeat(60_000));
+    let proxy = start_slow_proxy(&cluster, Duration::ZERO, 12_000);
+    let expected_log: String = (0..3).map(|_| format!("{} \"{string}\"\n", cluster.append(&string))).collect();
     thread::scope(|scope| {
         scope.spawn(|| {
-            crate::common::client_harness::assert_success(&run_client(&[&proxy], &["--timeout", "4", "log"]), &lines)
+            crate::common::client_harness::assert_success(
+                &run_client(&[&proxy], &["--timeout", "4", "log"]),
+                &expected_log,
+            )
         });
         let output = run_client(&[&proxy], &["put", "a", &string]);
         assert!(output.status.success(), "{}", utf8(&output.stderr));
@@ -97,12 +100,12 @@ fn long_strings_pass_low_bandwidth_link() {
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
 fn long_requests_between_short_ones_are_rarely_resent() {
-    let (lab, string) = (LabCluster::start(1), "x".repeat(60_000));
-    let (proxy, before) = (start_slow_proxy(&lab, Duration::ZERO, 15_000), lab.append("first").index);
+    let (cluster, string) = (LabCluster::start(1), "x".repeat(60_000));
+    let (proxy, index_before) = (start_slow_proxy(&cluster, Duration::ZERO, 15_000), cluster.append("first").index);
     let output = run_client(&[&proxy], &["append", &string, "a", &string, "b", &string, "c", &string]);
     assert!(output.status.success(), "{}", utf8(&output.stderr));
     // Some of the 7 strings get a second entry. The client abandons its first connection, but the proxy still delivers
     // some of the requests that were sent on it.
-    let entries = lab.status(1).unwrap().last.index - before;
-    assert!(entries <= 2 * 7, "{entries} entries");
+    let entry_count = cluster.status(1).unwrap().last.index - index_before;
+    assert!(entry_count <= 2 * 7, "{entry_count} entries");
 }

@@ -7,89 +7,91 @@ use std::process::Stdio;
 use crate::common::{LabCluster, TempDir, client_harness, free_port};
 
 /// These timers make unplanned elections unlikely. One test checks that the term and the leader do not change.
-const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
+const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
 /// The second process has its own data directory and port, so its handshake contains a different disk id.
 #[test]
 fn leader_reports_two_processes_with_same_node_id() {
-    let lab = LabCluster::start_with(3, &TIMERS);
-    lab.append("a");
-    lab.wait_until_all_trusted();
-    let leader = lab.wait_for_leader();
+    let cluster = LabCluster::start_with(3, &STABLE_TIMERS);
+    cluster.append("a");
+    cluster.wait_until_all_trusted();
+    let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
-    let term_and_leader = || lab.status(leader).map(|status| (status.term, status.leader));
+    let term_and_leader = || cluster.status(leader).map(|status| (status.term, status.leader));
     let before = term_and_leader();
     let dir = TempDir::new();
-    let mut command = lab.node_command(follower);
+    let mut command = cluster.node_command(follower);
     command.env("DATA_DIR", dir.path()).env("LISTEN", format!("127.0.0.1:{}", free_port()));
-    let mut process = command.stdout(Stdio::null()).spawn().unwrap_or_else(|error| panic!("{error}"));
+    let mut duplicate = command.stdout(Stdio::null()).spawn().unwrap_or_else(|error| panic!("{error}"));
     let expected = format!("two processes claim to be node_{follower}");
-    lab.wait_for_log_lines(leader, &expected, 1);
-    (0..20).for_each(|number| _ = lab.append(&format!("string {number}")));
-    let lines = lab.log_lines_with(leader, &expected);
-    let _ = process.kill().and_then(|()| process.wait());
-    assert_eq!(lines[0].matches(" at 127.0.0.1:").count(), 2, "expected both addresses in: {}", lines[0]);
-    assert!(lines.len() <= 4, "the error was logged {} times\n{}", lines.len(), lab.recent_output());
-    assert_eq!(term_and_leader(), before, "{}", lab.recent_output());
-    lab.wait_until_all_trusted();
+    cluster.wait_for_log_lines(leader, &expected, 1);
+    (0..20).for_each(|number| _ = cluster.append(&format!("string {number}")));
+    let error_lines = cluster.log_lines_with(leader, &expected);
+    let _ = duplicate.kill().and_then(|()| duplicate.wait());
+    assert_eq!(error_lines[0].matches(" at 127.0.0.1:").count(), 2, "expected both addresses in: {}", error_lines[0]);
+    assert!(error_lines.len() <= 4, "the error was logged {} times\n{}", error_lines.len(), cluster.recent_output());
+    assert_eq!(term_and_leader(), before, "{}", cluster.recent_output());
+    cluster.wait_until_all_trusted();
 }
 
 /// If two of three disks are lost, `readmit` fails. The error messages must advise restoring an old data directory.
 #[test]
 fn recovery_from_two_lost_disks_needs_one_old_disk() {
-    let mut lab = LabCluster::start_with(3, &TIMERS);
-    lab.append("a");
-    lab.wait_until_all_trusted();
-    let survivor = lab.wait_for_leader();
-    let wiped = lab.other_nodes(survivor);
+    let mut cluster = LabCluster::start_with(3, &STABLE_TIMERS);
+    cluster.append("a");
+    cluster.wait_until_all_trusted();
+    let survivor = cluster.wait_for_leader();
+    let wiped = cluster.other_nodes(survivor);
     for node in &wiped {
-        lab.kill(*node);
-        fs::rename(lab.data_dir(*node), lab.data_dir(*node).with_extension("kept")).unwrap_or_else(|e| panic!("{e}"));
+        cluster.kill(*node);
+        fs::rename(cluster.data_dir(*node), cluster.data_dir(*node).with_extension("kept"))
+            .unwrap_or_else(|e| panic!("{e}"));
     }
-    wiped.iter().for_each(|node| lab.start_node(*node));
-    let help = "restore the old data directory of";
-    lab.wait_until("the survivor logs help for both nodes", || {
-        let errors = lab.log_lines_with(survivor, " ERROR ");
-        let has_help = |event_text: String| errors.iter().any(|line| line.contains(help) && line.contains(&event_text));
-        wiped.iter().all(|node| has_help(format!("node_{node} connected"))).then_some(())
+    wiped.iter().for_each(|node| cluster.start_node(*node));
+    let hint = "restore the old data directory of";
+    cluster.wait_until("the survivor logs help for both nodes", || {
+        let errors = cluster.log_lines_with(survivor, " ERROR ");
+        let has_hint = |event_text: String| errors.iter().any(|line| line.contains(hint) && line.contains(&event_text));
+        wiped.iter().all(|node| has_hint(format!("node_{node} connected"))).then_some(())
     });
-    let status = client_harness::run_client(&[&lab.peer_list()], &["status"]);
+    let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
     let stdout = client_harness::utf8(&status.stdout);
     for node in &wiped {
-        let row = format!("\nnode_{node} has a new disk, like most nodes, and is not trusted; ");
-        assert!(stdout.contains(&row), "{stdout}");
+        let expected_note = format!("\nnode_{node} has a new disk, like most nodes, and is not trusted; ");
+        assert!(stdout.contains(&expected_note), "{stdout}");
     }
-    assert_eq!(stdout.matches(help).count(), 2, "{stdout}");
-    let reply = lab.request(survivor, &format!("readmit node_{}", wiped[0])).unwrap_or_default();
+    assert_eq!(stdout.matches(hint).count(), 2, "{stdout}");
+    let reply = cluster.request(survivor, &format!("readmit node_{}", wiped[0])).unwrap_or_default();
     assert!(reply.iter().any(|line| line.starts_with("error cannot-readmit ")), "{reply:?}");
     // Restore the old disk of one node, and readmit the other node.
-    lab.kill(wiped[0]);
-    let data_dir = lab.data_dir(wiped[0]);
+    cluster.kill(wiped[0]);
+    let data_dir = cluster.data_dir(wiped[0]);
     let restored = fs::remove_dir_all(&data_dir).and_then(|()| fs::rename(data_dir.with_extension("kept"), &data_dir));
     restored.unwrap_or_else(|error| panic!("{error}"));
-    lab.start_node(wiped[0]);
-    lab.readmit(wiped[1]);
-    lab.append("b");
-    assert_eq!(lab.wait_for_equal_logs().len(), 2);
-    lab.wait_until_all_trusted();
-    lab.assert_no_violations();
+    cluster.start_node(wiped[0]);
+    cluster.readmit(wiped[1]);
+    cluster.append("b");
+    assert_eq!(cluster.wait_for_equal_logs().len(), 2);
+    cluster.wait_until_all_trusted();
+    cluster.assert_no_violations();
 }
 
 #[test]
 #[cfg(unix)] // signals
 fn failed_append_lists_paused_and_untrusted_nodes() {
-    let mut lab = LabCluster::start_with(3, &TIMERS);
-    lab.wait_until_all_trusted();
-    let append = |lab: &LabCluster| client_harness::run_client(&[&lab.peer_list()], &["--timeout=2", "append", "x"]);
-    [2, 3].into_iter().for_each(|node| lab.pause(node));
-    client_harness::assert_gave_up(&append(&lab), &["If node_2 and node_3 are paused, "]);
+    let mut cluster = LabCluster::start_with(3, &STABLE_TIMERS);
+    cluster.wait_until_all_trusted();
+    let try_append =
+        |cluster: &LabCluster| client_harness::run_client(&[&cluster.peer_list()], &["--timeout=2", "append", "x"]);
+    [2, 3].into_iter().for_each(|node| cluster.pause(node));
+    client_harness::assert_gave_up(&try_append(&cluster), &["If node_2 and node_3 are paused, "]);
 
-    [2, 3].into_iter().for_each(|node| lab.kill(node));
-    fs::remove_dir_all(lab.data_dir(2)).unwrap();
-    lab.start_node(2);
-    lab.wait_for_log_lines(1, "node_2 connected with unknown disk", 1);
+    [2, 3].into_iter().for_each(|node| cluster.kill(node));
+    fs::remove_dir_all(cluster.data_dir(2)).unwrap();
+    cluster.start_node(2);
+    cluster.wait_for_log_lines(1, "node_2 connected with unknown disk", 1);
     client_harness::assert_gave_up(
-        &append(&lab),
+        &try_append(&cluster),
         &["help: node_2 is not trusted; ", "If node_3 is stopped, type `start 3`"],
     );
 }

@@ -5,9 +5,9 @@ use std::process::{Command, Output};
 
 use crate::common::{LabCluster, SLOW_TIMERS, TempDir, VERY_SLOW_TIMERS, binary_path};
 
-fn bench(cluster: &str, arguments: &[&str]) -> Output {
+fn run_bench(addresses: &str, arguments: &[&str]) -> Output {
     let output = Command::new(binary_path("client"))
-        .args(["--cluster", cluster, "bench"])
+        .args(["--cluster", addresses, "bench"])
         .args(arguments)
         .env("NO_COLOR", "1")
         .output();
@@ -19,11 +19,11 @@ fn utf8(bytes: &[u8]) -> &str {
 }
 
 #[test]
-fn bench_count_and_history_match_its_operations() {
-    let (lab, dir) = (LabCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
-    lab.wait_for_leader();
+fn bench_counts_writes_and_records_history() {
+    let (cluster, dir) = (LabCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
+    cluster.wait_for_leader();
     let arguments = ["--clients", "4", "--count", "400", "--pipeline", "8", "--seconds", "60", "--size", "100"];
-    let output = bench(&lab.peer_list(), &arguments);
+    let output = run_bench(&cluster.peer_list(), &arguments);
     let (stdout, stderr) = (utf8(&output.stdout), utf8(&output.stderr));
     assert!(
         stderr.starts_with("Appending strings of 100 bytes to the log with 4 clients, for 60 s or 400 operations."),
@@ -31,18 +31,18 @@ fn bench_count_and_history_match_its_operations() {
     );
     // All 400 writes must be counted, although they finish within the warm-up time of a run without --count.
     assert!(stdout.starts_with("writes        400  ") && stdout.contains("errors          0\n"), "{stdout}{stderr}");
-    let log = lab.wait_for_equal_logs();
+    let log = cluster.wait_for_equal_logs();
     assert!(log.len() == 400 && log.iter().all(|string| string.len() > 100), "{log:?}");
 
-    let file = dir.path().join("history").display().to_string();
-    let workload = ["--clients", "2", "--reads", "50%", "--seconds", "1", "--history", &file];
-    let output = bench(&lab.peer_list(), &[&workload[..], &["--count", "2000000000"]].concat());
+    let history_path = dir.path().join("history").display().to_string();
+    let workload = ["--clients", "2", "--reads", "50%", "--seconds", "1", "--history", &history_path];
+    let output = run_bench(&cluster.peer_list(), &[&workload[..], &["--count", "2000000000"]].concat());
     assert_eq!(output.status.code(), Some(2), "--history must reject a huge count: {}", utf8(&output.stderr));
     // The history file of an earlier run is overwritten.
-    fs::write(&file, "1 0 9 read ok \"of an earlier run\"\n").unwrap_or_else(|error| panic!("{error}"));
-    let output = bench(&lab.peer_list(), &workload);
+    fs::write(&history_path, "1 0 9 read ok \"of an earlier run\"\n").unwrap_or_else(|error| panic!("{error}"));
+    let output = run_bench(&cluster.peer_list(), &workload);
     assert_eq!(output.status.code(), Some(0), "{}", utf8(&output.stderr));
-    let history = fs::read_to_string(&file).unwrap_or_else(|error| panic!("{error}"));
+    let history = fs::read_to_string(&history_path).unwrap_or_else(|error| panic!("{error}"));
     // A line is `CLIENT START END write VALUE ok ENTRY` or `CLIENT START END read ok VALUE`.
     let operations: Vec<Vec<&str>> = history.lines().map(|line| line.splitn(6, ' ').collect()).collect();
     let written: Vec<&str> = operations.iter().filter(|fields| fields[3] == "write").map(|fields| fields[4]).collect();
@@ -54,12 +54,12 @@ fn bench_count_and_history_match_its_operations() {
     );
     let parse_time = |field: &str| field.parse::<u64>().unwrap_or_else(|error| panic!("{field}: {error}"));
     assert!(operations.iter().all(|fields| parse_time(fields[1]) <= parse_time(fields[2])));
-    lab.assert_no_violations();
+    cluster.assert_no_violations();
 }
 
 #[test]
 fn bench_reports_unreachable_cluster() {
-    let output = bench("127.0.0.1:1", &["--clients", "1", "--seconds", "1"]);
+    let output = run_bench("127.0.0.1:1", &["--clients", "1", "--seconds", "1"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(utf8(&output.stderr).contains("no request succeeded: no leader"), "{}", utf8(&output.stderr));
     assert!(utf8(&output.stderr).contains("\n  127.0.0.1:1: "), "{}", utf8(&output.stderr));
@@ -68,23 +68,23 @@ fn bench_reports_unreachable_cluster() {
 #[test]
 fn bench_rejects_invalid_arguments() {
     for invalid_arguments in [["--reads", "101"], ["--clients", "0"], ["--size", "65537"], ["--key", "log"]] {
-        assert_eq!(bench("127.0.0.1:1", &invalid_arguments).status.code(), Some(2), "{invalid_arguments:?}");
+        assert_eq!(run_bench("127.0.0.1:1", &invalid_arguments).status.code(), Some(2), "{invalid_arguments:?}");
     }
 }
 
 #[test]
 fn bench_finds_leader_via_follower_despite_frozen_node() {
-    let lab = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
-    lab.wait_until_all_trusted();
-    let leader = lab.wait_for_leader();
-    let [frozen, follower] = lab.other_nodes(leader)[..] else { panic!() };
-    let output = bench(&lab.peer_list(), &["--count=10", "--reads=100"]);
+    let cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
+    cluster.wait_until_all_trusted();
+    let leader = cluster.wait_for_leader();
+    let [frozen, follower] = cluster.other_nodes(leader)[..] else { panic!() };
+    let output = run_bench(&cluster.peer_list(), &["--count=10", "--reads=100"]);
     assert!(utf8(&output.stdout).ends_with("because no entry was committed\n"), "{output:?}");
 
-    lab.inject_fault(frozen, "pause 60s").unwrap();
+    cluster.inject_fault(frozen, "pause 60s").unwrap();
     for nodes in [&[follower][..], &[frozen, follower, leader]] {
-        let addresses: Vec<_> = nodes.iter().map(|node| lab.address(*node).to_string()).collect();
-        let output = bench(&addresses.join(","), &["--count=10", "--seconds=4"]);
+        let addresses: Vec<_> = nodes.iter().map(|node| cluster.address(*node).to_string()).collect();
+        let output = run_bench(&addresses.join(","), &["--count=10", "--seconds=4"]);
         assert!(utf8(&output.stdout).starts_with("writes         10  "), "{output:?}");
         assert_eq!(utf8(&output.stdout).contains(": 10 entries, "), nodes.contains(&leader), "{output:?}");
     }

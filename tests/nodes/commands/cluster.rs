@@ -19,9 +19,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 struct ClusterProcess {
     child: Child,
     stdin: Option<ChildStdin>,
-    lines: Receiver<String>,
+    line_receiver: Receiver<String>,
     /// The output lines that have been read so far.
-    printed: Vec<String>,
+    received_lines: Vec<String>,
     addresses: String,
     data_dir: TempDir,
 }
@@ -47,21 +47,28 @@ impl ClusterProcess {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap());
-        let (sender, lines) = channel();
+        let (sender, line_receiver) = channel();
         thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
         let addresses: Vec<_> = (base_port..base_port + size).map(|port| format!("127.0.0.1:{port}")).collect();
         let stdin = child.stdin.take();
-        ClusterProcess { child, stdin, lines, printed: Vec::new(), addresses: addresses.join(","), data_dir }
+        ClusterProcess {
+            child,
+            stdin,
+            line_receiver,
+            received_lines: Vec::new(),
+            addresses: addresses.join(","),
+            data_dir,
+        }
     }
 
     /// Waits for the next output line that contains all `parts`.
     fn wait_for_line(&mut self, parts: &[&str]) -> String {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let Ok(line) = self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) else {
-                panic!("no line with {parts:?} in\n{}", self.printed.join("\n"));
+            let Ok(line) = self.line_receiver.recv_timeout(deadline.saturating_duration_since(Instant::now())) else {
+                panic!("no line with {parts:?} in\n{}", self.received_lines.join("\n"));
             };
-            self.printed.push(line.clone());
+            self.received_lines.push(line.clone());
             if parts.iter().all(|part| line.contains(part)) {
                 return line;
             }
@@ -79,7 +86,7 @@ impl ClusterProcess {
 
     /// Returns the process ids of the nodes, from the startup banner.
     fn node_pids(&self) -> Vec<String> {
-        let banner = self.printed.iter().filter(|line| line.contains(" runs at "));
+        let banner = self.received_lines.iter().filter(|line| line.contains(" runs at "));
         banner.filter_map(|line| line.rsplit(' ').next()).map(str::to_string).collect()
     }
 
@@ -122,8 +129,8 @@ fn wait_for_pids_to_exit(pids: &[String]) {
 #[test]
 fn cluster_serves_clients_and_runs_console_commands() {
     let mut cluster = ClusterProcess::start(3);
-    let leader = cluster.wait_for_line(&["candidate -> leader"]);
-    let leader = leader["node_".len()..].split(' ').next().unwrap().to_string();
+    let election_line = cluster.wait_for_line(&["candidate -> leader"]);
+    let leader = election_line["node_".len()..].split(' ').next().unwrap().to_string();
     let first_append = cluster.run_client(&["append", "hello"]);
     assert_eq!(first_append.status.code(), Some(0), "{first_append:?}");
     assert!(String::from_utf8_lossy(&first_append.stdout).ends_with(" \"hello\"\n"), "{first_append:?}");
@@ -151,15 +158,15 @@ fn cluster_serves_clients_and_runs_console_commands() {
     cluster.wait_for_line(&["node_1  |", "COMMIT", "during the outage"]);
 
     // `help` repeats the startup information, which may have scrolled off the screen.
-    let page_line = cluster.printed.iter().find(|line| line.contains("for a browser: ")).unwrap().clone();
+    let url_line = cluster.received_lines.iter().find(|line| line.contains("for a browser: ")).unwrap().clone();
     cluster.send_command("help");
-    let assignment = if cfg!(windows) { "$env:CLUSTER = \"" } else { "export CLUSTER=" };
-    cluster.wait_for_line(&[&format!("{assignment}{}", cluster.addresses)]);
-    cluster.wait_for_line(&[&page_line]);
+    let env_prefix = if cfg!(windows) { "$env:CLUSTER = \"" } else { "export CLUSTER=" };
+    cluster.wait_for_line(&[&format!("{env_prefix}{}", cluster.addresses)]);
+    cluster.wait_for_line(&[&url_line]);
     cluster.send_command("dance 1");
     cluster.wait_for_line(&["invalid command \"dance 1\""]);
     let lacks_prefix = |line: &&String| !line.starts_with("node_") && !line.starts_with("client  | ");
-    assert_eq!(cluster.printed.iter().find(lacks_prefix), None);
+    assert_eq!(cluster.received_lines.iter().find(lacks_prefix), None);
     cluster.send_command("quit");
     assert_eq!(cluster.child.wait().unwrap().code(), Some(0));
     cluster.wait_for_nodes_to_exit(3);
@@ -246,7 +253,7 @@ fn node_port_in_use_is_reported_before_nodes_start() {
 }
 
 #[test]
-fn cluster_prints_page_url_or_reports_http_port_in_use() {
+fn cluster_serves_web_ui_or_reports_http_port_in_use() {
     let mut cluster = ClusterProcess::start(1);
     let line = cluster.wait_for_line(&["the page of this run, for a browser: http://127.0.0.1:"]);
     let address = &line[line.find("127.").unwrap()..].trim_end_matches('/');
@@ -310,7 +317,7 @@ fn cluster_exits_if_its_data_is_deleted() {
 
 /// The test reads no output before `quit`, so some lines are still buffered in the client, and the rest in the node.
 #[test]
-fn quit_prints_pending_lines() {
+fn quit_command_flushes_buffered_log_lines() {
     const STRING_COUNT: usize = 12_500;
     let port = free_port();
     let mut command =
@@ -323,14 +330,14 @@ fn quit_prints_pending_lines() {
     cluster.stdin.as_mut().unwrap().write_all(b"quit\nstart 1\n").unwrap();
     let output = cluster.wait_with_output().unwrap();
     assert!(output.status.success() && bench.unwrap().status.success());
-    let printed = String::from_utf8(output.stdout).unwrap();
-    let count = printed.lines().filter(|line| line.contains(" COMMIT ") && line.contains('"')).count();
-    assert_eq!(count, STRING_COUNT, "last line: {:?}", printed.lines().last());
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    let count = stdout.lines().filter(|line| line.contains(" COMMIT ") && line.contains('"')).count();
+    assert_eq!(count, STRING_COUNT, "last line: {:?}", stdout.lines().last());
 }
 
 /// A mark is the line number and checksum at the end of a log line.
 #[test]
-fn marks_off_hides_marks_on_stdout_but_not_on_page() -> std::io::Result<()> {
+fn marks_can_be_hidden_on_stdout_but_remain_in_web_ui() -> std::io::Result<()> {
     let port = free_port();
     let mut cluster = ClusterProcess::start_with(client_command(&["--marks=off", &format!("--http-base={port}")]), 1);
     let line = cluster.wait_for_line(&["candidate -> leader"]);

@@ -7,12 +7,12 @@ use std::process::Stdio;
 use crate::common::TempDir;
 use crate::common::client_harness::*;
 
-fn columns(arguments: &[&str]) -> std::process::Output {
+fn run_columns(arguments: &[&str]) -> std::process::Output {
     run_client(&[], &[&["columns"], arguments].concat())
 }
 
 /// Returns `count` heartbeat log lines. They are 1 ms apart, because identical lines would be dropped as duplicates.
-fn heartbeats(count: usize) -> String {
+fn heartbeat_lines(count: usize) -> String {
     let time = |ms: usize| format!("12:00:{:02}.{:03}", ms / 1000, ms % 1000);
     let line = |ms| format!("{} node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1\n", time(ms));
     (1000..1000 + count).map(line).collect()
@@ -22,37 +22,49 @@ fn heartbeats(count: usize) -> String {
 fn columns_reports_invalid_input_with_hints() {
     let dir = TempDir::new();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let (log, page, not_a_log) = (path("node_2.log"), path("page.html"), path("other.txt"));
+    let (log, html_path, not_a_log) = (path("node_2.log"), path("page.html"), path("other.txt"));
     let mut lines = "12:00:00.000 node_2 t1  FOLLOWER  PEER       node_1 connected: a:1\n".to_string();
-    lines += &heartbeats(20_000);
+    lines += &heartbeat_lines(20_000);
     fs::write(&log, &lines).unwrap();
     fs::write(&not_a_log, "hello\nworld\n").unwrap();
 
-    assert_failure(&columns(&[]), 2, &["columns expects files with log output, or - for standard input"]);
-    assert_failure(&columns(&[&path("none")]), 2, &["cannot read", "none: "]);
-    assert_failure(&columns(&[&not_a_log]), 1, &["other.txt contains no log lines"]);
+    assert_failure(&run_columns(&[]), 2, &["columns expects files with log output, or - for standard input"]);
+    assert_failure(&run_columns(&[&path("none")]), 2, &["cannot read", "none: "]);
+    assert_failure(&run_columns(&[&not_a_log]), 1, &["other.txt contains no log lines"]);
     assert_failure(
-        &columns(&[&log, "--from", "13:00"]),
+        &run_columns(&[&log, "--from", "13:00"]),
         1,
         &["nothing to show: the log output covers 12:00:00.000 to 12:00:20.999"],
     );
-    assert_failure(&columns(&[&log, "--to", "noon"]), 2, &["--to: expected a time of day like 12:00:07", "\"noon\""]);
-    assert_failure(&columns(&[&log, "--width", "10"]), 2, &["--width: expected a number from 40 to 1000, got \"10\""]);
-    assert_failure(&columns(&[&log, "--color=blue"]), 2, &["--color: expected auto, always or never, got \"blue\""]);
+    assert_failure(
+        &run_columns(&[&log, "--to", "noon"]),
+        2,
+        &["--to: expected a time of day like 12:00:07", "\"noon\""],
+    );
+    assert_failure(
+        &run_columns(&[&log, "--width", "10"]),
+        2,
+        &["--width: expected a number from 40 to 1000, got \"10\""],
+    );
+    assert_failure(
+        &run_columns(&[&log, "--color=blue"]),
+        2,
+        &["--color: expected auto, always or never, got \"blue\""],
+    );
 
-    let too_many_rows = [
+    let row_limit_error = [
         "20001 rows",
         "limit is 20000",
         "\nhelp: use --no-heartbeats (remaining rows: 1)",
         "12:00:00.000 and 12:00:20.999",
     ];
-    assert_failure(&columns(&[&log, "--html", &page]), 1, &too_many_rows);
-    assert!(fs::read(&page).is_err(), "the HTML file must not be created");
-    let expected = format!("{page}: 1 row, 12:00:00.000 to 12:00:00.000\n");
-    assert_success_with_path(&columns(&[&log, "--html", &page, "--no-heartbeats"]), &expected);
+    assert_failure(&run_columns(&[&log, "--html", &html_path]), 1, &row_limit_error);
+    assert!(fs::read(&html_path).is_err(), "the HTML file must not be created");
+    let expected = format!("{html_path}: 1 row, 12:00:00.000 to 12:00:00.000\n");
+    assert_success_with_path(&run_columns(&[&log, "--html", &html_path, "--no-heartbeats"]), &expected);
 
     assert_failure(
-        &columns(&[&log, "--no-heartbeats", "--html", &path("no/page.html")]),
+        &run_columns(&[&log, "--no-heartbeats", "--html", &path("no/page.html")]),
         1,
         &["cannot write ", "page.html: "],
     );
@@ -63,7 +75,7 @@ fn columns_reports_invalid_input_with_hints() {
 fn columns_exits_successfully_when_stdout_is_closed() {
     let dir = TempDir::new();
     let log = dir.path().join("node_2.log");
-    fs::write(&log, heartbeats(20_000)).unwrap();
+    fs::write(&log, heartbeat_lines(20_000)).unwrap();
     let mut command = client_command(&[], &["columns", log.to_str().unwrap()]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());

@@ -6,17 +6,17 @@ use crate::common::{LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command
 use raft_lab::event::EventKind;
 use raft_lab::types::Role;
 
-fn run_client(lab: &LabCluster, arguments: &[&str]) -> Output {
+fn run_client(cluster: &LabCluster, arguments: &[&str]) -> Output {
     let mut command = clean_command(binary_path("client"));
-    command.env("CLUSTER", lab.peer_list()).args(arguments).stdin(Stdio::null());
+    command.env("CLUSTER", cluster.peer_list()).args(arguments).stdin(Stdio::null());
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
 }
 
 /// Runs the client, and asserts that it succeeds with empty stderr. Returns stdout, with the client's path shortened to
 /// `client`.
 #[track_caller]
-fn expect_success(lab: &LabCluster, arguments: &[&str]) -> String {
-    let output = run_client(lab, arguments);
+fn expect_success(cluster: &LabCluster, arguments: &[&str]) -> String {
+    let output = run_client(cluster, arguments);
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!((output.status.code(), &*stderr), (Some(0), ""), "{arguments:?}: {stdout}");
     shorten_client_path(&stdout)
@@ -24,16 +24,16 @@ fn expect_success(lab: &LabCluster, arguments: &[&str]) -> String {
 
 /// Runs the client, asserts that it exits with `code`, and returns stderr.
 #[track_caller]
-fn expect_failure(lab: &LabCluster, arguments: &[&str], code: i32) -> String {
-    let output = run_client(lab, arguments);
+fn expect_failure(cluster: &LabCluster, arguments: &[&str], code: i32) -> String {
+    let output = run_client(cluster, arguments);
     assert_eq!(output.status.code(), Some(code), "{arguments:?}: {output:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 #[test]
 fn faults_are_described_logged_and_shown_in_status() {
-    let mut lab = LabCluster::start(3);
-    lab.wait_for_leader();
+    let mut cluster = LabCluster::start(3);
+    cluster.wait_for_leader();
     for (arguments, fault_text, description) in [
         (
             &["cut", "2", "3"][..],
@@ -56,15 +56,15 @@ fn faults_are_described_logged_and_shown_in_status() {
         (&["pause", "10ms"], "pause 10ms", "the node is frozen"),
         (&["crash", "--for", "100ms"], "crash --for 100ms", "restarts after that time"),
     ] {
-        let stdout = expect_success(&lab, &[&["fault", "1"], arguments].concat());
+        let stdout = expect_success(&cluster, &[&["fault", "1"], arguments].concat());
         let lines: Vec<_> = stdout.lines().collect();
         assert!(lines[0].starts_with(&format!("node_1: {fault_text}: ")) && lines[0].contains(description), "{stdout}");
         assert!(lines.len() == 2 && lines[1].starts_with(&format!("  it logs FAULT {fault_text}")), "{stdout}");
-        lab.wait_until(fault_text, || {
-            lab.log_lines(1).iter().find(|line| line.contains(&format!(" FAULT      {fault_text}: "))).cloned()
+        cluster.wait_until(fault_text, || {
+            cluster.log_lines(1).iter().find(|line| line.contains(&format!(" FAULT      {fault_text}: "))).cloned()
         });
     }
-    lab.wait_until("node 1 has restarted", || lab.status(1));
+    cluster.wait_until("node 1 has restarted", || cluster.status(1));
     for (arguments, expected_error) in [
         (&[][..], "fault expects a node"),
         (&["4", "heal"], "a number from 1 to 3, got \"4\""),
@@ -75,63 +75,67 @@ fn faults_are_described_logged_and_shown_in_status() {
         (&["1", "pause", "1h"], "fault: expected a time like 500ms or 5s, 1ms to 3600s"),
         (&["1", "crash", "--for"], "--for needs a value: --for TIME"),
     ] {
-        let error = expect_failure(&lab, &[&["fault"], arguments].concat(), 2);
+        let error = expect_failure(&cluster, &[&["fault"], arguments].concat(), 2);
         assert!(error.contains(expected_error) && error.lines().count() == 1, "{arguments:?}: {error}");
     }
-    let error = expect_failure(&lab, &["fault", "1", "cut", "1"], 1);
+    let error = expect_failure(&cluster, &["fault", "1", "cut", "1"], 1);
     assert!(error.contains("cut 1 failed: refused: node_1 is this node itself"), "{error}");
 
     for fault_text in ["cut 2 3", "delay 2 500ms", "loss 3 5%", "timeout"] {
-        expect_success(&lab, &[&["fault", "1"], &fault_text.split(' ').collect::<Vec<_>>()[..]].concat());
+        expect_success(&cluster, &[&["fault", "1"], &fault_text.split(' ').collect::<Vec<_>>()[..]].concat());
     }
     let expected = "\nnode_1: cut 2 3: messages between node_1 and node_2, node_3 are dropped, until you run `client heal`\n\
          node_1: delay 2 500ms: messages to node_2 are delayed, until you run `client heal`\n\
          node_1: loss 3 5%: 5% of the messages to node_3 are dropped, until you run `client heal`\n";
-    let status = expect_success(&lab, &["status"]);
+    let status = expect_success(&cluster, &["status"]);
     assert!(status.contains(expected), "{status}");
-    let json = expect_success(&lab, &["status", "--json"]);
+    let json = expect_success(&cluster, &["status", "--json"]);
     assert!(json.contains(r#""faults":["cut 2 3","delay 2 500ms","loss 3 5%"]}"#), "{json}");
-    expect_success(&lab, &["heal"]);
-    lab.wait_until("the status shows no problem", || (!expect_success(&lab, &["status"]).contains(": ")).then_some(()));
-    assert_eq!(expect_success(&lab, &["status", "--json"]).matches(r#""faults":[]}"#).count(), 3);
+    expect_success(&cluster, &["heal"]);
+    cluster.wait_until("the status shows no problem", || {
+        (!expect_success(&cluster, &["status"]).contains(": ")).then_some(())
+    });
+    assert_eq!(expect_success(&cluster, &["status", "--json"]).matches(r#""faults":[]}"#).count(), 3);
 
     // With the timers paused, no role changes, so the last line of the status depends only on the links.
-    let leader = lab.wait_until("there is a leader and all timers are paused", || {
-        (1..=3).for_each(|node| _ = lab.inject_fault(node, "timer on"));
-        lab.wait_for_leader();
-        (1..=3).for_each(|node| _ = lab.inject_fault(node, "timer off"));
-        lab.leader().filter(|_| !expect_success(&lab, &["status"]).contains("Cannot commit"))
+    let leader = cluster.wait_until("there is a leader and all timers are paused", || {
+        (1..=3).for_each(|node| _ = cluster.inject_fault(node, "timer on"));
+        cluster.wait_for_leader();
+        (1..=3).for_each(|node| _ = cluster.inject_fault(node, "timer off"));
+        cluster.leader().filter(|_| !expect_success(&cluster, &["status"]).contains("Cannot commit"))
     });
-    let (term, others) = (lab.status(leader).unwrap().term, lab.other_nodes(leader));
-    others.iter().for_each(|node| _ = lab.inject_fault(*node, &format!("cut --to {leader}")));
+    let (term, others) = (cluster.status(leader).unwrap().term, cluster.other_nodes(leader));
+    others.iter().for_each(|node| _ = cluster.inject_fault(*node, &format!("cut --to {leader}")));
     let expected = format!(
         "\nCannot commit: node_{leader} is the leader of term {term}, but it is cut off from node_{}, node_{}.\n",
         others[0], others[1]
     );
-    let status = expect_success(&lab, &["status"]);
+    let status = expect_success(&cluster, &["status"]);
     assert!(status.ends_with(&expected), "{status}");
-    assert!(!expect_success(&lab, &["status", "--json"]).contains("Cannot commit"));
-    others.iter().for_each(|node| lab.kill(*node));
+    assert!(!expect_success(&cluster, &["status", "--json"]).contains("Cannot commit"));
+    others.iter().for_each(|node| cluster.kill(*node));
     let expected = "\nCannot commit: only 1 of 3 nodes answers, and a majority is 2.\n";
-    lab.wait_until(expected, || expect_success(&lab, &["status"]).ends_with(expected).then_some(()));
+    cluster.wait_until(expected, || expect_success(&cluster, &["status"]).ends_with(expected).then_some(()));
     // With only one address, the client cannot determine whether the other two nodes are running.
-    assert!(!expect_success(&lab, &["--cluster", &lab.address(leader).to_string(), "status"]).contains("commit:"));
+    assert!(
+        !expect_success(&cluster, &["--cluster", &cluster.address(leader).to_string(), "status"]).contains("commit:")
+    );
 }
 
 /// The client must identify each node by the id that it reports, not by its position in the address list.
 #[test]
 fn commands_find_nodes_when_addresses_are_reordered() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
-    let addresses = [2, 3, 1].map(|node| lab.address(node).to_string()).join(",");
-    let run = |arguments: &[&str]| expect_success(&lab, &[&["--cluster", &addresses], arguments].concat());
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
+    let addresses = [2, 3, 1].map(|node| cluster.address(node).to_string()).join(",");
+    let run = |arguments: &[&str]| expect_success(&cluster, &[&["--cluster", &addresses], arguments].concat());
     run(&["fault", "1", "loss", "2", "5%"]);
-    lab.wait_for_log_lines(1, "FAULT      loss 2 5%: ", 1);
+    cluster.wait_for_log_lines(1, "FAULT      loss 2 5%: ", 1);
     run(&["append", "x", "--node", &leader.to_string()]);
     let stdout = run(&["partition", "1"]);
     assert!(stdout.contains("node_1 is cut off from node_2, node_3\n"), "{stdout}");
     run(&["heal"]);
-    let output = run_client(&lab, &["--cluster", &addresses, "log", "--node", "3"]);
+    let output = run_client(&cluster, &["--cluster", &addresses, "log", "--node", "3"]);
     assert!(String::from_utf8_lossy(&output.stderr).starts_with("-- node_3's local copy"), "{output:?}");
     // Use a long delay, because timers may fire late on a busy machine.
     assert!(run(&["split-vote", "--delay", "500"]).contains(" voted for themselves"));
@@ -139,19 +143,19 @@ fn commands_find_nodes_when_addresses_are_reordered() {
 
 #[test]
 fn fault_commands_fail_with_hint_when_faults_are_disabled() {
-    let mut lab = LabCluster::start_with(3, &[("FAULTS", "off")]);
-    let leader = lab.wait_for_leader();
+    let mut cluster = LabCluster::start_with(3, &[("FAULTS", "off")]);
+    let leader = cluster.wait_for_leader();
     for arguments in [&["fault", "1", "crash"][..], &["partition", "1"], &["heal"], &["split-vote"]] {
-        let error = expect_failure(&lab, arguments, 1);
+        let error = expect_failure(&cluster, arguments, 1);
         assert!(error.contains("start the node with FAULTS=on or --faults on"), "{error}");
     }
-    let output = run_client(&lab, &["--cluster", &lab.peer_list(), "scenario", "split-vote"]);
+    let output = run_client(&cluster, &["--cluster", &cluster.peer_list(), "scenario", "split-vote"]);
     let verdict = "FAIL split-vote: cannot run the story: node_1: ";
     assert!(String::from_utf8_lossy(&output.stdout).contains(verdict), "{output:?}");
-    assert_eq!(lab.leader(), Some(leader));
+    assert_eq!(cluster.leader(), Some(leader));
     let follower = leader % 3 + 1;
-    lab.kill(follower);
-    let error = expect_failure(&lab, &["split-vote"], 1);
+    cluster.kill(follower);
+    let error = expect_failure(&cluster, &["split-vote"], 1);
     assert!(
         error.ends_with(&format!("help: type `start {follower}` in the terminal of `client cluster`\n")),
         "{error}"
@@ -160,64 +164,66 @@ fn fault_commands_fail_with_hint_when_faults_are_disabled() {
 
 #[test]
 fn partition_isolates_minority_until_healed() {
-    let mut lab = LabCluster::start(5);
-    let old_leader = lab.wait_for_leader();
-    lab.append("together");
+    let mut cluster = LabCluster::start(5);
+    let old_leader = cluster.wait_for_leader();
+    cluster.append("together");
     // The minority consists of the leader and one follower.
-    let others = lab.other_nodes(old_leader);
+    let others = cluster.other_nodes(old_leader);
     let join_ids = |nodes: &[usize]| nodes.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
     let (minority, majority) = ([old_leader, others[0]], &others[1..]);
     // A new partition must replace an earlier one completely.
-    expect_success(&lab, &["partition", &join_ids(&[old_leader])]);
-    let stdout = expect_success(&lab, &["partition", &join_ids(&minority), &join_ids(majority)]);
+    expect_success(&cluster, &["partition", &join_ids(&[old_leader])]);
+    let stdout = expect_success(&cluster, &["partition", &join_ids(&minority), &join_ids(majority)]);
     assert!(stdout.contains("no majority: cannot commit") && stdout.contains("a majority: can elect"), "{stdout}");
     assert_eq!(stdout.matches(" is cut off from node_").count(), 5, "{stdout}");
-    let new_leader = lab.wait_until("the majority has a leader", || {
-        majority.iter().copied().find(|node| lab.status(*node).is_some_and(|status| status.role == Role::Leader))
+    let new_leader = cluster.wait_until("the majority has a leader", || {
+        majority.iter().copied().find(|node| cluster.status(*node).is_some_and(|status| status.role == Role::Leader))
     });
-    lab.wait_until("the old leader has stepped down", || {
-        lab.status(old_leader)
-            .filter(|status| status.role != Role::Leader && status.term < lab.status(new_leader).unwrap().term)
+    cluster.wait_until("the old leader has stepped down", || {
+        cluster
+            .status(old_leader)
+            .filter(|status| status.role != Role::Leader && status.term < cluster.status(new_leader).unwrap().term)
     });
     for node in minority {
-        let count_connected = || lab.status(node).map(|status| status.peers.iter().filter(|(_, up)| *up).count());
-        lab.wait_until("the node is connected only to its own side", || (count_connected() == Some(1)).then_some(()));
+        let count_connected = || cluster.status(node).map(|status| status.peers.iter().filter(|(_, up)| *up).count());
+        cluster
+            .wait_until("the node is connected only to its own side", || (count_connected() == Some(1)).then_some(()));
     }
-    lab.wait_for_log_lines(old_leader, "offline: cut by a fault", 1);
-    lab.append("without two");
-    assert_eq!(lab.committed_strings(old_leader).map(|log| log.len()), Some(1));
+    cluster.wait_for_log_lines(old_leader, "offline: cut by a fault", 1);
+    cluster.append("without two");
+    assert_eq!(cluster.committed_strings(old_leader).map(|log| log.len()), Some(1));
 
     // With one node down, `heal` reports that node and still heals the others.
-    lab.kill(minority[1]);
-    let degraded = run_client(&lab, &["partition", &join_ids(&[minority[0], minority[1], majority[0]])]);
-    let degraded = String::from_utf8_lossy(&degraded.stdout);
+    cluster.kill(minority[1]);
+    let partition_output = run_client(&cluster, &["partition", &join_ids(&[minority[0], minority[1], majority[0]])]);
+    let stdout = String::from_utf8_lossy(&partition_output.stdout);
     assert!(
-        degraded.contains("a majority, but too few of its nodes are running") && !degraded.contains("can elect"),
-        "{degraded}"
+        stdout.contains("a majority, but too few of its nodes are running") && !stdout.contains("can elect"),
+        "{stdout}"
     );
-    let output = run_client(&lab, &["heal"]);
+    let output = run_client(&cluster, &["heal"]);
     let (stdout, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(stdout.matches(": healed").count(), 4, "{stdout}");
     assert!(error.contains(&format!("failed on node_{}: connection refused", minority[1])), "{error}");
-    lab.start_node(minority[1]);
-    assert_eq!(lab.wait_for_equal_logs().len(), 2);
-    assert_eq!(expect_success(&lab, &["heal"]).matches(": healed").count(), 5);
-    lab.assert_no_violations();
+    cluster.start_node(minority[1]);
+    assert_eq!(cluster.wait_for_equal_logs().len(), 2);
+    assert_eq!(expect_success(&cluster, &["heal"]).matches(": healed").count(), 5);
+    cluster.assert_no_violations();
 
     for (arguments, expected_error) in
         [(&["1,2", "2,3"][..], "given twice"), (&[], "at least two groups"), (&["6"], "from 1 to 5")]
     {
-        assert!(expect_failure(&lab, &[&["partition"], arguments].concat(), 2).contains(expected_error));
+        assert!(expect_failure(&cluster, &[&["partition"], arguments].concat(), 2).contains(expected_error));
     }
 }
 
 #[test]
 fn split_vote_works_with_two_candidates_and_two_voters() {
-    let lab = LabCluster::start_with(5, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
-    let others = lab.other_nodes(leader);
-    let stdout = expect_success(&lab, &["split-vote", &format!("{},{}", others[1], others[3])]);
+    let cluster = LabCluster::start_with(5, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
+    let others = cluster.other_nodes(leader);
+    let stdout = expect_success(&cluster, &["split-vote", &format!("{},{}", others[1], others[3])]);
     assert_eq!(stdout.matches("VOTE       received from").count(), 2, "each candidate must receive one vote: {stdout}");
     assert!(
         stdout.lines().last().is_some_and(|line| line.contains(" leads t") && line.contains("s later")),
@@ -225,50 +231,50 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
     );
     let term =
         stdout.lines().find_map(|line| line.strip_prefix("Split vote in term ")?.split_once(':')?.0.parse().ok());
-    let Some(term) = term else { lab.fail(&format!("no split vote: {stdout}")) };
-    let events: Vec<_> = lab.all_events().into_iter().filter(|event| event.term == term).collect();
+    let Some(term) = term else { cluster.fail(&format!("no split vote: {stdout}")) };
+    let events: Vec<_> = cluster.all_events().into_iter().filter(|event| event.term == term).collect();
     assert_eq!(
         events.iter().filter(|event| matches!(event.fact, EventKind::VotedForItself { .. })).count(),
         2,
         "{stdout}"
     );
     assert!(events.iter().all(|event| event.role != Role::Leader), "{stdout}");
-    lab.wait_for_log_lines(1, "heal: ", 1);
-    assert!(lab.log_lines_with(1, "heal: ").len() == 1, "expected exactly one heal: {stdout}");
-    assert_few_faults_and_no_restart(&lab);
-    lab.assert_no_violations();
-    let leader = lab.wait_for_leader();
-    let with_leader = format!("{leader},{}", lab.other_nodes(leader)[0]);
+    cluster.wait_for_log_lines(1, "heal: ", 1);
+    assert!(cluster.log_lines_with(1, "heal: ").len() == 1, "expected exactly one heal: {stdout}");
+    assert_few_faults_and_no_restart(&cluster);
+    cluster.assert_no_violations();
+    let leader = cluster.wait_for_leader();
+    let leader_and_follower = format!("{leader},{}", cluster.other_nodes(leader)[0]);
     for (nodes, expected_error) in [
         ("1", "expected at least two nodes"),
         ("1,1", "given twice"),
         ("1,6", "from 1 to 5"),
-        (&with_leader, "is the leader; name two followers"),
+        (&leader_and_follower, "is the leader; name two followers"),
     ] {
-        assert!(expect_failure(&lab, &["split-vote", nodes], 2).contains(expected_error));
+        assert!(expect_failure(&cluster, &["split-vote", nodes], 2).contains(expected_error));
     }
 }
 
-fn assert_few_faults_and_no_restart(lab: &LabCluster) {
-    let count = |topic: &str| lab.all_events().iter().filter(|event| event.fact.topic() == topic).count();
-    assert_eq!(count("START"), lab.size(), "{}", lab.recent_output());
+fn assert_few_faults_and_no_restart(cluster: &LabCluster) {
+    let count = |topic: &str| cluster.all_events().iter().filter(|event| event.fact.topic() == topic).count();
+    assert_eq!(count("START"), cluster.size(), "{}", cluster.recent_output());
     // `LabCluster::start_first_election` injects one fault, and the split vote may inject up to 25.
-    assert!(count("FAULT") <= 1 + 25, "{}", lab.recent_output());
+    assert!(count("FAULT") <= 1 + 25, "{}", cluster.recent_output());
 }
 
 #[test]
 fn split_vote_stops_no_node_and_logs_few_faults() {
     for size in [3, 5] {
-        let lab = LabCluster::start_with(size, &SLOW_TIMERS);
-        lab.append("before");
-        expect_success(&lab, &["split-vote"]);
-        (1..=size).for_each(|node| lab.wait_for_log_lines(node, "heal: ", 1));
-        assert_few_faults_and_no_restart(&lab);
+        let cluster = LabCluster::start_with(size, &SLOW_TIMERS);
+        cluster.append("before");
+        expect_success(&cluster, &["split-vote"]);
+        (1..=size).for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
+        assert_few_faults_and_no_restart(&cluster);
         let dir = TempDir::new();
         let log = dir.path().join("run.log");
-        std::fs::write(&log, (1..=size).flat_map(|node| lab.marked_log_lines(node)).collect::<Vec<_>>().join("\n"))
+        std::fs::write(&log, (1..=size).flat_map(|node| cluster.marked_log_lines(node)).collect::<Vec<_>>().join("\n"))
             .unwrap();
-        let report = expect_success(&lab, &["verify", &log.display().to_string()]);
+        let report = expect_success(&cluster, &["verify", &log.display().to_string()]);
         for line in ["seen      split vote: ", "not seen  dead leader: ", "not seen  dead follower: "] {
             assert!(report.contains(line), "{report}");
         }
@@ -278,10 +284,10 @@ fn split_vote_stops_no_node_and_logs_few_faults() {
 #[test]
 #[ignore = "long"]
 fn split_vote_needs_majority_of_followers() {
-    let mut lab = LabCluster::start_with(4, &SLOW_TIMERS);
-    lab.wait_for_equal_logs();
-    let stopped = lab.other_nodes(lab.wait_for_leader())[0];
-    lab.kill(stopped);
-    let error = expect_failure(&lab, &["split-vote"], 1);
+    let mut cluster = LabCluster::start_with(4, &SLOW_TIMERS);
+    cluster.wait_for_equal_logs();
+    let stopped = cluster.other_nodes(cluster.wait_for_leader())[0];
+    cluster.kill(stopped);
+    let error = expect_failure(&cluster, &["split-vote"], 1);
     assert!(error.contains(&format!("to win a pre-vote; help: type `start {stopped}`")), "{error}");
 }

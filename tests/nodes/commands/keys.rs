@@ -9,10 +9,10 @@ use crate::common::LabCluster;
 use crate::common::client_harness::*;
 
 /// The end of a read reply: the node's applied index, and the seconds since its last contact with a leader or majority.
-const FRESHNESS: &str = "applied=7 heard=0.012";
+const FRESHNESS_FIELDS: &str = "applied=7 heard=0.012";
 
 /// Returns a mock leader that replies to `status` and `session`, and passes all other requests to `handler`.
-fn leader_with(mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> MockNode {
+fn mock_leader_with(mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> MockNode {
     MockNode::with_status(LEADER_STATUS, move |line| {
         if line == "session" { Reply::Text(SESSION_REPLY.to_string()) } else { handler(line) }
     })
@@ -25,7 +25,7 @@ fn requests_starting_with(node: &MockNode, prefix: &str) -> Vec<String> {
 #[test]
 fn put_retries_with_same_session_and_sequence_number() {
     let mut request_count = 0;
-    let node = leader_with(move |_| {
+    let node = mock_leader_with(move |_| {
         request_count += 1;
         match request_count {
             1 => Reply::Close,
@@ -42,8 +42,8 @@ fn put_retries_with_same_session_and_sequence_number() {
 }
 
 #[test]
-fn append_to_key_batches_arguments_but_not_stdin_lines() {
-    let node = leader_with(|_| reply_line("ok 5@1"));
+fn append_with_key_batches_arguments_but_not_stdin_lines() {
+    let node = mock_leader_with(|_| reply_line("ok 5@1"));
     let expected = "ok 5@1 append-to \"a\" \"mouse\" \"rat\"\n";
     assert_success(&run_client(&[&node.address], &["append", "--key", "a", "mouse", "rat"]), expected);
     let mut append = client_command(&[&node.address], &["append", "--key=a", "-"]);
@@ -60,7 +60,7 @@ fn append_to_key_batches_arguments_but_not_stdin_lines() {
 
 #[test]
 fn append_to_full_list_is_not_retried() {
-    let node = leader_with(|_| reply_line("error full \"a\" would have 65537 strings"));
+    let node = mock_leader_with(|_| reply_line("error full \"a\" would have 65537 strings"));
     let output = run_client(&[&node.address], &["append", "--key", "a", "x"]);
     assert_failure(&output, 1, &["client: not done: append-to \"a\" \"x\": \"a\" would have 65537 strings\n"]);
     assert_eq!(requests_starting_with(&node, "append-to").len(), 1);
@@ -69,13 +69,13 @@ fn append_to_full_list_is_not_retried() {
 #[test]
 fn failed_put_reports_whether_it_may_still_commit() {
     let mut request_count = 0;
-    let node = leader_with(move |_| {
+    let node = mock_leader_with(move |_| {
         request_count += 1;
         if request_count == 1 { Reply::Close } else { reply_line("error session-expired it is forgotten") }
     });
     let output = run_client(&[&node.address], &["put", "a b", "x"]);
     assert_failure(&output, 1, &["not confirmed: put \"a b\" \"x\" (it may still be committed)", "client get 'a b'"]);
-    let rejecting_node = leader_with(|_| reply_line("error no-leader an election is on"));
+    let rejecting_node = mock_leader_with(|_| reply_line("error no-leader an election is on"));
     let output = run_client(&[&rejecting_node.address], &["--timeout", "0.5", "put", "a", "x"]);
     assert_gave_up(&output, &["not written: put \"a\" \"x\" (no node accepted it, so it is not in the log)"]);
 }
@@ -86,11 +86,11 @@ fn get_reads_from_leader_and_prints_one_string_per_line() {
         reply_line("redirect node_2 node_2.invalid:1234")
     });
     let leader = MockNode::with_status(&swap_nodes_1_and_2(LEADER_STATUS), |line| match line {
-        r#"get "a""# => {
-            reply_line(&format!("value \"cat\"\nvalue \"a\\nb\"\nend-of-values next=3 total=2 changed=4@1 {FRESHNESS}"))
-        }
-        r#"get "empty""# => reply_line(&format!("end-of-values next=1 total=0 changed=4@1 {FRESHNESS}")),
-        _ => reply_line(&format!("no-key \"b\" {FRESHNESS}")),
+        r#"get "a""# => reply_line(&format!(
+            "value \"cat\"\nvalue \"a\\nb\"\nend-of-values next=3 total=2 changed=4@1 {FRESHNESS_FIELDS}"
+        )),
+        r#"get "empty""# => reply_line(&format!("end-of-values next=1 total=0 changed=4@1 {FRESHNESS_FIELDS}")),
+        _ => reply_line(&format!("no-key \"b\" {FRESHNESS_FIELDS}")),
     });
     let addresses = [follower.address.as_str(), &leader.address];
     let output = run_client(&addresses, &["get", "a"]);
@@ -115,7 +115,9 @@ fn get_restarts_when_list_changes_between_pages() {
     let node = MockNode::with_status(LEADER_STATUS, move |line| {
         request_count += 1;
         let page = |value: u8, next: u8, changed: &str| {
-            reply_line(&format!("value \"{value}\"\nend-of-values next={next} total=2 changed={changed} {FRESHNESS}"))
+            reply_line(&format!(
+                "value \"{value}\"\nend-of-values next={next} total=2 changed={changed} {FRESHNESS_FIELDS}"
+            ))
         };
         match (line, request_count) {
             (r#"get "a""#, 1) => page(1, 2, "4@1"),
@@ -145,8 +147,8 @@ fn get_log_stops_paging_at_initial_commit_index() {
 #[test]
 fn keys_reads_all_pages() {
     let node = MockNode::with_status(LEADER_STATUS, |line| match line {
-        "keys" => reply_line(&format!("key \"a\" values=2\nend-of-keys next \"b c\" {FRESHNESS}")),
-        "keys from \"b c\"" => reply_line(&format!("key \"b c\" values=0\nend-of-keys {FRESHNESS}")),
+        "keys" => reply_line(&format!("key \"a\" values=2\nend-of-keys next \"b c\" {FRESHNESS_FIELDS}")),
+        "keys from \"b c\"" => reply_line(&format!("key \"b c\" values=0\nend-of-keys {FRESHNESS_FIELDS}")),
         _ => Reply::Close,
     });
     assert_success(&run_client(&[&node.address], &["keys"]), "\"a\" values=2\n\"b c\" values=0\n");
@@ -154,8 +156,8 @@ fn keys_reads_all_pages() {
 
 #[test]
 fn keys_reports_empty_store() {
-    let empty = MockNode::with_status(LEADER_STATUS, |_| reply_line(&format!("end-of-keys {FRESHNESS}")));
-    let output = run_client(&[&empty.address], &["keys"]);
+    let empty_node = MockNode::with_status(LEADER_STATUS, |_| reply_line(&format!("end-of-keys {FRESHNESS_FIELDS}")));
+    let output = run_client(&[&empty_node.address], &["keys"]);
     assert_success(&output, "");
     assert_eq!(utf8(&output.stderr), "-- there are no keys yet\n");
 }
@@ -175,7 +177,7 @@ fn node_with_local_copy(status: &'static str, freshness: &'static str) -> MockNo
 }
 
 #[test]
-fn stale_read_uses_one_node_and_names_it() {
+fn stale_read_uses_single_node_and_reports_its_name() {
     let (follower, leader) = (
         node_with_local_copy(FOLLOWER_STATUS, "applied=5 heard=never"),
         node_with_local_copy(LEADER_STATUS, "applied=7 heard=0.012"),
@@ -274,9 +276,9 @@ fn readmit_distinguishes_trusted_from_disconnected_node() {
 
 #[test]
 fn lines_are_appended_once_in_order_despite_leader_crash() {
-    let mut lab = LabCluster::start(3);
-    let leader = lab.wait_for_leader();
-    let peers = lab.peer_list();
+    let mut cluster = LabCluster::start(3);
+    let leader = cluster.wait_for_leader();
+    let peers = cluster.peer_list();
     let mut child = client_command(&[&peers], &["append", "--key", "a", "-"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -285,25 +287,25 @@ fn lines_are_appended_once_in_order_despite_leader_crash() {
         .unwrap();
     let mut input = child.stdin.take().unwrap();
     (1..=150).for_each(|n| writeln!(input, "line {n}").unwrap());
-    lab.wait_until("the first lines are committed", || {
-        lab.log_lines_with(leader, "COMMIT").iter().find(|line| line.contains("line 1")).cloned()
+    cluster.wait_until("the first lines are committed", || {
+        cluster.log_lines_with(leader, "COMMIT").iter().find(|line| line.contains("line 1")).cloned()
     });
-    lab.kill(leader);
+    cluster.kill(leader);
     (151..=300).for_each(|n| writeln!(input, "line {n}").unwrap());
     drop(input);
     let output = child.wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
     assert_eq!(utf8(&output.stdout).lines().filter(|line| line.contains(" append-to \"a\" \"line ")).count(), 300);
-    let lines: String = (1..=300).map(|n| format!("\"line {n}\"\n")).collect();
-    assert_success(&run_client(&[&peers], &["get", "a"]), &lines);
+    let expected: String = (1..=300).map(|n| format!("\"line {n}\"\n")).collect();
+    assert_success(&run_client(&[&peers], &["get", "a"]), &expected);
 }
 
 /// Ctrl-C stops the client at once, so the log may contain more strings than the client has printed.
 #[test]
 fn interrupted_append_resumes_without_gaps_or_duplicates() {
-    let lab = LabCluster::start(3);
-    lab.wait_for_leader();
-    let peers = lab.peer_list();
+    let cluster = LabCluster::start(3);
+    cluster.wait_for_leader();
+    let peers = cluster.peer_list();
     // UTF-16 with a byte order mark and CRLF, as PowerShell saves it.
     let input: String = (1..=500).map(|n| format!("line {n}\r\n")).collect();
     let input: Vec<u8> = format!("\u{feff}{input}").encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -336,7 +338,7 @@ fn interrupted_append_resumes_without_gaps_or_duplicates() {
         utf8(&log.stdout).lines().skip(436).map(|line| format!("ok {line}\n")).collect::<String>()
     );
     assert_eq!(run_client(&[&peers], &["log"]).stdout, log.stdout);
-    (1..=3).for_each(|node| lab.wait_for_log_lines(node, " is skipped: a retry, already applied as ", 64));
+    (1..=3).for_each(|node| cluster.wait_for_log_lines(node, " is skipped: a retry, already applied as ", 64));
     let invalid_resume = run_client(&[&peers], &["append", "--resume", "17-x", "-"]);
     assert_failure(&invalid_resume, 2, &["--resume: expected the session that append - printed", "\"17-x\""]);
 }

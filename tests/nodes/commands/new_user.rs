@@ -21,7 +21,7 @@ fn run_with_stdin(node: &MockNode, arguments: &[&str], input: &[u8]) -> Output {
 }
 
 /// Returns a mock leader that accepts every write and every fault.
-fn accepting_node() -> MockNode {
+fn always_succeeding_leader() -> MockNode {
     MockNode::new(|line| match line.split(' ').next() {
         Some("status") => reply_line(&LEADER_STATUS.replace("size=3", "size=1")),
         Some("session") => Reply::Text(SESSION_REPLY.to_string()),
@@ -32,7 +32,7 @@ fn accepting_node() -> MockNode {
 }
 
 /// Returns streams on which every write fails. Only Linux has a device that is always full.
-fn failing_outputs() -> Vec<Stdio> {
+fn unwritable_streams() -> Vec<Stdio> {
     vec![
         #[cfg(target_os = "linux")]
         File::options().write(true).open("/dev/full").unwrap().into(),
@@ -47,7 +47,7 @@ fn failing_outputs() -> Vec<Stdio> {
 /// The operation has succeeded, so the error about standard output must not suggest that it failed.
 #[test]
 fn outcome_goes_to_stderr_when_stdout_fails() {
-    let node = accepting_node();
+    let node = always_succeeding_leader();
     for (arguments, outcome) in [
         (&["append", "x"][..], "ok 7@3 \"x\""),
         (&["append", "--key", "a", "x", "y"], "ok 7@3 append-to \"a\" \"x\" \"y\""),
@@ -62,7 +62,7 @@ fn outcome_goes_to_stderr_when_stdout_fails() {
         let dir = TempDir::new();
         let path = dir.path().join("input");
         std::fs::write(&path, "line\n").unwrap();
-        for stdout in failing_outputs() {
+        for stdout in unwritable_streams() {
             let mut command = client_command(&[&node.address], arguments);
             command.stdin(File::open(&path).unwrap());
             let output = command.stdout(stdout).stderr(Stdio::piped()).output().unwrap();
@@ -102,9 +102,12 @@ fn dash_means_stdin_except_after_double_dash() {
     for arguments in [["append", "-", "x"], ["append", "x", "-"]] {
         assert_failure(&run_client(&[&node.address], &arguments), 2, &["- cannot be combined", "put -- before it"]);
     }
-    let empty = run_with_stdin(&node, &["append", "-"], b"");
-    assert_success(&empty, "");
-    assert!(utf8(&empty.stderr).contains("nothing was appended") && utf8(&empty.stderr).contains("-i"));
+    let empty_input_output = run_with_stdin(&node, &["append", "-"], b"");
+    assert_success(&empty_input_output, "");
+    assert!(
+        utf8(&empty_input_output.stderr).contains("nothing was appended")
+            && utf8(&empty_input_output.stderr).contains("-i")
+    );
     // Windows writes a byte order mark only at the start of a file, so only the first one is removed.
     let with_bom = run_with_stdin(&node, &["append", "-"], "\u{feff}first\n\u{feff}second\n".as_bytes());
     assert_success(&with_bom, "ok 3@1 \"first\"\nok 4@1 \"\\u{feff}second\"\n");
@@ -134,21 +137,21 @@ fn client_skips_frozen_first_node() {
 }
 
 #[test]
-fn watch_omits_heartbeats_on_request() {
+fn watch_omits_heartbeats_with_flag() {
     let node = MockNode::new(|_| {
         reply_line(
             "ok watching node_1\n12:00:00.001 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3\n\
              12:00:00.002 node_1 t1  LEADER    COMMIT     2@1 \"x\"",
         )
     });
-    for (flag, first_topic) in [(&[][..], "HEARTBEAT"), (&["--no-heartbeats"], "COMMIT")] {
+    for (flag, first_event_type) in [(&[][..], "HEARTBEAT"), (&["--no-heartbeats"], "COMMIT")] {
         let mut command = client_command(&[&node.address], &[&["watch"], flag].concat());
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
-        assert!(line.contains(first_topic), "{flag:?}: {line}");
+        assert!(line.contains(first_event_type), "{flag:?}: {line}");
     }
 }
 
@@ -188,12 +191,16 @@ fn client_reports_long_wait_and_uncertain_outcome() {
 
 #[test]
 fn commands_report_no_error_before_first_election() {
-    let mut lab = LabCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
-    (1..=3).for_each(|node| lab.start_node(node));
-    let (peers, spawn_client) = (lab.peer_list(), |arguments| {
-        client_command(&[&lab.peer_list()], arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    let mut cluster = LabCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
+    (1..=3).for_each(|node| cluster.start_node(node));
+    let (peers, spawn_client) = (cluster.peer_list(), |arguments| {
+        client_command(&[&cluster.peer_list()], arguments)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap()
     });
-    (1..=3).for_each(|node| lab.wait_for_log_lines(node, " connected: ", 2));
+    (1..=3).for_each(|node| cluster.wait_for_log_lines(node, " connected: ", 2));
     let status = run_client(&[&peers], &["status"]);
     // Skip the table, which has a header and three rows.
     let notes: Vec<&str> = utf8(&status.stdout).lines().skip(4).collect();
@@ -202,10 +209,10 @@ fn commands_report_no_error_before_first_election() {
     let (demo, mut append) = (spawn_client(&["demo", "--pause=0"]), spawn_client(&["append", "x"]));
     let mut stderr_lines = BufReader::new(append.stderr.take().unwrap()).lines().map(Result::unwrap);
     assert_eq!(stderr_lines.next().unwrap(), "client: no leader yet (timeout 30 s)");
-    lab.start_first_election();
+    cluster.start_first_election();
     assert!(append.wait().unwrap().success());
     let demo = demo.wait_with_output().unwrap();
-    let (stdout, leader) = (utf8(&demo.stdout), lab.wait_for_leader());
+    let (stdout, leader) = (utf8(&demo.stdout), cluster.wait_for_leader());
     assert_eq!(utf8(&demo.stderr), "");
     assert!(
         stdout.contains(&format!("The leader is node_{leader}.\n")) && stdout.contains(" append hello`"),
@@ -218,15 +225,15 @@ fn commands_report_no_error_before_first_election() {
 /// not print "no answer yet".
 #[test]
 fn responsive_new_leader_causes_no_wait_warning() {
-    let runs_without_warning = || {
+    let append_prints_no_warning = || {
         let (elected_at, is_elected) = (Instant::now() + Duration::from_millis(1500), Arc::new(AtomicBool::new(false)));
-        let shared_flag = is_elected.clone();
+        let follower_sees_leader = is_elected.clone();
         let follower = MockNode::new(move |_| {
-            shared_flag.store(Instant::now() > elected_at, Relaxed);
-            reply_line(
-                &FOLLOWER_STATUS
-                    .replace("leader=node_1", if shared_flag.load(Relaxed) { "leader=node_1" } else { "leader=none" }),
-            )
+            follower_sees_leader.store(Instant::now() > elected_at, Relaxed);
+            reply_line(&FOLLOWER_STATUS.replace(
+                "leader=node_1",
+                if follower_sees_leader.load(Relaxed) { "leader=node_1" } else { "leader=none" },
+            ))
         });
         let leader = MockNode::new(move |line| match line {
             "session" => Reply::Text(SESSION_REPLY.to_string()),
@@ -244,7 +251,7 @@ fn responsive_new_leader_causes_no_wait_warning() {
         !utf8(&output.stderr).contains("no answer yet")
     };
     // Allow three attempts, because a reply can really be late on a busy machine.
-    assert!((0..3).any(|_| runs_without_warning()));
+    assert!((0..3).any(|_| append_prints_no_warning()));
 }
 
 #[test]
@@ -252,27 +259,36 @@ fn waiting_client_lists_unreachable_nodes() {
     let follower = MockNode::new(|_| {
         reply_line(&LEADER_STATUS.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none"))
     });
-    let dead = [unused_address(), unused_address()];
+    let unreachable = [unused_address(), unused_address()];
     let append_stderr =
         |addresses: &[&str]| utf8(&run_client(addresses, &["--timeout", "3", "append", "x"]).stderr).to_string();
-    let in_order = append_stderr(&[&follower.address, &dead[0], &dead[1]]);
-    assert!(in_order.contains("client: no leader yet; node_2 and node_3 are unreachable"), "{in_order}");
-    let swapped = append_stderr(&[&dead[0], &follower.address]);
-    assert!(swapped.contains(&format!("client: no leader yet; {} is unreachable", dead[0])), "{swapped}");
+    let in_order_stderr = append_stderr(&[&follower.address, &unreachable[0], &unreachable[1]]);
+    assert!(in_order_stderr.contains("client: no leader yet; node_2 and node_3 are unreachable"), "{in_order_stderr}");
+    let swapped_stderr = append_stderr(&[&unreachable[0], &follower.address]);
+    assert!(
+        swapped_stderr.contains(&format!("client: no leader yet; {} is unreachable", unreachable[0])),
+        "{swapped_stderr}"
+    );
 }
 
 #[test]
 fn node_name_comes_from_status_not_address_order() {
-    let (node_2, dead) =
+    let (node_2, unreachable) =
         (MockNode::new(|_| reply_line(&FOLLOWER_STATUS.replace("leader=node_1", "leader=none"))), unused_address());
-    let addresses = [node_2.address.as_str(), &dead];
+    let addresses = [node_2.address.as_str(), &unreachable];
     let output = run_client(&addresses, &["--timeout", REFUSAL_TIMEOUT, "append", "x"]);
-    assert_gave_up(&output, &[&format!("node_2 at {}", node_2.address), &format!("  {dead}: connection refused")]);
+    assert_gave_up(
+        &output,
+        &[&format!("node_2 at {}", node_2.address), &format!("  {unreachable}: connection refused")],
+    );
     assert!(!utf8(&output.stderr).contains("node_1"), "{output:?}");
     let status = run_client(&addresses, &["status"]);
     let table = utf8(&status.stdout);
     assert!(table.contains("\nnode_2  follower"), "{table}");
-    assert!(table.contains("\nnode_1  down") && table.contains(&format!("{dead}: connection refused")), "{table}");
+    assert!(
+        table.contains("\nnode_1  down") && table.contains(&format!("{unreachable}: connection refused")),
+        "{table}"
+    );
 }
 
 #[test]
@@ -326,7 +342,7 @@ fn mistyped_command_gets_suggestion() {
 }
 
 #[test]
-fn unknown_scenario_is_rejected_and_list_is_numbered() {
+fn scenario_command_rejects_unknown_names_and_lists_numbers() {
     let node = mock_leader();
     let addresses = [node.address.as_str()];
     assert_failure(&run_client(&addresses, &["scenario", "split-vot"]), 2, &["did you mean split-vote?"]);
@@ -349,7 +365,7 @@ fn play_in_docker_image_prints_url_of_web_service() {
 
 #[cfg(unix)]
 #[test]
-fn invalid_cluster_variable_is_reported() {
+fn invalid_cluster_env_var_is_reported() {
     use std::os::unix::ffi::OsStrExt;
     let mut command = client_command(&[], &["status"]);
     let output = command.env("CLUSTER", std::ffi::OsStr::from_bytes(b"\xff:1")).output().unwrap();
@@ -361,26 +377,26 @@ fn invalid_cluster_variable_is_reported() {
 /// Imitates a user of `nc` who sends blank lines, asks for help, and makes a syntax error.
 #[test]
 fn node_handles_hand_typed_requests() {
-    let lab = LabCluster::start_with(1, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    let reply = lab.request(1, "\n  \nhelp\nappend \"x\"").unwrap();
+    let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    let reply = cluster.request(1, "\n  \nhelp\nappend \"x\"").unwrap();
     assert!(reply[0].starts_with("help one request per line: append \"text\""), "{reply:?}");
     assert!(reply[1].starts_with("ok "), "{reply:?}");
     assert!(
-        lab.log_lines_with(1, "CLIENT").is_empty(),
+        cluster.log_lines_with(1, "CLIENT").is_empty(),
         "a blank line must not be logged as an error: {}",
-        lab.recent_output()
+        cluster.recent_output()
     );
-    let reply = lab.request(1, "append \"x\" \"y\"").unwrap();
+    let reply = cluster.request(1, "append \"x\" \"y\"").unwrap();
     let expected_error = format!("found {}", quote(" \"y\""));
     assert!(reply[0].contains(&expected_error), "the text must be escaped exactly once: {reply:?}");
-    lab.wait_for_log_lines(1, &expected_error, 1);
+    cluster.wait_for_log_lines(1, &expected_error, 1);
 }
 
 #[test]
 #[ignore = "needs python3"]
 #[cfg(unix)] // pseudo-terminals
-fn columns_fit_terminal_width() {
+fn columns_command_fills_terminal_width() {
     use crate::common::terminal::Terminal;
 
     let dir = TempDir::new();

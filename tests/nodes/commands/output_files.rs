@@ -6,9 +6,9 @@ use std::fs;
 use crate::common::TempDir;
 use crate::common::client_harness::{assert_failure, assert_success_with_path, run_client, unused_address};
 
-const LOG: &str = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n";
+const LOG_LINE: &str = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n";
 /// The beginnings of the HTML files that the releases at commits cbf6e5b and 4624594 write.
-const OLD_PAGE_PREFIXES: [&str; 2] = [
+const OLD_HTML_PREFIXES: [&str; 2] = [
     "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta name=\"viewport\" content=\"width=device-width\">\n\
      <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
      <title>raft-lab: node_1, 12:00:01.000 to 12:00:01.000</title>\n",
@@ -77,18 +77,21 @@ fn exam_rejects_csv_file_locked_by_another_process() {
 fn old_html_file_is_replaced_only_on_success() {
     let dir = TempDir::new();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let (log, not_a_log, page) = (path("run.log"), path("nothing"), path("run.html"));
-    fs::write(&log, LOG).unwrap();
+    let (log, not_a_log, html_path) = (path("run.log"), path("nothing"), path("run.html"));
+    fs::write(&log, LOG_LINE).unwrap();
     fs::write(&not_a_log, "no line\n").unwrap();
-    for old in OLD_PAGE_PREFIXES.into_iter().chain([""]) {
-        fs::write(&page, old).unwrap();
-        assert_failure(&run_client(&[], &["columns", &not_a_log, "--html", &page]), 1, &["no log lines"]);
-        assert_eq!(fs::read_to_string(&page).unwrap(), old, "the old file must be unchanged");
+    for old_contents in OLD_HTML_PREFIXES.into_iter().chain([""]) {
+        fs::write(&html_path, old_contents).unwrap();
+        assert_failure(&run_client(&[], &["columns", &not_a_log, "--html", &html_path]), 1, &["no log lines"]);
+        assert_eq!(fs::read_to_string(&html_path).unwrap(), old_contents, "the old file must be unchanged");
         for _ in 0..2 {
-            let expected = format!("{page}: 1 row, 12:00:01.000 to 12:00:01.000\n");
-            assert_success_with_path(&run_client(&[], &["columns", &log, "--html", &page]), &expected);
-            let new = fs::read_to_string(&page).unwrap();
-            assert!(new.contains("12:00:01.000 node_1") && new.matches("<title>").count() == 1, "{new}");
+            let expected = format!("{html_path}: 1 row, 12:00:01.000 to 12:00:01.000\n");
+            assert_success_with_path(&run_client(&[], &["columns", &log, "--html", &html_path]), &expected);
+            let new_contents = fs::read_to_string(&html_path).unwrap();
+            assert!(
+                new_contents.contains("12:00:01.000 node_1") && new_contents.matches("<title>").count() == 1,
+                "{new_contents}"
+            );
         }
     }
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3, "no temporary file may remain");
@@ -98,16 +101,16 @@ fn old_html_file_is_replaced_only_on_success() {
 #[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
 fn old_csv_file_is_kept_if_exam_cannot_run() {
     let dir = TempDir::new();
-    let [log, table, pages] =
+    let [log, csv_path, save_dir] =
         ["run.log", "grades.csv", "pages"].map(|name| dir.path().join(name).display().to_string());
-    fs::write(&log, LOG).unwrap();
+    fs::write(&log, LOG_LINE).unwrap();
     // The CSV header that the release at commit 4624594 writes. The exam fails below, because PATH has no python3.
-    let old = "file,starts,typical-run,split-vote,dead-leader,dead-follower,votes,majority,honest-answers,one-follower,\
+    let old_contents = "file,starts,typical-run,split-vote,dead-leader,dead-follower,votes,majority,honest-answers,one-follower,\
                mid-round,survives,output,old-term,alone,ok,findings\r\n";
-    fs::write(&table, old).unwrap();
+    fs::write(&csv_path, old_contents).unwrap();
     let mut exam =
-        crate::common::client_harness::client_command(&[], &["exam", "--csv", &table, "--save", &pages, &log]);
+        crate::common::client_harness::client_command(&[], &["exam", "--csv", &csv_path, "--save", &save_dir, &log]);
     assert_failure(&exam.env("PATH", dir.path()).output().unwrap(), 2, &["exam needs python3"]);
-    assert_eq!(fs::read_to_string(&table).unwrap(), old);
+    assert_eq!(fs::read_to_string(&csv_path).unwrap(), old_contents);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "no temporary file may remain");
 }

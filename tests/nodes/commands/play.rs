@@ -48,7 +48,7 @@ fn story_file_with_link_like_name_is_read_as_file() {
     // No file has this name, so it is read as a link. It encodes one line, with two spaces after `lab`.
     let (_web, url_line) = start_server(&dir, &["play", "node.py", "story.lab_20.3"]);
     assert!(url_line.ends_with("/#story.lab_20.3"), "{url_line}");
-    let mut missing_file = Command::new(binary_path("client"));
-    let missing_file = missing_file.current_dir(dir.path()).args(["play", "node.py", "story.md"]).output().unwrap();
-    assert!(String::from_utf8_lossy(&missing_file.stderr).contains("cannot be read as a file"), "{missing_file:?}");
+    let mut command = Command::new(binary_path("client"));
+    let output = command.current_dir(dir.path()).args(["play", "node.py", "story.md"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("cannot be read as a file"), "{output:?}");
 }

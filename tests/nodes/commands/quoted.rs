@@ -13,11 +13,11 @@ use crate::common::{LabCluster, sample};
 /// Returns random strings, many of which need escapes. The last string has the longest possible quoted form.
 fn random_strings(max_bytes: usize) -> Vec<String> {
     let mut rng = Random::from_seed(sample::test_seed());
-    let hidden: Vec<char> = ('\0'..='\u{ffff}').filter(|c| is_hidden(*c)).collect();
-    let syntax = ["\"", "\\", "\n", "\r", "\t", " ", "n", "u{200b}", "2@1 ", "\u{feff}"];
+    let invisible_chars: Vec<char> = ('\0'..='\u{ffff}').filter(|c| is_hidden(*c)).collect();
+    let syntax_pieces = ["\"", "\\", "\n", "\r", "\t", " ", "n", "u{200b}", "2@1 ", "\u{feff}"];
     let mut random_piece = || match rng.below(3) {
-        0 => hidden[rng.below(hidden.len() as u64) as usize].to_string(),
-        1 => syntax[rng.below(syntax.len() as u64) as usize].to_string(),
+        0 => invisible_chars[rng.below(invisible_chars.len() as u64) as usize].to_string(),
+        1 => syntax_pieces[rng.below(syntax_pieces.len() as u64) as usize].to_string(),
         _ => char::from_u32(rng.below(0x11_0000) as u32).unwrap_or('x').to_string(),
     };
     (0..200)
@@ -34,23 +34,25 @@ fn assert_round_trip(
     read_arguments: &[&str],
     append_arguments: &[&str],
 ) {
-    let lab = LabCluster::start(1);
-    lab.wait_for_leader();
+    let cluster = LabCluster::start(1);
+    cluster.wait_for_leader();
     let mut requests = String::new();
     for string in strings {
         make_change(string).request(None).encode(&mut requests);
         requests.push('\n');
     }
-    assert!(lab.request(1, &requests).unwrap().iter().all(|reply| reply.starts_with("ok ")));
+    assert!(cluster.request(1, &requests).unwrap().iter().all(|reply| reply.starts_with("ok ")));
 
-    let read_all = || utf8(&run_client(&[&lab.peer_list()], read_arguments).stdout).to_owned();
-    let (saved, path) = (read_all(), lab.data_dir(1).with_file_name("strings.txt"));
-    let notepad = format!("\u{feff}{}", saved.replace('\n', "\r\n"));
-    let powershell: Vec<u8> = notepad.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for bytes in [saved.as_bytes(), notepad.trim_end().as_bytes(), &powershell] {
+    let read_all = || utf8(&run_client(&[&cluster.peer_list()], read_arguments).stdout).to_owned();
+    let (saved, path) = (read_all(), cluster.data_dir(1).with_file_name("strings.txt"));
+    let notepad_text = format!("\u{feff}{}", saved.replace('\n', "\r\n"));
+    let powershell_bytes: Vec<u8> = notepad_text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [saved.as_bytes(), notepad_text.trim_end().as_bytes(), &powershell_bytes] {
         fs::write(&path, bytes).unwrap();
-        let output =
-            client_command(&[&lab.peer_list()], append_arguments).stdin(File::open(&path).unwrap()).output().unwrap();
+        let output = client_command(&[&cluster.peer_list()], append_arguments)
+            .stdin(File::open(&path).unwrap())
+            .output()
+            .unwrap();
         assert!(output.status.success(), "{}", utf8(&output.stderr));
     }
     let final_output = read_all();
@@ -61,13 +63,13 @@ fn assert_round_trip(
 }
 
 #[test]
-fn random_strings_in_log_round_trip() {
+fn log_preserves_random_strings_in_round_trip() {
     let make_change = |text: &str| Change::Append(text.into());
     assert_round_trip(&random_strings(MAX_TEXT_BYTES), make_change, &["log"], &["append", "--quoted", "-"]);
 }
 
 #[test]
-fn random_strings_in_list_round_trip() {
+fn list_preserves_random_strings_in_round_trip() {
     let make_change = |text: &str| Change::write(WriteKind::Append, "a", [text]);
     assert_round_trip(
         &random_strings(MAX_TEXT_BYTES - 1),

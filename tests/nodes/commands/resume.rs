@@ -8,28 +8,28 @@ use std::process::{Child, Output, Stdio};
 use crate::common::LabCluster;
 use crate::common::client_harness::{client_command, run_client, utf8};
 
-fn spawn_append(lab: &LabCluster, arguments: &[&str], input: &str) -> Child {
-    let mut command = client_command(&[&lab.peer_list()], &[&["append", "-"], arguments].concat());
+fn spawn_append(cluster: &LabCluster, arguments: &[&str], input: &str) -> Child {
+    let mut command = client_command(&[&cluster.peer_list()], &[&["append", "-"], arguments].concat());
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.as_mut().unwrap().write_all(input.as_bytes()).unwrap();
     child
 }
 
 /// Appends the lines of `input`, and returns the session id.
-fn append(lab: &LabCluster, key_flags: &[&str], input: &str) -> String {
-    let output = spawn_append(lab, key_flags, input).wait_with_output().unwrap();
+fn append_in_new_session(cluster: &LabCluster, key_flags: &[&str], input: &str) -> String {
+    let output = spawn_append(cluster, key_flags, input).wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
     utf8(&output.stderr).split_once("--resume ").unwrap().1.lines().next().unwrap().to_string()
 }
 
-fn resume(lab: &LabCluster, session: &str, key_flags: &[&str], input: &str) -> Output {
-    spawn_append(lab, &[&["--resume", session], key_flags].concat(), input).wait_with_output().unwrap()
+fn run_resume(cluster: &LabCluster, session: &str, key_flags: &[&str], input: &str) -> Output {
+    spawn_append(cluster, &[&["--resume", session], key_flags].concat(), input).wait_with_output().unwrap()
 }
 
 #[track_caller]
-fn assert_rejected(lab: &LabCluster, session: &str, key_flags: &[&str], input: &str, reason: &str) {
-    let list_lengths = || run_client(&[&lab.peer_list()], &["keys"]).stdout;
-    let (before, output) = (list_lengths(), resume(lab, session, key_flags, input));
+fn assert_rejected(cluster: &LabCluster, session: &str, key_flags: &[&str], input: &str, reason: &str) {
+    let list_lengths = || run_client(&[&cluster.peer_list()], &["keys"]).stdout;
+    let (before, output) = (list_lengths(), run_resume(cluster, session, key_flags, input));
     assert!(output.status.code() == Some(1) && output.stdout.is_empty(), "{output:?}");
     assert!(utf8(&output.stderr).contains(reason), "{reason}: {output:?}");
     assert_eq!(list_lengths(), before);
@@ -41,34 +41,34 @@ fn numbered_lines(count: usize) -> String {
 
 #[test]
 fn resume_rejects_different_input() {
-    let lab = LabCluster::start(1);
+    let cluster = LabCluster::start(1);
     for key_flags in [&[][..], &["--key", "log"], &["--key", "a"]] {
-        let session = append(&lab, key_flags, &numbered_lines(100));
+        let session = append_in_new_session(&cluster, key_flags, &numbered_lines(100));
         // The replayed lines are 37 to 100. Earlier lines can be compared only in the log, not in another list.
-        let edited_lines = if key_flags.contains(&"a") { &[37, 100][..] } else { &[1, 36, 37, 100] };
-        for line in edited_lines {
+        let edited_line_numbers = if key_flags.contains(&"a") { &[37, 100][..] } else { &[1, 36, 37, 100] };
+        for line in edited_line_numbers {
             let input =
                 numbered_lines(110).replace(&format!("row {line}\n"), "edited\n").replace("row 100\n", "also\n");
-            assert_rejected(&lab, &session, key_flags, &input, &format!("line {line} is \"edited\", but "));
+            assert_rejected(&cluster, &session, key_flags, &input, &format!("line {line} is \"edited\", but "));
         }
         for count in [0, 20, 99] {
             assert_rejected(
-                &lab,
+                &cluster,
                 &session,
                 key_flags,
                 &numbered_lines(count),
                 &format!("ends before line {}, ", count + 1),
             );
         }
-        let output = resume(&lab, &session, key_flags, &numbered_lines(300));
+        let output = run_resume(&cluster, &session, key_flags, &numbered_lines(300));
         assert!(output.status.success() && !utf8(&output.stderr).contains("compared"), "{output:?}");
         // The output has the 64 replayed lines and the 200 new lines.
         assert_eq!(utf8(&output.stdout).lines().count(), 264);
 
         // The input was cut off in the middle of a line.
-        let session = append(&lab, key_flags, "pay 60");
+        let session = append_in_new_session(&cluster, key_flags, "pay 60");
         assert_rejected(
-            &lab,
+            &cluster,
             &session,
             key_flags,
             "pay 6000 to alice\nnext\n",
@@ -78,50 +78,56 @@ fn resume_rejects_different_input() {
 }
 
 #[test]
-fn edited_list_line_is_rejected_after_earlier_resume() {
-    let (lab, key_flags) = (LabCluster::start(1), ["--key", "a"]);
-    let session = append(&lab, &key_flags, &numbered_lines(2));
-    assert!(resume(&lab, &session, &key_flags, &numbered_lines(4)).status.success());
+fn second_resume_rejects_edited_line_in_list() {
+    let (cluster, key_flags) = (LabCluster::start(1), ["--key", "a"]);
+    let session = append_in_new_session(&cluster, &key_flags, &numbered_lines(2));
+    assert!(run_resume(&cluster, &session, &key_flags, &numbered_lines(4)).status.success());
     for line in 1..=4 {
         let input = numbered_lines(5).replace(&format!("row {line}"), "edited");
-        assert_rejected(&lab, &session, &key_flags, &input, &format!("line {line} is \"edited\""));
+        assert_rejected(&cluster, &session, &key_flags, &input, &format!("line {line} is \"edited\""));
     }
 }
 
 #[test]
 fn resume_rejects_different_key() {
-    let lab = LabCluster::start(1);
-    let [_, log_session, list_session] =
-        [&["--key", "older"][..], &[], &["--key", "a"]].map(|key_flags| append(&lab, key_flags, &numbered_lines(2)));
-    assert_rejected(&lab, &list_session, &[], &numbered_lines(3), "did not append to the log");
+    let cluster = LabCluster::start(1);
+    let [_, log_session, list_session] = [&["--key", "older"][..], &[], &["--key", "a"]]
+        .map(|key_flags| append_in_new_session(&cluster, key_flags, &numbered_lines(2)));
+    assert_rejected(&cluster, &list_session, &[], &numbered_lines(3), "did not append to the log");
     for (session, key) in [(&list_session, "older"), (&list_session, "absent"), (&log_session, "a")] {
-        assert_rejected(&lab, session, &["--key", key], &numbered_lines(3), &format!("did not append to \"{key}\""));
+        assert_rejected(
+            &cluster,
+            session,
+            &["--key", key],
+            &numbered_lines(3),
+            &format!("did not append to \"{key}\""),
+        );
     }
 }
 
 #[test]
 fn resume_succeeds_despite_writes_of_other_clients() {
-    let lab = LabCluster::start(1);
-    for (key, other_verb, warnings) in [("log", "append-to", 0), ("a", "append-to", 1), ("b", "put", 1)] {
-        let session = append(&lab, &["--key", key], &numbered_lines(10));
-        assert!(lab.request(1, &format!("{other_verb} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
+    let cluster = LabCluster::start(1);
+    for (key, other_command, warning_count) in [("log", "append-to", 0), ("a", "append-to", 1), ("b", "put", 1)] {
+        let session = append_in_new_session(&cluster, &["--key", key], &numbered_lines(10));
+        assert!(cluster.request(1, &format!("{other_command} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
         // The other client's write is after the replayed lines in round 1, among them in round 2, and before them in
-        // round 3. `warnings` is the expected number of "cannot be compared" messages.
-        for (count, warnings) in [(20, warnings), (100, warnings), (101, 0)] {
-            let output = resume(&lab, &session, &["--key", key], &numbered_lines(count));
+        // round 3. `warning_count` is the expected number of "cannot be compared" messages.
+        for (count, warning_count) in [(20, warning_count), (100, warning_count), (101, 0)] {
+            let output = run_resume(&cluster, &session, &["--key", key], &numbered_lines(count));
             assert!(output.status.success() && utf8(&output.stdout).ends_with(&format!(" \"row {count}\"\n")));
-            assert_eq!(utf8(&output.stderr).matches("cannot be compared").count(), warnings, "{output:?}");
+            assert_eq!(utf8(&output.stderr).matches("cannot be compared").count(), warning_count, "{output:?}");
         }
     }
 }
 
 #[test]
-fn resume_checks_line_that_commits_late() {
-    let lab = LabCluster::start(1);
-    let session = append(&lab, &[], "first\n");
-    let mut resumed = spawn_append(&lab, &["--resume", &session], "first\n");
+fn resume_detects_late_write_of_interrupted_command() {
+    let cluster = LabCluster::start(1);
+    let session = append_in_new_session(&cluster, &[], "first\n");
+    let mut resumed = spawn_append(&cluster, &["--resume", &session], "first\n");
     BufReader::new(resumed.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
-    lab.request(1, &format!("append {session} 2 \"pay 60\"\n")).unwrap();
+    cluster.request(1, &format!("append {session} 2 \"pay 60\"\n")).unwrap();
     resumed.stdin.as_mut().unwrap().write_all(b"pay 6000\n").unwrap();
     let output = resumed.wait_with_output().unwrap();
     assert!(output.status.code() == Some(1) && output.stdout.is_empty(), "{output:?}");

@@ -85,7 +85,7 @@ fn all_scenarios_pass() {
 }
 
 #[test]
-fn list_shows_all_scenarios() {
+fn scenario_without_arguments_lists_all_scenarios() {
     let list = run_client(&["scenario"], b"");
     let printed = combined_output(&list);
     assert_eq!(list.status.code(), Some(0), "{printed}");
@@ -117,91 +117,96 @@ fn custom_story_runs_from_file_or_stdin() {
     assert_eq!((output.status.code(), &*combined_output(&output)), (Some(0), "PASS -\n"));
 }
 
-const TIMER_FLAGS: [&str; 4] = ["--election-timeout-ms", "1200-2000", "--heartbeat-interval-ms", "150"];
+const SLOW_TIMER_FLAGS: [&str; 4] = ["--election-timeout-ms", "1200-2000", "--heartbeat-interval-ms", "150"];
 
 #[test]
 fn scenarios_run_on_live_cluster() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    lab.append("before");
-    let addresses: Vec<String> = (1..=lab.size()).map(|node| lab.address(node).to_string()).collect();
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    cluster.append("before");
+    let addresses: Vec<String> = (1..=cluster.size()).map(|node| cluster.address(node).to_string()).collect();
     let addresses = addresses.join(",");
     // The first scenario leaves node_1 as the leader, and the second starts with an election that node_1 must win.
     let scenarios = ["typical-run", "dead-leader"];
     let mut command = client_harness::client_command(
         &[&addresses],
-        &[&["scenario", "--live"], &scenarios[..], &TIMER_FLAGS].concat(),
+        &[&["scenario", "--live"], &scenarios[..], &SLOW_TIMER_FLAGS].concat(),
     );
     let output = command.output().unwrap();
     let printed = combined_output(&output);
-    assert_eq!(output.status.code(), Some(0), "{printed}\n{}", lab.recent_output());
+    assert_eq!(output.status.code(), Some(0), "{printed}\n{}", cluster.recent_output());
     assert!(printed.contains("\n2 of 2 scenarios have passed\n"), "{printed}");
     // Join the lines, because a long path changes where this paragraph wraps.
     let introduction = printed.lines().skip(1).take(3).map(str::trim).collect::<Vec<_>>().join(" ");
     assert!(shorten_client_path(&introduction).contains("client heal"), "{printed}");
     // The output must show the cluster's real term in place of the story's term 2.
-    let term = lab.newest_term();
+    let term = cluster.newest_term();
     for expected in [format!("✓ node_2 became leader in term {term}\n"), format!("learned of term {term} from")] {
         assert!(term > 2 && printed.contains(&expected), "{expected} is not in\n{printed}");
     }
     // The only restarts are those of node_1, which the story itself crashes.
-    assert_eq!([1, 2, 3].map(|node| lab.log_lines_with(node, " START ").len()), [3, 1, 1], "{}", lab.recent_output());
-    let log: Vec<String> = (1..=3).flat_map(|node| lab.marked_log_lines(node)).collect();
+    assert_eq!(
+        [1, 2, 3].map(|node| cluster.log_lines_with(node, " START ").len()),
+        [3, 1, 1],
+        "{}",
+        cluster.recent_output()
+    );
+    let log: Vec<String> = (1..=3).flat_map(|node| cluster.marked_log_lines(node)).collect();
     let report = combined_output(&run_client(&["verify", "-"], log.join("\n").as_bytes()));
     assert!(report.contains("not seen  dead follower") && !report.contains("stopped again"), "{report}");
     // No fault remains, and all nodes are running.
-    lab.append("afterwards");
-    lab.wait_for_equal_logs();
-    lab.assert_no_violations();
+    cluster.append("afterwards");
+    cluster.wait_for_equal_logs();
+    cluster.assert_no_violations();
 }
 
 #[test]
 fn scenario_restarts_leader_that_cannot_step_down() {
-    let lab = LabCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
-    let leader = lab.wait_for_leader();
-    let arguments = ["--cluster", &lab.peer_list(), "scenario", "-", "--pre-vote", "off"];
+    let cluster = LabCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
+    let leader = cluster.wait_for_leader();
+    let arguments = ["--cluster", &cluster.peer_list(), "scenario", "-", "--pre-vote", "off"];
     let output =
-        run_client(&[&arguments[..], &TIMER_FLAGS].concat(), b"lab 3\ntimer 1\ndeliver\nsee 1: LEADER STATE\n");
+        run_client(&[&arguments[..], &SLOW_TIMER_FLAGS].concat(), b"lab 3\ntimer 1\ndeliver\nsee 1: LEADER STATE\n");
     assert!(
         output.status.success() && combined_output(&output).contains("does not step down"),
         "{}",
         combined_output(&output)
     );
-    assert_eq!(lab.log_lines_with(leader, " START ").len(), 2);
+    assert_eq!(cluster.log_lines_with(leader, " START ").len(), 2);
 }
 
 #[test]
 fn scenario_suggests_starting_stopped_node() {
-    let mut lab = LabCluster::start(3);
-    lab.kill(3);
-    let output = run_client(&["--cluster", &lab.peer_list(), "scenario", "four-runs", "1", "--quiet"], b"");
+    let mut cluster = LabCluster::start(3);
+    cluster.kill(3);
+    let output = run_client(&["--cluster", &cluster.peer_list(), "scenario", "four-runs", "1", "--quiet"], b"");
     assert_eq!(combined_output(&output).matches("help: type `start 3`").count(), 5, "{}", combined_output(&output));
 }
 
 #[test]
 fn scenario_waits_for_lagging_follower() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
-    lab.wait_for_equal_logs();
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
+    cluster.wait_for_equal_logs();
     // Make node_1 lag. Its timer fires first in the story, and it can win only with a complete log.
     if leader == 1 {
-        lab.inject_fault(1, "cut 2 3").unwrap();
-        lab.wait_until("a new leader is elected", || lab.leader().filter(|leader| *leader != 1));
+        cluster.inject_fault(1, "cut 2 3").unwrap();
+        cluster.wait_until("a new leader is elected", || cluster.leader().filter(|leader| *leader != 1));
     }
-    lab.inject_fault(1, "cut 2 3").unwrap();
-    lab.append("node_1 lacks this");
+    cluster.inject_fault(1, "cut 2 3").unwrap();
+    cluster.append("node_1 lacks this");
     let output = run_client(
-        &[&["--cluster", &lab.peer_list(), "scenario", "typical-run", "--quiet"], &TIMER_FLAGS[..]].concat(),
+        &[&["--cluster", &cluster.peer_list(), "scenario", "typical-run", "--quiet"], &SLOW_TIMER_FLAGS[..]].concat(),
         b"",
     );
-    assert_eq!(output.status.code(), Some(0), "{}\n{}", combined_output(&output), lab.recent_output());
+    assert_eq!(output.status.code(), Some(0), "{}\n{}", combined_output(&output), cluster.recent_output());
 }
 
 #[test]
-fn verify_treats_two_played_stories_as_two_runs() {
+fn verify_treats_output_of_two_stories_as_two_runs() {
     let play = |story: &str| run_client(&["play", "-"], story.as_bytes()).stdout;
-    let both = [play("lab 3\ntimer 1\ndeliver\n"), play("lab 3\ntimer 2\ndeliver\n")].concat();
-    let verify_output = run_client(&["verify", "-"], &both);
+    let both_logs = [play("lab 3\ntimer 1\ndeliver\n"), play("lab 3\ntimer 2\ndeliver\n")].concat();
+    let verify_output = run_client(&["verify", "-"], &both_logs);
     assert_eq!(verify_output.status.code(), Some(0), "{}", combined_output(&verify_output));
     assert!(combined_output(&verify_output).contains("2 runs"), "{}", combined_output(&verify_output));
 }

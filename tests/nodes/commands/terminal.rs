@@ -7,8 +7,8 @@ use std::{fs, thread};
 use crate::common::terminal::Terminal;
 use crate::common::{LabCluster, TempDir, binary_path, free_ports, send_signal};
 
-fn watch(lab: &LabCluster) -> Terminal {
-    Terminal::start(&["--cluster", &lab.peer_list(), "watch"])
+fn start_watch(cluster: &LabCluster) -> Terminal {
+    Terminal::start(&["--cluster", &cluster.peer_list(), "watch"])
 }
 
 /// `watch` must show a node from its START line, whether the node starts late or restarts after a kill. Consecutive
@@ -16,24 +16,24 @@ fn watch(lab: &LabCluster) -> Terminal {
 #[test]
 #[ignore = "needs python3"]
 fn watch_shows_late_and_restarted_nodes() {
-    let mut lab = LabCluster::new_stopped(3, &[]);
-    [1, 2].into_iter().for_each(|node| lab.start_node(node));
-    lab.start_first_election();
-    let leader = lab.wait_for_leader();
-    let mut watch = watch(&lab);
+    let mut cluster = LabCluster::new_stopped(3, &[]);
+    [1, 2].into_iter().for_each(|node| cluster.start_node(node));
+    cluster.start_first_election();
+    let leader = cluster.wait_for_leader();
+    let mut watch = start_watch(&cluster);
     watch.wait_for_row(0, &["HEARTBEAT ", " in "]);
-    lab.start_node(3);
-    let joined = watch.wait_for_row(0, &["node_3 F t0 START node_3 of 3, …, new disk"]);
-    lab.kill(leader);
-    let elected = watch.wait_for_row(joined, &[" STATE candidate -> leader: 2 of 3 votes"]);
-    lab.append("while it is down");
-    lab.start_node(leader);
-    let restarted = watch.wait_for_row(elected, &[&format!("START node_{leader} of 3, …, log through ")]);
-    watch.wait_for_row(restarted, &["HEARTBEAT ", " in "]);
+    cluster.start_node(3);
+    let joined_row = watch.wait_for_row(0, &["node_3 F t0 START node_3 of 3, …, new disk"]);
+    cluster.kill(leader);
+    let elected_row = watch.wait_for_row(joined_row, &[" STATE candidate -> leader: 2 of 3 votes"]);
+    cluster.append("while it is down");
+    cluster.start_node(leader);
+    let restarted_row = watch.wait_for_row(elected_row, &[&format!("START node_{leader} of 3, …, log through ")]);
+    watch.wait_for_row(restarted_row, &["HEARTBEAT ", " in "]);
     // Ctrl-C
     watch.type_keys("\x03");
     watch.wait_for_exit();
-    watch.wait_for_row(restarted, &["^C"]);
+    watch.wait_for_row(restarted_row, &["^C"]);
 
     let rows = watch.rows();
     // The first 9 characters of a row are its timestamp.
@@ -45,19 +45,19 @@ fn watch_shows_late_and_restarted_nodes() {
             rows.join("\n")
         );
     }
-    let is_short = |row: &String| row.starts_with("-- ") || row.chars().count() <= 80;
-    assert!(rows.iter().all(|row| is_short(row) && !row.contains(['\x1b', '#'])), "{}", rows.join("\n"));
+    let fits_width = |row: &String| row.starts_with("-- ") || row.chars().count() <= 80;
+    assert!(rows.iter().all(|row| fits_width(row) && !row.contains(['\x1b', '#'])), "{}", rows.join("\n"));
     assert_eq!(rows.last().map(String::as_str), Some("^C"), "the shell prompt must get its own row");
 }
 
 /// docker-compose 1.29 creates such a terminal when its output is redirected to a file.
 #[test]
 #[ignore = "needs python3"]
-fn watch_prints_full_lines_on_terminal_without_width() {
-    let lab = LabCluster::start(1);
-    let watch = Terminal::start_with_setup("stty cols 0 rows 24", &["--cluster", &lab.peer_list(), "watch"]);
-    lab.wait_until("watch prints an unabridged line", || {
-        lab.append("x");
+fn watch_prints_full_lines_if_terminal_width_is_zero() {
+    let cluster = LabCluster::start(1);
+    let watch = Terminal::start_with_setup("stty cols 0 rows 24", &["--cluster", &cluster.peer_list(), "watch"]);
+    cluster.wait_until("watch prints an unabridged line", || {
+        cluster.append("x");
         watch
             .rows()
             .iter()
@@ -68,52 +68,52 @@ fn watch_prints_full_lines_on_terminal_without_width() {
 
 #[test]
 #[ignore = "needs python3"]
-fn watch_starts_at_last_election_and_shows_truncated_string() {
-    let mut lab = LabCluster::start_without_split_votes();
-    let old_leader = lab.wait_for_leader();
-    let [other_a, other_b] = lab.other_nodes(old_leader)[..] else { panic!() };
-    lab.wait_for_equal_logs();
-    lab.inject_fault(old_leader, &format!("cut {other_a} {other_b}")).unwrap();
-    let mut client = lab.connect_or_fail(old_leader);
+fn watch_starts_at_last_election_and_shows_discarded_entry() {
+    let mut cluster = LabCluster::start_without_split_votes();
+    let old_leader = cluster.wait_for_leader();
+    let [other_a, other_b] = cluster.other_nodes(old_leader)[..] else { panic!() };
+    cluster.wait_for_equal_logs();
+    cluster.inject_fault(old_leader, &format!("cut {other_a} {other_b}")).unwrap();
+    let mut client = cluster.connect_or_fail(old_leader);
     client.send("append \"never committed\"").unwrap();
-    lab.wait_for_log_lines(old_leader, "\"never committed\"", 1);
-    lab.wait_until("a new leader is elected", || lab.leader().filter(|leader| *leader != old_leader));
+    cluster.wait_for_log_lines(old_leader, "\"never committed\"", 1);
+    cluster.wait_until("a new leader is elected", || cluster.leader().filter(|leader| *leader != old_leader));
 
-    let watch = watch(&lab);
-    let elected = watch.wait_for_row(0, &["STATE candidate -> leader"]);
+    let watch = start_watch(&cluster);
+    let elected_row = watch.wait_for_row(0, &["STATE candidate -> leader"]);
     watch.wait_for_row(0, &[" F t", " TERM node_", "; my own timer had "]);
     let rows = watch.rows();
-    assert!(rows[0].contains(" STATE follower -> pre-candidate") && !rows[elected].contains(" t1 "), "{rows:#?}");
-    lab.kill(old_leader);
-    lab.start_node(old_leader);
-    watch.wait_for_row(elected, &[&format!("node_{old_leader} F t"), " TRUNCATE ", " \"never committed\": leader"]);
+    assert!(rows[0].contains(" STATE follower -> pre-candidate") && !rows[elected_row].contains(" t1 "), "{rows:#?}");
+    cluster.kill(old_leader);
+    cluster.start_node(old_leader);
+    watch.wait_for_row(elected_row, &[&format!("node_{old_leader} F t"), " TRUNCATE ", " \"never committed\": leader"]);
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn cluster_shows_short_rows_and_saves_full_lines_to_file() {
+fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
     let (dir, base_port, http_port) = (TempDir::new(), free_ports(3).to_string(), free_ports(3).to_string());
     let setup = format!("stty cols 80 rows 24; export TMPDIR='{}'; echo $$", dir.path().display());
     let timers = ["--election-timeout-ms=1200-2000", "--heartbeat-interval-ms=150"];
-    let mut cluster = Terminal::start_with_setup(
+    let mut terminal = Terminal::start_with_setup(
         &setup,
         &[&["cluster", "--base-port", &base_port, "--http-base", &http_port], &timers[..]].concat(),
     );
     let footer = format!("-- page: http://127.0.0.1:{http_port}/  commands: stop N, start N, help, quit");
-    let elected = cluster.wait_for_row(0, &["STATE candidate -> leader"]);
-    cluster.wait_for_row(elected, &["HEARTBEAT ", " in "]);
-    cluster.wait_until("the footer in the last row", |rows| (rows.last() == Some(&footer)).then_some(()));
-    cluster.type_keys("stop 3\n");
-    let stopped = cluster.wait_for_row(elected, &["-- node_3 has exited"]);
-    cluster.type_keys("start 3\n");
-    let started = cluster.wait_for_row(stopped, &["START node_3 of 3"]);
+    let elected_row = terminal.wait_for_row(0, &["STATE candidate -> leader"]);
+    terminal.wait_for_row(elected_row, &["HEARTBEAT ", " in "]);
+    terminal.wait_until("the footer in the last row", |rows| (rows.last() == Some(&footer)).then_some(()));
+    terminal.type_keys("stop 3\n");
+    let stopped_row = terminal.wait_for_row(elected_row, &["-- node_3 has exited"]);
+    terminal.type_keys("start 3\n");
+    let started_row = terminal.wait_for_row(stopped_row, &["START node_3 of 3"]);
     // node_3 may have been the leader and may win the next election, so accept a COMMIT line in any role.
-    cluster.wait_for_row(started, &["node_3", " COMMIT "]);
+    terminal.wait_for_row(started_row, &["node_3", " COMMIT "]);
     // The first row is the client's process id, from `echo $$`.
-    send_signal("KILL", &[&cluster.rows()[0]]);
-    cluster.wait_for_exit();
+    send_signal("KILL", &[&terminal.rows()[0]]);
+    terminal.wait_for_exit();
 
-    let rows = cluster.rows();
+    let rows = terminal.rows();
     let mut events = rows.iter().filter(|row| !row.starts_with("-- "));
     assert!(events.all(|row| row.chars().count() <= 80 && !row.contains('#')), "{rows:#?}");
     let file = rows.iter().find_map(|row| row.strip_prefix("-- full log output, for client verify, in ")).unwrap();
@@ -127,27 +127,27 @@ fn cluster_shows_short_rows_and_saves_full_lines_to_file() {
 /// Imitates Ctrl-Z and `fg`.
 #[test]
 #[ignore = "needs python3"]
-fn watch_keeps_rows_written_while_it_was_suspended() {
+fn resumed_watch_does_not_overwrite_shell_output() {
     // Heartbeats are slow, so that the signal arrives long before `watch` prints the next row.
-    let lab = LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "6000-8000"), ("HEARTBEAT_INTERVAL_MS", "1000")]);
+    let cluster = LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "6000-8000"), ("HEARTBEAT_INTERVAL_MS", "1000")]);
     let mut watch =
-        Terminal::start_with_setup("stty cols 80 rows 24; echo $$", &["--cluster", &lab.peer_list(), "watch"]);
+        Terminal::start_with_setup("stty cols 80 rows 24; echo $$", &["--cluster", &cluster.peer_list(), "watch"]);
     watch.wait_for_row(0, &["HEARTBEAT ", " in "]);
     let pid = watch.rows()[0].clone();
     send_signal("STOP", &[&pid]);
     thread::sleep(Duration::from_millis(1500));
     // The terminal echoes this text, which stands in for the output of a shell.
     watch.type_keys("of the shell\n");
-    let typed = watch.wait_for_row(0, &["of the shell"]);
+    let typed_row = watch.wait_for_row(0, &["of the shell"]);
     send_signal("CONT", &[&pid]);
-    watch.wait_for_row(typed + 1, &["HEARTBEAT ", " in "]);
-    assert_eq!(watch.rows()[typed], "of the shell");
+    watch.wait_for_row(typed_row + 1, &["HEARTBEAT ", " in "]);
+    assert_eq!(watch.rows()[typed_row], "of the shell");
 }
 
 /// `docker run -t` sets the terminal size only after the program has started.
 #[test]
 #[ignore = "needs python3"]
-fn commands_use_terminal_size_that_is_set_late() {
+fn commands_detect_terminal_size_set_after_startup() {
     let resize_later = "(sleep 0.2; stty cols 76 rows 24 </dev/tty) &";
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/client/wrong/two-votes.log");
     let mut columns = Terminal::start_with_setup(resize_later, &["columns", log]);
@@ -157,7 +157,7 @@ fn commands_use_terminal_size_that_is_set_late() {
     assert!(rows.iter().all(|row| row.starts_with("-- ") || row.chars().count() <= 76), "{rows:#?}");
     let scenario =
         Terminal::start_with_setup(&format!("exec </dev/null; {resize_later}"), &["scenario", "typical-run"]);
-    let paragraph = scenario.wait_for_row(0, &["node_1 has timed out"]);
-    scenario.wait_for_row(paragraph + 1, &[" "]);
-    assert!(scenario.rows()[paragraph].chars().count() <= 76, "{:#?}", scenario.rows());
+    let paragraph_row = scenario.wait_for_row(0, &["node_1 has timed out"]);
+    scenario.wait_for_row(paragraph_row + 1, &[" "]);
+    assert!(scenario.rows()[paragraph_row].chars().count() <= 76, "{:#?}", scenario.rows());
 }

@@ -14,7 +14,7 @@ use raft_lab::verify::logs::LogReader;
 
 const SETTINGS: &str = "election timeout 6-10 s, heartbeat every 2 s";
 
-/// Returns the checksum of the replicated log in [`valid_log`], up to and including entry `index` (1 or 2).
+/// Returns the checksum of the replicated log in [`valid_output`], up to and including entry `index` (1 or 2).
 fn checksum(index: u64) -> String {
     let through_1 = chain(0, EntryId::new(1, 1), Content::Noop);
     let through_2 = chain(through_1, EntryId::new(2, 1), Content::Text("SET 5"));
@@ -23,7 +23,7 @@ fn checksum(index: u64) -> String {
 
 /// Returns the unmarked log output of a correct run: node_1 leads term 1 and crashes, node_2 leads term 2, and node_1
 /// restarts.
-fn valid_log() -> String {
+fn valid_output() -> String {
     let sum = checksum(2);
     format!(
         "12:00:00.001 node_1 t0  FOLLOWER  START      node_1 of 3, {SETTINGS}, new disk 0000000000000001
@@ -82,7 +82,7 @@ fn valid_log() -> String {
 }
 
 /// Runs `client verify` with `input` as standard input. Returns the exit code, stdout and stderr.
-fn verify(arguments: &[&str], input: &str) -> (Option<i32>, String, String) {
+fn run_verify(arguments: &[&str], input: &str) -> (Option<i32>, String, String) {
     let mut command = clean_command(binary_path("client"));
     command.arg("verify").args(arguments);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -96,7 +96,7 @@ fn verify(arguments: &[&str], input: &str) -> (Option<i32>, String, String) {
 /// Verifies `input`, and asserts the exit code and that the report contains all `parts`. Returns the report.
 #[track_caller]
 fn assert_report(input: &str, code: i32, parts: &[&str]) -> String {
-    let (exit_code, report, stderr) = verify(&["-"], input);
+    let (exit_code, report, stderr) = run_verify(&["-"], input);
     assert_eq!((exit_code, &*stderr), (Some(code), ""), "{report}");
     for part in parts {
         assert!(report.contains(part), "{part:?} is not in\n{report}");
@@ -105,9 +105,9 @@ fn assert_report(input: &str, code: i32, parts: &[&str]) -> String {
 }
 
 #[test]
-fn valid_log_passes_with_full_checklist() {
+fn valid_output_passes_all_checks() {
     let report = assert_report(
-        &add_marks(&valid_log()),
+        &add_marks(&valid_output()),
         0,
         &["\n(stdin): PASS: no violation found; checked 14 of 14 properties\n"],
     );
@@ -118,31 +118,32 @@ fn valid_log_passes_with_full_checklist() {
 }
 
 #[test]
-fn passing_report_lists_what_was_not_checked() {
-    let unmarked = "(stdin): PASS: no violation found; checked 14 of 14 properties; lines without a valid mark may be";
-    assert_report(&valid_log(), 0, &["heartbeats: 4; intervals are not checked\n", unmarked]);
-    let valid_log = valid_log();
-    let (first_term, _) = valid_log.split_once("12:00:16.001").unwrap();
+fn passing_report_mentions_skipped_checks() {
+    let unmarked_summary =
+        "(stdin): PASS: no violation found; checked 14 of 14 properties; lines without a valid mark may be";
+    assert_report(&valid_output(), 0, &["heartbeats: 4; intervals are not checked\n", unmarked_summary]);
+    let valid_output = valid_output();
+    let (first_term, _) = valid_output.split_once("12:00:16.001").unwrap();
     assert_report(&add_marks(first_term), 0, &["PASS: no violation found; checked 13 of 14 properties\n"]);
 }
 
 /// Ctrl-C followed by `docker compose up` restarts all nodes. That must not count as a dead leader or follower.
 #[test]
-fn full_cluster_restart_is_not_dead_leader_or_follower() {
+fn cluster_restart_is_not_reported_as_single_node_failure() {
     let expected =
         ["seen      typical run: ", "not seen  split vote: ", "seen      dead leader: ", "not seen  dead follower"];
-    assert_report(&add_marks(&valid_log()), 0, &expected);
+    assert_report(&add_marks(&valid_output()), 0, &expected);
     let start_line = |node| {
-        let disk = format!("log through 2@1 sum={}, disk 000000000000000{node}", checksum(2));
-        format!("12:00:11.000 node_{node} t1  FOLLOWER  START      node_{node} of 3, {SETTINGS}, {disk}\n")
+        let recovered_state = format!("log through 2@1 sum={}, disk 000000000000000{node}", checksum(2));
+        format!("12:00:11.000 node_{node} t1  FOLLOWER  START      node_{node} of 3, {SETTINGS}, {recovered_state}\n")
     };
     let peer_lost_line = "12:00:10.000 node_1 t1  LEADER    PEER       node_2 lost: closed by it\n";
-    let text = valid_log().replacen(
+    let text = valid_output().replacen(
         "12:00:16.001",
         &format!("{peer_lost_line}{}{}12:00:16.001", start_line(2), start_line(3)),
         1,
     );
-    let (_, report, _) = verify(&["-"], &add_marks(&text));
+    let (_, report, _) = run_verify(&["-"], &add_marks(&text));
     assert!(report.contains("not seen  dead leader: ") && report.contains("not seen  dead follower: "), "{report}");
 }
 
@@ -155,20 +156,21 @@ fn node_stopped_right_after_restart_need_not_catch_up() {
         "12:00:16.500 node_1 t1  FOLLOWER  START      node_1 of 3, {SETTINGS}, {recovered_state}12:00:17.001 node_1"
     );
     let expected = "of 1 restarts; node_1 has caught up through entry 3; stopped again before catching up: node_1\n";
-    assert_report(&add_marks(&valid_log().replace("12:00:17.001 node_1", &extra_start)), 0, &[expected]);
+    assert_report(&add_marks(&valid_output().replace("12:00:17.001 node_1", &extra_start)), 0, &[expected]);
     // node_1 stays down. This is certain only after it has printed nothing for the maximum election timeout (10 s).
-    let valid_log = valid_log();
-    let (before, _) = valid_log.split_once("12:00:17.002").unwrap();
-    let log_until = |time: &str| add_marks(&format!("{before}{time} node_2 t2  LEADER    HEARTBEAT  sent to node_3\n"));
-    assert_report(&log_until("12:00:26.000"), 3, &["(stdin): INCOMPLETE: "]);
+    let valid_output = valid_output();
+    let (before, _) = valid_output.split_once("12:00:17.002").unwrap();
+    let output_until =
+        |time: &str| add_marks(&format!("{before}{time} node_2 t2  LEADER    HEARTBEAT  sent to node_3\n"));
+    assert_report(&output_until("12:00:26.000"), 3, &["(stdin): INCOMPLETE: "]);
     assert_report(
-        &log_until("12:00:28.000"),
+        &output_until("12:00:28.000"),
         0,
         &["no node was restarted; stopped again before catching up: node_1\n"],
     );
 }
 
-/// Edits of [`valid_log`] that each violate one property. `client/wrong` has logs for the other properties.
+/// Edits of [`valid_output`] that each violate one property. `client/wrong` has logs for the other properties.
 ///
 /// The fields are: the property, the text to replace, the replacement (whose first line is the violation), and part of
 /// the earlier line that the violation contradicts (empty if there is none).
@@ -231,9 +233,9 @@ const VIOLATIONS: [(&str, &str, &str, &str); 9] = [
 
 #[test]
 fn violation_shows_property_and_conflicting_lines() {
-    for (property, old, new, earlier) in VIOLATIONS {
-        let text = valid_log().replacen(old, new, 1);
-        let line = new.lines().next().unwrap_or_default();
+    for (property, original, replacement, earlier_part) in VIOLATIONS {
+        let text = valid_output().replacen(original, replacement, 1);
+        let violating_line = replacement.lines().next().unwrap_or_default();
         let summary = "\n(stdin): FAIL: the protocol did not hold: 1 property is violated\n";
         let report = assert_report(&add_marks(&text), 1, &[&format!("\nFAIL  {property}"), summary]);
         let expected_quote = |part: &&str| {
@@ -242,14 +244,18 @@ fn violation_shows_property_and_conflicting_lines() {
         };
         let quoted = report.lines().skip_while(|line| !line.starts_with("FAIL")).skip(1);
         let quoted: Vec<&str> = quoted.take_while(|line| line.starts_with("        ")).collect();
-        let expected = [earlier, line].iter().filter(|line| !line.is_empty()).map(expected_quote).collect::<Vec<_>>();
+        let expected = [earlier_part, violating_line]
+            .iter()
+            .filter(|line| !line.is_empty())
+            .map(expected_quote)
+            .collect::<Vec<_>>();
         assert_eq!(quoted, expected, "{report}");
     }
 }
 
 #[test]
-fn committed_entry_lost_in_restart_fails() {
-    let text = valid_log()
+fn losing_committed_entry_in_restart_is_violation() {
+    let text = valid_output()
         .replace(&format!("log through 2@1 sum={}", checksum(2)), &format!("log through 1@1 sum={}", checksum(1)));
     let text =
         text.replace("node_1 t2  FOLLOWER  APPEND     3@2 no-op", "node_1 t2  FOLLOWER  APPEND     2@1 \"SET 5\"");
@@ -258,8 +264,8 @@ fn committed_entry_lost_in_restart_fails() {
 }
 
 #[test]
-fn new_leader_without_committed_entry_fails() {
-    let text: String = valid_log()
+fn new_leader_lacking_committed_entry_is_violation() {
+    let text: String = valid_output()
         .split_inclusive('\n')
         .filter(|line| !line.contains("node_2 t1  FOLLOWER  APPEND     2@1"))
         .collect();
@@ -273,7 +279,7 @@ fn new_leader_without_committed_entry_fails() {
 #[test]
 fn one_line_can_violate_several_properties() {
     let line = "12:00:16.002 node_3 t2  FOLLOWER  APPEND     3@2 \"x\" from client\n12:00:16.003 node_2";
-    let text = valid_log().replacen("12:00:16.003 node_2", line, 1);
+    let text = valid_output().replacen("12:00:16.003 node_2", line, 1);
     let self_contradiction = "FAIL  no line contradicts itself: a follower cannot log this APPEND line\n";
     let summary = "(stdin): FAIL: the protocol did not hold: 3 properties are violated\n";
     let report = assert_report(
@@ -286,18 +292,19 @@ fn one_line_can_violate_several_properties() {
 
 #[test]
 fn missing_or_altered_lines_are_reported_with_location() {
-    let full_log = add_marks(&valid_log());
+    let full_output = add_marks(&valid_output());
     // Keep only the later lines of node_2. The last one is truncated below.
-    let partial_log: String = full_log.split_inclusive('\n').filter(|line| line[13..].starts_with("node_2")).collect();
-    let partial_log = partial_log[partial_log.find("12:00:08").unwrap()..].trim_end();
+    let partial_output: String =
+        full_output.split_inclusive('\n').filter(|line| line[13..].starts_with("node_2")).collect();
+    let partial_output = partial_output[partial_output.find("12:00:08").unwrap()..].trim_end();
     let expected = [
         "hole  lines 1 to 7 of node_2 are missing before (stdin):1\n",
         "hole  no log output from node_1, node_3: ",
         "not seen  all appended entries are on all nodes: no log output from 2 of 3 nodes",
     ];
-    assert_report(&partial_log[..partial_log.len() - 15], 3, &expected);
-    let altered_log = full_log.replacen("COMMIT     2@1 \"SET 5\"", "COMMIT     2@1 \"***\"", 1);
-    assert_report(&altered_log, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
+    assert_report(&partial_output[..partial_output.len() - 15], 3, &expected);
+    let altered_output = full_output.replacen("COMMIT     2@1 \"SET 5\"", "COMMIT     2@1 \"***\"", 1);
+    assert_report(&altered_output, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
 }
 
 /// The examples are an excerpt from a real run, so the output is incomplete but unaltered.
@@ -313,9 +320,9 @@ fn log_examples_in_manual_have_valid_marks() {
 
 #[test]
 fn invalid_arguments_or_input_are_rejected() {
-    let valid_log = valid_log();
+    let valid_output = valid_output();
     let (one_line, ten_nodes) =
-        (valid_log.replace('\n', " "), valid_log.lines().next().unwrap().replace("of 3", "of 10"));
+        (valid_output.replace('\n', " "), valid_output.lines().next().unwrap().replace("of 3", "of 10"));
     for (arguments, input, expected_error) in [
         (&[][..], "", "verify expects files with log output, or - for standard input"),
         (&["/nowhere/at/all"], "", "cannot read /nowhere/at/all: "),
@@ -329,27 +336,27 @@ fn invalid_arguments_or_input_are_rejected() {
         (&["-"], "GIF89a", "an image"),
         (&["-"], "%PDF-1.4", "a PDF"),
     ] {
-        let (code, report, stderr) = verify(arguments, input);
+        let (code, report, stderr) = run_verify(arguments, input);
         assert_eq!((code, &*report, stderr.lines().count()), (Some(2), "", 1), "{stderr}");
         assert!(stderr.contains(expected_error), "{stderr}");
     }
 }
 
 #[test]
-fn same_log_given_twice_is_deduplicated() {
+fn same_output_given_twice_is_deduplicated() {
     let dir = TempDir::new();
     let log = dir.path().join("log").display().to_string();
-    fs::write(&log, valid_log()).unwrap();
-    let (code, report, _) = verify(&[&log, "-"], &valid_log());
+    fs::write(&log, valid_output()).unwrap();
+    let (code, report, _) = run_verify(&[&log, "-"], &valid_output());
     assert!(code == Some(0) && report.contains("duplicate lines skipped: "), "{report}");
 }
 
 #[test]
 fn file_with_several_runs_gets_worst_verdict() {
-    let second_run = add_marks(&valid_log().replace(" 000000000000000", " 100000000000000"));
+    let second_run = add_marks(&valid_output().replace(" 000000000000000", " 100000000000000"));
     let summary = "\n-: PASS: of 2 runs 2 pass, 0 fail, 0 are incomplete\n";
-    assert_report(&(add_marks(&valid_log()) + &second_run), 0, &["2 runs, the second from (stdin):52: ", summary]);
-    let faulty_run = valid_log()
+    assert_report(&(add_marks(&valid_output()) + &second_run), 0, &["2 runs, the second from (stdin):52: ", summary]);
+    let faulty_run = valid_output()
         .replace("node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"", "node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 6\"");
     assert_report(
         &(add_marks(&faulty_run) + &second_run),
@@ -366,19 +373,19 @@ fn excerpt_of_run_counts_as_one_run() {
         files.iter().for_each(|text| reader.read("run.log", text.as_bytes()).unwrap());
         reader.finish().split().len()
     };
-    let other_run = add_marks(&valid_log());
+    let other_run = add_marks(&valid_output());
     for log in [include_str!("../logs/lab.log"), include_str!("../logs/five-nodes.log")] {
         let lines: Vec<&str> = log.split_inclusive('\n').collect();
         for length in [20, 50, 120] {
-            for part in lines.windows(length).step_by(3).map(<[&str]>::concat) {
-                assert_eq!(count_runs(&[&part]), 1, "{part}");
+            for excerpt in lines.windows(length).step_by(3).map(<[&str]>::concat) {
+                assert_eq!(count_runs(&[&excerpt]), 1, "{excerpt}");
             }
         }
-        for partial_log in [lines[40..].concat(), lines[30..45].concat()] {
+        for partial_output in [lines[40..].concat(), lines[30..45].concat()] {
             assert_eq!(
-                [count_runs(&[&other_run, &partial_log]), count_runs(&[&partial_log, &other_run])],
+                [count_runs(&[&other_run, &partial_output]), count_runs(&[&partial_output, &other_run])],
                 [2, 2],
-                "{partial_log}"
+                "{partial_output}"
             );
         }
     }

@@ -127,9 +127,13 @@ impl Browser {
         let tree = self.devtools("Accessibility.getFullAXTree", "{}");
         let Some(Json::Array(nodes)) = json_member(&tree, "nodes") else { panic!("no nodes in {tree}") };
         let exposed = nodes.iter().filter(|node| json_member(node, "ignored") == Some(Json::Bool(false)));
-        let value =
+        let property_text =
             |node: &Json, name: &str| json_member(&json_member(node, name)?, "value").map(|value| to_text(&value));
-        exposed.map(|node| (value(node, "role").unwrap_or_default(), value(node, "name").unwrap_or_default())).collect()
+        exposed
+            .map(|node| {
+                (property_text(node, "role").unwrap_or_default(), property_text(node, "name").unwrap_or_default())
+            })
+            .collect()
     }
 
     pub fn set_viewport(&self, width: u32, height: u32) {
