@@ -1,4 +1,4 @@
-//! Tests the client over a link to the node that has a long connection delay or a low bandwidth, but still works.
+//! Tests that the client works over a slow network link, with either a long connection delay or a low bandwidth.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -12,8 +12,8 @@ use crate::common::{LabCluster, TEST_TIMEOUT};
 
 const CHUNKS_PER_SECOND: usize = 10;
 
-/// Starts a proxy for node 1, and returns its address. Each connection waits for `delay`, as with a slow name server,
-/// and then forwards `bytes_per_second` in each direction.
+/// Starts a proxy for node 1, and returns its address. The proxy stalls each new connection for `delay`, to imitate a
+/// slow DNS lookup. It then forwards at most `bytes_per_second` in each direction.
 fn start_slow_proxy(cluster: &LabCluster, delay: Duration, bytes_per_second: usize) -> String {
     let (listener, node_address) = (TcpListener::bind("127.0.0.1:0").unwrap(), cluster.address(1));
     let address = listener.local_addr().unwrap().to_string();
@@ -45,7 +45,7 @@ fn commands_work_if_connecting_takes_four_seconds() {
     let cluster = LabCluster::start(1);
     cluster.append("first");
     let proxy = start_slow_proxy(&cluster, Duration::from_secs(4), 10_000_000);
-    // The second address fails at once. The client must still wait for the first.
+    // The unused address refuses connections at once. The client must not give up then, but wait for the proxy.
     let addresses = format!("{proxy},{}", unused_address());
     let web = WebServer::start_for_cluster(&addresses, 2, &["--timeout", "20"]);
     let assert_output_contains = |arguments: &[&str], part: &str| {
@@ -64,6 +64,7 @@ fn commands_work_if_connecting_takes_four_seconds() {
             client_command(&[&addresses], &["watch"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
         let first_line = scope.spawn(move || lines.next());
+        // `watch` needs an event to print, so append once a second until its first line arrives.
         for _ in 0..TEST_TIMEOUT.as_secs() {
             if !first_line.is_finished() {
                 cluster.append("for watch");
@@ -75,7 +76,8 @@ fn commands_work_if_connecting_takes_four_seconds() {
     });
 }
 
-/// Each string takes five seconds to transfer. Reading all three takes longer than the client's timeout.
+/// Each string takes five seconds to transfer, which is longer than the four-second timeout of the `log` command. The
+/// command must still succeed, because data keeps arriving.
 #[test]
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
@@ -95,7 +97,8 @@ fn long_strings_transfer_over_low_bandwidth_link() {
     });
 }
 
-/// A fast reply to a short request must not make the client's timeout too short for the next long request.
+/// The client adapts its retry timeout to the latency of recent replies. A fast reply to a short request must not
+/// reduce that timeout so far that the next long request is resent.
 #[test]
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
@@ -104,8 +107,8 @@ fn long_requests_between_short_ones_are_rarely_resent() {
     let (proxy, index_before) = (start_slow_proxy(&cluster, Duration::ZERO, 15_000), cluster.append("first").index);
     let output = run_client(&[&proxy], &["append", &string, "a", &string, "b", &string, "c", &string]);
     assert!(output.status.success(), "{}", utf8(&output.stderr));
-    // Some of the 7 strings get a second entry. The client abandons its first connection, but the proxy still delivers
-    // some of the requests that were sent on it.
+    // Allow an average of two entries for each of the 7 strings. The client abandons its first connection and resends
+    // its requests. The proxy still delivers some of the originals, so those requests get two entries.
     let entry_count = cluster.status(1).unwrap().last.index - index_before;
     assert!(entry_count <= 2 * 7, "{entry_count} entries");
 }

@@ -1,15 +1,17 @@
-//! Tests how real nodes handle peers that they cannot trust: a second process with the same node id, and nodes that
-//! have lost their disks. A node with a new disk is untrusted until it is *readmitted* with the `readmit` command.
+//! Tests how node processes handle peers that they cannot trust: a second process with the same node id, and nodes that
+//! have lost their disks. Each data directory has a unique *disk id*. A node that returns with a new disk id is not
+//! trusted until an operator runs the `readmit` command.
 
 use std::fs;
 use std::process::Stdio;
 
 use crate::common::{LabCluster, TempDir, client_harness, free_port};
 
-/// These timers make unplanned elections unlikely. One test checks that the term and the leader do not change.
+/// Long timers, which make unplanned elections unlikely. Such an election would change the term and the leader.
 const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
-/// The second process has its own data directory and port, so its handshake contains a different disk id.
+/// The duplicate process has its own data directory, and so its own disk id. The leader therefore sees two disk ids for
+/// one node id.
 #[test]
 fn leader_reports_two_processes_with_same_node_id() {
     let cluster = LabCluster::start_with(3, &STABLE_TIMERS);
@@ -25,6 +27,7 @@ fn leader_reports_two_processes_with_same_node_id() {
     let mut duplicate = command.stdout(Stdio::null()).spawn().unwrap_or_else(|error| panic!("{error}"));
     let expected = format!("two processes claim to be node_{follower}");
     cluster.wait_for_log_lines(leader, &expected, 1);
+    // Generate traffic, to check that the leader does not repeat the error for every message.
     (0..20).for_each(|number| _ = cluster.append(&format!("string {number}")));
     let error_lines = cluster.log_lines_with(leader, &expected);
     let _ = duplicate.kill().and_then(|()| duplicate.wait());
@@ -34,7 +37,8 @@ fn leader_reports_two_processes_with_same_node_id() {
     cluster.wait_until_all_trusted();
 }
 
-/// If two of three disks are lost, `readmit` fails. The error messages must advise restoring an old data directory.
+/// `readmit` needs a majority of trusted nodes, so it fails if two of three disks are lost. The error messages must
+/// advise the user to restore an old data directory.
 #[test]
 fn recovery_from_two_lost_disks_needs_one_old_disk() {
     let mut cluster = LabCluster::start_with(3, &STABLE_TIMERS);
@@ -87,6 +91,7 @@ fn failed_append_lists_paused_and_untrusted_nodes() {
     client_harness::assert_gave_up(&try_append(&cluster), &["If node_2 and node_3 are paused, "]);
 
     [2, 3].into_iter().for_each(|node| cluster.kill(node));
+    // node_2 returns with an empty disk, and node_3 stays down.
     fs::remove_dir_all(cluster.data_dir(2)).unwrap();
     cluster.start_node(2);
     cluster.wait_for_log_lines(1, "node_2 connected with unknown disk", 1);

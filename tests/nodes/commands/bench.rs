@@ -1,4 +1,4 @@
-//! Tests `client bench`, the load generator, against real nodes.
+//! Tests `client bench`, the load generator, against node processes.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -29,7 +29,7 @@ fn bench_counts_writes_and_records_history() {
         stderr.starts_with("Appending strings of 100 bytes to the log with 4 clients, for 60 s or 400 operations."),
         "{stderr}"
     );
-    // All 400 writes must be counted, although they finish within the warm-up time of a run without --count.
+    // A run normally excludes the operations of its warm-up period. With --count, it must report all 400 writes.
     assert!(stdout.starts_with("writes        400  ") && stdout.contains("errors          0\n"), "{stdout}{stderr}");
     let log = cluster.wait_for_equal_logs();
     assert!(log.len() == 400 && log.iter().all(|string| string.len() > 100), "{log:?}");
@@ -38,7 +38,7 @@ fn bench_counts_writes_and_records_history() {
     let workload = ["--clients", "2", "--reads", "50%", "--seconds", "1", "--history", &history_path];
     let output = run_bench(&cluster.peer_list(), &[&workload[..], &["--count", "2000000000"]].concat());
     assert_eq!(output.status.code(), Some(2), "--history must reject a huge count: {}", utf8(&output.stderr));
-    // The history file of an earlier run is overwritten.
+    // Create a history file as if from an earlier run. The next run must overwrite it.
     fs::write(&history_path, "1 0 9 read ok \"of an earlier run\"\n").unwrap_or_else(|error| panic!("{error}"));
     let output = run_bench(&cluster.peer_list(), &workload);
     assert_eq!(output.status.code(), Some(0), "{}", utf8(&output.stderr));
@@ -79,6 +79,7 @@ fn bench_finds_leader_via_follower_despite_frozen_node() {
     let leader = cluster.wait_for_leader();
     let [frozen, follower] = cluster.other_nodes(leader)[..] else { panic!() };
     let output = run_bench(&cluster.peer_list(), &["--count=10", "--reads=100"]);
+    // The report normally ends with the cost per committed entry, but a read-only workload commits nothing.
     assert!(utf8(&output.stdout).ends_with("because no entry was committed\n"), "{output:?}");
 
     cluster.inject_fault(frozen, "pause 60s").unwrap();
@@ -86,6 +87,7 @@ fn bench_finds_leader_via_follower_despite_frozen_node() {
         let addresses: Vec<_> = nodes.iter().map(|node| cluster.address(*node).to_string()).collect();
         let output = run_bench(&addresses.join(","), &["--count=10", "--seconds=4"]);
         assert!(utf8(&output.stdout).starts_with("writes         10  "), "{output:?}");
+        // The entry count comes from the leader's status, so it is reported only if the leader's address is given.
         assert_eq!(utf8(&output.stdout).contains(": 10 entries, "), nodes.contains(&leader), "{output:?}");
     }
 }

@@ -1,5 +1,5 @@
-//! Tests `client cluster`, which runs a local cluster without Docker, reads console commands such as `stop 1`, and
-//! serves the web UI (*the page*).
+//! Tests `client cluster`, which runs a local cluster without Docker. It also reads console commands such as `stop 1`
+//! from standard input, and serves the web UI.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -20,8 +20,9 @@ struct ClusterProcess {
     child: Child,
     stdin: Option<ChildStdin>,
     line_receiver: Receiver<String>,
-    /// The output lines that have been read so far.
+    /// The output lines that have been taken from `line_receiver` so far.
     received_lines: Vec<String>,
+    /// The addresses of the nodes, separated by commas.
     addresses: String,
     data_dir: TempDir,
 }
@@ -37,7 +38,8 @@ impl ClusterProcess {
         ClusterProcess::start_with(client_command(&[]), size)
     }
 
-    /// Like [`Self::start`], but appends the arguments to `command`, which must run the client.
+    /// Like [`Self::start`], but the caller supplies the `command` that runs the client. This function adds the
+    /// `cluster` subcommand and its flags.
     fn start_with(mut command: Command, size: u16) -> ClusterProcess {
         let base_port = free_ports(usize::from(size));
         let data_dir = TempDir::new();
@@ -90,7 +92,8 @@ impl ClusterProcess {
         banner.filter_map(|line| line.rsplit(' ').next()).map(str::to_string).collect()
     }
 
-    /// Waits until all `size` nodes have exited. The OS then releases the locks on their data directories.
+    /// Waits until all `size` nodes have exited. A node locks its data directory while it runs, so this function waits
+    /// until it can acquire each lock.
     fn wait_for_nodes_to_exit(&self, size: usize) {
         let (pids, deadline) = (self.node_pids(), Instant::now() + TIMEOUT);
         assert_eq!(pids.len(), size);
@@ -113,7 +116,7 @@ impl Drop for ClusterProcess {
     }
 }
 
-/// Waits until none of these processes is a running node.
+/// Waits until no process in `pids` is a running node. Checks the command line, because a process id may be reused.
 #[cfg(target_os = "linux")] // /proc
 fn wait_for_pids_to_exit(pids: &[String]) {
     let deadline = Instant::now() + TIMEOUT;
@@ -151,7 +154,7 @@ fn cluster_serves_clients_and_runs_console_commands() {
         "{logs:?}"
     );
 
-    // Send both commands at once, as a script would.
+    // Send both commands without waiting in between, as a shell script would.
     cluster.send_command("stop 1\nstart 1");
     cluster.wait_for_line(&["client", "node_1 restarted"]);
     cluster.wait_for_line(&["node_1  |", "START"]);
@@ -165,6 +168,7 @@ fn cluster_serves_clients_and_runs_console_commands() {
     cluster.wait_for_line(&[&url_line]);
     cluster.send_command("dance 1");
     cluster.wait_for_line(&["invalid command \"dance 1\""]);
+    // Every output line must start with the name of its source.
     let lacks_prefix = |line: &&String| !line.starts_with("node_") && !line.starts_with("client  | ");
     assert_eq!(cluster.received_lines.iter().find(lacks_prefix), None);
     cluster.send_command("quit");
@@ -199,7 +203,8 @@ pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.arg
     cluster.wait_for_line(&["client", "node_1 is killed"]);
 }
 
-/// Ctrl-C signals the whole process group. This test sends SIGTERM instead, because background processes ignore SIGINT.
+/// Imitates Ctrl-C, which sends SIGINT to the whole process group. The test sends SIGTERM instead, because its child
+/// processes ignore SIGINT if the tests run as a background job.
 #[cfg(unix)]
 #[test]
 fn temp_dir_is_removed_when_process_group_is_terminated() {
@@ -233,7 +238,8 @@ fn cluster_exits_successfully_when_stdout_is_closed() {
     let mut first_line = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut first_line).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(0));
-    // The node may not have locked its directory yet, so only /proc shows whether it has exited.
+    // Check for the node's exit in /proc. Its lock file is no evidence here, because the node may not have locked it
+    // yet. The first output line ends with the node's process id.
     #[cfg(target_os = "linux")]
     wait_for_pids_to_exit(&[first_line.trim().rsplit(' ').next().unwrap().to_string()]);
 }
@@ -263,6 +269,7 @@ fn cluster_serves_web_ui_or_reports_http_port_in_use() {
     connection.read_to_string(&mut response).unwrap();
     assert!(response.starts_with("HTTP/1.1 200 ") && response.contains("<title>raft-lab</title>"), "{response}");
 
+    // Start a second cluster on the HTTP port that the first cluster is using.
     let (node_port, http_port, temp_dir) =
         (free_port().to_string(), address.rsplit(':').next().unwrap(), TempDir::new());
     let mut command = client_command(&["cluster", "1", "--base-port", &node_port, "--http-base", http_port]);
@@ -284,7 +291,8 @@ fn node_restarts_after_client_binary_is_deleted() {
     let client_copy = dir.path().join("client");
     copy_program("client", &client_copy);
     let mut command = clean_command(&client_copy);
-    // Imitate `cargo run` in another project. The client must not use Cargo to build that project's `node` binary.
+    // Set the variables that `cargo run` would set in another project. The client must not call Cargo to build a `node`
+    // binary there. Such a call would fail, because `CARGO` is `/bin/false`.
     command.env("CARGO", "/bin/false").env("CARGO_MANIFEST_DIR", dir.path());
     let mut cluster = ClusterProcess::start_with(command, 1);
     cluster.wait_for_line(&["candidate -> leader"]);
@@ -303,7 +311,7 @@ fn console_survives_invalid_utf8() {
 }
 
 #[test]
-#[cfg(unix)] // deletes open files
+#[cfg(unix)] // the test deletes files that are still open
 fn cluster_exits_if_its_data_is_deleted() {
     let mut command = client_command(&[]);
     command.stderr(Stdio::piped());
@@ -315,7 +323,8 @@ fn cluster_exits_if_its_data_is_deleted() {
     assert!(stderr.ends_with("client: all nodes have exited\n"), "{stderr}");
 }
 
-/// The test reads no output before `quit`, so some lines are still buffered in the client, and the rest in the node.
+/// The test reads no output until it has sent `quit`, so log lines pile up in the client and in the node. The client
+/// must print all of them before it exits.
 #[test]
 fn quit_command_flushes_buffered_log_lines() {
     const STRING_COUNT: usize = 12_500;
@@ -335,7 +344,7 @@ fn quit_command_flushes_buffered_log_lines() {
     assert_eq!(count, STRING_COUNT, "last line: {:?}", stdout.lines().last());
 }
 
-/// A mark is the line number and checksum at the end of a log line.
+/// A *mark* is the line number and checksum at the end of a log line. `--marks=off` must affect only standard output.
 #[test]
 fn marks_can_be_hidden_on_stdout_but_remain_in_web_ui() -> std::io::Result<()> {
     let port = free_port();

@@ -1,5 +1,5 @@
-//! Tests the error handling of `client columns`, which shows log output with one column for each node. The layout is
-//! tested in `client/commands/columns/tests.rs`.
+//! Tests the error handling of `client columns`, which shows log output with one column for each node. The tests of the
+//! layout are in `client/commands/columns/tests.rs`.
 
 use std::fs;
 use std::process::Stdio;
@@ -11,7 +11,7 @@ fn run_columns(arguments: &[&str]) -> std::process::Output {
     run_client(&[], &[&["columns"], arguments].concat())
 }
 
-/// Returns `count` heartbeat log lines. They are 1 ms apart, because identical lines would be dropped as duplicates.
+/// Returns `count` heartbeat log lines. Their timestamps are 1 ms apart, because the client drops identical lines.
 fn heartbeat_lines(count: usize) -> String {
     let time = |ms: usize| format!("12:00:{:02}.{:03}", ms / 1000, ms % 1000);
     let line = |ms| format!("{} node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1\n", time(ms));

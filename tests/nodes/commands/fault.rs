@@ -1,4 +1,4 @@
-//! Tests the fault injection commands (`client fault`, `partition`, `heal` and `split-vote`) against real nodes.
+//! Tests the fault injection commands (`client fault`, `partition`, `heal` and `split-vote`) against node processes.
 
 use std::process::{Output, Stdio};
 
@@ -97,7 +97,8 @@ fn faults_are_described_logged_and_shown_in_status() {
     });
     assert_eq!(expect_success(&cluster, &["status", "--json"]).matches(r#""faults":[]}"#).count(), 3);
 
-    // With the timers paused, no role changes, so the last line of the status depends only on the links.
+    // Pause all timers, so that no node changes its role. The diagnosis in the last line of `client status` then
+    // depends only on the links that are cut below.
     let leader = cluster.wait_until("there is a leader and all timers are paused", || {
         (1..=3).for_each(|node| _ = cluster.inject_fault(node, "timer on"));
         cluster.wait_for_leader();
@@ -116,13 +117,14 @@ fn faults_are_described_logged_and_shown_in_status() {
     others.iter().for_each(|node| cluster.kill(*node));
     let expected = "\nCannot commit: only 1 of 3 nodes answers, and a majority is 2.\n";
     cluster.wait_until(expected, || expect_success(&cluster, &["status"]).ends_with(expected).then_some(()));
-    // With only one address, the client cannot determine whether the other two nodes are running.
+    // Given only the leader's address, the client cannot know whether the other two nodes are running. It must
+    // therefore print no "Cannot commit" diagnosis.
     assert!(
         !expect_success(&cluster, &["--cluster", &cluster.address(leader).to_string(), "status"]).contains("commit:")
     );
 }
 
-/// The client must identify each node by the id that it reports, not by its position in the address list.
+/// The client must identify each node by the id in the node's status, not by its position in the address list.
 #[test]
 fn commands_find_nodes_when_addresses_are_reordered() {
     let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
@@ -137,7 +139,7 @@ fn commands_find_nodes_when_addresses_are_reordered() {
     run(&["heal"]);
     let output = run_client(&cluster, &["--cluster", &addresses, "log", "--node", "3"]);
     assert!(String::from_utf8_lossy(&output.stderr).starts_with("-- node_3's local copy"), "{output:?}");
-    // Use a long delay, because timers may fire late on a busy machine.
+    // `--delay` is obsolete and has no effect, but the client must still accept it.
     assert!(run(&["split-vote", "--delay", "500"]).contains(" voted for themselves"));
 }
 
@@ -193,7 +195,8 @@ fn partition_isolates_minority_until_healed() {
     cluster.append("without two");
     assert_eq!(cluster.committed_strings(old_leader).map(|log| log.len()), Some(1));
 
-    // With one node down, `heal` reports that node and still heals the others.
+    // Stop one node. `partition` must not count it towards a majority. `heal` must report it, and still heal the
+    // others.
     cluster.kill(minority[1]);
     let partition_output = run_client(&cluster, &["partition", &join_ids(&[minority[0], minority[1], majority[0]])]);
     let stdout = String::from_utf8_lossy(&partition_output.stdout);
@@ -258,7 +261,7 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
 fn assert_few_faults_and_no_restart(cluster: &LabCluster) {
     let count = |topic: &str| cluster.all_events().iter().filter(|event| event.fact.topic() == topic).count();
     assert_eq!(count("START"), cluster.size(), "{}", cluster.recent_output());
-    // `LabCluster::start_first_election` injects one fault, and the split vote may inject up to 25.
+    // Allow one FAULT line from `LabCluster::start_first_election`, and 25 from the `split-vote` command.
     assert!(count("FAULT") <= 1 + 25, "{}", cluster.recent_output());
 }
 
@@ -270,6 +273,8 @@ fn split_vote_stops_no_node_and_logs_few_faults() {
         expect_success(&cluster, &["split-vote"]);
         (1..=size).for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
         assert_few_faults_and_no_restart(&cluster);
+        // `client verify` lists the situations that it finds in log output. It must find a split vote, but no node
+        // failure.
         let dir = TempDir::new();
         let log = dir.path().join("run.log");
         std::fs::write(&log, (1..=size).flat_map(|node| cluster.marked_log_lines(node)).collect::<Vec<_>>().join("\n"))

@@ -1,5 +1,5 @@
-//! Tests `client put`, `get`, `keys`, `readmit` and `append`, against mock nodes and real nodes. Each key holds a list
-//! of strings. `readmit` makes the cluster trust a node again after it has lost its disk.
+//! Tests `client put`, `get`, `keys`, `readmit` and `append`, against mock nodes and node processes. Each key holds a
+//! list of strings. `readmit` makes the cluster trust a node again after the node has lost its disk.
 
 use std::io::{Read, Write};
 use std::process::Stdio;
@@ -8,7 +8,8 @@ use std::thread;
 use crate::common::LabCluster;
 use crate::common::client_harness::*;
 
-/// The end of a read reply: the node's applied index, and the seconds since its last contact with a leader or majority.
+/// The last two fields of a read reply. `applied` is the node's applied index. `heard` is the number of seconds since
+/// the node last had contact with a leader or a majority.
 const FRESHNESS_FIELDS: &str = "applied=7 heard=0.012";
 
 /// Returns a mock leader that replies to `status` and `session`, and passes all other requests to `handler`.
@@ -119,6 +120,8 @@ fn get_restarts_when_list_changes_between_pages() {
                 "value \"{value}\"\nend-of-values next={next} total=2 changed={changed} {FRESHNESS_FIELDS}"
             ))
         };
+        // `changed` is the id of the entry that last modified the list. It differs in the second reply, so the client
+        // must start again from the first page.
         match (line, request_count) {
             (r#"get "a""#, 1) => page(1, 2, "4@1"),
             (r#"get "a" from=2"#, 2) => page(22, 3, "5@1"),
@@ -135,6 +138,7 @@ fn get_log_stops_paging_at_initial_commit_index() {
     let mut request_count = 0;
     let node = MockNode::with_status(LEADER_STATUS, move |line| {
         request_count += 1;
+        // The commit index grows from 3 to 9 between the pages. The client must not request a third page.
         match (line, request_count) {
             ("log", 1) => reply_line("2@1 \"1\"\nend next=3 commit=3"),
             ("log from=3", 2) => reply_line("3@1 \"2\"\n4@1 \"3\"\nend next=5 commit=9"),
@@ -211,6 +215,7 @@ fn stale_read_reports_node_restart_between_pages() {
         "status" => reply_line(FOLLOWER_STATUS),
         _ => {
             request_count += 1;
+            // The commit index drops to 0 in the second page, which reveals a restart.
             reply_line(if request_count == 1 { "2@1 \"a\"\nend next=3 commit=5" } else { "end next=3 commit=0" })
         }
     });
@@ -238,6 +243,7 @@ fn readmit_goes_to_leader_and_is_safe_to_retry() {
         "ok 12@4 node_1 is trusted again, with its new disk\n",
     );
     assert_eq!(requests_starting_with(&leader, "readmit"), ["readmit node_1", "readmit node_1"]);
+    // The reply to the first attempt is lost, so the retry finds the node already trusted. That counts as success.
     let mut request_count = 0;
     let flaky_leader = MockNode::with_status(LEADER_STATUS, move |_| {
         request_count += 1;
@@ -256,6 +262,7 @@ fn readmit_distinguishes_trusted_from_disconnected_node() {
             reply_line(if line == "status" { status } else { "error not-refused it is trusted already" })
         })
     };
+    // In `LEADER_STATUS`, node_2 is connected to the leader and node_3 is not.
     let leader = mock_with_status(LEADER_STATUS);
     let addresses = [leader.address.as_str(), "127.0.0.1:1", "127.0.0.1:2"];
     assert_success(
@@ -300,13 +307,14 @@ fn lines_are_appended_once_in_order_despite_leader_crash() {
     assert_success(&run_client(&[&peers], &["get", "a"]), &expected);
 }
 
-/// Ctrl-C stops the client at once, so the log may contain more strings than the client has printed.
+/// Ctrl-C stops the client at once, so the log may contain strings that the client has not yet confirmed. `--resume`
+/// must not append those strings again.
 #[test]
 fn interrupted_append_resumes_without_gaps_or_duplicates() {
     let cluster = LabCluster::start(3);
     cluster.wait_for_leader();
     let peers = cluster.peer_list();
-    // UTF-16 with a byte order mark and CRLF, as PowerShell saves it.
+    // Encode the input as PowerShell would: UTF-16 with a byte order mark and CRLF.
     let input: String = (1..=500).map(|n| format!("line {n}\r\n")).collect();
     let input: Vec<u8> = format!("\u{feff}{input}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let spawn_with_input = |arguments: &[&str]| {
@@ -330,7 +338,8 @@ fn interrupted_append_resumes_without_gaps_or_duplicates() {
     let strings: Vec<&str> =
         utf8(&log.stdout).lines().filter_map(|line| line.split_once(' ')).map(|(_, string)| string).collect();
     assert_eq!(strings, (1..=500).map(|n| format!("\"line {n}\"")).collect::<Vec<_>>());
-    // A second resume appends nothing. It resends the last 64 lines, and the nodes repeat their original replies.
+    // A second resume must append nothing. The client skips 436 of the 500 lines, and resends the last 64. The nodes
+    // recognise the resent lines as retries, and repeat their original replies.
     let resumed_again = spawn_with_input(&["append", "--resume", &session, "-"]).wait_with_output().unwrap();
     assert_eq!(utf8(&resumed_again.stderr), "client: skipping the first 436 lines, which are already appended\n");
     assert_eq!(

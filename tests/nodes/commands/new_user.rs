@@ -31,12 +31,12 @@ fn always_succeeding_leader() -> MockNode {
     })
 }
 
-/// Returns streams on which every write fails. Only Linux has a device that is always full.
+/// Returns output streams on which every write fails.
 fn unwritable_streams() -> Vec<Stdio> {
     vec![
         #[cfg(target_os = "linux")]
         File::options().write(true).open("/dev/full").unwrap().into(),
-        // An unconnected socket. A read-only file would not work, because std ignores EBADF on standard output.
+        // Use an unconnected socket. A read-only file would give EBADF, which std ignores on standard output.
         #[cfg(unix)]
         std::os::fd::OwnedFd::from(std::os::unix::net::UnixDatagram::unbound().unwrap()).into(),
         #[cfg(windows)]
@@ -44,7 +44,8 @@ fn unwritable_streams() -> Vec<Stdio> {
     ]
 }
 
-/// The operation has succeeded, so the error about standard output must not suggest that it failed.
+/// Each command succeeds on the node, but cannot print its result. The client must then report the result on stderr, so
+/// that the user does not assume that the operation failed.
 #[test]
 fn outcome_goes_to_stderr_when_stdout_fails() {
     let node = always_succeeding_leader();
@@ -76,7 +77,8 @@ fn outcome_goes_to_stderr_when_stdout_fails() {
     }
 }
 
-/// The client must wait for the replies to the lines that it has already sent, and count them.
+/// When stdout closes, some lines are already in flight. The client must wait for their replies, and include them in
+/// the count.
 #[test]
 fn append_reports_committed_count_when_stdout_is_closed() {
     let dir = TempDir::new();
@@ -108,7 +110,7 @@ fn dash_means_stdin_except_after_double_dash() {
         utf8(&empty_input_output.stderr).contains("nothing was appended")
             && utf8(&empty_input_output.stderr).contains("-i")
     );
-    // Windows writes a byte order mark only at the start of a file, so only the first one is removed.
+    // The client must strip a byte order mark only at the start of the input, where Windows programs write it.
     let with_bom = run_with_stdin(&node, &["append", "-"], "\u{feff}first\n\u{feff}second\n".as_bytes());
     assert_success(&with_bom, "ok 3@1 \"first\"\nok 4@1 \"\\u{feff}second\"\n");
 }
@@ -221,8 +223,8 @@ fn commands_report_no_error_before_first_election() {
     assert!(stdout.ends_with(&format!("type `stop {leader}` in the terminal of `client cluster`.\n")), "{stdout}");
 }
 
-/// After a long election, the follower reports the new leader first. The leader replies promptly, so the client must
-/// not print "no answer yet".
+/// After a long election, the client learns of the new leader from the follower, before the leader itself has replied.
+/// The leader's reply follows promptly, so the client must not print "no answer yet".
 #[test]
 fn responsive_new_leader_causes_no_wait_warning() {
     let append_prints_no_warning = || {
@@ -250,7 +252,7 @@ fn responsive_new_leader_causes_no_wait_warning() {
         assert!(output.status.success(), "{output:?}");
         !utf8(&output.stderr).contains("no answer yet")
     };
-    // Allow three attempts, because a reply can really be late on a busy machine.
+    // Allow three attempts, because on a busy machine the leader's reply may be late enough to justify the warning.
     assert!((0..3).any(|_| append_prints_no_warning()));
 }
 
@@ -264,6 +266,7 @@ fn waiting_client_lists_unreachable_nodes() {
         |addresses: &[&str]| utf8(&run_client(addresses, &["--timeout", "3", "append", "x"]).stderr).to_string();
     let in_order_stderr = append_stderr(&[&follower.address, &unreachable[0], &unreachable[1]]);
     assert!(in_order_stderr.contains("client: no leader yet; node_2 and node_3 are unreachable"), "{in_order_stderr}");
+    // Here node_1 is second in the list, so positions do not match node ids. The client must print the address instead.
     let swapped_stderr = append_stderr(&[&unreachable[0], &follower.address]);
     assert!(
         swapped_stderr.contains(&format!("client: no leader yet; {} is unreachable", unreachable[0])),
@@ -351,7 +354,8 @@ fn scenario_command_rejects_unknown_names_and_lists_numbers() {
     assert!(utf8(&list.stdout).contains("\n   3  "), "the scenarios must be numbered: {}", utf8(&list.stdout));
 }
 
-/// A port inside the container is not reachable from the host, so the URL must point to the Compose service `web`.
+/// Sets `RAFT_LAB_IMAGE` to imitate the project's Docker container. The host cannot reach a port inside that container,
+/// so the client must print the URL of the Compose service `web` (port 12341) instead of its own.
 #[test]
 fn play_in_docker_image_prints_url_of_web_service() {
     let mut command = client_command(&[], &["play", "figure8", "--http-base", &free_port().to_string()]);
@@ -405,7 +409,7 @@ fn columns_command_fills_terminal_width() {
     for node in 1..=3 {
         writeln!(file, "12:00:00.00{node} node_{node} t1  FOLLOWER  COMMIT     2@1 \"x\"").unwrap();
     }
-    // The timestamp takes 13 characters, and the three nodes share the rest equally.
+    // The timestamp column is 13 characters wide, and the three node columns share the remaining width equally.
     for (terminal_width, expected) in [(61, 16), (199, 62)] {
         let terminal =
             Terminal::start_with_setup(&format!("stty cols {terminal_width}"), &["columns", log.to_str().unwrap()]);

@@ -1,5 +1,5 @@
-//! Tests the flags that name an output file, such as `--csv` of the autograder (`client exam`). An existing file may be
-//! replaced only if it is empty or was written by the same command.
+//! Tests the flags that name an output file, such as `--csv` of the autograder (`client exam`). A command may replace
+//! an existing file only if the file is empty or contains earlier output of that command.
 
 use std::fs;
 
@@ -7,7 +7,8 @@ use crate::common::TempDir;
 use crate::common::client_harness::{assert_failure, assert_success_with_path, run_client, unused_address};
 
 const LOG_LINE: &str = "12:00:01.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2\n";
-/// The beginnings of the HTML files that the releases at commits cbf6e5b and 4624594 write.
+/// The first lines of the HTML files written by two earlier releases (commits cbf6e5b and 4624594). The client must
+/// recognise these files as its own output.
 const OLD_HTML_PREFIXES: [&str; 2] = [
     "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta name=\"viewport\" content=\"width=device-width\">\n\
      <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
@@ -18,13 +19,15 @@ const OLD_HTML_PREFIXES: [&str; 2] = [
      <meta name=\"color-scheme\" content=\"light dark\">\n<title>raft-lab</title>\n",
 ];
 
-/// A user can name such a file by accident: in `--csv node_*.py`, the first match becomes the flag's value.
+/// A user can pass an unrelated file by accident. For example, the shell expands `--csv node_*.py` so that the first
+/// Python file becomes the value of `--csv`.
 #[test]
 #[cfg_attr(not(feature = "exam"), ignore = "needs the feature exam")]
 fn output_flags_do_not_overwrite_unrelated_files() {
     let dir = TempDir::new();
     let (scenario_dir, keep_dir) = (dir.path().join("split-vote"), dir.path().display().to_string());
     fs::create_dir(&scenario_dir).unwrap();
+    // `--keep DIR` writes to `DIR/split-vote/node_2.log`. Use that path for the other flags too.
     let file = scenario_dir.join("node_2.log").display().to_string();
     let address = unused_address();
     for contents in [
@@ -84,6 +87,7 @@ fn old_html_file_is_replaced_only_on_success() {
         fs::write(&html_path, old_contents).unwrap();
         assert_failure(&run_client(&[], &["columns", &not_a_log, "--html", &html_path]), 1, &["no log lines"]);
         assert_eq!(fs::read_to_string(&html_path).unwrap(), old_contents, "the old file must be unchanged");
+        // The first run replaces the old file, and the second run replaces the output of the first.
         for _ in 0..2 {
             let expected = format!("{html_path}: 1 row, 12:00:01.000 to 12:00:01.000\n");
             assert_success_with_path(&run_client(&[], &["columns", &log, "--html", &html_path]), &expected);
@@ -104,12 +108,13 @@ fn old_csv_file_is_kept_if_exam_cannot_run() {
     let [log, csv_path, save_dir] =
         ["run.log", "grades.csv", "pages"].map(|name| dir.path().join(name).display().to_string());
     fs::write(&log, LOG_LINE).unwrap();
-    // The CSV header that the release at commit 4624594 writes. The exam fails below, because PATH has no python3.
+    // This CSV header was written by an earlier release (commit 4624594).
     let old_contents = "file,starts,typical-run,split-vote,dead-leader,dead-follower,votes,majority,honest-answers,one-follower,\
                mid-round,survives,output,old-term,alone,ok,findings\r\n";
     fs::write(&csv_path, old_contents).unwrap();
     let mut exam =
         crate::common::client_harness::client_command(&[], &["exam", "--csv", &csv_path, "--save", &save_dir, &log]);
+    // Set PATH to a directory without python3, so that the exam fails.
     assert_failure(&exam.env("PATH", dir.path()).output().unwrap(), 2, &["exam needs python3"]);
     assert_eq!(fs::read_to_string(&csv_path).unwrap(), old_contents);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "no temporary file may remain");

@@ -1,5 +1,5 @@
-//! Tests the arguments of `client play`, which shows a *story* (a text script of cluster events) in the web UI. Also
-//! tests the `--host` flag of `client cluster`.
+//! Tests the arguments of `client play`, which shows a story in the web UI. A *story* is a text script of cluster
+//! events. This file also tests the `--host` flag of `client cluster`.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
@@ -29,10 +29,12 @@ fn host_flag_allows_only_given_host() {
     }
 }
 
-/// A link encodes a story in its URL fragment, such as `story.lab.3..timer.2`, so it can resemble a file name.
+/// The story argument is either a file name or a link. A link contains the story's text in encoded form: for example,
+/// `story.lab.3..timer.2` encodes the lines `lab 3` and `timer 2`. If an argument could be either, an existing file
+/// wins.
 #[test]
 #[ignore = "needs python3"]
-#[cfg(all(feature = "exam", unix))] // students' nodes do not run on Windows
+#[cfg(all(feature = "exam", unix))] // Python nodes (`node.py`) do not run on Windows
 fn story_file_with_link_like_name_is_read_as_file() {
     use crate::common::prerequisites::require_program;
     use std::fs;
@@ -45,9 +47,10 @@ fn story_file_with_link_like_name_is_read_as_file() {
         let (_web, url_line) = start_server(&dir, &["play", "node.py", name]);
         assert!(url_line.ends_with("/#story.lab.3..timer.2"), "{name}: {url_line}");
     }
-    // No file has this name, so it is read as a link. It encodes one line, with two spaces after `lab`.
+    // No file is named `story.lab_20.3`, so the client must treat the argument as a link, and keep it in the URL.
     let (_web, url_line) = start_server(&dir, &["play", "node.py", "story.lab_20.3"]);
     assert!(url_line.ends_with("/#story.lab_20.3"), "{url_line}");
+    // `story.md` is neither an existing file nor a valid link.
     let mut command = Command::new(binary_path("client"));
     let output = command.current_dir(dir.path()).args(["play", "node.py", "story.md"]).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("cannot be read as a file"), "{output:?}");

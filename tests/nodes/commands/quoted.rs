@@ -1,4 +1,5 @@
-//! Tests that `client append --quoted -` restores the output of `client log` and `client get` without loss.
+//! Tests that strings survive an export with `client log` or `client get`, followed by an import with `client append
+//! --quoted -`.
 
 use std::fs::{self, File};
 
@@ -10,7 +11,8 @@ use raft_lab::types::{MAX_TEXT_BYTES, WriteKind};
 use crate::common::client_harness::{assert_failure, client_command, run_client, unused_address, utf8};
 use crate::common::{LabCluster, sample};
 
-/// Returns random strings, many of which need escapes. The last string has the longest possible quoted form.
+/// Returns random strings, many of which need escapes. The last string consists of `max_bytes` control characters, so
+/// its quoted form is as long as possible.
 fn random_strings(max_bytes: usize) -> Vec<String> {
     let mut rng = Random::from_seed(sample::test_seed());
     let invisible_chars: Vec<char> = ('\0'..='\u{ffff}').filter(|c| is_hidden(*c)).collect();
@@ -26,8 +28,9 @@ fn random_strings(max_bytes: usize) -> Vec<String> {
         .collect()
 }
 
-/// Writes `strings` through the line protocol, and saves the output of the read command to a file. Then appends that
-/// file three times: unchanged, as Notepad saves it, and as PowerShell saves it. Every copy must equal `strings`.
+/// Writes `strings` directly to a node, and exports them by running the client with `read_arguments`. Then imports the
+/// export three times with `append_arguments`: unchanged, in Notepad's encoding, and in PowerShell's encoding. Asserts
+/// that each import appends exactly `strings`.
 fn assert_round_trip(
     strings: &[String],
     make_change: fn(&str) -> Change,
@@ -72,6 +75,7 @@ fn log_preserves_random_strings_in_round_trip() {
 fn list_preserves_random_strings_in_round_trip() {
     let make_change = |text: &str| Change::write(WriteKind::Append, "a", [text]);
     assert_round_trip(
+        // The one-byte key counts towards the size limit.
         &random_strings(MAX_TEXT_BYTES - 1),
         make_change,
         &["get", "a"],

@@ -1,6 +1,9 @@
 //! Tests `client append - --resume SESSION`, which continues an interrupted append from standard input. The client must
-//! reject an input or a key that differs from that of the interrupted command. It skips the lines that are already
-//! appended, except for the last 64, which it replays.
+//! reject an input or a key that differs from the original one.
+//!
+//! The client *replays* the last 64 lines that are already appended: it sends them again to get their replies, and
+//! compares them with the stored data. It skips all earlier lines. Lines go to the replicated log (key `log`) by
+//! default, or to the list that `--key` names.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Output, Stdio};
@@ -26,6 +29,7 @@ fn run_resume(cluster: &LabCluster, session: &str, key_flags: &[&str], input: &s
     spawn_append(cluster, &[&["--resume", session], key_flags].concat(), input).wait_with_output().unwrap()
 }
 
+/// Asserts that resuming `session` fails with an error that contains `reason`, and appends nothing.
 #[track_caller]
 fn assert_rejected(cluster: &LabCluster, session: &str, key_flags: &[&str], input: &str, reason: &str) {
     let list_lengths = || run_client(&[&cluster.peer_list()], &["keys"]).stdout;
@@ -44,9 +48,11 @@ fn resume_rejects_different_input() {
     let cluster = LabCluster::start(1);
     for key_flags in [&[][..], &["--key", "log"], &["--key", "a"]] {
         let session = append_in_new_session(&cluster, key_flags, &numbered_lines(100));
-        // The replayed lines are 37 to 100. Earlier lines can be compared only in the log, not in another list.
+        // Lines 37 to 100 are replayed, so an edit there is always detected. An edit in the skipped lines 1 to 36 is
+        // detected only if they were appended to the log.
         let edited_line_numbers = if key_flags.contains(&"a") { &[37, 100][..] } else { &[1, 36, 37, 100] };
         for line in edited_line_numbers {
+            // Edit line 100 too, to check that the error names the first line that differs.
             let input =
                 numbered_lines(110).replace(&format!("row {line}\n"), "edited\n").replace("row 100\n", "also\n");
             assert_rejected(&cluster, &session, key_flags, &input, &format!("line {line} is \"edited\", but "));
@@ -65,7 +71,7 @@ fn resume_rejects_different_input() {
         // The output has the 64 replayed lines and the 200 new lines.
         assert_eq!(utf8(&output.stdout).lines().count(), 264);
 
-        // The input was cut off in the middle of a line.
+        // Imitate a first run whose input was cut off in the middle of a line. The complete line must not match it.
         let session = append_in_new_session(&cluster, key_flags, "pay 60");
         assert_rejected(
             &cluster,
@@ -111,8 +117,9 @@ fn resume_succeeds_despite_writes_of_other_clients() {
     for (key, other_command, warning_count) in [("log", "append-to", 0), ("a", "append-to", 1), ("b", "put", 1)] {
         let session = append_in_new_session(&cluster, &["--key", key], &numbered_lines(10));
         assert!(cluster.request(1, &format!("{other_command} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
-        // The other client's write is after the replayed lines in round 1, among them in round 2, and before them in
-        // round 3. `warning_count` is the expected number of "cannot be compared" messages.
+        // Resume three times, with a growing input. The other client's write comes after the replayed lines the first
+        // time, among them the second time, and before them the third time. In a list, that write prevents the
+        // comparison in the first two cases, so the client must warn.
         for (count, warning_count) in [(20, warning_count), (100, warning_count), (101, 0)] {
             let output = run_resume(&cluster, &session, &["--key", key], &numbered_lines(count));
             assert!(output.status.success() && utf8(&output.stdout).ends_with(&format!(" \"row {count}\"\n")));
@@ -127,6 +134,7 @@ fn resume_detects_late_write_of_interrupted_command() {
     let session = append_in_new_session(&cluster, &[], "first\n");
     let mut resumed = spawn_append(&cluster, &["--resume", &session], "first\n");
     BufReader::new(resumed.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
+    // Imitate a delayed request of the interrupted command. It commits a different line 2 in the same session.
     cluster.request(1, &format!("append {session} 2 \"pay 60\"\n")).unwrap();
     resumed.stdin.as_mut().unwrap().write_all(b"pay 6000\n").unwrap();
     let output = resumed.wait_with_output().unwrap();

@@ -1,6 +1,8 @@
-//! Tests `client scenario`, which runs a *story* on real node processes, and the text output of `client play`, which
-//! simulates one. A story is a text script of commands such as `timer 1`, and of assertions (*claims*) such as `see …`
-//! and `never …`. A *scenario* is a built-in story.
+//! Tests `client scenario`, which runs a story on node processes. Also tests the text output of `client play`, which
+//! simulates a story.
+//!
+//! A *story* is a text script. It starts with `lab N`, which creates N nodes. It continues with commands such as `timer
+//! 1`, and assertions such as `see …` and `never …`. A *scenario* is a built-in story.
 
 use std::fs;
 use std::io::Write;
@@ -11,7 +13,7 @@ use crate::common::{
     LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, client_harness, shorten_client_path, unescape_paths,
 };
 
-/// Scripts select scenarios by name or number, so neither may change.
+/// The scenarios, in order. Users' shell scripts select them by name or number, so names and order must not change.
 const SCENARIOS: [&str; 19] = [
     "typical-run",
     "split-vote",
@@ -54,7 +56,7 @@ fn log_paths(keep_dir: &Path, name: &str, size: usize) -> Vec<String> {
 #[test]
 fn dead_leader_scenario_passes_and_keeps_valid_logs() {
     let keep_dir = TempDir::new();
-    // The log file of an earlier run must be replaced.
+    // Create a log file as if from an earlier run. The scenario must replace it.
     let old_log = &log_paths(keep_dir.path(), "dead-leader", 1)[0];
     fs::create_dir(keep_dir.path().join("dead-leader")).unwrap();
     fs::write(old_log, "12:00:00.000 node_1 t9  LEADER    HEARTBEAT  sent to node_2\n").unwrap();
@@ -63,7 +65,7 @@ fn dead_leader_scenario_passes_and_keeps_valid_logs() {
     assert_eq!(output.status.code(), Some(0), "{printed}");
     assert_eq!(printed.lines().last(), Some("PASS dead-leader"), "{printed}");
     assert!(printed.lines().nth(1).is_some_and(|line| line.contains("On a temporary cluster")), "{printed}");
-    // The output fits on a wide screen, and quotes real log lines.
+    // The output must fit on a wide screen, and must quote the nodes' log lines.
     assert!(printed.lines().all(|line| line.chars().count() <= 170), "{printed}");
     assert!(printed.lines().any(|line| line.contains(" LEADER    STATE ")), "{printed}");
 
@@ -95,7 +97,8 @@ fn scenario_without_arguments_lists_all_scenarios() {
     assert_eq!(listed, expected, "{printed}");
 }
 
-/// The claim in line 8 is false, because nodes 1 and 2 have appended the string. Only node_3 has not received it yet.
+/// A story whose line 8 (`never APPEND "hello"`) fails, because nodes 1 and 2 have already appended the string. Line 7
+/// passes, because it applies only to node 3.
 const CUSTOM_STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 hello\ndeliver 1->2\nsee 2: APPEND hello\n\
                             never 3: APPEND hello\nnever APPEND \"hello\"\ndeliver\nsee *: COMMIT \"hello\"\n";
 
@@ -111,12 +114,14 @@ fn custom_story_runs_from_file_or_stdin() {
     let expected = format!("FAIL {file}: line 8, \"never APPEND \\\"hello\\\"\": found a matching line: ");
     assert!(verdict.starts_with(&expected) && verdict.contains("APPEND     2@1 \"hello\" from client #"), "{verdict}");
 
-    // Pass the story without the false claim through standard input, with a byte order mark and CRLF as on Windows.
+    // Remove the failing assertion, and pass the story on standard input. Use a byte order mark and CRLF, as on
+    // Windows.
     let fixed_story = CUSTOM_STORY.replace("never APPEND \"hello\"\n", "").replace('\n', "\r\n");
     let output = run_client(&["scenario", "-", "--quiet"], format!("\u{feff}{fixed_story}").as_bytes());
     assert_eq!((output.status.code(), &*combined_output(&output)), (Some(0), "PASS -\n"));
 }
 
+/// The values of [`SLOW_TIMERS`] as flags, which tell the client how the nodes of an existing cluster are configured.
 const SLOW_TIMER_FLAGS: [&str; 4] = ["--election-timeout-ms", "1200-2000", "--heartbeat-interval-ms", "150"];
 
 #[test]
@@ -126,7 +131,8 @@ fn scenarios_run_on_live_cluster() {
     cluster.append("before");
     let addresses: Vec<String> = (1..=cluster.size()).map(|node| cluster.address(node).to_string()).collect();
     let addresses = addresses.join(",");
-    // The first scenario leaves node_1 as the leader, and the second starts with an election that node_1 must win.
+    // The first scenario leaves node_1 as the leader. The second starts with an election, so the client must make
+    // node_1 step down in between.
     let scenarios = ["typical-run", "dead-leader"];
     let mut command = client_harness::client_command(
         &[&addresses],
@@ -136,15 +142,15 @@ fn scenarios_run_on_live_cluster() {
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}\n{}", cluster.recent_output());
     assert!(printed.contains("\n2 of 2 scenarios have passed\n"), "{printed}");
-    // Join the lines, because a long path changes where this paragraph wraps.
+    // Join the lines of the introduction, because the length of the client's path affects where they wrap.
     let introduction = printed.lines().skip(1).take(3).map(str::trim).collect::<Vec<_>>().join(" ");
     assert!(shorten_client_path(&introduction).contains("client heal"), "{printed}");
-    // The output must show the cluster's real term in place of the story's term 2.
+    // The story's text refers to term 2, but this cluster is in a later term. The output must show the actual term.
     let term = cluster.newest_term();
     for expected in [format!("✓ node_2 became leader in term {term}\n"), format!("learned of term {term} from")] {
         assert!(term > 2 && printed.contains(&expected), "{expected} is not in\n{printed}");
     }
-    // The only restarts are those of node_1, which the story itself crashes.
+    // Only node_1 may have restarted. Its two extra START lines come from the story's `crash 1` and `restart 1`.
     assert_eq!(
         [1, 2, 3].map(|node| cluster.log_lines_with(node, " START ").len()),
         [3, 1, 1],
@@ -154,12 +160,14 @@ fn scenarios_run_on_live_cluster() {
     let log: Vec<String> = (1..=3).flat_map(|node| cluster.marked_log_lines(node)).collect();
     let report = combined_output(&run_client(&["verify", "-"], log.join("\n").as_bytes()));
     assert!(report.contains("not seen  dead follower") && !report.contains("stopped again"), "{report}");
-    // No fault remains, and all nodes are running.
+    // The scenarios must leave the cluster healthy, with no faults and all nodes running.
     cluster.append("afterwards");
     cluster.wait_for_equal_logs();
     cluster.assert_no_violations();
 }
 
+/// A story must start without a leader. `PRE_VOTE=off` also stops the leader from stepping down by itself, so the
+/// client has to restart it.
 #[test]
 fn scenario_restarts_leader_that_cannot_step_down() {
     let cluster = LabCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
@@ -179,6 +187,7 @@ fn scenario_restarts_leader_that_cannot_step_down() {
 fn scenario_suggests_starting_stopped_node() {
     let mut cluster = LabCluster::start(3);
     cluster.kill(3);
+    // `four-runs` selects scenarios 1 to 4, and `1` adds a fifth run. Each run must print the hint.
     let output = run_client(&["--cluster", &cluster.peer_list(), "scenario", "four-runs", "1", "--quiet"], b"");
     assert_eq!(combined_output(&output).matches("help: type `start 3`").count(), 5, "{}", combined_output(&output));
 }
@@ -188,7 +197,8 @@ fn scenario_waits_for_lagging_follower() {
     let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     cluster.wait_for_equal_logs();
-    // Make node_1 lag. Its timer fires first in the story, and it can win only with a complete log.
+    // Isolate node_1, so that it misses an entry. The story needs node_1 to win the first election, so the client must
+    // wait until node_1 has caught up.
     if leader == 1 {
         cluster.inject_fault(1, "cut 2 3").unwrap();
         cluster.wait_until("a new leader is elected", || cluster.leader().filter(|leader| *leader != 1));
@@ -223,6 +233,7 @@ fn story_accepts_any_line_ending() {
             combined_output(&output)
         );
     }
+    // A bare CR ends a line only if the story's first line ends with a bare CR too.
     assert!(combined_output(&play("lab 3\r\rtimer 4\r")).contains("line 3, "));
     assert!(play("lab 3\n# one\rtext\n").status.success());
 }

@@ -1,4 +1,7 @@
 //! Tests the terminal output of `client watch`, `cluster`, `columns` and `scenario`, in a pseudo-terminal.
+//!
+//! In a terminal, `watch` and `cluster` abbreviate each log line to one row. They omit the line number and checksum,
+//! which start with `#`. Rows that start with `-- ` are the client's own messages, and may have any length.
 
 use std::process::Command;
 use std::time::Duration;
@@ -11,8 +14,8 @@ fn start_watch(cluster: &LabCluster) -> Terminal {
     Terminal::start(&["--cluster", &cluster.peer_list(), "watch"])
 }
 
-/// `watch` must show a node from its START line, whether the node starts late or restarts after a kill. Consecutive
-/// heartbeats must be merged into one row.
+/// `watch` must show a node's output from its START line on, both if the node starts late and if it restarts. It must
+/// also merge consecutive heartbeats into one row, such as `HEARTBEAT 23 in 44 s`.
 #[test]
 #[ignore = "needs python3"]
 fn watch_shows_late_and_restarted_nodes() {
@@ -36,7 +39,7 @@ fn watch_shows_late_and_restarted_nodes() {
     watch.wait_for_row(restarted_row, &["^C"]);
 
     let rows = watch.rows();
-    // The first 9 characters of a row are its timestamp.
+    // Adjacent rows must not show heartbeats of the same node. `9..` skips the timestamp.
     let heartbeat_source = |row: &str| Some(row.get(9..)?.split_once(" HEARTBEAT ")?.0.to_string());
     for pair in rows.windows(2) {
         assert!(
@@ -50,7 +53,7 @@ fn watch_shows_late_and_restarted_nodes() {
     assert_eq!(rows.last().map(String::as_str), Some("^C"), "the shell prompt must get its own row");
 }
 
-/// docker-compose 1.29 creates such a terminal when its output is redirected to a file.
+/// docker-compose 1.29 creates a zero-width terminal when its output is redirected to a file.
 #[test]
 #[ignore = "needs python3"]
 fn watch_prints_full_lines_if_terminal_width_is_zero() {
@@ -107,7 +110,7 @@ fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
     let stopped_row = terminal.wait_for_row(elected_row, &["-- node_3 has exited"]);
     terminal.type_keys("start 3\n");
     let started_row = terminal.wait_for_row(stopped_row, &["START node_3 of 3"]);
-    // node_3 may have been the leader and may win the next election, so accept a COMMIT line in any role.
+    // Match node_3's COMMIT line in any role, because node_3 may be a follower or the leader after its restart.
     terminal.wait_for_row(started_row, &["node_3", " COMMIT "]);
     // The first row is the client's process id, from `echo $$`.
     send_signal("KILL", &[&terminal.rows()[0]]);
@@ -120,15 +123,17 @@ fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
     assert!(fs::read_to_string(file).unwrap().contains("\nclient  | node_3 is killed\n"));
     let output = Command::new(binary_path("client")).args(["verify", file]).output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
-    // Exit code 3 (incomplete) is allowed: after kill -9, the file may have a line but lack its cause on another node.
+    // Accept exit code 3 (incomplete output) too. The client was killed, so the file may contain an event of one node
+    // but lack the event of another node that caused it.
     assert!(report.contains("3 nodes") && matches!(output.status.code(), Some(0 | 3)), "{output:?}");
 }
 
-/// Imitates Ctrl-Z and `fg`.
+/// Imitates Ctrl-Z and `fg`. `watch` normally redraws its last row, but must not overwrite text that the shell printed
+/// while `watch` was suspended.
 #[test]
 #[ignore = "needs python3"]
 fn resumed_watch_does_not_overwrite_shell_output() {
-    // Heartbeats are slow, so that the signal arrives long before `watch` prints the next row.
+    // Use a long heartbeat interval, so that SIGSTOP arrives long before `watch` prints its next update.
     let cluster = LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "6000-8000"), ("HEARTBEAT_INTERVAL_MS", "1000")]);
     let mut watch =
         Terminal::start_with_setup("stty cols 80 rows 24; echo $$", &["--cluster", &cluster.peer_list(), "watch"]);
@@ -157,6 +162,7 @@ fn commands_detect_terminal_size_set_after_startup() {
     assert!(rows.iter().all(|row| row.starts_with("-- ") || row.chars().count() <= 76), "{rows:#?}");
     let scenario =
         Terminal::start_with_setup(&format!("exec </dev/null; {resize_later}"), &["scenario", "typical-run"]);
+    // The paragraph that starts with "node_1 has timed out" exceeds 76 characters, so the client must wrap it.
     let paragraph_row = scenario.wait_for_row(0, &["node_1 has timed out"]);
     scenario.wait_for_row(paragraph_row + 1, &[" "]);
     assert!(scenario.rows()[paragraph_row].chars().count() <= 76, "{:#?}", scenario.rows());

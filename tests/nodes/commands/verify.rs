@@ -1,6 +1,9 @@
-//! Tests `client verify`, which checks saved log output against Raft's properties. Its exit code is 0 (pass), 1
-//! (violation), 2 (invalid input) or 3 (incomplete output). A *mark* is the line number and checksum at the end of a
-//! log line, and a *hole* is a missing or altered part of the output.
+//! Tests `client verify`, which checks the nodes' saved log output against Raft's properties. Its exit code is 0
+//! (pass), 1 (violation), 2 (invalid input) or 3 (incomplete output).
+//!
+//! A *mark* is the line number and checksum at the end of a log line. The command uses the marks to find missing or
+//! altered lines, and reports each such place as a `hole`. The report also lists common situations, such as a dead
+//! leader, as `seen` or `not seen`.
 
 use std::fs;
 use std::io::Write;
@@ -21,8 +24,8 @@ fn checksum(index: u64) -> String {
     format!("{:08x}", if index == 1 { through_1 } else { through_2 })
 }
 
-/// Returns the unmarked log output of a correct run: node_1 leads term 1 and crashes, node_2 leads term 2, and node_1
-/// restarts.
+/// Returns the log output of a correct run, without marks. In this run, node_1 leads term 1 and crashes, node_2 leads
+/// term 2, and node_1 restarts.
 fn valid_output() -> String {
     let sum = checksum(2);
     format!(
@@ -93,7 +96,8 @@ fn run_verify(arguments: &[&str], input: &str) -> (Option<i32>, String, String) 
     (status.code(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
 }
 
-/// Verifies `input`, and asserts the exit code and that the report contains all `parts`. Returns the report.
+/// Runs `client verify` on `input`, and returns the report. Asserts that the exit code is `code`, and that the report
+/// contains all `parts`.
 #[track_caller]
 fn assert_report(input: &str, code: i32, parts: &[&str]) -> String {
     let (exit_code, report, stderr) = run_verify(&["-"], input);
@@ -138,6 +142,7 @@ fn cluster_restart_is_not_reported_as_single_node_failure() {
         format!("12:00:11.000 node_{node} t1  FOLLOWER  START      node_{node} of 3, {SETTINGS}, {recovered_state}\n")
     };
     let peer_lost_line = "12:00:10.000 node_1 t1  LEADER    PEER       node_2 lost: closed by it\n";
+    // Restart node_2 and node_3 too, while node_1 is down.
     let text = valid_output().replacen(
         "12:00:16.001",
         &format!("{peer_lost_line}{}{}12:00:16.001", start_line(2), start_line(3)),
@@ -147,8 +152,8 @@ fn cluster_restart_is_not_reported_as_single_node_failure() {
     assert!(report.contains("not seen  dead leader: ") && report.contains("not seen  dead follower: "), "{report}");
 }
 
-/// A node that stops right after its restart has no time to catch up. The other nodes are still checked, and the output
-/// counts as complete.
+/// A node that stops right after its restart has no time to catch up. `verify` must not report that as incomplete
+/// output, and must still check the catch-up after other restarts.
 #[test]
 fn node_stopped_right_after_restart_need_not_catch_up() {
     let recovered_state = format!("log through 2@1 sum={}, disk 0000000000000001\n", checksum(2));
@@ -157,7 +162,8 @@ fn node_stopped_right_after_restart_need_not_catch_up() {
     );
     let expected = "of 1 restarts; node_1 has caught up through entry 3; stopped again before catching up: node_1\n";
     assert_report(&add_marks(&valid_output().replace("12:00:17.001 node_1", &extra_start)), 0, &[expected]);
-    // node_1 stays down. This is certain only after it has printed nothing for the maximum election timeout (10 s).
+    // Remove node_1's lines after its restart at 12:00:17. `verify` treats a node as stopped only after a silence
+    // longer than the maximum election timeout (10 s). With a shorter silence, the output is incomplete.
     let valid_output = valid_output();
     let (before, _) = valid_output.split_once("12:00:17.002").unwrap();
     let output_until =
@@ -170,10 +176,14 @@ fn node_stopped_right_after_restart_need_not_catch_up() {
     );
 }
 
-/// Edits of [`valid_output`] that each violate one property. `client/wrong` has logs for the other properties.
+/// Edits of [`valid_output`] that each violate one property. The other properties are covered by the sample logs in the
+/// directory `client/wrong`.
 ///
-/// The fields are: the property, the text to replace, the replacement (whose first line is the violation), and part of
-/// the earlier line that the violation contradicts (empty if there is none).
+/// The fields are:
+/// 1. The name of the property.
+/// 2. The text to replace.
+/// 3. The replacement. Its first line violates the property.
+/// 4. A part of the earlier line that conflicts with the violating line.
 const VIOLATIONS: [(&str, &str, &str, &str); 9] = [
     (
         "one vote per node",
@@ -293,7 +303,7 @@ fn one_line_can_violate_several_properties() {
 #[test]
 fn missing_or_altered_lines_are_reported_with_location() {
     let full_output = add_marks(&valid_output());
-    // Keep only the later lines of node_2. The last one is truncated below.
+    // Keep only node_2's lines from 12:00:08 on. `13..` skips the timestamp.
     let partial_output: String =
         full_output.split_inclusive('\n').filter(|line| line[13..].starts_with("node_2")).collect();
     let partial_output = partial_output[partial_output.find("12:00:08").unwrap()..].trim_end();
@@ -302,12 +312,14 @@ fn missing_or_altered_lines_are_reported_with_location() {
         "hole  no log output from node_1, node_3: ",
         "not seen  all appended entries are on all nodes: no log output from 2 of 3 nodes",
     ];
+    // Also cut off the end of the last line.
     assert_report(&partial_output[..partial_output.len() - 15], 3, &expected);
     let altered_output = full_output.replacen("COMMIT     2@1 \"SET 5\"", "COMMIT     2@1 \"***\"", 1);
     assert_report(&altered_output, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
 }
 
-/// The examples are an excerpt from a real run, so the output is incomplete but unaltered.
+/// The example lines in the manual are an excerpt from an actual run. `verify` must report them as incomplete, but not
+/// as altered.
 #[test]
 fn log_examples_in_manual_have_valid_marks() {
     let report = assert_report(
@@ -353,6 +365,7 @@ fn same_output_given_twice_is_deduplicated() {
 
 #[test]
 fn file_with_several_runs_gets_worst_verdict() {
+    // Change the disk ids, so that `verify` recognises a separate run.
     let second_run = add_marks(&valid_output().replace(" 000000000000000", " 100000000000000"));
     let summary = "\n-: PASS: of 2 runs 2 pass, 0 fail, 0 are incomplete\n";
     assert_report(&(add_marks(&valid_output()) + &second_run), 0, &["2 runs, the second from (stdin):52: ", summary]);
@@ -365,7 +378,8 @@ fn file_with_several_runs_gets_worst_verdict() {
     );
 }
 
-/// `client watch > run.log` may start and end at any line.
+/// The output of `client watch > run.log` may start and end at any line of a run. `LogReader` must neither split such
+/// an excerpt into several runs nor merge it with another run.
 #[test]
 fn excerpt_of_run_counts_as_one_run() {
     let count_runs = |files: &[&str]| {

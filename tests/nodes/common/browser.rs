@@ -1,5 +1,6 @@
 //! A minimal WebDriver client for testing the web UI in headless Chromium. Each [`Browser`] has its own chromedriver
-//! process and session. Set `CHROMIUM` to the path of another browser binary, such as `chromium-headless-shell`.
+//! process and session. To use another browser binary, such as `chromium-headless-shell`, set the environment variable
+//! `CHROMIUM` to its path.
 
 use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -20,12 +21,14 @@ const CHROMIUM_FLAGS: [&str; 7] = [
     "--disable-gpu",
     "--disable-dev-shm-usage",
     "--window-size=1280,720",
-    // The address bar and a spare renderer are never used, but take half of the CPU time at startup.
+    // Disable the address bar popup and the spare renderer. The tests need neither, and they take half of the CPU time
+    // at startup.
     "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
 ];
 
-/// The shell kills the driver when standard input closes, even if the test is killed. The browser then exits too,
-/// because its pipe to the driver closes.
+/// Returns a command that runs chromedriver under a shell. The shell kills chromedriver when its standard input closes,
+/// which happens even if the test process is killed. The browser then exits too, because its pipe to chromedriver
+/// closes.
 #[cfg(unix)]
 fn driver_command(port: u16) -> Command {
     let mut command = Command::new("sh");
@@ -33,7 +36,7 @@ fn driver_command(port: u16) -> Command {
     command
 }
 
-/// Windows has no `sh`, so [`Browser`] kills the driver when it is dropped.
+/// Returns a command that runs chromedriver directly, because Windows has no `sh`. Dropping the [`Browser`] kills it.
 #[cfg(windows)]
 fn driver_command(port: u16) -> Command {
     let mut command = Command::new("chromedriver");
@@ -64,7 +67,7 @@ impl Browser {
             assert!(Instant::now() < deadline, "chromedriver is not responding on port {port}: {error}");
             thread::sleep(Duration::from_millis(20));
         }
-        // With an empty path, chromedriver finds the browser itself.
+        // If `binary` is empty, chromedriver searches for the browser itself.
         let binary = Json::string(env::var("CHROMIUM").unwrap_or_default());
         let options = format!(r#"{{"binary":{binary},"args":{CHROMIUM_FLAGS:?}}}"#);
         let capabilities = format!(
@@ -118,6 +121,7 @@ impl Browser {
         self.request(method, &format!("/session/{}{path}", self.session), body)
     }
 
+    /// Runs a command of the Chrome DevTools Protocol. `parameters` is a JSON object.
     fn devtools(&self, command: &str, parameters: &str) -> Json {
         self.session_request("POST", "/goog/cdp/execute", &format!(r#"{{"cmd":"{command}","params":{parameters}}}"#))
     }
@@ -136,6 +140,7 @@ impl Browser {
             .collect()
     }
 
+    /// Sets the size of the viewport in pixels. A width below 600 also enables mobile emulation.
     pub fn set_viewport(&self, width: u32, height: u32) {
         let metrics =
             format!(r#"{{"width":{width},"height":{height},"deviceScaleFactor":1,"mobile":{}}}"#, width < 600);
@@ -150,7 +155,7 @@ impl Browser {
         );
     }
 
-    /// Keeps the page focused, even while Tab moves through the browser's own controls.
+    /// Makes the page keep the focus, even when the Tab key moves into the browser's own controls.
     pub fn keep_focused(&self) {
         self.devtools("Emulation.setFocusEmulationEnabled", r#"{"enabled":true}"#);
     }
@@ -203,12 +208,13 @@ impl Browser {
         self.run_script(&format!("return {expression}"))
     }
 
-    /// Waits until the expression is true, and then for the next frame, in which the page draws the change. An
-    /// exception counts as false, because the elements that the expression uses may not exist yet.
+    /// Waits until the JavaScript `expression` is true. Then waits for the next animation frame, so that the page has
+    /// drawn the change. An exception counts as false, because the expression may use elements that do not exist yet.
     #[track_caller]
     pub fn wait_until(&self, expression: &str) {
         let deadline = Instant::now() + TEST_TIMEOUT;
-        // This polls a flag, because a promise would be rejected if the page reloads. A hidden tab gets no frames.
+        // The script sets the global `awaitedFrame`, and the loop below polls it. Awaiting a promise would fail if the
+        // page reloads. A hidden tab gets no animation frames, so the script does not wait for a frame there.
         let script = format!(
             "if (!globalThis.awaitedFrame) {{
                  try {{ if (!({expression})) return false }} catch (error) {{ return String(error) }}
@@ -256,13 +262,14 @@ impl Browser {
         }
     }
 
-    /// Returns the last log lines that the page has received and its visible text, for failure messages.
+    /// Returns a description of the page for failure messages: the last 40 log lines that it has received from the
+    /// nodes (without heartbeats), followed by its visible text.
     pub fn dump_page(&self) -> String {
         self.run_script("return Page.run.tape.lines.filter(l => !l.kind.startsWith('beat')).slice(-40).map(l => l.raw).join('\\n') + '\\n' + document.body.innerText.slice(0, 3000) + document.querySelector('#detail').innerText")
     }
 }
 
-/// Returns a JSON string without quotes, and any other value as JSON text.
+/// Returns the contents of `value` if it is a string. Otherwise returns `value` serialised as JSON.
 fn to_text(value: &Json) -> String {
     match value {
         Json::String(text) => text.clone(),
@@ -276,8 +283,8 @@ impl Drop for Browser {
         drop(self.driver.stdin.take());
         #[cfg(windows)]
         let _ = self.driver.kill();
-        // All browser processes inherit this pipe, so its end shows that they have exited. Some still write to the
-        // directory after the driver has exited.
+        // Some browser processes still write to the directory after the driver has exited, so wait for them before
+        // removing it. They all inherit the driver's stdout, so that pipe reaches EOF when the last process exits.
         let _ = self.driver.stdout.take().map(|mut pipe| io::copy(&mut pipe, &mut io::sink()));
         let _ = self.driver.wait();
         let _ = fs::remove_dir_all(self.dir.path());
