@@ -20,11 +20,11 @@ impl LabCluster {
     pub fn events(&self, node: usize) -> Vec<Event> {
         let lines = self.log_lines(node);
         let mut events = Vec::with_capacity(lines.len());
-        for (number, line) in lines.iter().enumerate() {
+        for (index, line) in lines.iter().enumerate() {
             match line.parse() {
                 Ok(event) => events.push(event),
-                Err(_) if lines.get(number + 1).is_none_or(|next| next.contains(" START ")) => {}
-                Err(error) => self.fail(&format!("line {} of node {node}: {error}", number + 1)),
+                Err(_) if lines.get(index + 1).is_none_or(|next| next.contains(" START ")) => {}
+                Err(error) => self.fail(&format!("line {} of node {node}: {error}", index + 1)),
             }
         }
         events
@@ -37,7 +37,7 @@ impl LabCluster {
 
     /// Returns the events of all nodes, sorted by time. The events of each node keep their order.
     pub fn all_events(&self) -> Vec<Event> {
-        let mut all = Vec::new();
+        let mut timed_events = Vec::new();
         for node in 1..=self.size() {
             let (mut latest_time, mut day_offset) = (Duration::ZERO, Duration::ZERO);
             for event in self.events(node) {
@@ -45,11 +45,11 @@ impl LabCluster {
                     day_offset += DAY;
                 }
                 latest_time = latest_time.max(event.at + day_offset);
-                all.push((latest_time, event));
+                timed_events.push((latest_time, event));
             }
         }
-        all.sort_by_key(|(time, _)| *time);
-        all.into_iter().map(|(_, event)| event).collect()
+        timed_events.sort_by_key(|(time, _)| *time);
+        timed_events.into_iter().map(|(_, event)| event).collect()
     }
 
     /// Returns the violations of Raft's properties in the output of all nodes.

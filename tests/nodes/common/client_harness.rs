@@ -161,12 +161,12 @@ pub fn assert_gave_up(output: &Output, parts: &[&str]) {
     // Progress messages may precede the error.
     let is_progress_message = |line: &&str| {
         let prefixes = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];
-        let not_ready = ["no node is ready yet", "the node is not ready yet", "the leader is busy (timeout"];
-        prefixes.iter().chain(&not_ready).any(|prefix| line.starts_with(&format!("client: {prefix}")))
+        let not_ready_prefixes = ["no node is ready yet", "the node is not ready yet", "the leader is busy (timeout"];
+        prefixes.iter().chain(&not_ready_prefixes).any(|prefix| line.starts_with(&format!("client: {prefix}")))
     };
     let lines: Vec<&str> = stderr.lines().skip_while(is_progress_message).collect();
-    let [first, attempts @ .., help] = &lines[..] else { panic!("expected at least two lines: {stderr}") };
-    assert!(first.starts_with("client: ") && first.len() < 250, "{stderr}");
+    let [summary, attempts @ .., help] = &lines[..] else { panic!("expected at least two lines: {stderr}") };
+    assert!(summary.starts_with("client: ") && summary.len() < 250, "{stderr}");
     assert!(!attempts.is_empty() && attempts.iter().all(|line| line.starts_with("  ") && line.len() < 250), "{stderr}");
     assert!(help.starts_with("help: ") && help.len() < 250, "{stderr}");
     assert_exit_code_and_stderr(output, 1, parts);

@@ -24,8 +24,8 @@ impl Connection {
 
     /// Sends one or more lines, and adds the final newline if it is missing.
     pub fn send(&mut self, lines: &str) -> io::Result<()> {
-        let end = if lines.ends_with('\n') { "" } else { "\n" };
-        self.stream.write_all(format!("{lines}{end}").as_bytes())
+        let missing_newline = if lines.ends_with('\n') { "" } else { "\n" };
+        self.stream.write_all(format!("{lines}{missing_newline}").as_bytes())
     }
 
     pub fn send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
@@ -49,9 +49,11 @@ impl Connection {
 /// not work, because on Windows a socket must not be used again after a timeout.
 pub fn while_sending_slowly<T>(mut stream: &TcpStream, interval: Duration, read: impl FnOnce() -> T) -> T {
     thread::scope(|scope| {
-        let (_stop_on_drop, stopped) = channel::<()>();
+        let (_stop_on_drop, stop_signal) = channel::<()>();
         scope.spawn(move || {
-            while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) && stream.write_all(b"x").is_ok() {}
+            while stop_signal.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) && stream.write_all(b"x").is_ok()
+            {
+            }
         });
         read()
     })

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::{LabCluster, binary_path, lock, replace_program};
+use super::{LabCluster, binary_path, lock_lines, replace_program};
 
 /// Wraps a node's command in a shell that first runs `limit`, such as `ulimit -n 200`.
 pub fn with_resource_limit(command: &Command, limit: &str) -> Command {
@@ -20,15 +20,15 @@ pub fn build_preload_library(dir: &str, library: &Path) {
 }
 
 /// Reads a number from the node's `/proc/PID/status`, such as `Threads`, or `VmRSS` and `VmHWM` (both in KiB).
-pub fn proc_status_value(lab: &LabCluster, node: usize, name: &str) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", lab.pid(node))).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    let number = line.and_then(|rest| rest.split_whitespace().next()).and_then(|number| number.parse().ok());
-    number.unwrap_or_else(|| lab.fail(&format!("no {name} in the /proc status of node {node}")))
+pub fn proc_status_value(cluster: &LabCluster, node: usize, field: &str) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.pid(node))).unwrap_or_default();
+    let value = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    let number = value.and_then(|rest| rest.split_whitespace().next()).and_then(|number| number.parse().ok());
+    number.unwrap_or_else(|| cluster.fail(&format!("no {field} in the /proc status of node {node}")))
 }
 
 impl LabCluster {
     pub fn last_log_line(&self, node: usize) -> String {
-        lock(&self.nodes[node - 1].lines).last().cloned().unwrap_or_default()
+        lock_lines(&self.nodes[node - 1].stdout_lines).last().cloned().unwrap_or_default()
     }
 }

@@ -51,12 +51,12 @@ pub const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub const VERY_SLOW_TIMERS: [(&str, &str); 2] =
     [("ELECTION_TIMEOUT_MS", "4000-6000"), ("HEARTBEAT_INTERVAL_MS", "300")];
 /// The default timer settings of the nodes.
-pub const DEFAULT_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "400-800"), ("HEARTBEAT_INTERVAL_MS", "100")];
+pub const FAST_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "400-800"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
 /// For tests that count events or expect specific terms: a stall of most of a second causes no election.
 pub const SLOW_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1200-2000"), ("HEARTBEAT_INTERVAL_MS", "150")];
 
-static COUNTER: AtomicUsize = AtomicUsize::new(0);
+static UNIQUE_NUMBER_COUNTER: AtomicUsize = AtomicUsize::new(0);
 
 /// Copies the files of a data directory.
 pub fn copy_dir(from: &Path, to: &Path) {
@@ -74,7 +74,7 @@ pub struct TempDir(PathBuf);
 
 impl TempDir {
     pub fn new() -> TempDir {
-        let number = COUNTER.fetch_add(1, Ordering::Relaxed);
+        let number = UNIQUE_NUMBER_COUNTER.fetch_add(1, Ordering::Relaxed);
         let path = std::env::temp_dir().join(format!("raft-lab-test-{}-{number}", std::process::id()));
         let _ = std::fs::remove_dir_all(&path);
         std::fs::create_dir_all(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -104,7 +104,7 @@ pub fn free_port() -> u16 {
 /// Returns the first of `count` consecutive free ports. Within this process, no port is returned twice.
 pub fn free_ports(count: usize) -> u16 {
     loop {
-        let number = COUNTER.fetch_add(count, Ordering::Relaxed) + std::process::id() as usize * 61;
+        let number = UNIQUE_NUMBER_COUNTER.fetch_add(count, Ordering::Relaxed) + std::process::id() as usize * 61;
         let first = 12_000 + (number % 18_000) as u16;
         // Probe by connecting, not by binding: a child process of another test could briefly inherit the listener. The
         // timeout is short, because an open port accepts at once, but Windows takes 2 s to refuse a connection.
@@ -120,14 +120,14 @@ struct Process {
     child: Child,
     /// The node exits when this pipe closes, so no node outlives the tests.
     stdin: Option<ChildStdin>,
-    readers: Vec<JoinHandle<()>>,
+    output_readers: Vec<JoinHandle<()>>,
 }
 
 /// A node's current process, if any, and the output of all its runs so far.
 struct Node {
     process: Option<Process>,
-    lines: Arc<Mutex<Vec<String>>>,
-    errors: Arc<Mutex<Vec<String>>>,
+    stdout_lines: Arc<Mutex<Vec<String>>>,
+    stderr_lines: Arc<Mutex<Vec<String>>>,
     /// True while the process is stopped by SIGSTOP.
     paused: AtomicBool,
 }
@@ -141,30 +141,30 @@ pub struct LabCluster {
 }
 
 impl LabCluster {
-    /// Starts a cluster of `size` nodes, numbered from 1, with [`DEFAULT_TIMERS`].
+    /// Starts a cluster of `size` nodes, numbered from 1, with [`FAST_TIMERS`].
     pub fn start(size: usize) -> LabCluster {
         LabCluster::start_with(size, &[])
     }
 
     /// Like [`LabCluster::start`], with additional environment variables for the nodes.
     pub fn start_with(size: usize, settings: &[(&str, &str)]) -> LabCluster {
-        let mut lab = LabCluster::new_stopped(size, settings);
-        (1..=size).for_each(|node| lab.start_node(node));
-        lab.start_first_election();
-        lab
+        let mut cluster = LabCluster::new_stopped(size, settings);
+        (1..=size).for_each(|node| cluster.start_node(node));
+        cluster.start_first_election();
+        cluster
     }
 
     /// Starts three nodes with [`VERY_SLOW_TIMERS`], and node 1 as the leader. Node 3 gets a timeout range of ten
     /// minutes, so that only node 2 times out if the leader fails. With equal ranges, both would time out together in
     /// about 1% of runs.
     pub fn start_without_split_votes() -> LabCluster {
-        let mut lab = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
-        let mut third_command = lab.node_command(3);
-        third_command.env("ELECTION_TIMEOUT_MS", "4000-600000");
-        lab.start_node_with(3, third_command);
-        [2, 1].into_iter().for_each(|node| lab.start_node(node));
-        lab.start_election(1);
-        lab
+        let mut cluster = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
+        let mut node_3_command = cluster.node_command(3);
+        node_3_command.env("ELECTION_TIMEOUT_MS", "4000-600000");
+        cluster.start_node_with(3, node_3_command);
+        [2, 1].into_iter().for_each(|node| cluster.start_node(node));
+        cluster.start_election(1);
+        cluster
     }
 
     /// Starts the first election without waiting for a timer. The port numbers pick the candidate, so it varies.
@@ -178,8 +178,8 @@ impl LabCluster {
     pub fn start_election(&self, node: usize) {
         let running = self.running_nodes();
         self.wait_until("the candidate is connected to all running nodes", || {
-            let connected = self.status(node)?.peers.iter().filter(|(_, up)| *up).count();
-            (connected + 1 == running.len()).then_some(())
+            let connected_peer_count = self.status(node)?.peers.iter().filter(|(_, is_up)| *is_up).count();
+            (connected_peer_count + 1 == running.len()).then_some(())
         });
         let faults_enabled =
             self.settings.iter().rfind(|(name, _)| name == "FAULTS").is_some_and(|(_, value)| value == "on");
@@ -190,15 +190,19 @@ impl LabCluster {
 
     /// Creates a cluster, but starts none of its nodes.
     pub fn new_stopped(size: usize, settings: &[(&str, &str)]) -> LabCluster {
-        let new_node =
-            || Node { process: None, lines: Arc::default(), errors: Arc::default(), paused: AtomicBool::new(false) };
+        let new_node = || Node {
+            process: None,
+            stdout_lines: Arc::default(),
+            stderr_lines: Arc::default(),
+            paused: AtomicBool::new(false),
+        };
         LabCluster {
             nodes: (0..size).map(|_| new_node()).collect(),
             ports: (0..size).map(|_| free_port()).collect(),
             dir: TempDir::new(),
             settings: [("FAULTS", "on")]
                 .iter()
-                .chain(&DEFAULT_TIMERS)
+                .chain(&FAST_TIMERS)
                 .chain(settings)
                 .map(|(key, value)| (key.to_string(), value.to_string()))
                 .collect(),
@@ -207,12 +211,12 @@ impl LabCluster {
 
     /// Starts nodes 1 and 2 of a three-node cluster, and commits one string. The test can then act as node 3.
     pub fn start_two_of_three() -> LabCluster {
-        let mut lab = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
-        [1, 2].into_iter().for_each(|node| lab.start_node(node));
-        lab.start_first_election();
-        lab.append("good");
-        lab.wait_for_equal_logs();
-        lab
+        let mut cluster = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
+        [1, 2].into_iter().for_each(|node| cluster.start_node(node));
+        cluster.start_first_election();
+        cluster.append("good");
+        cluster.wait_for_equal_logs();
+        cluster
     }
 
     pub fn size(&self) -> usize {
@@ -253,12 +257,12 @@ impl LabCluster {
     /// Starts a stopped node with a custom command.
     pub fn start_node_with(&mut self, node: usize, mut command: Command) {
         let mut child = command.spawn().unwrap_or_else(|error| panic!("start node {node}: {error}"));
-        let state = &mut self.nodes[node - 1];
-        assert!(state.process.is_none(), "node {node} is already running");
-        let mut readers = Vec::new();
-        readers.extend(child.stdout.take().map(|stdout| collect_lines(stdout, &state.lines)));
-        readers.extend(child.stderr.take().map(|stderr| collect_lines(stderr, &state.errors)));
-        state.process = Some(Process { stdin: child.stdin.take(), child, readers });
+        let node_state = &mut self.nodes[node - 1];
+        assert!(node_state.process.is_none(), "node {node} is already running");
+        let mut output_readers = Vec::new();
+        output_readers.extend(child.stdout.take().map(|stdout| collect_lines(stdout, &node_state.stdout_lines)));
+        output_readers.extend(child.stderr.take().map(|stderr| collect_lines(stderr, &node_state.stderr_lines)));
+        node_state.process = Some(Process { stdin: child.stdin.take(), child, output_readers });
     }
 
     /// Kills the node (`kill -9`), and waits until it has exited and all its output has been read.
@@ -268,7 +272,7 @@ impl LabCluster {
             let _ = process.child.wait();
             // On Windows, `crash --for` restarts the node as a new process. That process exits when stdin closes.
             drop(process.stdin);
-            process.readers.into_iter().for_each(|reader| drop(reader.join()));
+            process.output_readers.into_iter().for_each(|reader| drop(reader.join()));
         }
         self.nodes[node - 1].paused.store(false, Ordering::Relaxed);
     }
@@ -315,17 +319,17 @@ impl LabCluster {
 
     /// Returns the log lines of all runs of the node, without marks.
     pub fn log_lines(&self, node: usize) -> Vec<String> {
-        lock(&self.nodes[node - 1].lines).iter().map(|line| Mark::strip(line).to_owned()).collect()
+        lock_lines(&self.nodes[node - 1].stdout_lines).iter().map(|line| Mark::strip(line).to_owned()).collect()
     }
 
     /// Like [`LabCluster::log_lines`], but keeps the marks.
     pub fn marked_log_lines(&self, node: usize) -> Vec<String> {
-        lock(&self.nodes[node - 1].lines).clone()
+        lock_lines(&self.nodes[node - 1].stdout_lines).clone()
     }
 
     /// Returns the lines of the node's standard error.
     pub fn stderr_lines(&self, node: usize) -> Vec<String> {
-        lock(&self.nodes[node - 1].errors).clone()
+        lock_lines(&self.nodes[node - 1].stderr_lines).clone()
     }
 
     /// Returns the node's log lines that contain `part`.
@@ -393,13 +397,14 @@ impl LabCluster {
     /// Waits until every node is up and trusts the disks of all others. Only then can the cluster tolerate the loss of
     /// a disk (see `client/docs/data.md`).
     pub fn wait_until_all_trusted(&self) {
-        let trusts_all = |node| {
+        let trusts_all_peers = |node| {
             let status = self.status(node);
             status.is_some_and(|status| {
-                status.untrusted.is_some_and(|untrusted| untrusted.is_empty()) && status.peers.iter().all(|(_, up)| *up)
+                status.untrusted.is_some_and(|untrusted| untrusted.is_empty())
+                    && status.peers.iter().all(|(_, is_up)| *is_up)
             })
         };
-        self.wait_until("every node is up and trusted", || (1..=self.size()).all(trusts_all).then_some(()));
+        self.wait_until("every node is up and trusted", || (1..=self.size()).all(trusts_all_peers).then_some(()));
     }
 
     /// Makes the cluster trust a node again after it has lost its disk.
@@ -456,15 +461,15 @@ impl LabCluster {
 
     /// Returns the committed strings in the node's local copy of the log, each in the format `2@1 "SET 5"`.
     pub fn committed_strings(&self, node: usize) -> Option<Vec<String>> {
-        let (mut log, mut from) = (Vec::new(), 1);
+        let (mut strings, mut next_index) = (Vec::new(), 1);
         loop {
-            let mut page = self.request(node, &format!("log from={from} local")).ok()?;
+            let mut page = self.request(node, &format!("log from={next_index} local")).ok()?;
             let Ok(Answer::End { next, commit }) = Answer::decode(&page.pop()?) else { return None };
-            log.append(&mut page);
+            strings.append(&mut page);
             if next > commit {
-                return Some(log);
+                return Some(strings);
             }
-            from = next;
+            next_index = next;
         }
     }
 
@@ -475,16 +480,16 @@ impl LabCluster {
                 self.running_nodes().into_iter().map(|node| self.status(node)).collect();
             let statuses = statuses?;
             let first = statuses.first()?;
-            let is_equal =
+            let has_applied_same_entries =
                 statuses.iter().all(|status| status.applied == first.last.index && status.last == first.last);
-            if !is_equal {
+            if !has_applied_same_entries {
                 return None;
             }
             let logs: Option<Vec<Vec<String>>> =
                 statuses.iter().map(|status| self.committed_strings(status.node.0 as usize)).collect();
             let mut logs = logs?;
-            let last = logs.pop()?;
-            logs.iter().all(|log| *log == last).then_some(last)
+            let reference_log = logs.pop()?;
+            logs.iter().all(|log| *log == reference_log).then_some(reference_log)
         })
     }
 
@@ -528,11 +533,11 @@ fn collect_lines(stream: impl Read + Send + 'static, lines: &Arc<Mutex<Vec<Strin
     let lines = lines.clone();
     thread::spawn(move || {
         for line in BufReader::new(stream).lines().map_while(Result::ok) {
-            lock(&lines).push(line);
+            lock_lines(&lines).push(line);
         }
     })
 }
 
-fn lock(lines: &Mutex<Vec<String>>) -> std::sync::MutexGuard<'_, Vec<String>> {
+fn lock_lines(lines: &Mutex<Vec<String>>) -> std::sync::MutexGuard<'_, Vec<String>> {
     lines.lock().unwrap_or_else(|error| error.into_inner())
 }

@@ -11,8 +11,8 @@ const SYSTEM_VARIABLES: [&str; 3] = ["SystemRoot", "TEMP", "TMP"];
 /// Returns the path of the binary `node` or `client`: in the directory `$PROGRAMS` if set, otherwise from this build.
 pub fn binary_path(name: &str) -> String {
     let built_path = if name == "node" { env!("CARGO_BIN_EXE_node") } else { env!("CARGO_BIN_EXE_client") };
-    let in_dir = |dir| Path::new(&dir).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
-    env::var("PROGRAMS").map_or(built_path.to_owned(), in_dir)
+    let path_in_dir = |dir| Path::new(&dir).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
+    env::var("PROGRAMS").map_or(built_path.to_owned(), path_in_dir)
 }
 
 /// Replaces the path of the client in a suggested command with `client`. A path with spaces is quoted for the shell,
@@ -43,12 +43,14 @@ pub fn temp_dir_env(path: &Path) -> [(&str, &Path); 2] {
 
 /// Copies a binary so that the copy can be run. Unix cannot execute a file that is open for writing, and a child
 /// process of another test could inherit our file descriptor. On Unix, `cp` therefore makes the copy.
-pub fn copy_program(name: &str, to: &Path) {
+pub fn copy_program(name: &str, destination: &Path) {
     let is_copied = match cfg!(unix) {
-        true => Command::new("cp").arg(binary_path(name)).arg(to).status().is_ok_and(|status| status.success()),
-        false => std::fs::copy(binary_path(name), to).is_ok(),
+        true => {
+            Command::new("cp").arg(binary_path(name)).arg(destination).status().is_ok_and(|status| status.success())
+        }
+        false => std::fs::copy(binary_path(name), destination).is_ok(),
     };
-    assert!(is_copied, "cannot copy {name} to {}", to.display());
+    assert!(is_copied, "cannot copy {name} to {}", destination.display());
 }
 
 /// Returns `command` with its program replaced, for example by a shell or a copy of the binary. The new command keeps

@@ -8,7 +8,7 @@ use std::thread;
 
 pub struct Proxy {
     port: u16,
-    is_up: Arc<AtomicBool>,
+    is_link_up: Arc<AtomicBool>,
     /// Both sockets of every proxied connection.
     sockets: Arc<Mutex<Vec<TcpStream>>>,
     /// Index 0 is the traffic to the server, and index 1 is the traffic from the server.
@@ -19,7 +19,7 @@ pub struct Proxy {
 struct Traffic {
     bytes: AtomicUsize,
     /// The number of connections on which this direction has ended.
-    closed: AtomicUsize,
+    closed_connections: AtomicUsize,
 }
 
 impl Proxy {
@@ -28,16 +28,16 @@ impl Proxy {
         let port = listener.local_addr().unwrap().port();
         let proxy = Proxy {
             port,
-            is_up: Arc::new(AtomicBool::new(true)),
+            is_link_up: Arc::new(AtomicBool::new(true)),
             sockets: Arc::default(),
             traffic: Default::default(),
         };
-        let (is_up, sockets, traffic) = (proxy.is_up.clone(), proxy.sockets.clone(), proxy.traffic.clone());
+        let (is_link_up, sockets, traffic) = (proxy.is_link_up.clone(), proxy.sockets.clone(), proxy.traffic.clone());
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 // Hold the lock during setup, so that `cut` cannot miss this connection.
                 let mut sockets = sockets.lock().unwrap();
-                if !is_up.load(Ordering::SeqCst) {
+                if !is_link_up.load(Ordering::SeqCst) {
                     continue;
                 }
                 let Ok(server) = TcpStream::connect(server) else { continue };
@@ -50,7 +50,7 @@ impl Proxy {
                         {
                             traffic.bytes.fetch_add(len, Ordering::SeqCst);
                         }
-                        traffic.closed.fetch_add(1, Ordering::SeqCst);
+                        traffic.closed_connections.fetch_add(1, Ordering::SeqCst);
                         let _ = to.shutdown(Shutdown::Write);
                     });
                 }
@@ -66,7 +66,7 @@ impl Proxy {
 
     /// Returns the number of connections that the client has closed.
     pub fn connections_closed_by_client(&self) -> usize {
-        self.traffic[0].closed.load(Ordering::SeqCst)
+        self.traffic[0].closed_connections.load(Ordering::SeqCst)
     }
 
     pub fn bytes_from_server(&self) -> usize {
@@ -80,13 +80,13 @@ impl Proxy {
     /// Closes all connections. Until [`Proxy::repair`] is called, new connections are closed at once.
     pub fn cut(&self) {
         let mut sockets = self.sockets.lock().unwrap();
-        self.is_up.store(false, Ordering::SeqCst);
+        self.is_link_up.store(false, Ordering::SeqCst);
         for socket in sockets.drain(..) {
             let _ = socket.shutdown(Shutdown::Both);
         }
     }
 
     pub fn repair(&self) {
-        self.is_up.store(true, Ordering::SeqCst);
+        self.is_link_up.store(true, Ordering::SeqCst);
     }
 }

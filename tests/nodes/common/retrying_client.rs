@@ -17,7 +17,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct RetryingClient {
     nodes: Vec<SocketAddr>,
     /// The index in `nodes` of the node that receives the next request.
-    current: usize,
+    current_node: usize,
     connection: Option<Connection>,
     session: String,
     /// The sequence number of the latest write.
@@ -26,9 +26,9 @@ pub struct RetryingClient {
 
 impl RetryingClient {
     /// Creates a client that tries `nodes[first]` first. The index wraps around.
-    pub fn new(nodes: Vec<SocketAddr>, first: usize) -> RetryingClient {
+    pub fn new(nodes: Vec<SocketAddr>, first_node: usize) -> RetryingClient {
         RetryingClient {
-            current: first % nodes.len(),
+            current_node: first_node % nodes.len(),
             nodes,
             connection: None,
             session: String::new(),
@@ -61,7 +61,7 @@ impl RetryingClient {
     /// Follows redirects and tries the nodes in turn, until a reply is final.
     fn request_with_retries(&mut self, request: &str, deadline: Instant) -> Result<Answer, String> {
         loop {
-            let next = match self.try_request(request) {
+            let redirect_target = match self.try_request(request) {
                 Some(Answer::Redirect { address, .. }) => {
                     self.nodes.iter().position(|node| node.to_string() == address)
                 }
@@ -74,19 +74,19 @@ impl RetryingClient {
             if Instant::now() > deadline {
                 return Err(format!("{request} timed out"));
             }
-            if next.is_none() {
+            if redirect_target.is_none() {
                 // An election may be under way.
                 thread::sleep(Duration::from_millis(20));
             }
             self.connection = None;
-            self.current = next.unwrap_or((self.current + 1) % self.nodes.len());
+            self.current_node = redirect_target.unwrap_or((self.current_node + 1) % self.nodes.len());
         }
     }
 
     /// Sends the request once. Returns `None` if no valid reply arrives.
     fn try_request(&mut self, request: &str) -> Option<Answer> {
         if self.connection.is_none() {
-            let connection = Connection::open(self.nodes[self.current]).ok()?;
+            let connection = Connection::open(self.nodes[self.current_node]).ok()?;
             connection.stream.set_read_timeout(Some(READ_TIMEOUT)).ok()?;
             self.connection = Some(connection);
         }

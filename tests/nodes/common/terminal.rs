@@ -42,11 +42,11 @@ impl Terminal {
         command.env("TERM", "xterm").env("NO_COLOR", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let (mut stdout, output) = (child.stdout.take().unwrap(), Arc::new(Mutex::new(Vec::new())));
-        let collected = output.clone();
+        let shared_output = output.clone();
         thread::spawn(move || {
             let mut bytes = [0; 4096];
             while let Ok(count @ 1..) = stdout.read(&mut bytes) {
-                collected.lock().unwrap().extend(&bytes[..count]);
+                shared_output.lock().unwrap().extend(&bytes[..count]);
             }
         });
         Terminal { child, output }

@@ -39,9 +39,9 @@ fn compose_file_keeps_services_volumes_and_variables() {
     }
     // `up` recreates a container whose settings have changed, which discards its log output. The file must therefore
     // use no other variables, such as those of the terminal. Compose itself sets the project name.
-    let variables = [&variables[..], &["${COMPOSE_PROJECT_NAME:-}"]].concat();
+    let allowed_variables = [&variables[..], &["${COMPOSE_PROJECT_NAME:-}"]].concat();
     for variable in services.split("${").skip(1).filter_map(|rest| rest.split_inclusive('}').next()) {
-        assert!(variables.contains(&&*format!("${{{variable}")), "unexpected variable {variable}");
+        assert!(allowed_variables.contains(&&*format!("${{{variable}")), "unexpected variable {variable}");
     }
 }
 
@@ -50,12 +50,12 @@ fn compose_file_keeps_services_volumes_and_variables() {
 fn exam_dockerfile_keeps_workdir_entrypoint_and_user() {
     let text = include_str!("../../../client/exam/Dockerfile");
     for line in ["WORKDIR /files", "ENTRYPOINT [\"client\", \"exam\"]", "CMD [\".\"]", "USER exam"] {
-        assert!(text.lines().any(|found| found == line), "no {line}");
+        assert!(text.lines().any(|actual| actual == line), "no {line}");
     }
 }
 
 #[test]
-fn mount_hint_suggests_compose_run() {
+fn missing_file_error_in_container_suggests_mounting() {
     let output = client_command(&[], &["play", "none.txt"]).env("RAFT_LAB_IMAGE", "1").output().unwrap();
     assert_failure(&output, 2, &["docker compose run --rm -v "]);
 }

@@ -12,13 +12,13 @@ use crate::common::{LabCluster, SLOW_TIMERS};
 const PUT_BODY: &str = r#"{"type":"PUT","value":["cat","dog"]}"#;
 
 /// The JSON members of `/admin/status`.
-const STATUS_MEMBERS: &str = "version revision self state leader has_quorum partner_nodes_count readonly_nodes_count \
+const STATUS_MEMBER_NAMES: &str = "version revision self state leader has_quorum partner_nodes_count readonly_nodes_count \
     log_len last_applied commit_idx raft_term next_node_idx_count match_idx_count leader_commit_idx uptime \
     self_code_version enabled_code_version";
 
 /// Returns the names of the members that the leader's status has for the peer `node`.
-fn peer_members(lab: &LabCluster, node: usize) -> String {
-    let address = format!("node_{node}:{}", lab.address(node).port());
+fn peer_member_names(cluster: &LabCluster, node: usize) -> String {
+    let address = format!("node_{node}:{}", cluster.address(node).port());
     ["partner_node_status", "next_node_idx", "match_idx"].map(|name| format!("{name}_server_{address}")).join(" ")
 }
 
@@ -31,15 +31,15 @@ fn assert_header(response: &Response, pattern: &str) {
 
 /// Returns a cluster, its web server, the id of the leader, and the id of a follower.
 fn start_cluster_and_server() -> (LabCluster, WebServer, usize, usize) {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
-    let web = WebServer::start(&lab, &["--timeout", "5"]);
-    (lab, web, leader, leader % 3 + 1)
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
+    let web = WebServer::start(&cluster, &["--timeout", "5"]);
+    (cluster, web, leader, leader % 3 + 1)
 }
 
 #[test]
 fn key_routes_write_and_read_lists() {
-    let (_lab, web, leader, follower) = start_cluster_and_server();
+    let (_cluster, web, leader, follower) = start_cluster_and_server();
     assert_header(&web.post(follower, "/keys/a", PUT_BODY).expect_status(204), "Raft-Entry: #@#");
     web.post(leader, "/keys/a?only=node", r#"{"type":"APPEND","value":["mouse"]}"#).expect_status(204);
     web.post(leader, "/keys/a", r#"{"type":"APPEND","value":"owl"}"#).expect_status(204);
@@ -62,17 +62,17 @@ fn key_routes_write_and_read_lists() {
 
 #[test]
 fn errors_keep_their_status_codes() {
-    let (_lab, web, ..) = start_cluster_and_server();
-    let json = ("Content-Type", "application/json");
+    let (_cluster, web, ..) = start_cluster_and_server();
+    let json_header = ("Content-Type", "application/json");
     let long_text = "x".repeat(20_000);
     for (status, method, path, headers, body) in [
-        (400, "POST", "/keys/a", &[json][..], "{}"),
-        (403, "POST", "/keys/log", &[json], PUT_BODY),
+        (400, "POST", "/keys/a", &[json_header][..], "{}"),
+        (403, "POST", "/keys/log", &[json_header], PUT_BODY),
         (403, "GET", "/keys", &[("Origin", "http://example.org")], ""),
         (404, "GET", "/keys/none", &[], ""),
         (404, "GET", "/none", &[], ""),
         (405, "DELETE", "/keys/a", &[], ""),
-        (413, "POST", "/keys/a", &[json], &format!("{{\"type\":\"PUT\",\"value\":\"{}\"}}", "x".repeat(65_537))),
+        (413, "POST", "/keys/a", &[json_header], &format!("{{\"type\":\"PUT\",\"value\":\"{}\"}}", "x".repeat(65_537))),
         (414, "GET", &format!("/keys/{long_text}"), &[], ""),
         (415, "POST", "/keys/a", &[("Content-Type", "text/plain")], PUT_BODY),
         (421, "GET", "/keys", &[("Host", "example.org")], ""),
@@ -84,34 +84,34 @@ fn errors_keep_their_status_codes() {
     let without_length = "POST /keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\r\n";
     assert_pattern(&web.send_raw(1, without_length.as_bytes()), "HTTP/1.1 411");
     // A list holds at most 64 × 1024 strings.
-    let large_append = format!(r#"{{"type":"APPEND","value":[{}]}}"#, vec!["\"\""; 1024].join(","));
+    let append_1024_strings = format!(r#"{{"type":"APPEND","value":[{}]}}"#, vec!["\"\""; 1024].join(","));
     for _ in 0..64 {
-        web.post(1, "/keys/full", &large_append).expect_status(204);
+        web.post(1, "/keys/full", &append_1024_strings).expect_status(204);
     }
-    assert_json_members(&web.post(1, "/keys/full", &large_append).expect_status(507).body, "error");
+    assert_json_members(&web.post(1, "/keys/full", &append_1024_strings).expect_status(507).body, "error");
 }
 
 #[test]
 fn admin_routes_report_node_status() {
-    let (mut lab, web, leader, follower) = start_cluster_and_server();
-    let names = format!("{STATUS_MEMBERS} {}", peer_members(&lab, follower));
+    let (mut cluster, web, leader, follower) = start_cluster_and_server();
+    let names = format!("{STATUS_MEMBER_NAMES} {}", peer_member_names(&cluster, follower));
     let status = web.get(leader, "/admin/status").expect_status(200);
     assert_header(&status, "Content-Type: application/json");
     assert_json_members(&status.body, &names);
-    let explained = web.get(leader, "/admin/status/explain").expect_status(200).body;
-    assert_json_members(&explained, &names);
-    assert!(explained.contains("\"has_quorum\":{\"value\":true,\"why\":\""), "{explained}");
-    lab.kill(follower);
-    let cluster = web.get(leader, "/admin/cluster").expect_status(200).body;
+    let explained_status = web.get(leader, "/admin/status/explain").expect_status(200).body;
+    assert_json_members(&explained_status, &names);
+    assert!(explained_status.contains("\"has_quorum\":{\"value\":true,\"why\":\""), "{explained_status}");
+    cluster.kill(follower);
+    let cluster_status = web.get(leader, "/admin/cluster").expect_status(200).body;
     for (node, part) in [(leader, "\"up\":true,\"status\":{"), (follower, "\"up\":false,\"error\":\"")] {
-        assert!(cluster.contains(&format!("{{\"node\":\"node_{node}\",{part}")), "{cluster}");
+        assert!(cluster_status.contains(&format!("{{\"node\":\"node_{node}\",{part}")), "{cluster_status}");
     }
     web.get(follower, "/admin/status").expect_status(503);
 }
 
 #[test]
 fn event_stream_and_admin_actions_keep_their_format() {
-    let (lab, web, ..) = start_cluster_and_server();
+    let (cluster, web, ..) = start_cluster_and_server();
     let mut stream = TcpStream::connect(web.address(1)).unwrap_or_else(|error| panic!("{error}"));
     stream.write_all(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap_or_else(|error| panic!("{error}"));
     let mut events = BufReader::new(stream).lines().map_while(Result::ok).skip_while(|line| line != "event: hello");
@@ -131,10 +131,10 @@ fn event_stream_and_admin_actions_keep_their_format() {
         assert_json_members(&response.body, "nodes node done why");
     }
     // Retry on 503, which means that a candidate has won. That can happen on a busy machine.
-    let split = lab.wait_until("a split vote", || {
-        Some(web.post(1, "/admin/split-vote", "{}")).filter(|split| split.status != 503)
+    let response = cluster.wait_until("a split vote", || {
+        Some(web.post(1, "/admin/split-vote", "{}")).filter(|response| response.status != 503)
     });
-    assert_json_members(&split.expect_status(200).body, "output");
+    assert_json_members(&response.expect_status(200).body, "output");
     // The server cannot start a node, because it does not own the node processes.
     assert_json_members(&web.post(1, "/admin/start", r#"{"node":"node_2"}"#).expect_status(409).body, "error");
 }

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use super::line_protocol::{self, assert_log_line};
-use super::programs::{client_command, expect_exit, first_log_line, node_command, run_with_stdin, utf8};
+use super::programs::{client_command, expect_exit, node_command, run_until_first_log_line, run_with_stdin, utf8};
 use super::{NODE_VERSION, assert_pattern, matches_pattern};
 use crate::common::web::WebServer;
 use crate::common::{LabCluster, SLOW_TIMERS, TempDir, free_port, unescape_paths};
@@ -26,27 +26,27 @@ fn split_mark(line: &str) -> Option<(&str, u64)> {
 
 #[test]
 fn log_lines_have_marks_and_disk_ids() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    lab.wait_for_leader();
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_for_leader();
     for node in 1..=3 {
-        let lines = lab.marked_log_lines(node);
+        let lines = cluster.marked_log_lines(node);
         for (line, number) in lines.iter().zip(1..) {
             assert_eq!(split_mark(line).map(|(_, line_number)| line_number), Some(number), "{line}");
         }
         let is_disk_id = |disk: &str| disk.len() == 16 && disk.bytes().all(|digit| digit.is_ascii_hexdigit());
-        let ends_with_disk_id = |topic: &str, separator: &str| {
+        let line_ends_with_disk_id = |topic: &str, separator: &str| {
             let (message, _) = split_mark(lines.iter().find(|line| line.contains(topic))?)?;
             message.rsplit_once(separator).map(|(_, disk)| is_disk_id(disk))
         };
         assert_eq!(
-            (ends_with_disk_id(" START ", ", new disk "), ends_with_disk_id(" connected: ", ", disk ")),
+            (line_ends_with_disk_id(" START ", ", new disk "), line_ends_with_disk_id(" connected: ", ", disk ")),
             (Some(true), Some(true))
         );
     }
 }
 
 #[test]
-fn dumb_terminal_disables_colour_unless_flag_forces_it() {
+fn dumb_terminal_disables_colour_unless_forced_by_flag() {
     let dir = TempDir::new();
     let peers = format!("1=127.0.0.1:{}", free_port());
     for (flag, terminal_type, is_coloured) in
@@ -54,7 +54,7 @@ fn dumb_terminal_disables_colour_unless_flag_forces_it() {
     {
         let mut command = node_command(&["1", "--peers", &peers]);
         command.args(flag).env("COLOR", "always").env("TERM", terminal_type).current_dir(dir.path());
-        let line = first_log_line(command);
+        let line = run_until_first_log_line(command);
         assert_eq!(line.contains('\u{1b}'), is_coloured, "{line}");
         assert!(line.contains("#1"), "{line}");
     }
@@ -88,27 +88,29 @@ fn node_upgrades_old_data_format_and_rejects_newer() {
 #[test]
 fn client_supports_resume_marks_and_html_output() {
     assert_eq!(expect_exit(0, client_command(&["node", "--version"]), ""), NODE_VERSION);
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    let peers = lab.peer_list();
-    let cluster_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    let peers = cluster.peer_list();
+    let make_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());
 
-    let mut watch = cluster_client(&["watch"]).stdout(Stdio::piped()).spawn().unwrap();
-    let appended = run_with_stdin(cluster_client(&["append", "-"]), "SET 5\nADD 1\n");
-    let hint = utf8(&appended.stderr).lines().next().unwrap_or_default();
-    let session =
-        hint.strip_prefix("client: if this is cut off, go on with --resume ").unwrap_or_else(|| panic!("{hint}"));
-    assert!(matches_pattern(session, "#-*"), "{hint}");
-    let resumed = expect_exit(0, cluster_client(&["append", "-", "--resume", session]), "SET 5\nADD 1\nSUB 2\n");
-    let new_output =
-        resumed.strip_prefix(utf8(&appended.stdout)).unwrap_or_else(|| panic!("appended twice: {resumed}"));
+    let mut watch = make_client(&["watch"]).stdout(Stdio::piped()).spawn().unwrap();
+    let first_run = run_with_stdin(make_client(&["append", "-"]), "SET 5\nADD 1\n");
+    let resume_hint = utf8(&first_run.stderr).lines().next().unwrap_or_default();
+    let session = resume_hint
+        .strip_prefix("client: if this is cut off, go on with --resume ")
+        .unwrap_or_else(|| panic!("{resume_hint}"));
+    assert!(matches_pattern(session, "#-*"), "{resume_hint}");
+    let resumed_stdout = expect_exit(0, make_client(&["append", "-", "--resume", session]), "SET 5\nADD 1\nSUB 2\n");
+    let new_output = resumed_stdout
+        .strip_prefix(utf8(&first_run.stdout))
+        .unwrap_or_else(|| panic!("appended twice: {resumed_stdout}"));
     assert_pattern(new_output.trim_end(), "ok #@# \"SUB 2\"");
 
     let line = BufReader::new(watch.stdout.take().unwrap()).lines().next().unwrap().unwrap();
     watch.kill().and_then(|()| watch.wait()).unwrap();
     assert!(split_mark(&line).is_some(), "{line}");
 
-    let log: String = (1..=3).flat_map(|node| lab.marked_log_lines(node)).map(|line| line + "\n").collect();
+    let log: String = (1..=3).flat_map(|node| cluster.marked_log_lines(node)).map(|line| line + "\n").collect();
     let page = expect_exit(0, client_command(&["columns", "-", "--html", "-"]), &log);
     assert!(page.contains("<script") && !["src=\"", "href=\"http", "@import"].iter().any(|link| page.contains(link)));
     // Exit code 1 (violation) requires marked lines. Without marks the exit code is 3 (incomplete).
@@ -133,19 +135,19 @@ fn exam_prints_csv_table() {
 }
 
 #[test]
-fn protocol_supports_marks_and_unterminated_reads() {
-    let lab = LabCluster::start_with(1, &SLOW_TIMERS);
-    lab.wait_for_leader();
+fn marked_watch_and_requests_without_newline_are_supported() {
+    let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
+    cluster.wait_for_leader();
     for (request, pattern) in [("watch marks", "ok watching node_1"), ("watch past marks", "ok watching node_1 past=#")]
     {
-        let mut watcher = lab.connect_or_fail(1);
+        let mut watcher = cluster.connect_or_fail(1);
         line_protocol::assert_replies(&mut watcher, request, &[pattern]);
-        lab.append("x");
+        cluster.append("x");
         assert!(split_mark(&watcher.read_line().unwrap()).is_some(), "{request}");
     }
-    line_protocol::assert_reply(&lab, 1, "watch marks past", "error bad-request");
+    line_protocol::assert_reply(&cluster, 1, "watch marks past", "error bad-request");
     let send_without_newline = |request: &str| {
-        let mut connection = lab.connect_or_fail(1);
+        let mut connection = cluster.connect_or_fail(1);
         let sent = connection.send_bytes(request.as_bytes()).and_then(|()| connection.stream.shutdown(Shutdown::Write));
         sent.and_then(|()| connection.read_line()).unwrap()
     };
@@ -163,27 +165,27 @@ fn protocol_supports_marks_and_unterminated_reads() {
     for request in ["append \"y\"", "put \"a\"", "append-to \"a\" \"b\"", "readmit node_1", "fault heal"] {
         assert_pattern(&send_without_newline(request), "error bad-request");
     }
-    assert_eq!(lab.wait_for_equal_logs().len(), 2);
+    assert_eq!(cluster.wait_for_equal_logs().len(), 2);
 }
 
 #[test]
-fn web_server_accepts_ip_host_and_resumes_event_stream() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    let web = WebServer::start(&lab, &[]);
+fn web_server_accepts_ip_as_host_and_resumes_event_stream() {
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    let web = WebServer::start(&cluster, &[]);
     web.request(1, "GET", "/keys", &[("Host", "192.168.7.7:8080")], "").expect_status(200);
-    let open_events = |extra_header: &str| {
+    let open_event_stream = |extra_header: &str| {
         let mut stream = std::net::TcpStream::connect(web.address(1)).unwrap();
         let request = format!("GET /events HTTP/1.1\r\nHost: localhost\r\n{extra_header}\r\n");
         std::io::Write::write_all(&mut stream, request.as_bytes()).unwrap();
         BufReader::new(stream).lines().map_while(Result::ok)
     };
-    let mut events = open_events("");
+    let mut events = open_event_stream("");
     let line = events.find(|line| line.starts_with("data: ") && line.contains(" node_")).unwrap_or_default();
     assert_log_line(line.trim_start_matches("data: "));
     assert!(split_mark(&line).is_none(), "{line}");
-    let id = events.find_map(|line| Some(line.strip_prefix("id: ")?.to_string())).unwrap_or_default();
+    let event_id = events.find_map(|line| Some(line.strip_prefix("id: ")?.to_string())).unwrap_or_default();
     let hello_after_reconnect =
-        open_events(&format!("Last-Event-ID: {id}\r\n")).find(|line| line.contains("\"resumed\":"));
-    assert!(hello_after_reconnect.is_some_and(|hello| hello.contains("\"resumed\":true")), "{id}");
+        open_event_stream(&format!("Last-Event-ID: {event_id}\r\n")).find(|line| line.contains("\"resumed\":"));
+    assert!(hello_after_reconnect.is_some_and(|hello| hello.contains("\"resumed\":true")), "{event_id}");
 }

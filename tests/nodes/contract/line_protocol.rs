@@ -21,13 +21,13 @@ pub fn assert_replies(connection: &mut Connection, request: &str, patterns: &[&s
 
 /// Sends a request on a new connection, and asserts that the first reply line matches `pattern`. Returns the line.
 #[track_caller]
-pub fn assert_reply(lab: &LabCluster, node: usize, request: &str, pattern: &str) -> String {
-    assert_replies(&mut lab.connect_or_fail(node), request, &[pattern]).remove(0)
+pub fn assert_reply(cluster: &LabCluster, node: usize, request: &str, pattern: &str) -> String {
+    assert_replies(&mut cluster.connect_or_fail(node), request, &[pattern]).remove(0)
 }
 
 /// Sends `bytes`, shuts down the write half of the connection, and returns all reply lines.
-fn send_and_close(lab: &LabCluster, node: usize, bytes: &[u8]) -> Vec<String> {
-    let mut connection = lab.connect_or_fail(node);
+fn send_and_close(cluster: &LabCluster, node: usize, bytes: &[u8]) -> Vec<String> {
+    let mut connection = cluster.connect_or_fail(node);
     let sent = connection.send_bytes(bytes).and_then(|()| connection.stream.shutdown(Shutdown::Write));
     assert!(sent.is_ok(), "{sent:?}");
     let next_line = || connection.read_line().ok().filter(|next_line| !next_line.is_empty());
@@ -38,7 +38,7 @@ pub const STATUS_PATTERN: &str = "status node=node_# role=* term=# leader=node_#
     leader-commit=# snapshot=#@# log-len=# log-bytes=# snapshot-bytes=# keys=# peers=node_#:up,node_#:up progress=* \
     heard=#.# size=3 uptime=#.# syncs=# sent=# untrusted=* entries=# entries-per-second=# sent-bytes=# queue=#";
 
-const TOPICS: &str =
+const LOG_TOPICS: &str =
     "START STATE TERM VOTE HEARTBEAT APPEND REPLICATED COMMIT TRUNCATE PEER SNAPSHOT FAULT CLIENT DISK ERROR";
 
 /// Asserts that the line has the format `HH:MM:SS.mmm node_N tT  ROLE  TOPIC  message`.
@@ -47,22 +47,22 @@ pub fn assert_log_line(line: &str) {
     assert_pattern(&line[..20], "#:#:#.# node_#");
     let (role, topic) = (line[24..34].trim_end(), line[34..45].trim_end());
     assert!(["FOLLOWER", "PRE-CAND", "CANDIDATE", "LEADER"].contains(&role), "{line}");
-    assert!(TOPICS.split(' ').any(|known| known == topic) && line[20..].starts_with('t'), "{line}");
+    assert!(LOG_TOPICS.split(' ').any(|known| known == topic) && line[20..].starts_with('t'), "{line}");
 }
 
 #[test]
 fn requests_keep_their_reply_formats() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
-    let connection = &mut lab.connect_or_fail(leader);
+    let connection = &mut cluster.connect_or_fail(leader);
 
     assert_replies(connection, "append \"x\"", &["ok #@#"]);
     let session = assert_replies(connection, "session", &["session #-*"])[0]["session ".len()..].to_string();
-    let first_reply = assert_replies(connection, &format!("append {session} 1 \"y\""), &["ok #@#"]);
+    let append_reply = assert_replies(connection, &format!("append {session} 1 \"y\""), &["ok #@#"]);
     assert_eq!(
         assert_replies(connection, &format!("append {session} 1 \"y\""), &["ok #@#"])[0],
-        first_reply[0],
+        append_reply[0],
         "a retry must return the same entry"
     );
     assert_replies(connection, "put \"k\" \"a\" \"b\"", &["ok #@#"]);
@@ -70,13 +70,13 @@ fn requests_keep_their_reply_formats() {
     assert_replies(connection, &format!("put {session} 2 \"l\""), &["ok #@#"]);
     assert_replies(connection, &format!("append-to {session} 3 \"l\" \"d\" \"e\""), &["ok #@#"]);
 
-    let entry_id = &first_reply[0]["ok ".len()..];
-    let from = entry_id.split('@').next().unwrap_or_default();
-    let (first, last) = ("#@# \"x\"", format!("{entry_id} \"y\""));
+    let entry_id = &append_reply[0]["ok ".len()..];
+    let entry_index = entry_id.split('@').next().unwrap_or_default();
+    let (x_entry, y_entry) = ("#@# \"x\"", format!("{entry_id} \"y\""));
     for request in ["log", "log from=1", "log local", "log from=1 local"] {
-        assert_replies(connection, request, &[first, &last, "end next=# commit=#"]);
+        assert_replies(connection, request, &[x_entry, &y_entry, "end next=# commit=#"]);
     }
-    assert_replies(connection, &format!("log from={from}"), &[&last, "end next=# commit=#"]);
+    assert_replies(connection, &format!("log from={entry_index}"), &[&y_entry, "end next=# commit=#"]);
     const END_OF_VALUES: &str = "end-of-values next=4 total=3 changed=#@# applied=# heard=#.#";
     for request in ["get \"k\"", "get \"k\" local"] {
         assert_replies(connection, request, &["value \"a\"", "value \"b\"", "value \"c\"", END_OF_VALUES]);
@@ -95,28 +95,28 @@ fn requests_keep_their_reply_formats() {
     assert_replies(connection, "\n\nsession\r", &["session #-*"]);
 
     assert_replies(
-        &mut lab.connect_or_fail(follower),
+        &mut cluster.connect_or_fail(follower),
         "append \"x\"",
         &[&format!("redirect node_{leader} 127.0.0.1:#")],
     );
-    assert_replies(&mut lab.connect_or_fail(follower), "get \"k\" from=3 local", &["value \"c\"", END_OF_VALUES]);
+    assert_replies(&mut cluster.connect_or_fail(follower), "get \"k\" from=3 local", &["value \"c\"", END_OF_VALUES]);
 
-    let past = assert_reply(&lab, leader, "watch past", "ok watching node_# past=#");
-    assert_pattern(&past, &format!("ok watching node_{leader}"));
-    let watcher = &mut lab.connect_or_fail(leader);
+    let watch_past_reply = assert_reply(&cluster, leader, "watch past", "ok watching node_# past=#");
+    assert_pattern(&watch_past_reply, &format!("ok watching node_{leader}"));
+    let watcher = &mut cluster.connect_or_fail(leader);
     assert_replies(watcher, "watch", &[&format!("ok watching node_{leader}")]);
     let line = watcher.read_line().unwrap_or_default();
     assert_log_line(&line);
     assert!(!line.contains('#'), "plain watch must omit the checksum mark: {line}");
-    lab.log_lines(leader).iter().for_each(|line| assert_log_line(line));
+    cluster.log_lines(leader).iter().for_each(|line| assert_log_line(line));
 }
 
 /// A reply may contain only part of the data. Its last line then gives the start of the next page.
 #[test]
 fn largest_requests_are_accepted_and_keys_are_paged() {
-    let lab = LabCluster::start_with(1, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    let connection = &mut lab.connect_or_fail(1);
+    let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    let connection = &mut cluster.connect_or_fail(1);
     // The longest string takes 384 KiB on the wire.
     assert_replies(connection, &format!("append \"{}\"", "\\u{1}".repeat(65_536)), &["ok #@#"]);
     assert_replies(connection, &format!("put \"{}\"{}", "k".repeat(256), " \"\"".repeat(1024)), &["ok #@#"]);
@@ -127,20 +127,20 @@ fn largest_requests_are_accepted_and_keys_are_paged() {
         assert_pattern(&connection.read_line().unwrap_or_default(), "ok #@#");
     }
     connection.send("keys").unwrap_or_else(|error| panic!("{error}"));
-    let end = loop {
+    let last_line = loop {
         let line = connection.read_line().unwrap_or_default();
         if !matches_pattern(&line, "key * values=#") {
             break line;
         }
     };
-    assert_pattern(&end, "end-of-keys next * applied=# heard=#.#");
+    assert_pattern(&last_line, "end-of-keys next * applied=# heard=#.#");
 }
 
 #[test]
-fn only_reads_may_omit_final_newline() {
-    let lab = LabCluster::start_with(1, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    assert_eq!(send_and_close(&lab, 1, b"append \"x\"\r\nput \"k\" \"a\"\n").len(), 2);
+fn only_read_requests_may_omit_final_newline() {
+    let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    assert_eq!(send_and_close(&cluster, 1, b"append \"x\"\r\nput \"k\" \"a\"\n").len(), 2);
     for (request, pattern) in [
         ("status", "status node=node_1"),
         ("log", "2@1 \"x\""),
@@ -150,28 +150,28 @@ fn only_reads_may_omit_final_newline() {
         ("session", "session #-*"),
         ("help", "help"),
     ] {
-        let reply = send_and_close(&lab, 1, request.as_bytes());
+        let reply = send_and_close(&cluster, 1, request.as_bytes());
         assert!(reply.first().is_some_and(|first| matches_pattern(first, pattern)), "{request}: {reply:?}");
     }
-    let mut watcher = lab.connect_or_fail(1);
+    let mut watcher = cluster.connect_or_fail(1);
     let sent = watcher.send_bytes(b"watch").and_then(|()| watcher.stream.shutdown(Shutdown::Write));
     assert!(sent.is_ok() && watcher.read_line().is_ok_and(|line| line == "ok watching node_1"));
     for request in
         ["append \"y\"", "put \"k\"", "append-to \"k\" \"b\"", "readmit node_1", "fault crash", "log from=2 lo", "hel"]
     {
-        let reply = send_and_close(&lab, 1, request.as_bytes());
+        let reply = send_and_close(&cluster, 1, request.as_bytes());
         assert!(matches!(&reply[..], [reply] if matches_pattern(reply, "error bad-request")), "{request}: {reply:?}");
     }
-    let log = send_and_close(&lab, 1, b"log\nget \"k\"\n");
-    assert!(log.len() == 4 && log[2] == "value \"a\"", "the rejected writes must have no effect: {log:?}");
+    let replies = send_and_close(&cluster, 1, b"log\nget \"k\"\n");
+    assert!(replies.len() == 4 && replies[2] == "value \"a\"", "the rejected writes must have no effect: {replies:?}");
 }
 
 #[test]
 fn errors_keep_their_codes() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
-    let connection = &mut lab.connect_or_fail(leader);
+    let connection = &mut cluster.connect_or_fail(leader);
     let session = assert_replies(connection, "session", &["session #-*"])[0]["session ".len()..].to_string();
     assert_replies(connection, &format!("append {session} 5 \"x\""), &["error session-gap expected 1"]);
     assert_replies(connection, "append 999999-0000000000000001 1 \"x\"", &["error session-expired"]);
@@ -180,19 +180,24 @@ fn errors_keep_their_codes() {
     }
     assert_replies(connection, &format!("put {session} 1 \"k\""), &["error session-forgotten"]);
     // A list holds at most 64 × 1024 strings.
-    let large_append = format!("append-to \"k\"{}", " \"\"".repeat(1024));
+    let append_1024_strings = format!("append-to \"k\"{}", " \"\"".repeat(1024));
     for _ in 0..64 {
-        assert_replies(connection, &large_append, &["ok #@#"]);
+        assert_replies(connection, &append_1024_strings, &["ok #@#"]);
     }
     assert_replies(connection, "append-to \"k\" \"\"", &["error full"]);
     assert_replies(connection, &format!("readmit node_{follower}"), &["error not-refused"]);
     assert_replies(connection, &format!("fault cut {leader}"), &["error not-this-cluster"]);
 
-    assert_reply(&lab, leader, "such", "error unknown-command");
-    assert_reply(&lab, leader, "append x", "error bad-request");
-    assert_reply(&lab, leader, &format!("hello node_{follower} of 5 disk=0000000000000001"), "error not-this-cluster");
-    let foreign_hello = format!("hello node_{follower} of 3 disk=0000000000000001 cluster=0000000000000001");
-    assert_reply(&lab, leader, &foreign_hello, "error other-identity");
+    assert_reply(&cluster, leader, "such", "error unknown-command");
+    assert_reply(&cluster, leader, "append x", "error bad-request");
+    assert_reply(
+        &cluster,
+        leader,
+        &format!("hello node_{follower} of 5 disk=0000000000000001"),
+        "error not-this-cluster",
+    );
+    let other_cluster_hello = format!("hello node_{follower} of 3 disk=0000000000000001 cluster=0000000000000001");
+    assert_reply(&cluster, leader, &other_cluster_hello, "error other-identity");
 
     // Isolate the leader. It accepts the first write but cannot commit it, and then steps down.
     let others: String = (1..=3).filter(|node| *node != leader).map(|node| format!(" {node}")).collect();
@@ -200,47 +205,47 @@ fn errors_keep_their_codes() {
     assert_replies(connection, "append \"x\"", &["unknown #@#"]);
     assert_replies(connection, "append \"x\"", &["error no-leader"]);
 
-    let mut without_faults = LabCluster::new_stopped(1, &[("FAULTS", "off")]);
-    without_faults.start_node(1);
-    without_faults.wait_until("the node listens", || without_faults.connect(1).ok());
-    assert_reply(&without_faults, 1, "fault crash", "error faults-off");
+    let mut faults_off_cluster = LabCluster::new_stopped(1, &[("FAULTS", "off")]);
+    faults_off_cluster.start_node(1);
+    faults_off_cluster.wait_until("the node listens", || faults_off_cluster.connect(1).ok());
+    assert_reply(&faults_off_cluster, 1, "fault crash", "error faults-off");
 }
 
 /// Waits until every node is up and trusts the disks of all others. Only then can the cluster tolerate a lost disk.
-fn wait_until_all_trusted(lab: &LabCluster) {
-    lab.wait_until("every node is up and trusted", || {
+fn wait_until_all_trusted(cluster: &LabCluster) {
+    cluster.wait_until("every node is up and trusted", || {
         let is_ready = |node| {
-            let status = lab.request(node, "status").unwrap_or_default().concat();
+            let status = cluster.request(node, "status").unwrap_or_default().concat();
             status.contains(" untrusted=none") && !status.contains(":down")
         };
         (1..=3).all(is_ready).then_some(())
     });
 }
 
-fn restart_with_empty_disks(lab: &mut LabCluster, nodes: &[usize]) {
-    nodes.iter().for_each(|node| lab.kill(*node));
+fn restart_with_empty_disks(cluster: &mut LabCluster, nodes: &[usize]) {
+    nodes.iter().for_each(|node| cluster.kill(*node));
     for node in nodes {
-        fs::remove_dir_all(lab.data_dir(*node)).unwrap_or_else(|error| panic!("{error}"));
-        lab.start_node(*node);
+        fs::remove_dir_all(cluster.data_dir(*node)).unwrap_or_else(|error| panic!("{error}"));
+        cluster.start_node(*node);
     }
 }
 
 /// `readmit` makes the cluster trust a node again after it has lost its disk.
 #[test]
-fn readmit_works_for_one_lost_disk_but_not_for_majority() {
-    let mut lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
+fn readmit_succeeds_unless_majority_lost_disks() {
+    let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
     let (follower_a, follower_b) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    wait_until_all_trusted(&lab);
-    restart_with_empty_disks(&mut lab, &[follower_a]);
-    lab.wait_until("the node is readmitted", || {
-        let reply = lab.request(leader, &format!("readmit node_{follower_a}")).ok()?;
+    wait_until_all_trusted(&cluster);
+    restart_with_empty_disks(&mut cluster, &[follower_a]);
+    cluster.wait_until("the node is readmitted", || {
+        let reply = cluster.request(leader, &format!("readmit node_{follower_a}")).ok()?;
         matches_pattern(reply.first()?, "ok #@#").then_some(())
     });
-    wait_until_all_trusted(&lab);
-    restart_with_empty_disks(&mut lab, &[follower_a, follower_b]);
-    lab.wait_until("the readmission is refused", || {
-        let reply = lab.request(leader, &format!("readmit node_{follower_a}")).ok()?;
+    wait_until_all_trusted(&cluster);
+    restart_with_empty_disks(&mut cluster, &[follower_a, follower_b]);
+    cluster.wait_until("the readmission is refused", || {
+        let reply = cluster.request(leader, &format!("readmit node_{follower_a}")).ok()?;
         matches_pattern(reply.first()?, "error cannot-readmit").then_some(())
     });
 }

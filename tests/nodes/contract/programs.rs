@@ -48,7 +48,7 @@ pub fn expect_exit(code: i32, command: Command, input: &str) -> String {
 
 /// Starts a node and returns its first log line. Asserts that the node exits successfully when its stdin closes.
 #[track_caller]
-pub fn first_log_line(mut command: Command) -> String {
+pub fn run_until_first_log_line(mut command: Command) -> String {
     command.arg("--stop-with-stdin").stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let line = child.stdout.take().and_then(|stdout| BufReader::new(stdout).lines().next()?.ok());
@@ -83,7 +83,7 @@ fn node_reads_settings_from_flags_and_variables() {
     let dir = TempDir::new();
     let address = format!("127.0.0.1:{}", free_port());
     let peers = format!("1={address}");
-    for (by_flag, data_dir) in [(true, "by-flag"), (false, "by-variable")] {
+    for (use_flags, data_dir) in [(true, "by-flag"), (false, "by-variable")] {
         let mut command = node_command(&[]);
         command.current_dir(dir.path());
         let location_settings =
@@ -91,7 +91,7 @@ fn node_reads_settings_from_flags_and_variables() {
         for (position, (flag, variable, value)) in SETTINGS.into_iter().chain(location_settings).enumerate() {
             let is_repeated_flag =
                 SETTINGS[..position.min(SETTINGS.len())].iter().any(|(earlier, ..)| *earlier == flag);
-            match by_flag {
+            match use_flags {
                 true if is_repeated_flag => {}
                 // Alternate between `--flag value` and `--flag=value`. The flag must override the variable.
                 true if position % 2 == 0 => _ = command.args([flag, value]).env(variable, "wrong"),
@@ -99,14 +99,14 @@ fn node_reads_settings_from_flags_and_variables() {
                 false => _ = command.env(variable, value),
             }
         }
-        let line = first_log_line(command);
+        let line = run_until_first_log_line(command);
         assert_log_line(&line);
         assert!(dir.path().join(data_dir).join("wal.1").exists(), "{line}");
     }
     // The node id can be a positional argument, and the data directory has a default.
     let mut command = node_command(&["1"]);
     command.env("PEERS", &peers).env("NO_COLOR", "1").env("COLOR", "always").current_dir(dir.path());
-    assert_log_line(&first_log_line(command));
+    assert_log_line(&run_until_first_log_line(command));
     assert!(dir.path().join("data/node_1/wal.1").exists());
 
     expect_exit(2, node_command(&[]), "");
@@ -121,10 +121,10 @@ fn node_reads_settings_from_flags_and_variables() {
 
 #[test]
 fn client_appends_and_reads() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader().to_string();
-    let follower = (lab.wait_for_leader() % 3 + 1).to_string();
-    let peers = lab.peer_list();
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader().to_string();
+    let follower = (cluster.wait_for_leader() % 3 + 1).to_string();
+    let peers = cluster.peer_list();
     for (arguments, code, patterns) in [
         (&["append", "SET 5", "b"][..], 0, &["ok #@# \"SET 5\"", "ok #@# \"b\""][..]),
         (&["append", "--node", &leader, "-"], 0, &["ok #@# \"from\"", "ok #@# \"input\""]),
@@ -149,9 +149,10 @@ fn client_appends_and_reads() {
             && lines.iter().zip(patterns).all(|(line, pattern)| matches_pattern(line, pattern));
         assert!(is_match, "{arguments:?}: expected {patterns:?}, got\n{stdout}");
     }
-    let mut follow = client_command(&["--cluster", &peers, "log", "--follow"]).stdout(Stdio::piped()).spawn().unwrap();
-    let line = follow.stdout.take().and_then(|stdout| BufReader::new(stdout).lines().next()?.ok());
-    let _ = follow.kill().and_then(|()| follow.wait());
+    let mut log_process =
+        client_command(&["--cluster", &peers, "log", "--follow"]).stdout(Stdio::piped()).spawn().unwrap();
+    let line = log_process.stdout.take().and_then(|stdout| BufReader::new(stdout).lines().next()?.ok());
+    let _ = log_process.kill().and_then(|()| log_process.wait());
     assert_pattern(&line.unwrap_or_default(), "#@# \"SET 5\"");
     let mut watch = client_command(&["--cluster", &peers, "watch"]).stdout(Stdio::piped()).spawn().unwrap();
     let line = watch.stdout.take().and_then(|stdout| BufReader::new(stdout).lines().next()?.ok());
@@ -168,22 +169,22 @@ const BENCH_MEMBERS: &str = "clients size pipeline reads_percent seconds errors 
     entries syncs_an_entry messages_an_entry count per_second p50 p90 p99 p99.9 max";
 
 #[test]
-fn bench_fault_and_log_commands_keep_their_interface() {
-    let (mut lab, dir) = (LabCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
-    lab.wait_for_leader();
-    let peers = lab.peer_list();
-    let cluster_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());
+fn diagnostic_and_fault_commands_keep_their_interface() {
+    let (mut cluster, dir) = (LabCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
+    cluster.wait_for_leader();
+    let peers = cluster.peer_list();
+    let make_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());
 
-    let history = dir.path().join("history").display().to_string();
+    let history_path = dir.path().join("history").display().to_string();
     let workload =
         ["--clients", "2", "--size", "10", "--pipeline", "1", "--reads", "50", "--key", "k", "--seconds", "1"];
     let json = expect_exit(
         0,
-        cluster_client(&[&["bench", "--json", "--count", "200", "--history", &history], &workload[..]].concat()),
+        make_client(&[&["bench", "--json", "--count", "200", "--history", &history_path], &workload[..]].concat()),
         "",
     );
     assert_json_members(&json, BENCH_MEMBERS);
-    let operations = fs::read_to_string(&history).unwrap_or_else(|error| panic!("{error}"));
+    let operations = fs::read_to_string(&history_path).unwrap_or_else(|error| panic!("{error}"));
     let is_valid =
         |line: &str| ["# # # write * ok #@#", "# # # read ok *"].iter().any(|pattern| matches_pattern(line, pattern));
     assert!(!operations.is_empty() && operations.lines().all(is_valid), "{operations}");
@@ -202,36 +203,47 @@ fn bench_fault_and_log_commands_keep_their_interface() {
         &["split-vote", "--delay", "500"],
         &["scenario"],
     ] {
-        expect_exit(0, cluster_client(arguments), "");
+        expect_exit(0, make_client(arguments), "");
     }
 
-    let follower = lab.wait_for_leader() % 3 + 1;
-    lab.kill(follower);
-    let json = expect_exit(0, cluster_client(&["status", "--json"]), "");
+    let follower = cluster.wait_for_leader() % 3 + 1;
+    cluster.kill(follower);
+    let json = expect_exit(0, make_client(&["status", "--json"]), "");
     assert_json_members(&json, &format!("{STATUS_MEMBERS} next_index match_index error"));
-    let down = json.split_once(&format!("\"node_{follower}\",\"up\":false,")).map(|(_, down)| down).unwrap_or_default();
-    assert!(STATUS_MEMBERS.split_whitespace().skip(2).all(|name| down.contains(&format!("\"{name}\":null"))), "{json}");
-    (1..=3).for_each(|node| lab.kill(node));
-    expect_exit(1, cluster_client(&["--timeout", "1", "status"]), "");
+    let killed_node_json =
+        json.split_once(&format!("\"node_{follower}\",\"up\":false,")).map(|(_, rest)| rest).unwrap_or_default();
+    assert!(
+        STATUS_MEMBERS.split_whitespace().skip(2).all(|name| killed_node_json.contains(&format!("\"{name}\":null"))),
+        "{json}"
+    );
+    (1..=3).for_each(|node| cluster.kill(node));
+    expect_exit(1, make_client(&["--timeout", "1", "status"]), "");
 
-    let file = dir.path().join("run.log").display().to_string();
-    let log: Vec<String> = (1..=3).flat_map(|node| lab.log_lines(node)).map(|line| line + "\n").collect();
-    fs::write(&file, log.concat()).unwrap_or_else(|error| panic!("{error}"));
+    let log_path = dir.path().join("run.log").display().to_string();
+    let log: Vec<String> = (1..=3).flat_map(|node| cluster.log_lines(node)).map(|line| line + "\n").collect();
+    fs::write(&log_path, log.concat()).unwrap_or_else(|error| panic!("{error}"));
     let last_line = |stdout: String| unescape_paths(stdout.lines().next_back().unwrap_or_default());
-    assert_pattern(&last_line(expect_exit(0, client_command(&["verify", &file]), "")), &format!("{file}: PASS: *"));
+    assert_pattern(
+        &last_line(expect_exit(0, client_command(&["verify", &log_path]), "")),
+        &format!("{log_path}: PASS: *"),
+    );
     let without_votes: String = log.iter().filter(|line| !line.contains(" VOTE ")).cloned().collect();
     assert!(last_line(expect_exit(3, client_command(&["verify", "-"]), &without_votes)).contains(": INCOMPLETE: "));
     expect_exit(2, client_command(&["verify", "-"]), "no log\n");
-    let page = dir.path().join("run.html").display().to_string();
-    expect_exit(0, client_command(&["columns", &file, "--no-heartbeats", "--width", "100", "--color", "never"]), "");
+    let html_path = dir.path().join("run.html").display().to_string();
+    expect_exit(
+        0,
+        client_command(&["columns", &log_path, "--no-heartbeats", "--width", "100", "--color", "never"]),
+        "",
+    );
     // The first 12 characters of a log line are its timestamp.
     let (from, to) = (&log[0][..12], &log[log.len() - 1][..12]);
-    expect_exit(0, client_command(&["columns", "-", "--html", &page, "--from", from, "--to", to]), &log.concat());
-    assert!(fs::read_to_string(&page).is_ok_and(|page| page.contains("<html")));
+    expect_exit(0, client_command(&["columns", "-", "--html", &html_path, "--from", from, "--to", to]), &log.concat());
+    assert!(fs::read_to_string(&html_path).is_ok_and(|html| html.contains("<html")));
 }
 
 #[test]
-fn client_runs_cluster_and_scenario() {
+fn cluster_and_scenario_commands_keep_their_interface() {
     let dir = TempDir::new();
     let data_dir = dir.path().join("data").display().to_string();
     let (base_port, http_port) = (free_port().to_string(), free_port().to_string());

@@ -7,10 +7,10 @@ use super::programs::{client_command, expect_exit};
 use crate::common::web::json::Json;
 use crate::common::web::json_member;
 
-const LINKS: &str = include_str!("../../released/links.txt");
+const RELEASED_LINKS: &str = include_str!("../../released/links.txt");
 
 /// The steps of one story: its commands, and the substrings that they must produce in the output, in order.
-const STORY: &[(&str, &[&str])] = &[
+const STORY_STEPS: &[(&str, &[&str])] = &[
     ("# words\n? a question | right | wrong\nlab 3", &["node_1 t0 ", "node_2 t0 ", "node_3 t0 "]),
     ("timer 1", &["node_1 t0  PRE-CAND"]),
     ("deliver 1->2", &["node_2 t0  FOLLOWER  VOTE       pre-vote granted to node_1"]),
@@ -26,10 +26,10 @@ const STORY: &[(&str, &[&str])] = &[
 
 #[test]
 fn story_commands_keep_their_effect() {
-    let story: String = STORY.iter().map(|(commands, _)| format!("{commands}\n")).collect();
+    let story: String = STORY_STEPS.iter().map(|(commands, _)| format!("{commands}\n")).collect();
     let log = expect_exit(0, client_command(&["play", "-"]), &story);
     let mut remaining_lines = log.lines();
-    for (commands, parts) in STORY {
+    for (commands, parts) in STORY_STEPS {
         for part in *parts {
             assert!(
                 remaining_lines.any(|line| line.contains(part)),
@@ -47,29 +47,34 @@ fn play_accepts_released_settings_and_rejects_unknown_node() {
     expect_exit(1, client_command(&["play", "-"]), "lab 3\ntimer 4");
 }
 
-/// Runs `client play --json` on `link`, and returns the string `field` of each element of `array` in the result.
-fn string_fields(link: &str, array: &str, field: &str) -> Vec<String> {
+/// Runs `client play --json` on `link`, and returns the string `field_name` of each element of `array_name` in the result.
+fn play_and_collect_strings(link: &str, array_name: &str, field_name: &str) -> Vec<String> {
     let result = Json::parse(&expect_exit(0, client_command(&["play", "--json", &format!("#{link}")]), "")).unwrap();
-    let Some(Json::Array(elements)) = json_member(&result, array) else { panic!("{link}: no {array} in {result}") };
-    let field_of = |element| match json_member(element, field) {
+    let Some(Json::Array(elements)) = json_member(&result, array_name) else {
+        panic!("{link}: no {array_name} in {result}")
+    };
+    let field_of = |element| match json_member(element, field_name) {
         Some(Json::String(text)) => text,
-        _ => panic!("{link}: no {field} in {element}"),
+        _ => panic!("{link}: no {field_name} in {element}"),
     };
     elements.iter().map(field_of).collect()
 }
 
-/// Returns the row that `LINKS` must contain for `link`: a checksum and the link. The checksum covers only the nodes'
+/// Returns the row that `RELEASED_LINKS` must contain for `link`: a checksum and the link. The checksum covers only the nodes'
 /// log lines, because the narration and the assertions of a story may change.
 fn expected_row(link: &str) -> String {
     let is_node_line = |line: &String| line.split(' ').nth(1).is_some_and(|source| source.starts_with("node_"));
-    let log: String =
-        string_fields(link, "lines", "raw").into_iter().filter(is_node_line).map(|line| line + "\n").collect();
+    let log: String = play_and_collect_strings(link, "lines", "raw")
+        .into_iter()
+        .filter(is_node_line)
+        .map(|line| line + "\n")
+        .collect();
     format!("{:08x} {link}", crc32(0, log.as_bytes()))
 }
 
 #[test]
 fn released_links_produce_same_log_lines() {
-    for row in LINKS.lines().filter(|row| !row.is_empty() && !row.starts_with('#')) {
+    for row in RELEASED_LINKS.lines().filter(|row| !row.is_empty() && !row.starts_with('#')) {
         let (_, link) = row.split_once(' ').unwrap();
         assert_eq!(expected_row(link), row, "this link no longer plays the same story");
     }
@@ -77,9 +82,10 @@ fn released_links_produce_same_log_lines() {
 
 #[test]
 fn every_story_and_level_has_checksum() {
-    for name in [string_fields("", "ready", "name"), string_fields("", "levels", "name")].concat() {
+    for name in [play_and_collect_strings("", "ready", "name"), play_and_collect_strings("", "levels", "name")].concat()
+    {
         assert!(
-            LINKS.contains(&format!(" {name}\n")),
+            RELEASED_LINKS.contains(&format!(" {name}\n")),
             "add this line to tests/released/links.txt: {}",
             expected_row(&name)
         );

@@ -15,15 +15,15 @@ use crate::common::client_harness::{
 };
 use crate::common::{LabCluster, SLOW_TIMERS, VERY_SLOW_TIMERS};
 
-const OLD_STATUS: &str = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 \
+const FIRST_RELEASE_STATUS: &str = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 \
     leader-commit=110 snapshot=0@0 log-len=110 log-bytes=10953 snapshot-bytes=0 keys=2 peers=node_2:up,node_3:up \
     progress=node_2:111:110,node_3:111:110 heard=0.092 size=3 uptime=3.8 syncs=40 sent=164";
 
 const WATCH_REPLY: &str = "ok watching node_1\n12:00:00.002 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3";
 
 #[test]
-fn client_works_with_nodes_of_first_version() {
-    let node = MockNode::with_status(OLD_STATUS, |line| {
+fn client_works_with_nodes_of_first_release() {
+    let node = MockNode::with_status(FIRST_RELEASE_STATUS, |line| {
         reply_line(match line.split(' ').next().unwrap_or_default() {
             "session" => "session 5-5aa8f6fbf64e6f40",
             "append" | "put" | "append-to" => "ok 6@1",
@@ -54,7 +54,7 @@ fn client_works_with_nodes_of_first_version() {
 
 /// The first version supports only `watch`, and the second also `watch past`. Neither supports `watch marks`.
 #[test]
-fn watch_works_with_nodes_of_first_two_versions() {
+fn watch_works_with_nodes_of_first_two_releases() {
     for supported_request in ["watch", "watch past"] {
         let node = MockNode::new(move |line| match line.strip_prefix(supported_request).unwrap_or_default() {
             "" => reply_line(WATCH_REPLY),
@@ -70,8 +70,8 @@ fn watch_works_with_nodes_of_first_two_versions() {
 
 /// The mock node sends fields and error codes that no version has yet.
 #[test]
-fn client_works_with_nodes_of_future_version() {
-    let status = format!("{OLD_STATUS} untrusted=node_3:asleep weight=5");
+fn client_works_with_nodes_of_future_release() {
+    let status = format!("{FIRST_RELEASE_STATUS} untrusted=node_3:asleep weight=5");
     let node = MockNode::with_status(&status, |line| {
         reply_line(if line == "log" {
             "2@1 \"a\" by=x\nend next=3 commit=2 of=9"
@@ -93,8 +93,8 @@ fn client_works_with_nodes_of_future_version() {
 /// The client of commit cbf6e5b rejects a reply with an extra field, so new information needs a new request.
 #[test]
 fn replies_have_no_fields_unknown_to_released_client() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
     for (request, patterns) in [
         ("append \"x\"", &["ok #@#"][..]),
         ("session", &["session #-*"]),
@@ -106,7 +106,7 @@ fn replies_have_no_fields_unknown_to_released_client() {
         ("fault heal", &["ok fault"]),
         ("status", &[super::line_protocol::STATUS_PATTERN]),
     ] {
-        let reply = lab.request(leader, request).unwrap_or_default();
+        let reply = cluster.request(leader, request).unwrap_or_default();
         let count_words = |line: &str| line.split(' ').count();
         let is_exact_match = |(line, pattern): (&String, &&str)| {
             matches_pattern(line, pattern) && count_words(line) == count_words(pattern)
@@ -119,29 +119,29 @@ fn replies_have_no_fields_unknown_to_released_client() {
 }
 
 /// Returns the error that a node of commit 98df1f8 sends for this peer message, or `None` if it accepts the message.
-fn old_node_error(line: &str, after_handshake: bool) -> Option<String> {
-    let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
-    match word {
+fn first_release_error(line: &str, after_handshake: bool) -> Option<String> {
+    let (message_type, rest) = line.split_once(' ').unwrap_or((line, ""));
+    match message_type {
         "hello" if !after_handshake => {
             let (_, cluster) = rest.split_once(" cluster=")?;
             Some(format!("hello: expected the end of the line, found \" cluster={cluster}\""))
         }
         "hello" | "term-is-over" | "receiving" => {
             let known_messages = "pre-vote, request-vote, append-entries, … or refused";
-            Some(format!("the message expected {known_messages}, found \"{word}\""))
+            Some(format!("the message expected {known_messages}, found \"{message_type}\""))
         }
-        _ => line.contains(" no-op cluster=").then(|| format!("{word}: entries= announces 1, but more follow")),
+        _ => line.contains(" no-op cluster=").then(|| format!("{message_type}: entries= announces 1, but more follow")),
     }
 }
 
 /// Acts as node 3 of commit 98df1f8 on one connection. Returns true if it rejected a message.
-fn serve_as_old_node(mut stream: TcpStream) -> bool {
+fn serve_as_first_release_node(mut stream: TcpStream) -> bool {
     let Ok(reader) = stream.try_clone().map(BufReader::new) else { return false };
-    for (number, line) in reader.lines().map_while(Result::ok).enumerate() {
-        if let Some(error) = old_node_error(&line, number > 0) {
+    for (line_index, line) in reader.lines().map_while(Result::ok).enumerate() {
+        if let Some(error) = first_release_error(&line, line_index > 0) {
             return writeln!(stream, "error bad-request {error}").is_ok();
         }
-        if number == 0 && writeln!(stream, "hello node_3 of 3 disk=6f31009f53707938").is_err() {
+        if line_index == 0 && writeln!(stream, "hello node_3 of 3 disk=6f31009f53707938").is_err() {
             return false;
         }
     }
@@ -150,34 +150,40 @@ fn serve_as_old_node(mut stream: TcpStream) -> bool {
 
 #[test]
 fn node_reports_older_peer_once_and_limits_reconnects() {
-    let mut lab = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
-    let listener = TcpListener::bind(lab.address(3)).unwrap_or_else(|error| panic!("{error}"));
+    let mut cluster = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
+    let listener = TcpListener::bind(cluster.address(3)).unwrap_or_else(|error| panic!("{error}"));
     let rejections = Arc::new(AtomicUsize::new(0));
     let counter = rejections.clone();
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let counter = counter.clone();
-            thread::spawn(move || counter.fetch_add(usize::from(serve_as_old_node(stream)), Ordering::Relaxed));
+            thread::spawn(move || {
+                counter.fetch_add(usize::from(serve_as_first_release_node(stream)), Ordering::Relaxed)
+            });
         }
     });
-    [1, 2].into_iter().for_each(|node| lab.start_node(node));
-    lab.start_first_election();
-    let leader = lab.wait_for_leader();
-    lab.wait_until("several connections are rejected", || (rejections.load(Ordering::Relaxed) >= 6).then_some(()));
+    [1, 2].into_iter().for_each(|node| cluster.start_node(node));
+    cluster.start_first_election();
+    let leader = cluster.wait_for_leader();
+    cluster.wait_until("several connections are rejected", || (rejections.load(Ordering::Relaxed) >= 6).then_some(()));
     for node in [1, 2] {
         let expected = "node_3 runs an older version and does not understand this node; help: upgrade it";
-        lab.wait_for_log_lines(node, expected, 1);
-        assert_eq!(lab.log_lines_with(node, expected).len(), 1, "{}", lab.recent_output());
+        cluster.wait_for_log_lines(node, expected, 1);
+        assert_eq!(cluster.log_lines_with(node, expected).len(), 1, "{}", cluster.recent_output());
     }
-    assert_eq!(lab.request(leader, "append \"x\"").unwrap_or_default(), ["ok 2@1"], "nodes 1 and 2 must still commit");
+    assert_eq!(
+        cluster.request(leader, "append \"x\"").unwrap_or_default(),
+        ["ok 2@1"],
+        "nodes 1 and 2 must still commit"
+    );
 
     // An old node reconnects whenever it receives a hello. If the new nodes did so too, they would loop without pause.
-    let before = rejections.load(Ordering::Relaxed);
+    let earlier_rejections = rejections.load(Ordering::Relaxed);
     for _ in 0..100 {
-        let reply = lab.request(leader, "hello node_3 of 3 disk=6f31009f53707938").unwrap_or_default();
+        let reply = cluster.request(leader, "hello node_3 of 3 disk=6f31009f53707938").unwrap_or_default();
         assert!(reply.first().is_some_and(|hello| hello.starts_with("hello node_")), "{reply:?}");
         thread::sleep(Duration::from_millis(10));
     }
-    let attempts = rejections.load(Ordering::Relaxed) - before;
+    let attempts = rejections.load(Ordering::Relaxed) - earlier_rejections;
     assert!(attempts < 50, "100 hellos caused {attempts} connection attempts");
 }

@@ -84,7 +84,7 @@ impl StudentCluster {
 }
 
 /// Returns the code of the reference node, with short timeouts.
-fn fast_node() -> String {
+fn fast_node_code() -> String {
     let code = CORRECT_NODE.replace("(6, 10), 2", "(1, 2), 0.3");
     assert_ne!(code, CORRECT_NODE);
     code
@@ -93,7 +93,7 @@ fn fast_node() -> String {
 #[test]
 #[ignore = "needs python3"]
 fn restart_loads_latest_version_of_file() {
-    let mut cluster = StudentCluster::start(&fast_node());
+    let mut cluster = StudentCluster::start(&fast_node_code());
     cluster.wait_for_lines(1, "now a leader");
     cluster.append("SET 5");
     // A syntax error in the file stops only the node that reloads it.
@@ -102,7 +102,7 @@ fn restart_loads_latest_version_of_file() {
     cluster.wait_for_lines(1, "node_2  | SyntaxError");
     cluster.wait_for_lines(1, "node_2 has exited");
     cluster.append("ADD 1");
-    fs::write(&cluster.file, fast_node().replace("runs, a follower", "is the new one, a follower")).unwrap();
+    fs::write(&cluster.file, fast_node_code().replace("runs, a follower", "is the new one, a follower")).unwrap();
     cluster.send_command("start 2");
     cluster.wait_for_lines(1, "node_2  | node 2 is the new one");
     let updates = cluster.web.get(1, "/page/news").expect_status(200).body;
@@ -130,11 +130,11 @@ fn exception_is_shown_on_page_and_in_terminal() {
         cluster.wait_for_lines(1, &format!("| {exception}: "));
         let output = cluster.output();
         assert!(output.contains("node_JaneDoe.py\", line ") && !output.contains("client.py"), "{output}");
-        let row = format!(r#""kind":"raised","call":"{exception} (line "#);
+        let exception_event = format!(r#""kind":"raised","call":"{exception} (line "#);
         let message = if code == &crashing_node { "died from an exception" } else { "heartbeat() of node_" };
         let started_at = Instant::now();
         let mut updates = String::new();
-        while !(updates.contains(&row) && updates.contains(message)) {
+        while !(updates.contains(&exception_event) && updates.contains(message)) {
             assert!(started_at.elapsed() < TEST_TIMEOUT, "expected {exception:?} and {message:?} in {updates}");
             thread::sleep(Duration::from_millis(50));
             updates = cluster.web.get(1, "/page/news").expect_status(200).body;
@@ -148,7 +148,7 @@ fn exception_is_shown_on_page_and_in_terminal() {
 fn page_shows_long_reply() {
     let context_line = "          print(f'heartbeat heard, with {leader_entry!r}')\n";
     let cluster = StudentCluster::start(&apply_change(
-        &fast_node(),
+        &fast_node_code(),
         &format!("{context_line}+         return ['SET 5'] * 99"),
         "long",
     ));
@@ -234,12 +234,12 @@ fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(
 #[ignore = "long, needs python3"]
 fn correct_nodes_are_never_flagged() {
     let seed = test_seed();
-    let (count, seconds) = if is_full_run() { (5, 150) } else { (2, 60) };
+    let (node_count, seconds) = if is_full_run() { (5, 150) } else { (2, 60) };
     let mut correct_nodes: Vec<Variant> = variants().into_iter().filter(|node| node.expected == "ok").collect();
     correct_nodes.push(correct_variant("good"));
     let selection = env::var("HONEST").unwrap_or_default();
     match selection.as_str() {
-        "" => correct_nodes = random_subset(correct_nodes, count, seed),
+        "" => correct_nodes = random_subset(correct_nodes, node_count, seed),
         "all" => {}
         name => correct_nodes.retain(|node| node.name == name),
     }

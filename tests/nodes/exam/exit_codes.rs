@@ -97,8 +97,8 @@ fn file_that_is_not_a_node_fails_with_specific_reason() {
             scope.spawn(move || assert_exam_result(dir, &["old-term", name], 1, expected));
         }
     });
-    let result = run_checks(&dir, &["starts", "colon.py"]);
-    let report = utf8(&result.stdout);
+    let output = run_checks(&dir, &["starts", "colon.py"]);
+    let report = utf8(&output.stdout);
     assert!(report.contains("node_1 prints: SyntaxError (line 2): "), "{report}");
 }
 
@@ -140,7 +140,7 @@ fn node_that_floods_heartbeats_is_still_checked() {
 }
 
 #[cfg(target_os = "linux")] // the processes are read from /proc
-mod killed {
+mod killed_cluster {
     use std::path::Path;
     use std::process::Stdio;
     use std::time::{Duration, Instant};
@@ -150,12 +150,12 @@ mod killed {
     use crate::exam::client_command;
 
     /// Returns the command lines that contain this path, for all processes except `excluded_pid`.
-    fn processes_using(file: &Path, excluded_pid: u32) -> Vec<String> {
+    fn processes_using(path: &Path, excluded_pid: u32) -> Vec<String> {
         let entries = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
-        let others = entries.filter(|path| !path.ends_with(excluded_pid.to_string()));
-        let lines = others.filter_map(|path| fs::read(path.join("cmdline")).ok());
-        let lines = lines.map(|line| String::from_utf8_lossy(&line).replace('\0', " "));
-        lines.filter(|line| line.contains(&file.display().to_string())).collect()
+        let other_processes = entries.filter(|process_dir| !process_dir.ends_with(excluded_pid.to_string()));
+        let command_lines = other_processes.filter_map(|process_dir| fs::read(process_dir.join("cmdline")).ok());
+        let command_lines = command_lines.map(|line| String::from_utf8_lossy(&line).replace('\0', " "));
+        command_lines.filter(|line| line.contains(&path.display().to_string())).collect()
     }
 
     #[track_caller]
@@ -171,15 +171,15 @@ mod killed {
     #[ignore = "long, needs python3"]
     fn killed_cluster_leaves_no_processes_or_files() {
         // Each node signals that it has started by creating a file next to its copy of `node.py`.
-        let writes_marker =
+        let write_marker_patch =
             "          server.register_instance(node)\n+         open(__file__ + sys.argv[1], 'w').close()\n";
-        let starts_child = format!(
-            "{writes_marker}+         import subprocess\n\
+        let start_child_patch = format!(
+            "{write_marker_patch}+         import subprocess\n\
              +         subprocess.Popen(['sh', '-c', 'while sleep 1; do :; done', __file__])"
         );
-        for (change, process_count) in [(writes_marker, 3), (&starts_child, 6)] {
+        for (patch, process_count) in [(write_marker_patch, 3), (&start_child_patch, 6)] {
             let (dir, temp_root) = (TempDir::new(), TempDir::new());
-            let file = write_file(&dir, "node.py", &apply_change(CORRECT_NODE, change, "child"));
+            let file = write_file(&dir, "node.py", &apply_change(CORRECT_NODE, patch, "child"));
             let mut command = client_command();
             command
                 .args(["cluster", "--http-base", &free_port().to_string()])
