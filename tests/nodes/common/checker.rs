@@ -1,5 +1,5 @@
-//! Checks a test run from the nodes' log output. Every line must parse as an event, and the events must not violate
-//! Raft's properties.
+//! Checks the log output of a test cluster. Every line must parse as an event, and the events must not violate Raft's
+//! safety properties.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,14 +15,15 @@ use super::LabCluster;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl LabCluster {
-    /// Parses the log lines of all runs of a node. Fails the test on an invalid line, except for the last line of a
-    /// run, which `kill -9` may have truncated.
+    /// Parses the node's log lines, including those from before a restart. Fails the test on an invalid line. The last
+    /// line of each process may be invalid, because `kill -9` may have truncated it.
     pub fn events(&self, node: usize) -> Vec<Event> {
         let lines = self.log_lines(node);
         let mut events = Vec::with_capacity(lines.len());
         for (index, line) in lines.iter().enumerate() {
             match line.parse() {
                 Ok(event) => events.push(event),
+                // The invalid line is the last of its process if no line or a START line follows.
                 Err(_) if lines.get(index + 1).is_none_or(|next| next.contains(" START ")) => {}
                 Err(error) => self.fail(&format!("line {} of node {node}: {error}", index + 1)),
             }
@@ -41,9 +42,11 @@ impl LabCluster {
         for node in 1..=self.size() {
             let (mut latest_time, mut day_offset) = (Duration::ZERO, Duration::ZERO);
             for event in self.events(node) {
+                // A timestamp that jumps back by more than 12 hours means that midnight has passed.
                 if event.at + DAY / 2 + day_offset < latest_time {
                     day_offset += DAY;
                 }
+                // Never let the sort key decrease, so that sorting keeps the order of this node's events.
                 latest_time = latest_time.max(event.at + day_offset);
                 timed_events.push((latest_time, event));
             }
@@ -61,7 +64,8 @@ impl LabCluster {
         violations
     }
 
-    /// Fails the test if the output violates one of Raft's properties, or if a line contradicts its node's role.
+    /// Fails the test if the output violates one of Raft's properties, or if a node logs an event that is impossible in
+    /// its role.
     pub fn assert_no_violations(&self) {
         if let Some(violation) = self.violations().first() {
             let earlier = violation.earlier.as_ref().map_or(String::new(), |event| format!("\nearlier: {event}"));
@@ -89,7 +93,8 @@ impl LabCluster {
     }
 }
 
-/// Returns true for a CLIENT line that is impossible in the node's role. [`Audit`] checks this for all other lines.
+/// Returns true if a CLIENT event is impossible in the node's role: only a follower redirects clients, and a leader
+/// never reports that no leader is known. [`Audit`] checks the role for all other kinds of event.
 fn contradicts_its_role(event: &Event) -> bool {
     let EventKind::Client { text } = &event.fact else { return false };
     (text.contains(" redirected to node_") && event.role != Role::Follower)

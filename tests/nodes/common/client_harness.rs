@@ -13,10 +13,11 @@ use super::{binary_path, clean_command, free_port, shorten_client_path, unescape
 
 pub const SESSION_REPLY: &str = "session 4-00000000000000aa\n";
 
-/// The `--timeout` in seconds for tests in which the client must detect a closed port. Windows takes 2 s to refuse a
-/// connection.
+/// The client's `--timeout`, in seconds, for tests that expect "connection refused". It must exceed the 2 s that
+/// Windows takes to refuse a connection.
 pub const REFUSAL_TIMEOUT: &str = "3.5";
 
+/// A mock node's reaction to a request.
 pub enum Reply {
     Text(String),
     Hang,
@@ -27,8 +28,10 @@ pub fn reply_line(text: &str) -> Reply {
     Reply::Text(format!("{text}\n"))
 }
 
-/// A mock node that records each request line and passes it to a handler. The `disk` request is an exception: it gets a
-/// fixed reply and is not recorded, because timing decides whether the client sends it.
+/// A mock node that records each request line and passes it to a handler.
+///
+/// The `disk` request, which asks for the duration of the current disk sync, bypasses the handler and is not recorded.
+/// The client sends it only in some runs, depending on timing, so recording it would make tests flaky.
 pub struct MockNode {
     pub address: String,
     requests: Arc<Mutex<Vec<String>>>,
@@ -54,7 +57,7 @@ impl MockNode {
         MockNode { address, requests, is_dropped }
     }
 
-    /// Like [`MockNode::new`], but replies to every `status` request with `status`.
+    /// Like [`MockNode::new`], but answers the request `status` itself, with the given status line.
     pub fn with_status(status: &str, mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> MockNode {
         let status = status.to_string();
         MockNode::new(move |line| if line == "status" { reply_line(&status) } else { handler(line) })
@@ -73,7 +76,7 @@ impl MockNode {
 impl Drop for MockNode {
     fn drop(&mut self) {
         self.is_dropped.store(true, Ordering::SeqCst);
-        // This wakes the thread that accepts connections.
+        // Wake the thread that is blocked in `accept`, so that it sees the flag and exits.
         let _ = TcpStream::connect(&self.address);
     }
 }
@@ -136,14 +139,14 @@ pub fn assert_success(output: &Output, expected_stdout: &str) {
     assert_eq!((output.status.code(), utf8(&output.stdout)), (Some(0), expected_stdout), "{}", utf8(&output.stderr));
 }
 
-/// Like [`assert_success`], for output that contains a file path.
+/// Like [`assert_success`], but first unescapes the backslashes of any Windows path in the output.
 #[track_caller]
 pub fn assert_success_with_path(output: &Output, expected_stdout: &str) {
     assert_success(&Output { stdout: unescape_paths(utf8(&output.stdout)).into(), ..output.clone() }, expected_stdout);
 }
 
-/// Asserts that the client exited with `code` and printed a one-line error that contains all `parts`. A second line,
-/// with `help:`, is expected only if one of the parts contains it.
+/// Asserts that the client exited with `code` and printed an error that contains all `parts`. The error must be one
+/// line. If one of `parts` includes a `help:` line, the error must be two lines.
 #[track_caller]
 pub fn assert_failure(output: &Output, code: i32, parts: &[&str]) {
     let stderr = utf8(&output.stderr);
@@ -156,7 +159,7 @@ pub fn assert_failure(output: &Output, code: i32, parts: &[&str]) {
 /// summary line, an indented line for each node tried, and a `help:` line.
 #[track_caller]
 pub fn assert_gave_up(output: &Output, parts: &[&str]) {
-    // The `help:` line may contain the client's path.
+    // Shorten the client's path in the `help:` line, so that a long path cannot fail the length check below.
     let stderr = shorten_client_path(utf8(&output.stderr));
     // Progress messages may precede the error.
     let is_progress_message = |line: &&str| {

@@ -45,8 +45,10 @@ impl Connection {
     }
 }
 
-/// Runs `read` while another thread sends one byte per `interval`. Alternating writes with reads that time out would
-/// not work, because on Windows a socket must not be used again after a timeout.
+/// Calls `read`, while another thread writes one byte to `stream` per `interval`.
+///
+/// A single thread would have to alternate between writes and reads that time out. That fails on Windows, where a
+/// socket must not be used after a timeout.
 pub fn while_sending_slowly<T>(mut stream: &TcpStream, interval: Duration, read: impl FnOnce() -> T) -> T {
     thread::scope(|scope| {
         let (_stop_on_drop, stop_signal) = channel::<()>();

@@ -1,4 +1,4 @@
-//! Linux-only helpers that limit and measure a node's resources, and build `LD_PRELOAD` libraries.
+//! Linux-only test helpers. They limit and measure a node's resources, and build libraries for `LD_PRELOAD`.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,7 +11,7 @@ pub fn with_resource_limit(command: &Command, limit: &str) -> Command {
     replace_program("sh", &["-c", &script, "node"], command)
 }
 
-/// Compiles `preload.rs` in the subdirectory `dir` of `tests/nodes` to the shared library `library`, for `LD_PRELOAD`.
+/// Compiles `tests/nodes/{dir}/preload.rs` to a shared library for `LD_PRELOAD`. `library` is the output path.
 pub fn build_preload_library(dir: &str, library: &Path) {
     let source = format!("{}/tests/nodes/{dir}/preload.rs", env!("CARGO_MANIFEST_DIR"));
     let status =
@@ -19,7 +19,8 @@ pub fn build_preload_library(dir: &str, library: &Path) {
     assert!(status.is_ok_and(|status| status.success()), "rustc cannot build {source}");
 }
 
-/// Reads a number from the node's `/proc/PID/status`, such as `Threads`, or `VmRSS` and `VmHWM` (both in KiB).
+/// Reads a numeric field, such as `Threads`, from the node's `/proc/PID/status`. The memory fields `VmRSS` and `VmHWM`
+/// are in KiB.
 pub fn proc_status_value(cluster: &LabCluster, node: usize, field: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.pid(node))).unwrap_or_default();
     let value = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));

@@ -1,8 +1,8 @@
-//! Shared helpers for tests with real node processes. [`LabCluster`] starts a cluster on loopback with short timers,
-//! and can kill, pause, restart and query its nodes.
+//! Shared helpers for tests that start `node` processes. [`TestCluster`] starts a cluster on loopback with short
+//! timeouts, and can kill, pause, restart and query its nodes.
 //!
-//! *The log* is the replicated log, and *log lines* are a node's standard output. A *mark* is the line number and
-//! checksum at the end of a log line.
+//! *The log* is Raft's replicated log, whereas *log lines* are a node's standard output. A *mark* is the line number
+//! and checksum at the end of a log line.
 
 pub mod browser;
 pub mod checker;
@@ -47,22 +47,24 @@ pub use unix::send_signal;
 /// The time limit for any wait in a test. It is generous, because a machine that runs many builds and tests is slow.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An election timeout so long that no election happens while a test checks that there is none.
+/// Timers for tests that must not see an unplanned election. The election timeout is several seconds.
 pub const VERY_SLOW_TIMERS: [(&str, &str); 2] =
     [("ELECTION_TIMEOUT_MS", "4000-6000"), ("HEARTBEAT_INTERVAL_MS", "300")];
-/// The default timer settings of the nodes.
+/// The timers that a test cluster uses unless the test overrides them.
 pub const FAST_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "400-800"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
-/// For tests that count events or expect specific terms: a stall of most of a second causes no election.
+/// Timers for tests that count events or expect specific terms. A node can stall for almost a second without causing an
+/// election.
 pub const SLOW_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1200-2000"), ("HEARTBEAT_INTERVAL_MS", "150")];
 
+/// Provides unique numbers for temporary directories and ports.
 static UNIQUE_NUMBER_COUNTER: AtomicUsize = AtomicUsize::new(0);
 
 /// Copies the files of a data directory.
 pub fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for file in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
-        // The lock file is empty, and Windows refuses to read it while its node runs.
+        // Windows cannot read the lock file while the node runs. The file is always empty, so do not read it.
         let bytes = if file.file_name() == "lock" { Vec::new() } else { std::fs::read(file.path()).unwrap() };
         // Unlike `fs::copy`, this creates a writable file even if the original is read-only.
         std::fs::write(to.join(file.file_name()), bytes).unwrap();
@@ -96,7 +98,8 @@ impl Drop for TempDir {
     }
 }
 
-/// Returns a free loopback port. It is below the ephemeral range, so that it is still free when a node restarts.
+/// Returns a free loopback port. The port is below the ephemeral range, so the OS cannot assign it to an outgoing
+/// connection while a node restarts.
 pub fn free_port() -> u16 {
     free_ports(1)
 }
@@ -104,10 +107,12 @@ pub fn free_port() -> u16 {
 /// Returns the first of `count` consecutive free ports. Within this process, no port is returned twice.
 pub fn free_ports(count: usize) -> u16 {
     loop {
+        // The offset from the process id makes concurrent test processes start at different ports.
         let number = UNIQUE_NUMBER_COUNTER.fetch_add(count, Ordering::Relaxed) + std::process::id() as usize * 61;
         let first = 12_000 + (number % 18_000) as u16;
-        // Probe by connecting, not by binding: a child process of another test could briefly inherit the listener. The
-        // timeout is short, because an open port accepts at once, but Windows takes 2 s to refuse a connection.
+        // Probe by connecting. Binding would create a listener, which another test's child process could inherit and
+        // keep open. An open port accepts at once, so a short timeout is enough. It also avoids the 2 s that Windows
+        // takes to refuse a connection.
         let connect = |port| TcpStream::connect_timeout(&([127, 0, 0, 1], port).into(), Duration::from_millis(50));
         if (first..first + count as u16).all(|port| connect(port).is_err()) {
             return first;
@@ -123,7 +128,7 @@ struct Process {
     output_readers: Vec<JoinHandle<()>>,
 }
 
-/// A node's current process, if any, and the output of all its runs so far.
+/// A node's current process, if any, and its output so far, including the output from before any restart.
 struct Node {
     process: Option<Process>,
     stdout_lines: Arc<Mutex<Vec<String>>>,
@@ -146,7 +151,7 @@ impl LabCluster {
         LabCluster::start_with(size, &[])
     }
 
-    /// Like [`LabCluster::start`], with additional environment variables for the nodes.
+    /// Like [`TestCluster::start`], with additional environment variables for the nodes.
     pub fn start_with(size: usize, settings: &[(&str, &str)]) -> LabCluster {
         let mut cluster = LabCluster::new_stopped(size, settings);
         (1..=size).for_each(|node| cluster.start_node(node));
@@ -154,9 +159,9 @@ impl LabCluster {
         cluster
     }
 
-    /// Starts three nodes with [`VERY_SLOW_TIMERS`], and node 1 as the leader. Node 3 gets a timeout range of ten
-    /// minutes, so that only node 2 times out if the leader fails. With equal ranges, both would time out together in
-    /// about 1% of runs.
+    /// Starts three nodes with [`VERY_SLOW_TIMERS`], and makes node 1 the leader. If the leader fails, node 2 should
+    /// time out first, so node 3's election timeout ranges up to ten minutes. With equal ranges, nodes 2 and 3 would
+    /// split the vote in about 1% of test runs.
     pub fn start_without_split_votes() -> LabCluster {
         let mut cluster = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
         let mut node_3_command = cluster.node_command(3);
@@ -167,14 +172,15 @@ impl LabCluster {
         cluster
     }
 
-    /// Starts the first election without waiting for a timer. The port numbers pick the candidate, so it varies.
+    /// Starts the first election without waiting for a timeout. The candidate is derived from a port number, so that it
+    /// varies between test runs.
     pub fn start_first_election(&self) {
         let running = self.running_nodes();
         self.start_election(running[usize::from(self.ports[0]) % running.len()]);
     }
 
-    /// Waits until `node` is connected to all running nodes. Then fires its election timer, unless there is a leader or
-    /// faults are disabled.
+    /// Waits until `node` is connected to all running nodes, and then injects an election timeout on it. Skips the
+    /// injection if there is already a leader, or if fault injection is disabled.
     pub fn start_election(&self, node: usize) {
         let running = self.running_nodes();
         self.wait_until("the candidate is connected to all running nodes", || {
@@ -270,7 +276,8 @@ impl LabCluster {
         if let Some(mut process) = self.nodes[node - 1].process.take() {
             let _ = process.child.kill();
             let _ = process.child.wait();
-            // On Windows, `crash --for` restarts the node as a new process. That process exits when stdin closes.
+            // On Windows, the fault `crash --for` restarts the node as a new process, which `kill` above misses. Close
+            // stdin to make that process exit too.
             drop(process.stdin);
             process.output_readers.into_iter().for_each(|reader| drop(reader.join()));
         }
@@ -289,6 +296,7 @@ impl LabCluster {
         loop {
             let Some(process) = &mut self.nodes[node - 1].process else { panic!("node {node} is not running") };
             if let Ok(Some(status)) = process.child.try_wait() {
+                // The process has exited, so `kill` only cleans up and collects the remaining output.
                 self.kill(node);
                 return status;
             }
@@ -299,7 +307,8 @@ impl LabCluster {
         }
     }
 
-    /// Returns the exit status of the node's process, or `None` if it is still running or was already cleaned up.
+    /// Returns the exit status if the node's process has exited, and cleans up the process. Returns `None` if the
+    /// process is still running or was already cleaned up.
     pub fn exit_status(&mut self, node: usize) -> Option<ExitStatus> {
         let status = self.nodes[node - 1].process.as_mut()?.child.try_wait().ok()??;
         self.kill(node);
@@ -317,12 +326,12 @@ impl LabCluster {
         (1..=self.size()).filter(|node| self.is_running(*node)).collect()
     }
 
-    /// Returns the log lines of all runs of the node, without marks.
+    /// Returns the node's log lines without their marks. Includes the lines from before any restart.
     pub fn log_lines(&self, node: usize) -> Vec<String> {
         lock_lines(&self.nodes[node - 1].stdout_lines).iter().map(|line| Mark::strip(line).to_owned()).collect()
     }
 
-    /// Like [`LabCluster::log_lines`], but keeps the marks.
+    /// Like [`TestCluster::log_lines`], but keeps the marks.
     pub fn marked_log_lines(&self, node: usize) -> Vec<String> {
         lock_lines(&self.nodes[node - 1].stdout_lines).clone()
     }
@@ -337,8 +346,8 @@ impl LabCluster {
         self.log_lines(node).into_iter().filter(|line| line.contains(part)).collect()
     }
 
-    /// Waits until at least `count` of the node's log lines contain `part`. A node may print a line shortly after it
-    /// has replied to the client.
+    /// Waits until at least `count` of the node's log lines contain `part`. Tests must wait, because a node may reply
+    /// to a request before it prints the corresponding line.
     pub fn wait_for_log_lines(&self, node: usize, part: &str, count: usize) {
         self.wait_until(&format!("{count} lines of node_{node} with {part:?}"), || {
             (self.log_lines_with(node, part).len() >= count).then_some(())
@@ -350,7 +359,7 @@ impl LabCluster {
         Connection::open(self.address(node))
     }
 
-    /// Like [`LabCluster::connect`], but fails the test on an error.
+    /// Like [`TestCluster::connect`], but fails the test on an error.
     pub fn connect_or_fail(&self, node: usize) -> Connection {
         self.connect(node).unwrap_or_else(|error| self.fail(&format!("connect to node {node}: {error}")))
     }
@@ -365,8 +374,8 @@ impl LabCluster {
         Ok(reply.lines().map(str::to_string).collect())
     }
 
-    /// Injects a fault and returns the reply line. Does not wait for the connection to close, which takes long if the
-    /// fault pauses the node.
+    /// Injects a fault and returns the reply line. Unlike [`TestCluster::request`], does not wait for the node to close
+    /// the connection, because the fault may pause the node.
     pub fn inject_fault(&self, node: usize, fault: &str) -> io::Result<String> {
         let mut connection = self.connect(node)?;
         connection.send(&format!("fault {fault}"))?;
@@ -394,8 +403,8 @@ impl LabCluster {
         (1..=self.size()).filter(|other| *other != node).collect()
     }
 
-    /// Waits until every node is up and trusts the disks of all others. Only then can the cluster tolerate the loss of
-    /// a disk (see `client/docs/data.md`).
+    /// Waits until every node is up and trusted. A node is *trusted* if the cluster has registered the id of its disk.
+    /// Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
     pub fn wait_until_all_trusted(&self) {
         let trusts_all_peers = |node| {
             let status = self.status(node);
@@ -407,12 +416,14 @@ impl LabCluster {
         self.wait_until("every node is up and trusted", || (1..=self.size()).all(trusts_all_peers).then_some(()));
     }
 
-    /// Makes the cluster trust a node again after it has lost its disk.
+    /// Makes the cluster trust `node` again after the node has lost its disk.
     pub fn readmit(&self, node: usize) {
         let mut may_have_succeeded = false;
         self.wait_until("the node is readmitted", || {
             let reply = self.request(self.leader()?, &format!("readmit node_{node}")).ok()?;
             let reply = reply.first()?;
+            // `unknown` means that the request may have been committed. If it was, a retry fails with `not-refused`,
+            // which means that the node is already trusted. Count that as success.
             may_have_succeeded |= reply.starts_with("unknown ");
             (reply.starts_with("ok ") || may_have_succeeded && reply.starts_with("error not-refused ")).then_some(())
         });
@@ -473,7 +484,7 @@ impl LabCluster {
         }
     }
 
-    /// Waits until all running nodes have applied the same entries, and returns the strings.
+    /// Waits until all running nodes have applied the same entries. Returns their [`TestCluster::committed_strings`].
     pub fn wait_for_equal_logs(&self) -> Vec<String> {
         self.wait_until("all nodes have the same log", || {
             let statuses: Option<Vec<NodeStatus>> =
@@ -498,8 +509,8 @@ impl LabCluster {
         panic!("{message}\n{}", self.recent_output());
     }
 
-    /// Returns the last log lines of all nodes, sorted by time and without heartbeats. A failed test also saves the
-    /// full output in `all.log`.
+    /// Returns the most recent log lines of all nodes, sorted by time and without heartbeats. The full output of a
+    /// failed test is saved to `all.log` in the cluster's directory.
     pub fn recent_output(&self) -> String {
         const MAX_LINES: usize = 300;
         let output = self.merged_output();
@@ -523,7 +534,7 @@ impl Drop for LabCluster {
     fn drop(&mut self) {
         (1..=self.size()).for_each(|node| self.kill(node));
         if thread::panicking() {
-            // The directory is kept when a test fails.
+            // `TempDir` keeps the directory after a failure, so this file remains available for debugging.
             let _ = std::fs::write(self.dir.path().join("all.log"), self.merged_output());
         }
     }

@@ -1,4 +1,5 @@
-//! Checks for external programs that some tests need. Such tests are marked `#[ignore = "needs …"]`.
+//! Verifies that an external program, such as Python, is installed. A test that needs an external program is marked
+//! `#[ignore = "needs …"]`.
 
 use std::process::{Command, Stdio};
 

@@ -8,15 +8,16 @@ use std::process::{Command, Stdio};
 /// On Windows, a process needs `SystemRoot` to open a socket, and `TEMP` or `TMP` to find the temporary directory.
 const SYSTEM_VARIABLES: [&str; 3] = ["SystemRoot", "TEMP", "TMP"];
 
-/// Returns the path of the binary `node` or `client`: in the directory `$PROGRAMS` if set, otherwise from this build.
+/// Returns the path of the `node` or `client` binary. By default, this is the binary that Cargo built for the tests.
+/// The environment variable `PROGRAMS` selects another directory.
 pub fn binary_path(name: &str) -> String {
     let built_path = if name == "node" { env!("CARGO_BIN_EXE_node") } else { env!("CARGO_BIN_EXE_client") };
     let path_in_dir = |dir| Path::new(&dir).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
     env::var("PROGRAMS").map_or(built_path.to_owned(), path_in_dir)
 }
 
-/// Replaces the path of the client in a suggested command with `client`. A path with spaces is quoted for the shell,
-/// which on Windows is PowerShell.
+/// Replaces the client's full path in `text` with `client`. The client prints its own path when it suggests a command.
+/// It quotes a path that contains spaces: `'path'` on Unix, and `& 'path'` for PowerShell.
 pub fn shorten_client_path(text: &str) -> String {
     let path = binary_path("client");
     [format!("& '{path}'"), format!("'{path}'"), path]
@@ -24,7 +25,8 @@ pub fn shorten_client_path(text: &str) -> String {
         .fold(text.to_owned(), |text, spelling| text.replace(spelling, "client"))
 }
 
-/// Undoes the escaping of backslashes in the programs' output, so that it can be compared with a Windows path.
+/// On Windows, replaces `\\` with `\`. The binaries escape backslashes in their output, so a printed path would
+/// otherwise differ from the original path.
 pub fn unescape_paths(text: &str) -> String {
     if cfg!(windows) { text.replace(r"\\", r"\") } else { text.to_owned() }
 }
@@ -36,13 +38,15 @@ pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Returns the variables that make `path` a child's temporary directory, on Unix and on Windows.
+/// Returns the environment variables that set a child process's temporary directory to `path`, on Unix and Windows.
 pub fn temp_dir_env(path: &Path) -> [(&str, &Path); 2] {
     [("TMPDIR", path), ("TMP", path)]
 }
 
-/// Copies a binary so that the copy can be run. Unix cannot execute a file that is open for writing, and a child
-/// process of another test could inherit our file descriptor. On Unix, `cp` therefore makes the copy.
+/// Copies the binary `name` to `destination`, so that a test can run the copy.
+///
+/// On Unix, this runs `cp`, so that the test process never opens the copy for writing. Otherwise another test's child
+/// process could inherit the open file, and executing the copy would fail with "text file busy".
 pub fn copy_program(name: &str, destination: &Path) {
     let is_copied = match cfg!(unix) {
         true => {
@@ -53,8 +57,8 @@ pub fn copy_program(name: &str, destination: &Path) {
     assert!(is_copied, "cannot copy {name} to {}", destination.display());
 }
 
-/// Returns `command` with its program replaced, for example by a shell or a copy of the binary. The new command keeps
-/// the environment, and has `leading_arguments` before the original arguments.
+/// Returns a copy of `command` that runs `program` instead, such as a shell. The copy keeps the environment. Its
+/// arguments are `leading_arguments`, followed by the original arguments.
 pub fn replace_program(program: &str, leading_arguments: &[&str], command: &Command) -> Command {
     let mut replaced = clean_command(program);
     replaced.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));

@@ -1,4 +1,4 @@
-//! A TCP proxy that counts its traffic, and that a test can cut to simulate a broken link.
+//! A TCP proxy that counts the forwarded traffic. A test can cut the proxy's connections to simulate a network failure.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -15,10 +15,11 @@ pub struct Proxy {
     traffic: [Arc<Traffic>; 2],
 }
 
+/// The counters for one direction: either from client to server, or from server to client.
 #[derive(Default)]
 struct Traffic {
     bytes: AtomicUsize,
-    /// The number of connections on which this direction has ended.
+    /// The number of connections that the sender has closed, or on which forwarding has failed.
     closed_connections: AtomicUsize,
 }
 
@@ -35,7 +36,7 @@ impl Proxy {
         let (is_link_up, sockets, traffic) = (proxy.is_link_up.clone(), proxy.sockets.clone(), proxy.traffic.clone());
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                // Hold the lock during setup, so that `cut` cannot miss this connection.
+                // Hold the lock until both sockets are in the list, so that a concurrent `cut` closes them too.
                 let mut sockets = sockets.lock().unwrap();
                 if !is_link_up.load(Ordering::SeqCst) {
                     continue;

@@ -1,5 +1,6 @@
-//! A minimal client of the nodes' line protocol. It opens a session, numbers its writes, and retries each until the
-//! outcome is known. It has its own connection, so it can run in its own thread.
+//! A minimal client for the nodes' line protocol. It retries each write until the outcome is known. Each write carries
+//! a session id and a sequence number, so the cluster applies it only once. Each client owns its connection, so it can
+//! run in a separate thread.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -11,7 +12,7 @@ use raft_lab::wire::client::{Answer, ErrorCode};
 
 use super::Connection;
 
-/// The time after which an unresponsive node is abandoned for the next one.
+/// If a node does not reply within this time, the client tries the next node.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub struct RetryingClient {
@@ -25,7 +26,7 @@ pub struct RetryingClient {
 }
 
 impl RetryingClient {
-    /// Creates a client that tries `nodes[first]` first. The index wraps around.
+    /// Creates a client that starts with the node at index `first_node`, modulo the number of nodes.
     pub fn new(nodes: Vec<SocketAddr>, first_node: usize) -> RetryingClient {
         RetryingClient {
             current_node: first_node % nodes.len(),
@@ -41,7 +42,8 @@ impl RetryingClient {
         self.write("append", &quote(text).to_string(), deadline)
     }
 
-    /// Like [`Self::append`], but for any write. Sends `VERB SESSION SEQUENCE ARGUMENTS`.
+    /// Like [`Self::append`], but for any write request, such as `put`. The request line is `VERB SESSION SEQUENCE
+    /// ARGUMENTS`.
     pub fn write(&mut self, verb: &str, arguments: &str, deadline: Instant) -> Result<EntryId, String> {
         if self.session.is_empty() {
             let reply = self.request_with_retries("session", deadline)?;
@@ -58,7 +60,8 @@ impl RetryingClient {
         }
     }
 
-    /// Follows redirects and tries the nodes in turn, until a reply is final.
+    /// Sends `request` until a node gives a definite reply, or until `deadline`. Follows redirects, and tries the next
+    /// node after a temporary failure.
     fn request_with_retries(&mut self, request: &str, deadline: Instant) -> Result<Answer, String> {
         loop {
             let redirect_target = match self.try_request(request) {
@@ -75,7 +78,7 @@ impl RetryingClient {
                 return Err(format!("{request} timed out"));
             }
             if redirect_target.is_none() {
-                // An election may be under way.
+                // Wait before the next attempt, because an election may be under way.
                 thread::sleep(Duration::from_millis(20));
             }
             self.connection = None;
@@ -92,7 +95,7 @@ impl RetryingClient {
         }
         let connection = self.connection.as_mut()?;
         connection.send(request).ok()?;
-        // A line without a newline may be truncated, such as `ok 1` instead of `ok 12@3`.
+        // Reject a line without a newline, because it may be truncated, such as `ok 1` instead of `ok 12@3`.
         Answer::decode(connection.read_line_with_newline().ok()?.strip_suffix('\n')?).ok()
     }
 }

@@ -1,4 +1,5 @@
-//! Selects the cases that a test runs: a random sample, or all of them with `FULL=1`.
+//! Selects the cases that a test runs. By default, a test runs a random sample. With the environment variable `FULL=1`,
+//! it runs all cases.
 
 use std::env;
 
@@ -8,7 +9,8 @@ pub fn is_full_run() -> bool {
     env::var_os("FULL").is_some_and(|value| value == "1")
 }
 
-/// Returns the seed in `SEED`, or a random seed. Prints it, so that a failed test can be repeated.
+/// Returns the value of the environment variable `SEED`, or a random seed if it is unset. Prints the seed, so that a
+/// failure can be reproduced.
 pub fn test_seed() -> u64 {
     let seed = env::var("SEED").map_or_else(|_| Random::from_os().below(1_000_000), |seed| seed.parse().unwrap());
     println!("SEED={seed}");
@@ -25,7 +27,7 @@ pub fn random_subset<T>(items: impl IntoIterator<Item = T>, count: usize, seed: 
     items
 }
 
-/// Like [`random_subset`], but returns all items with `FULL=1`.
+/// Like [`random_subset`], but returns all items if `FULL=1` is set.
 pub fn sample_unless_full<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
     random_subset(items, if is_full_run() { usize::MAX } else { count }, seed)
 }

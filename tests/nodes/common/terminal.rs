@@ -9,11 +9,14 @@ use std::time::{Duration, Instant};
 use super::prerequisites::require_program;
 use super::{TEST_TIMEOUT, binary_path};
 
-/// A Python script that opens a pseudo-terminal, runs the shell command in its first argument, and then runs the
-/// program. It resets SIGINT, because a shell disables Ctrl-C for tests that run in the background.
+/// A Python script that runs a program in a pseudo-terminal. The first argument is a shell command that sets up the
+/// terminal. The remaining arguments are the program and its arguments.
 ///
-/// After the program has exited, a read fails on Linux, but returns no data on macOS. Before Python 3.10, `pty.spawn`
-/// returns only after a failed read, so `read` raises an error in that case.
+/// The script restores the default SIGINT handler, so that Ctrl-C works. If the tests run as a background job, they
+/// inherit an ignored SIGINT from the shell.
+///
+/// Before Python 3.10, `pty.spawn` returns only when a read fails. On Linux, a read fails once the program has exited.
+/// On macOS, it returns no data instead, so the script's `read` function turns an empty result into an error.
 const PTY_SCRIPT: &str = "import os, pty, signal, sys
 def read(terminal):
     data = os.read(terminal, 1024)
@@ -34,7 +37,7 @@ impl Terminal {
         Terminal::start_with_setup("stty cols 80 rows 24", arguments)
     }
 
-    /// Runs the shell command `setup`, and then the client. The terminal has no size unless `setup` sets it.
+    /// Runs the shell command `setup`, and then the client. The terminal's size is undefined unless `setup` sets it.
     pub fn start_with_setup(setup: &str, arguments: &[&str]) -> Terminal {
         require_program("python3");
         let mut command = Command::new("python3");
@@ -61,8 +64,8 @@ impl Terminal {
         String::from_utf8_lossy(&self.output.lock().unwrap()).into_owned()
     }
 
-    /// Returns the rows of the screen, including the scrollback. Fails the test on an escape code that does more than
-    /// move the cursor or erase, because its effect could outlive the program.
+    /// Returns the rows of the screen, including the scrollback. Only escape codes that move the cursor or erase text
+    /// are allowed. Any other code fails the test, because it could leave the user's terminal in a changed state.
     pub fn rows(&self) -> Vec<String> {
         let output = self.raw_output();
         let (mut rows, mut row, mut saved_row) = (vec![String::new()], 0, 0);
@@ -78,7 +81,8 @@ impl Terminal {
                     let Some(end) = rest.as_str().find(|c: char| c.is_ascii_alphabetic()) else { break };
                     let length = if rest.as_str().starts_with('[') { end + 1 } else { 1 };
                     let code: String = rest.by_ref().take(length).collect();
-                    // The codes save the cursor, restore it, erase the row, erase the rest of the screen, and move up.
+                    // `7` saves the cursor and `8` restores it. `[K` erases the row, and `[J` erases the rest of the
+                    // screen. `[nA` moves the cursor up by n rows.
                     match &*code {
                         "7" => saved_row = row,
                         "8" => row = saved_row,
@@ -110,7 +114,8 @@ impl Terminal {
         }
     }
 
-    /// Waits for a row that contains all `parts`, ignoring the first `skipped_rows` rows. Returns its index.
+    /// Waits for a row that contains all `parts`, ignoring the first `skipped_rows` rows. Returns the row's index,
+    /// counted from the top of the output.
     pub fn wait_for_row(&self, skipped_rows: usize, parts: &[&str]) -> usize {
         let is_match = |row: &String| parts.iter().all(|part| row.contains(part));
         skipped_rows

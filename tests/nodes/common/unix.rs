@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use super::LabCluster;
 
 /// Sends a signal, such as `STOP`, to processes. A negative pid means a process group. This uses the shell's built-in
-/// `kill`, which takes the same arguments on every system.
+/// `kill`, because its arguments are the same on every Unix.
 pub fn send_signal(signal: &str, pids: &[impl ToString]) {
     let pids: Vec<String> = pids.iter().map(ToString::to_string).collect();
     let status = Command::new("sh").args(["-c", "kill -s \"$0\" -- \"$@\"", signal]).args(&pids).status();
@@ -17,6 +17,7 @@ pub fn send_signal(signal: &str, pids: &[impl ToString]) {
 #[cfg(target_os = "linux")]
 fn is_stopped(pid: u32) -> bool {
     let mut threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
+    // In the `stat` file, the state follows the parenthesised command name. `T` means stopped.
     let has_stopped_state = |stat: String| stat.contains(") T ");
     threads.all(|thread| {
         thread.and_then(|thread| std::fs::read_to_string(thread.path().join("stat"))).is_ok_and(has_stopped_state)
@@ -40,7 +41,8 @@ impl LabCluster {
     /// Freezes the node with SIGSTOP.
     pub fn pause(&self, node: usize) {
         self.signal(&[node], "STOP");
-        // `kill` returns before the threads stop. On a busy machine, the node may keep replying for about 20 ms.
+        // Wait for the signal to take effect. On a busy machine, the node may keep replying for about 20 ms after the
+        // signal was sent.
         self.wait_until("the node's process has stopped", || is_stopped(self.pid(node)).then_some(()));
     }
 

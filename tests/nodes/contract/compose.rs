@@ -1,5 +1,5 @@
-//! Checks that the Docker files keep their released service names, volumes and variables. `tests/docker/main.rs` runs
-//! the services.
+//! Backward-compatibility tests for the Docker files: service names, volumes and variables must not change between
+//! releases. These tests do not start containers. The tests in `tests/docker/main.rs` do.
 
 use std::fs;
 
@@ -37,8 +37,9 @@ fn compose_file_keeps_services_volumes_and_variables() {
     for setting in ["image: raft-lab", "profiles: [\"five\"]"].iter().chain(&variables) {
         assert!(services.contains(setting), "no {setting}");
     }
-    // `up` recreates a container whose settings have changed, which discards its log output. The file must therefore
-    // use no other variables, such as those of the terminal. Compose itself sets the project name.
+    // Check that the file uses no other variables. A variable such as `TERM` can differ between terminals. `docker
+    // compose up` would then see changed settings and recreate the containers, which discards their log output.
+    // `COMPOSE_PROJECT_NAME` is safe, because Compose sets it.
     let allowed_variables = [&variables[..], &["${COMPOSE_PROJECT_NAME:-}"]].concat();
     for variable in services.split("${").skip(1).filter_map(|rest| rest.split_inclusive('}').next()) {
         assert!(allowed_variables.contains(&&*format!("${{{variable}")), "unexpected variable {variable}");
@@ -56,6 +57,7 @@ fn exam_dockerfile_keeps_workdir_entrypoint_and_user() {
 
 #[test]
 fn missing_file_error_in_container_suggests_mounting() {
+    // Set `RAFT_LAB_IMAGE` to imitate the project's Docker image, where the user's files are missing unless mounted.
     let output = client_command(&[], &["play", "none.txt"]).env("RAFT_LAB_IMAGE", "1").output().unwrap();
     assert_failure(&output, 2, &["docker compose run --rm -v "]);
 }

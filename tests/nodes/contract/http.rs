@@ -1,5 +1,5 @@
-//! Checks that `client web` keeps its released HTTP API: routes, status codes, headers and JSON members. In the
-//! patterns, `#` matches a number.
+//! Backward-compatibility tests for the HTTP API of `client web`: routes, status codes, headers and JSON members.
+//! Headers are compared with patterns, in which `#` matches a number.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -16,7 +16,7 @@ const STATUS_MEMBER_NAMES: &str = "version revision self state leader has_quorum
     log_len last_applied commit_idx raft_term next_node_idx_count match_idx_count leader_commit_idx uptime \
     self_code_version enabled_code_version";
 
-/// Returns the names of the members that the leader's status has for the peer `node`.
+/// Returns the names of the JSON members that describe the peer `node` in the leader's status, separated by spaces.
 fn peer_member_names(cluster: &LabCluster, node: usize) -> String {
     let address = format!("node_{node}:{}", cluster.address(node).port());
     ["partner_node_status", "next_node_idx", "match_idx"].map(|name| format!("{name}_server_{address}")).join(" ")
@@ -83,7 +83,7 @@ fn errors_keep_their_status_codes() {
     }
     let without_length = "POST /keys/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\r\n";
     assert_pattern(&web.send_raw(1, without_length.as_bytes()), "HTTP/1.1 411");
-    // A list holds at most 64 × 1024 strings.
+    // Fill a list to its limit of 64 × 1024 strings, so that the next append fails.
     let append_1024_strings = format!(r#"{{"type":"APPEND","value":[{}]}}"#, vec!["\"\""; 1024].join(","));
     for _ in 0..64 {
         web.post(1, "/keys/full", &append_1024_strings).expect_status(204);
@@ -114,13 +114,14 @@ fn event_stream_and_admin_actions_keep_their_format() {
     let (cluster, web, ..) = start_cluster_and_server();
     let mut stream = TcpStream::connect(web.address(1)).unwrap_or_else(|error| panic!("{error}"));
     stream.write_all(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap_or_else(|error| panic!("{error}"));
+    // The stream starts with a `hello` event. The line after the event's name contains its data.
     let mut events = BufReader::new(stream).lines().map_while(Result::ok).skip_while(|line| line != "event: hello");
     let hello = events.nth(1).unwrap_or_default();
     assert!(hello.starts_with("data: {"), "{hello}");
     assert_json_members(&hello, "run size replay resumed revive");
     let line = events.find(|line| line.contains(" node_")).unwrap_or_default();
     assert_log_line(line.trim_start_matches("data: "));
-    assert!(!line.contains('#'), "the line must not end in a checksum mark: {line}");
+    assert!(!line.contains('#'), "the event stream must omit the `#…` checksum suffix: {line}");
 
     assert!(web.get(1, "/").expect_status(200).body.contains("<html"));
     assert_json_members(&web.post(1, "/admin/append", r#"{"text":"SET 5"}"#).expect_status(200).body, "entry");
@@ -130,7 +131,7 @@ fn event_stream_and_admin_actions_keep_their_format() {
         let response = web.post(1, &format!("/admin/{path}"), body).expect_status(200);
         assert_json_members(&response.body, "nodes node done why");
     }
-    // Retry on 503, which means that a candidate has won. That can happen on a busy machine.
+    // Force a split vote. On a busy machine, a candidate may win anyway. The server then returns 503, so retry.
     let response = cluster.wait_until("a split vote", || {
         Some(web.post(1, "/admin/split-vote", "{}")).filter(|response| response.status != 503)
     });

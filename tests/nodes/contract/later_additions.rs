@@ -1,7 +1,10 @@
-//! Backward-compatibility tests for the interfaces that were added between the releases cbf6e5b and 4624594, such as
-//! the *mark* (the line number and checksum at the end of a log line). In the patterns, `#` matches a number and `*`
-//! matches the rest of a word. Two more additions are tested elsewhere: XML-RPC in `lab_client.rs`, and the exit codes
-//! of the autograder (`client exam`) in `exam/exit_codes.rs`.
+//! Backward-compatibility tests for the interfaces that the third release (commit 4624594) added. One addition is the
+//! *mark*: the line number and checksum at the end of a log line.
+//!
+//! Output is compared with patterns, in which `#` matches a number and `*` matches the rest of a word.
+//!
+//! Two additions are tested elsewhere. `lab_client.rs` tests XML-RPC, and `exam/exit_codes.rs` tests the exit codes of
+//! the autograder, `client exam`.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -15,10 +18,12 @@ use super::{NODE_VERSION, assert_pattern, matches_pattern};
 use crate::common::web::WebServer;
 use crate::common::{LabCluster, SLOW_TIMERS, TempDir, free_port, unescape_paths};
 
-/// Splits off a mark such as ` #12abcd`. Returns the rest of the line, and the line number in the mark.
+/// Splits a log line into its message and the line number in its mark. In the mark ` #12abcd`, the line number is 12
+/// and the checksum is `abcd`. Returns `None` if the line has no valid mark.
 fn split_mark(line: &str) -> Option<(&str, u64)> {
     let (message, mark) = line.rsplit_once(" #")?;
     let (number, letters) = mark.split_at_checked(mark.len().checked_sub(4)?)?;
+    // A checksum never contains `l` or `o`, because they look like digits.
     let is_valid = letters.bytes().all(|letter| matches!(letter, b'a'..=b'k' | b'm' | b'n' | b'p'..=b'z'));
     (is_valid && !number.starts_with('0')).then_some(())?;
     Some((message, number.parse().ok()?))
@@ -56,6 +61,7 @@ fn dumb_terminal_disables_colour_unless_forced_by_flag() {
         command.args(flag).env("COLOR", "always").env("TERM", terminal_type).current_dir(dir.path());
         let line = run_until_first_log_line(command);
         assert_eq!(line.contains('\u{1b}'), is_coloured, "{line}");
+        // The first line must have its mark, with or without colour.
         assert!(line.contains("#1"), "{line}");
     }
 }
@@ -63,6 +69,7 @@ fn dumb_terminal_disables_colour_unless_forced_by_flag() {
 #[test]
 fn node_upgrades_old_data_format_and_rejects_newer() {
     let dir = TempDir::new();
+    // The first release (commit 98df1f8) wrote this write-ahead log, in data format 1.
     let old_wal = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/98df1f8/plain/node_1/wal.1");
     fs::copy(old_wal, dir.path().join("wal.1")).unwrap();
     let data_dir = dir.path().display().to_string();
@@ -77,6 +84,7 @@ fn node_upgrades_old_data_format_and_rejects_newer() {
 
     let format_file = dir.path().join("format");
     assert_eq!(fs::read_to_string(&format_file).unwrap(), "2\n");
+    // Imitate a directory from a future release. The node must refuse it and leave it unchanged.
     fs::write(&format_file, "3\n").unwrap();
     let wal_before = fs::read(dir.path().join("wal.1")).unwrap();
     let output = run_with_stdin(make_command(), "");
@@ -100,6 +108,7 @@ fn client_supports_resume_marks_and_html_output() {
         .strip_prefix("client: if this is cut off, go on with --resume ")
         .unwrap_or_else(|| panic!("{resume_hint}"));
     assert!(matches_pattern(session, "#-*"), "{resume_hint}");
+    // Resume with one more input line. The client must report the first two entries again, and append only the third.
     let resumed_stdout = expect_exit(0, make_client(&["append", "-", "--resume", session]), "SET 5\nADD 1\nSUB 2\n");
     let new_output = resumed_stdout
         .strip_prefix(utf8(&first_run.stdout))
@@ -112,8 +121,10 @@ fn client_supports_resume_marks_and_html_output() {
 
     let log: String = (1..=3).flat_map(|node| cluster.marked_log_lines(node)).map(|line| line + "\n").collect();
     let page = expect_exit(0, client_command(&["columns", "-", "--html", "-"]), &log);
+    // The HTML page must be self-contained.
     assert!(page.contains("<script") && !["src=\"", "href=\"http", "@import"].iter().any(|link| page.contains(link)));
-    // Exit code 1 (violation) requires marked lines. Without marks the exit code is 3 (incomplete).
+    // `verify` reports a violation (exit code 1) only if the marks show that no lines are missing. Without marks, it
+    // reports the same log as incomplete (exit code 3).
     let faulty_log = include_str!("../../../client/wrong/two-votes.log");
     let unmarked_log: String =
         faulty_log.lines().filter_map(split_mark).map(|(message, _)| format!("{message}\n")).collect();
@@ -151,6 +162,7 @@ fn marked_watch_and_requests_without_newline_are_supported() {
         let sent = connection.send_bytes(request.as_bytes()).and_then(|()| connection.stream.shutdown(Shutdown::Write));
         sent.and_then(|()| connection.read_line()).unwrap()
     };
+    // A request that only reads may omit its final newline.
     for (request, pattern) in [
         ("status", "status node=node_1"),
         ("log", "#@# \"x\""),
@@ -162,9 +174,11 @@ fn marked_watch_and_requests_without_newline_are_supported() {
     ] {
         assert_pattern(&send_without_newline(request), pattern);
     }
+    // A request that changes state must end with a newline, because it might otherwise be truncated.
     for request in ["append \"y\"", "put \"a\"", "append-to \"a\" \"b\"", "readmit node_1", "fault heal"] {
         assert_pattern(&send_without_newline(request), "error bad-request");
     }
+    // The log contains only the two `x` entries from above, so the rejected requests had no effect.
     assert_eq!(cluster.wait_for_equal_logs().len(), 2);
 }
 

@@ -1,4 +1,6 @@
-//! Checks that released public items of the library still compile, even if they have moved or are no longer used here.
+//! Backward-compatibility tests for the library's public API. Code that was written for an earlier release must still
+//! compile, so these tests deliberately use old names and paths. They also cover items that the project itself no
+//! longer uses.
 
 use raft_lab::disk::Stored;
 use raft_lab::raft::log::Log;
@@ -7,6 +9,7 @@ use raft_lab::{play, session, verify};
 
 #[test]
 fn released_paths_still_compile() {
+    // This script creates three nodes and fires node 1's election timer, so node 1 sends two messages.
     let run = play::story("lab 3\ntimer 1");
     let messages: &[play::InFlight] = &run.messages;
     let _: &[play::network::InFlight] = messages;

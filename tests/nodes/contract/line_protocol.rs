@@ -1,5 +1,6 @@
-//! Checks that nodes keep the released line protocol for clients. Replies are compared with patterns, in which `#`
-//! matches a number and `*` matches the rest of a word.
+//! Backward-compatibility tests for the line-based protocol between clients and nodes. Replies are compared with
+//! patterns, in which `#` matches a number and `*` matches the rest of a word. For example, `#@#` matches an entry id,
+//! which has the format `index@term`.
 
 use std::fs;
 use std::net::Shutdown;
@@ -41,7 +42,8 @@ pub const STATUS_PATTERN: &str = "status node=node_# role=* term=# leader=node_#
 const LOG_TOPICS: &str =
     "START STATE TERM VOTE HEARTBEAT APPEND REPLICATED COMMIT TRUNCATE PEER SNAPSHOT FAULT CLIENT DISK ERROR";
 
-/// Asserts that the line has the format `HH:MM:SS.mmm node_N tT  ROLE  TOPIC  message`.
+/// Asserts that `line` has the fixed-width columns of a log line: time, node, term, role, topic and message. An example
+/// is `12:00:00.002 node_1 t1  LEADER    HEARTBEAT  sent to node_2`.
 #[track_caller]
 pub fn assert_log_line(line: &str) {
     assert_pattern(&line[..20], "#:#:#.# node_#");
@@ -91,7 +93,7 @@ fn requests_keep_their_reply_formats() {
     assert_replies(connection, "fault heal", &["ok fault"]);
     assert_replies(connection, "faults", &["end-of-faults"]);
     assert_replies(connection, "help", &["help"]);
-    // Empty lines get no reply.
+    // The node must ignore empty lines and accept CRLF, so only `session` gets a reply.
     assert_replies(connection, "\n\nsession\r", &["session #-*"]);
 
     assert_replies(
@@ -107,19 +109,21 @@ fn requests_keep_their_reply_formats() {
     assert_replies(watcher, "watch", &[&format!("ok watching node_{leader}")]);
     let line = watcher.read_line().unwrap_or_default();
     assert_log_line(&line);
-    assert!(!line.contains('#'), "plain watch must omit the checksum mark: {line}");
+    assert!(!line.contains('#'), "`watch` must omit the `#…` checksum suffix by default: {line}");
     cluster.log_lines(leader).iter().for_each(|line| assert_log_line(line));
 }
 
-/// A reply may contain only part of the data. Its last line then gives the start of the next page.
+/// A long list of keys is split into pages. The last line of a page names the first key of the next page.
 #[test]
 fn largest_requests_are_accepted_and_keys_are_paged() {
     let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let connection = &mut cluster.connect_or_fail(1);
-    // The longest string takes 384 KiB on the wire.
+    // Append a string of the maximum length, 64 KiB. Each byte is escaped, so the request takes 384 KiB.
     assert_replies(connection, &format!("append \"{}\"", "\\u{1}".repeat(65_536)), &["ok #@#"]);
+    // Use the longest allowed key, and the largest allowed number of values.
     assert_replies(connection, &format!("put \"{}\"{}", "k".repeat(256), " \"\"".repeat(1024)), &["ok #@#"]);
+    // Create more keys than fit on one page.
     for number in 0..1100 {
         connection.send(&format!("put \"{number:04}\"")).unwrap_or_else(|error| panic!("{error}"));
     }
@@ -156,6 +160,7 @@ fn only_read_requests_may_omit_final_newline() {
     let mut watcher = cluster.connect_or_fail(1);
     let sent = watcher.send_bytes(b"watch").and_then(|()| watcher.stream.shutdown(Shutdown::Write));
     assert!(sent.is_ok() && watcher.read_line().is_ok_and(|line| line == "ok watching node_1"));
+    // Without a newline, the node must reject requests that change state, and read requests that are truncated.
     for request in
         ["append \"y\"", "put \"k\"", "append-to \"k\" \"b\"", "readmit node_1", "fault crash", "log from=2 lo", "hel"]
     {
@@ -175,16 +180,18 @@ fn errors_keep_their_codes() {
     let session = assert_replies(connection, "session", &["session #-*"])[0]["session ".len()..].to_string();
     assert_replies(connection, &format!("append {session} 5 \"x\""), &["error session-gap expected 1"]);
     assert_replies(connection, "append 999999-0000000000000001 1 \"x\"", &["error session-expired"]);
+    // A session remembers only its recent writes. After 300 writes, a retry of the first one must fail.
     for number in 1..=300 {
         assert_replies(connection, &format!("put {session} {number} \"k\""), &["ok #@#"]);
     }
     assert_replies(connection, &format!("put {session} 1 \"k\""), &["error session-forgotten"]);
-    // A list holds at most 64 × 1024 strings.
+    // Fill a list to its limit of 64 × 1024 strings, so that the next append fails.
     let append_1024_strings = format!("append-to \"k\"{}", " \"\"".repeat(1024));
     for _ in 0..64 {
         assert_replies(connection, &append_1024_strings, &["ok #@#"]);
     }
     assert_replies(connection, "append-to \"k\" \"\"", &["error full"]);
+    // `readmit` applies only to a node that has lost its disk, and a node cannot cut the link to itself.
     assert_replies(connection, &format!("readmit node_{follower}"), &["error not-refused"]);
     assert_replies(connection, &format!("fault cut {leader}"), &["error not-this-cluster"]);
 
@@ -199,7 +206,8 @@ fn errors_keep_their_codes() {
     let other_cluster_hello = format!("hello node_{follower} of 3 disk=0000000000000001 cluster=0000000000000001");
     assert_reply(&cluster, leader, &other_cluster_hello, "error other-identity");
 
-    // Isolate the leader. It accepts the first write but cannot commit it, and then steps down.
+    // Isolate the leader. It accepts the first append but cannot commit it, so the outcome is unknown. It then steps
+    // down, so the second append finds no leader.
     let others: String = (1..=3).filter(|node| *node != leader).map(|node| format!(" {node}")).collect();
     assert_replies(connection, &format!("fault cut{others}"), &["ok fault"]);
     assert_replies(connection, "append \"x\"", &["unknown #@#"]);
@@ -211,7 +219,8 @@ fn errors_keep_their_codes() {
     assert_reply(&faults_off_cluster, 1, "fault crash", "error faults-off");
 }
 
-/// Waits until every node is up and trusts the disks of all others. Only then can the cluster tolerate a lost disk.
+/// Waits until every node is up and trusted. A node is *trusted* if the cluster has registered the id of its disk. Only
+/// then can the cluster tolerate the loss of a disk.
 fn wait_until_all_trusted(cluster: &LabCluster) {
     cluster.wait_until("every node is up and trusted", || {
         let is_ready = |node| {
@@ -230,7 +239,7 @@ fn restart_with_empty_disks(cluster: &mut LabCluster, nodes: &[usize]) {
     }
 }
 
-/// `readmit` makes the cluster trust a node again after it has lost its disk.
+/// The cluster stops trusting a node that has lost its disk. The `readmit` request restores the trust.
 #[test]
 fn readmit_succeeds_unless_majority_lost_disks() {
     let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);

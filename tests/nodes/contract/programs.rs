@@ -1,5 +1,5 @@
-//! Checks that the `node` and `client` binaries keep their released flags, environment variables, output and exit
-//! codes. In the output patterns, `#` matches a number and `*` matches the rest of a word.
+//! Backward-compatibility tests for the `node` and `client` binaries: flags, environment variables, output and exit
+//! codes. Output is compared with patterns, in which `#` matches a number and `*` matches the rest of a word.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -46,7 +46,8 @@ pub fn expect_exit(code: i32, command: Command, input: &str) -> String {
     stdout.to_string()
 }
 
-/// Starts a node and returns its first log line. Asserts that the node exits successfully when its stdin closes.
+/// Starts a node, reads its first log line, and stops the node by closing its stdin. Asserts that the node exits
+/// successfully, and returns the line.
 #[track_caller]
 pub fn run_until_first_log_line(mut command: Command) -> String {
     command.arg("--stop-with-stdin").stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -57,7 +58,8 @@ pub fn run_until_first_log_line(mut command: Command) -> String {
     line.unwrap_or_default()
 }
 
-/// The flag, the environment variable and a valid value of each setting.
+/// Each row contains a flag, the equivalent environment variable, and a valid value. `--snapshot-log-bytes` appears
+/// twice, with a small and a large value.
 const SETTINGS: [(&str, &str, &str); 9] = [
     ("--id", "NODE_ID", "1"),
     ("--cluster-size", "CLUSTER_SIZE", "1"),
@@ -92,8 +94,10 @@ fn node_reads_settings_from_flags_and_variables() {
             let is_repeated_flag =
                 SETTINGS[..position.min(SETTINGS.len())].iter().any(|(earlier, ..)| *earlier == flag);
             match use_flags {
+                // Pass each flag only once.
                 true if is_repeated_flag => {}
-                // Alternate between `--flag value` and `--flag=value`. The flag must override the variable.
+                // Alternate between `--flag value` and `--flag=value`. With the first form, also set the variable to an
+                // invalid value, to check that the flag overrides it.
                 true if position % 2 == 0 => _ = command.args([flag, value]).env(variable, "wrong"),
                 true => _ = command.arg(format!("{flag}={value}")),
                 false => _ = command.env(variable, value),
@@ -111,7 +115,8 @@ fn node_reads_settings_from_flags_and_variables() {
 
     expect_exit(2, node_command(&[]), "");
     expect_exit(2, node_command(&["1", "--cluster-size", "10"]), "");
-    // Occupy the port on all addresses, as the node does. A listener on one address would conflict only on Linux.
+    // The node must fail if its port is in use. Bind 0.0.0.0, as the node does, because a listener on 127.0.0.1 would
+    // conflict with the node only on Linux.
     let _listener =
         TcpListener::bind(address.replace("127.0.0.1", "0.0.0.0")).unwrap_or_else(|error| panic!("{address}: {error}"));
     let mut command = node_command(&["1", "--peers", &peers]);
@@ -212,6 +217,7 @@ fn diagnostic_and_fault_commands_keep_their_interface() {
     assert_json_members(&json, &format!("{STATUS_MEMBERS} next_index match_index error"));
     let killed_node_json =
         json.split_once(&format!("\"node_{follower}\",\"up\":false,")).map(|(_, rest)| rest).unwrap_or_default();
+    // For the killed node, every member after `node` and `up` must be null.
     assert!(
         STATUS_MEMBERS.split_whitespace().skip(2).all(|name| killed_node_json.contains(&format!("\"{name}\":null"))),
         "{json}"
@@ -253,7 +259,7 @@ fn cluster_and_scenario_commands_keep_their_interface() {
     let mut cluster = client_command(&[&["cluster", "1"], &location_flags[..], &settings, &timers].concat());
     let mut cluster = cluster.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(cluster.stdout.take().unwrap()).lines().map_while(Result::ok);
-    // Each log line is prefixed with the name of its node.
+    // Wait for node 1's START line. The client prefixes each log line with the name of its node.
     assert!(lines.any(|line| line.contains(" START ") && line.contains("node_1")));
     cluster.stdin.take().unwrap().write_all(b"help\nstop 1\nstart 1\nquit\n").unwrap();
     lines.for_each(drop);

@@ -1,5 +1,8 @@
-//! Checks that released stories keep their behaviour. A *story* is a text script for `client play`, and a *level* is a
-//! story with a puzzle. Users save links that contain whole stories, so no story command may change its effect.
+//! Backward-compatibility tests for stories. A *story* is a text script that `client play` runs on a simulated cluster.
+//! A *level* is a story that poses a puzzle.
+//!
+//! Users save links that encode a whole story or name a built-in one. Those links must keep working, so a story command
+//! must never change its effect.
 
 use raft_lab::text::checksum::crc32;
 
@@ -7,9 +10,11 @@ use super::programs::{client_command, expect_exit};
 use crate::common::web::json::Json;
 use crate::common::web::json_member;
 
+/// Each row contains a checksum of the expected output, and a link from a past release.
 const RELEASED_LINKS: &str = include_str!("../../released/links.txt");
 
-/// The steps of one story: its commands, and the substrings that they must produce in the output, in order.
+/// One story, split into steps. Each step lists its commands, and the substrings that must then appear in the output,
+/// in order.
 const STORY_STEPS: &[(&str, &[&str])] = &[
     ("# words\n? a question | right | wrong\nlab 3", &["node_1 t0 ", "node_2 t0 ", "node_3 t0 "]),
     ("timer 1", &["node_1 t0  PRE-CAND"]),
@@ -47,7 +52,7 @@ fn play_accepts_released_settings_and_rejects_unknown_node() {
     expect_exit(1, client_command(&["play", "-"]), "lab 3\ntimer 4");
 }
 
-/// Runs `client play --json` on `link`, and returns the string `field_name` of each element of `array_name` in the result.
+/// Runs `client play --json` on `link`, and returns `result[array_name][i][field_name]` for every `i`.
 fn play_and_collect_strings(link: &str, array_name: &str, field_name: &str) -> Vec<String> {
     let result = Json::parse(&expect_exit(0, client_command(&["play", "--json", &format!("#{link}")]), "")).unwrap();
     let Some(Json::Array(elements)) = json_member(&result, array_name) else {
@@ -60,8 +65,8 @@ fn play_and_collect_strings(link: &str, array_name: &str, field_name: &str) -> V
     elements.iter().map(field_of).collect()
 }
 
-/// Returns the row that `RELEASED_LINKS` must contain for `link`: a checksum and the link. The checksum covers only the nodes'
-/// log lines, because the narration and the assertions of a story may change.
+/// Plays `link`, and returns its row for `RELEASED_LINKS`: the checksum of the output, and the link. The checksum
+/// covers only the nodes' log lines, because a story's explanatory text and assertions may change between releases.
 fn expected_row(link: &str) -> String {
     let is_node_line = |line: &String| line.split(' ').nth(1).is_some_and(|source| source.starts_with("node_"));
     let log: String = play_and_collect_strings(link, "lines", "raw")
@@ -82,6 +87,7 @@ fn released_links_produce_same_log_lines() {
 
 #[test]
 fn every_story_and_level_has_checksum() {
+    // The JSON result lists the built-in stories under `ready`, and the levels under `levels`.
     for name in [play_and_collect_strings("", "ready", "name"), play_and_collect_strings("", "levels", "name")].concat()
     {
         assert!(

@@ -1,5 +1,5 @@
-//! Tests compatibility between clients and nodes of different versions. The replies of old nodes were recorded from the
-//! first release, commit 98df1f8.
+//! Tests compatibility between clients and nodes of different releases. Mocks imitate the old nodes, with replies that
+//! were recorded from the first release. `tests/README.md` lists the releases.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -52,7 +52,8 @@ fn client_works_with_nodes_of_first_release() {
     }
 }
 
-/// The first version supports only `watch`, and the second also `watch past`. Neither supports `watch marks`.
+/// The first release supports only `watch`. The second release adds `watch past`. Neither supports `watch marks`, so
+/// the client must fall back to an older request.
 #[test]
 fn watch_works_with_nodes_of_first_two_releases() {
     for supported_request in ["watch", "watch past"] {
@@ -68,7 +69,7 @@ fn watch_works_with_nodes_of_first_two_releases() {
     }
 }
 
-/// The mock node sends fields and error codes that no version has yet.
+/// The mock node imitates a future release by sending invented fields and error codes.
 #[test]
 fn client_works_with_nodes_of_future_release() {
     let status = format!("{FIRST_RELEASE_STATUS} untrusted=node_3:asleep weight=5");
@@ -90,7 +91,8 @@ fn client_works_with_nodes_of_future_release() {
     );
 }
 
-/// The client of commit cbf6e5b rejects a reply with an extra field, so new information needs a new request.
+/// The client of the second release rejects any reply with an extra field. The existing replies must therefore not gain
+/// fields, and new information needs a new kind of request.
 #[test]
 fn replies_have_no_fields_unknown_to_released_client() {
     let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
@@ -118,7 +120,8 @@ fn replies_have_no_fields_unknown_to_released_client() {
     }
 }
 
-/// Returns the error that a node of commit 98df1f8 sends for this peer message, or `None` if it accepts the message.
+/// Returns the error with which a node of the first release rejects the peer message `line`. Returns `None` if that
+/// node accepts the message.
 fn first_release_error(line: &str, after_handshake: bool) -> Option<String> {
     let (message_type, rest) = line.split_once(' ').unwrap_or((line, ""));
     match message_type {
@@ -134,7 +137,7 @@ fn first_release_error(line: &str, after_handshake: bool) -> Option<String> {
     }
 }
 
-/// Acts as node 3 of commit 98df1f8 on one connection. Returns true if it rejected a message.
+/// Serves one connection as node 3 running the first release. Returns true if it rejected a message.
 fn serve_as_first_release_node(mut stream: TcpStream) -> bool {
     let Ok(reader) = stream.try_clone().map(BufReader::new) else { return false };
     for (line_index, line) in reader.lines().map_while(Result::ok).enumerate() {
@@ -177,7 +180,8 @@ fn node_reports_older_peer_once_and_limits_reconnects() {
         "nodes 1 and 2 must still commit"
     );
 
-    // An old node reconnects whenever it receives a hello. If the new nodes did so too, they would loop without pause.
+    // An old node reconnects whenever it receives a `hello`. If a current node did too, the two would reconnect to each
+    // other endlessly. Send 100 `hello` messages as node 3, and check that the leader limits its reconnects.
     let earlier_rejections = rejections.load(Ordering::Relaxed);
     for _ in 0..100 {
         let reply = cluster.request(leader, "hello node_3 of 3 disk=6f31009f53707938").unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Tests `client cluster FILE.py`, which runs a student's Python file as three nodes in real time. It must flag
-//! violations of the assignment's rules, and must never flag a correct node.
+//! Tests `client cluster FILE.py`, which runs a student's Python file as three nodes in real time. The command must
+//! report violations of the assignment's rules, and must never report a violation for a correct node.
 
 use std::env;
 use std::fs;
@@ -37,7 +37,8 @@ impl StudentCluster {
         cluster
     }
 
-    /// Starts the client with these environment variables, without waiting for the nodes.
+    /// Runs `client cluster` on `code`, with the additional environment `variables`. Does not wait for the nodes to
+    /// start.
     pub fn spawn(code: &str, variables: &[(&str, &Path)]) -> StudentCluster {
         let (dir, port) = (TempDir::new(), free_port());
         let file = dir.path().join("node_JaneDoe.py");
@@ -56,7 +57,7 @@ impl StudentCluster {
         writeln!(self.stdin, "{line}").unwrap();
     }
 
-    /// Appends a string as the web page's button does, and asserts that the request succeeds.
+    /// Appends a string through the HTTP API, and asserts that the request succeeds.
     fn append(&self, text: &str) {
         self.web.post(1, "/admin/append", &format!(r#"{{"text":"{text}"}}"#)).expect_status(200);
     }
@@ -83,7 +84,7 @@ impl StudentCluster {
     }
 }
 
-/// Returns the code of the reference node, with short timeouts.
+/// Returns the code of the reference node, with an election timeout of 1–2 s and a heartbeat interval of 0.3 s.
 fn fast_node_code() -> String {
     let code = CORRECT_NODE.replace("(6, 10), 2", "(1, 2), 0.3");
     assert_ne!(code, CORRECT_NODE);
@@ -105,17 +106,19 @@ fn restart_loads_latest_version_of_file() {
     fs::write(&cluster.file, fast_node_code().replace("runs, a follower", "is the new one, a follower")).unwrap();
     cluster.send_command("start 2");
     cluster.wait_for_lines(1, "node_2  | node 2 is the new one");
+    // `/page/news` returns the updates that the web page displays.
     let updates = cluster.web.get(1, "/page/news").expect_status(200).body;
     assert!(updates.contains(r#"node_2 starts"#) && updates.contains(r#""words":"\"ADD 1\"""#), "{updates}");
     assert!(cluster.web.get(1, "/keys/a").expect_status(409).error().contains("no keys"));
     assert_eq!(cluster.count_lines(VIOLATION_PREFIX), 0, "{}", cluster.output());
 }
 
-/// Covers a call to a stopped node, and a call with the wrong number of arguments. The traceback in the terminal must
-/// show the student's code, but not Python's library.
+/// Tests two exceptions: one from calling a stopped node, and one from a call with too many arguments. The traceback in
+/// the terminal must show the student's code, but no frames from Python's standard library.
 #[test]
 #[ignore = "needs python3"]
 fn exception_is_shown_on_page_and_in_terminal() {
+    // This variant does not catch exceptions from heartbeat calls. Shorten its timers to speed up the test.
     let crashing_node = variant("heartbeats_end").code;
     let crashing_node = crashing_node.replace("(6, 10), 2", "(1, 2), 0.3");
     let extra_argument = "-             answers = self.everyone('heartbeat', entry)\n\
@@ -142,7 +145,7 @@ fn exception_is_shown_on_page_and_in_terminal() {
     }
 }
 
-/// Python's XML-RPC server compresses a long reply if the caller accepts compression.
+/// Python's XML-RPC server may compress a long reply. The web page must still show the reply as text.
 #[test]
 #[ignore = "needs python3"]
 fn page_shows_long_reply() {
@@ -159,7 +162,8 @@ fn page_shows_long_reply() {
     }
 }
 
-/// Each of these bugs appears either when the client appends a string or during a split vote.
+/// Each row names a buggy variant of the reference node. The test triggers the bug with either a split vote or an
+/// append, and waits for the violation message.
 #[test]
 #[ignore = "long, needs python3"]
 fn rule_violations_are_flagged() {
@@ -177,12 +181,14 @@ fn rule_violations_are_flagged() {
                     cluster.web.post(1, "/admin/split-vote", "{}").expect_status(200);
                 } else {
                     cluster.wait_for_lines(1, "now a leader");
-                    // The checker examines an append only if it follows 5 s without other events.
+                    // Wait before appending, because the client checks replication only for an append that follows 5 s
+                    // without other appends, restarts or faults.
                     thread::sleep(Duration::from_secs(6));
                     cluster.append("SET 5");
                 }
                 cluster.wait_for_lines(1, message);
                 let updates = cluster.web.get(1, "/page/news").expect_status(200).body;
+                // The web page must show the violation too, with a hint that is phrased as a question.
                 assert!(updates.contains(message) && updates.contains("?"), "{updates}");
             });
         }
@@ -196,7 +202,7 @@ fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(
     let mut append_count = 0;
     while started_at.elapsed() < duration {
         let (target, peer) = (1 + rng.below(3), 1 + rng.below(2));
-        // Skip `target`, so that `peer` is one of the other two nodes.
+        // Map `peer` from 1..=2 to one of the two nodes other than `target`.
         let peer = if peer < target { peer } else { peer + 1 };
         let fault = |fault_text: String| format!(r#"{{"node":"{target}","fault":"{fault_text}"}}"#);
         let (path, body) = match rng.below(16) {
@@ -213,9 +219,9 @@ fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(
                 ("/page/append", format!(r#"{{"text":"SET {append_count}"}}"#))
             }
         };
-        // The request may be rejected, for example if the node is down.
+        // Ignore the response. The request may be rejected, for example if the node is down.
         cluster.web.post(1, path, &body);
-        // Some pauses are long, because the checker examines an append only after a quiet period.
+        // Make some pauses long, because the client checks replication only for an append that follows a quiet period.
         let max_pause = Duration::from_secs(if rng.one_in(3) { 25 } else { 4 });
         thread::sleep(rng.duration(Duration::from_millis(10), max_pause));
     }
@@ -228,8 +234,10 @@ fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(
     }
 }
 
-/// `HONEST=all` tests all correct nodes, five at a time, and `HONEST=polls` tests the node named `polls`. `SEED`
-/// repeats the random actions of an earlier run.
+/// Runs random faults against a random sample of the correct nodes. Environment variables control the test:
+/// - `HONEST=all` tests all correct nodes, five at a time.
+/// - `HONEST=<name>` tests only the node with that name.
+/// - `SEED=<number>` repeats the random actions of an earlier run.
 #[test]
 #[ignore = "long, needs python3"]
 fn correct_nodes_are_never_flagged() {

@@ -1,5 +1,7 @@
-//! Tests how `client exam`, the autograder for students' Python nodes, handles usage errors and files that are not
-//! nodes, and which exit codes it returns. Also tests that a killed `client cluster` leaves no files or processes.
+//! Tests the exit codes and error messages of `client exam`, the autograder for students' Python nodes. The cases
+//! include usage errors, and Python files that do not implement a node.
+//!
+//! Also tests that killing `client cluster` leaves no files or processes behind.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,7 +13,7 @@ use crate::common::TempDir;
 use crate::common::client_harness::{assert_failure, utf8};
 
 const ENDLESS_PRINTING_NODE: &str = "while True:\n    print('x' * 50)\n";
-/// A node that sends heartbeats without pausing, and whose `heartbeat()` returns `None`.
+/// A node that sends heartbeats in a tight loop. Its `heartbeat()` handler wrongly returns `None`.
 const HEARTBEAT_FLOOD_NODE: &str = "
 import sys
 from threading import Thread
@@ -47,7 +49,8 @@ fn write_file(dir: &TempDir, name: &str, code: &str) -> PathBuf {
     path
 }
 
-/// Runs `client exam --only ARGUMENTS…` in `dir`. The first argument is the list of checks.
+/// Runs `client exam --only ARGUMENTS…` in `dir`. The first of `arguments` is the comma-separated list of checks to
+/// run.
 fn run_checks(dir: &TempDir, arguments: &[&str]) -> Output {
     run_to_completion(exam_command().current_dir(dir.path()).arg("--only").args(arguments))
 }
@@ -92,7 +95,7 @@ fn file_that_is_not_a_node_fails_with_specific_reason() {
             ("notebook.py", notebook, "the file is a notebook. Export it as a Python script"),
         ] {
             write_file(&dir, name, code);
-            // The startup failure must be reported even though only the check `old-term` is selected.
+            // Select only `old-term`, a check unrelated to startup. The exam must still report the startup failure.
             let dir = &dir;
             scope.spawn(move || assert_exam_result(dir, &["old-term", name], 1, expected));
         }
@@ -102,7 +105,8 @@ fn file_that_is_not_a_node_fails_with_specific_reason() {
     assert!(report.contains("node_1 prints: SyntaxError (line 2): "), "{report}");
 }
 
-/// The exit code is 0 if all checks pass, and 3 if none fails but some are inconclusive (`-` in the CSV).
+/// The exit code is 0 if all checks pass. It is 3 if no check fails but some are inconclusive. The CSV shows an
+/// inconclusive check as `-`.
 #[test]
 #[ignore = "needs python3"]
 fn exit_code_and_csv_reflect_verdicts() {
@@ -149,7 +153,7 @@ mod killed_cluster {
     use crate::common::{TEST_TIMEOUT, free_port};
     use crate::exam::client_command;
 
-    /// Returns the command lines that contain this path, for all processes except `excluded_pid`.
+    /// Returns the command line of every process that has `path` in its command line. Skips the process `excluded_pid`.
     fn processes_using(path: &Path, excluded_pid: u32) -> Vec<String> {
         let entries = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
         let other_processes = entries.filter(|process_dir| !process_dir.ends_with(excluded_pid.to_string()));
@@ -170,9 +174,10 @@ mod killed_cluster {
     #[test]
     #[ignore = "long, needs python3"]
     fn killed_cluster_leaves_no_processes_or_files() {
-        // Each node signals that it has started by creating a file next to its copy of `node.py`.
+        // Patch the node so that it creates a marker file next to its copy of `node.py` once it has started.
         let write_marker_patch =
             "          server.register_instance(node)\n+         open(__file__ + sys.argv[1], 'w').close()\n";
+        // The second patch also starts a child process from each node, so there are six processes instead of three.
         let start_child_patch = format!(
             "{write_marker_patch}+         import subprocess\n\
              +         subprocess.Popen(['sh', '-c', 'while sleep 1; do :; done', __file__])"
