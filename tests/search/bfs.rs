@@ -77,7 +77,7 @@ impl SearchGoal {
                 return judge::property(property).map(SearchGoal::Violation);
             }
             let node_claims: Vec<String> = match claim.strip_prefix("*: ") {
-                Some(words) => members.all().iter().map(|id| format!("{id}: {words}")).collect(),
+                Some(claim_text) => members.all().iter().map(|id| format!("{id}: {claim_text}")).collect(),
                 None => vec![claim.to_string()],
             };
             steps.push(
@@ -90,7 +90,7 @@ impl SearchGoal {
         Ok(if steps.is_empty() { SearchGoal::AnyViolation } else { SearchGoal::LogLines(steps) })
     }
 
-    fn ignores_output(&self) -> bool {
+    fn ignores_log_output(&self) -> bool {
         !matches!(self, SearchGoal::LogLines(_))
     }
 }
@@ -108,7 +108,7 @@ struct SearchState {
 
 impl SearchState {
     /// Applies the move. Returns true if the goal is reached.
-    fn apply(&mut self, next_move: Move, search: &Search) -> bool {
+    fn apply_and_check_goal(&mut self, next_move: Move, search: &Search) -> bool {
         match next_move {
             Move::Crash { .. } => self.crashes += 1,
             Move::Append(_) => self.appends += 1,
@@ -128,23 +128,23 @@ impl SearchState {
 
     /// Applies the move, and drops the messages that later moves do not need.
     fn apply_and_prune(&mut self, next_move: Move, search: &Search) {
-        self.apply(next_move, search);
-        self.cluster.prune_messages(&search.permutations, search.goal.ignores_output());
+        self.apply_and_check_goal(next_move, search);
+        self.cluster.prune_messages(&search.permutations, search.goal.ignores_log_output());
     }
 
     /// Matches the last move's log output against the goal. Returns true if all steps are complete.
     fn update_goal_progress(&mut self, steps: &[Vec<Claim>]) -> bool {
         for event in &self.cluster.events {
             let text = event.to_string();
-            let (step, bits) = &mut self.goal_progress;
-            let Some(claims) = steps.get(*step) else { return true };
+            let (completed_steps, matched_claims) = &mut self.goal_progress;
+            let Some(claims) = steps.get(*completed_steps) else { return true };
             for (index, claim) in claims.iter().enumerate() {
                 let line = std::iter::once((0, Some(event), &*text));
                 let holds = matches!(claim.check(line, &Entries::default()), Finding::Holds(_));
-                *bits |= u64::from(holds) << index;
+                *matched_claims |= u64::from(holds) << index;
             }
-            if bits.count_ones() as usize == claims.len() {
-                (*step, *bits) = (*step + 1, 0);
+            if matched_claims.count_ones() as usize == claims.len() {
+                (*completed_steps, *matched_claims) = (*completed_steps + 1, 0);
             }
         }
         self.goal_progress.0 == steps.len()
@@ -154,34 +154,34 @@ impl SearchState {
     /// permutation of the node ids that gives the smallest result, so that symmetric states have equal hashes.
     fn canonical_hash(&self, search: &Search) -> (u128, Vec<u64>) {
         let SearchState { cluster, history, goal_progress, crashes, appends, reads } = self;
-        let mut counts = StateHasher::new();
+        let mut counter_hasher = StateHasher::new();
         let bounds = &search.bounds;
         // A counter without a limit cannot affect later moves, so it is not hashed.
         let bounded_count = |used: &usize, limit: usize| if limit == usize::MAX { 0 } else { *used as u64 };
-        counts.add(
+        counter_hasher.add(
             bounded_count(crashes, bounds.crashes) << 32
                 | bounded_count(appends, bounds.appends) << 16
                 | bounded_count(reads, bounds.reads),
         );
-        let hash_under = |(index, permutation): (usize, &Permutation)| {
-            let satisfied_nodes = (1..=cluster.nodes.len() as u64)
+        let hash_for_permutation = |(index, permutation): (usize, &Permutation)| {
+            let matched_nodes = (1..=cluster.nodes.len() as u64)
                 .filter(|id| goal_progress.1 >> (id - 1) & 1 == 1)
                 .map(NodeId)
                 .collect::<Vec<_>>();
-            let mut goal_hasher = counts;
-            goal_hasher.add((goal_progress.0 as u64) << 32 | permutation.node_set(satisfied_nodes.iter()));
+            let mut goal_hasher = counter_hasher;
+            goal_hasher.add((goal_progress.0 as u64) << 32 | permutation.node_set(matched_nodes.iter()));
             let node_hashes = cluster.nodes.values().map(|node| node.hashes(&search.permutations)[index]);
             node_hashes.fold(
                 history.state_hash(&cluster.nodes, permutation).wrapping_add(goal_hasher.finish()),
                 u128::wrapping_add,
             )
         };
-        let hashes: Vec<u128> = search.permutations.iter().enumerate().map(hash_under).collect();
+        let hashes: Vec<u128> = search.permutations.iter().enumerate().map(hash_for_permutation).collect();
         let min_hash = hashes.iter().min().copied().unwrap_or_default();
         let message_hashes: Vec<Vec<u64>> = cluster
             .in_flight
             .iter()
-            .map(|envelope| cluster.message_hashes(envelope, &search.permutations, search.goal.ignores_output()))
+            .map(|envelope| cluster.message_hashes(envelope, &search.permutations, search.goal.ignores_log_output()))
             .collect();
         let minimal_permutations = (0..hashes.len()).filter(|index| hashes[*index] == min_hash);
         let messages = minimal_permutations.map(|index| {
@@ -233,9 +233,9 @@ impl VisitedStates {
     /// because any message may be lost. `messages` must be sorted.
     fn insert(&mut self, (nodes_hash, messages): (u128, Vec<u64>)) -> bool {
         let message_sets = self.0.entry(nodes_hash).or_default();
-        let is_new = !message_sets.iter().any(|earlier| {
-            let mut earlier = earlier.iter();
-            messages.iter().all(|message| earlier.any(|other| other == message))
+        let is_new = !message_sets.iter().any(|earlier_messages| {
+            let mut earlier_messages = earlier_messages.iter();
+            messages.iter().all(|message| earlier_messages.any(|other| other == message))
         });
         if is_new {
             message_sets.push(messages.into());
@@ -291,7 +291,7 @@ impl Search {
             let is_last_move = self.result.depth + 1 == self.bounds.moves;
             for next_move in state.possible_moves(&self.bounds) {
                 let mut next_state = state.clone();
-                if next_state.apply(next_move, self) {
+                if next_state.apply_and_check_goal(next_move, self) {
                     path.push(next_move);
                     // This placeholder stops the search. `search` replaces it with the story for `path`.
                     self.result.story = Some(Vec::new());
@@ -300,7 +300,7 @@ impl Search {
                 if is_last_move {
                     continue;
                 }
-                next_state.cluster.prune_messages(&self.permutations, self.goal.ignores_output());
+                next_state.cluster.prune_messages(&self.permutations, self.goal.ignores_log_output());
                 if self.visited.insert(next_state.canonical_hash(self)) {
                     self.tree.push(TreeNode { last_move: next_move, first_child: 0, child_count: 0, exhausted: false });
                 }
@@ -367,21 +367,21 @@ pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
         search.result.depth += 1;
     }
     if search.result.story.is_some() {
-        search.result.story = Some(story_lines(cluster, initial_state, &path, &search)?);
+        search.result.story = Some(moves_to_commands(cluster, initial_state, &path, &search)?);
     }
     Ok(search.result)
 }
 
 /// Converts the moves to story commands. A story's `deliver` consumes the message, so a message that is needed again is
 /// duplicated first.
-fn story_lines(
+fn moves_to_commands(
     mut cluster: VirtualCluster,
     initial_state: SearchState,
     path: &[Move],
     search: &Search,
 ) -> Result<Vec<String>, String> {
     let members = Members(cluster.nodes.len() as u64);
-    let format_links = |id: NodeId, peers: Vec<NodeId>| -> String {
+    let format_links_to = |id: NodeId, peers: Vec<NodeId>| -> String {
         peers.iter().map(|peer| format!(" {}->{}", peer.0, id.0)).collect()
     };
     // Find the message that each move delivers, if any.
@@ -394,7 +394,7 @@ fn story_lines(
     };
     let delivered: Vec<Option<Arc<Envelope>>> = path.iter().map(replay).collect();
     let (mut lines, mut state) = (Vec::new(), initial_state);
-    for (next_move, step) in path.iter().zip(0..) {
+    for (next_move, move_index) in path.iter().zip(0..) {
         let commands = match *next_move {
             Move::Timer(id) => vec![format!("timer {}", id.0)],
             Move::Append(id) => vec![format!("append {0} \"SET {0}\"", id.0)],
@@ -406,11 +406,11 @@ fn story_lines(
                     .running_nodes()
                     .into_iter()
                     .filter(|peer| *peer != id && state.cluster.is_leader(*peer));
-                vec![format!("cut{}", format_links(id, leaders.collect())), format!("crash {}", id.0)]
+                vec![format!("cut{}", format_links_to(id, leaders.collect())), format!("crash {}", id.0)]
             }
             Move::Restart(id) => {
-                let cut = format_links(id, state.cluster.peers_connected_to(id));
-                let heal = (!cut.is_empty()).then(|| format!("heal{cut}"));
+                let cut_links = format_links_to(id, state.cluster.peers_connected_to(id));
+                let heal = (!cut_links.is_empty()).then(|| format!("heal{cut_links}"));
                 [format!("restart {}", id.0)].into_iter().chain(heal).collect()
             }
             Move::Deliver(index) => {
@@ -420,20 +420,21 @@ fn story_lines(
                     .into_iter()
                     .filter(|other| other.link == envelope.link);
                 let on_link: Vec<_> = on_link.collect();
-                let index = on_link.iter().position(|other| other.message == envelope.message);
-                let index = index.ok_or_else(|| format!("after {lines:?}, this is not in flight: {envelope:?}"))?;
-                let suffix = if on_link.len() == 1 { String::new() } else { format!(".{}", index + 1) };
-                let message = format!("{}->{}{suffix}", envelope.link.0.0, envelope.link.1.0);
+                let position = on_link.iter().position(|other| other.message == envelope.message);
+                let position =
+                    position.ok_or_else(|| format!("after {lines:?}, this is not in flight: {envelope:?}"))?;
+                let suffix = if on_link.len() == 1 { String::new() } else { format!(".{}", position + 1) };
+                let message_address = format!("{}->{}{suffix}", envelope.link.0.0, envelope.link.1.0);
                 let is_delivered_again =
-                    delivered[step + 1..].iter().flatten().any(|later| Arc::ptr_eq(later, envelope));
-                let duplicate = is_delivered_again.then(|| format!("duplicate {message}"));
+                    delivered[move_index + 1..].iter().flatten().any(|later| Arc::ptr_eq(later, envelope));
+                let duplicate = is_delivered_again.then(|| format!("duplicate {message_address}"));
                 // The duplicate is queued last, so the original keeps its position, which must now be explicit.
-                let message = if is_delivered_again {
-                    format!("{}->{}.{}", envelope.link.0.0, envelope.link.1.0, index + 1)
+                let message_address = if is_delivered_again {
+                    format!("{}->{}.{}", envelope.link.0.0, envelope.link.1.0, position + 1)
                 } else {
-                    message
+                    message_address
                 };
-                duplicate.into_iter().chain([format!("deliver {message}")]).collect()
+                duplicate.into_iter().chain([format!("deliver {message_address}")]).collect()
             }
         };
         for line in commands {

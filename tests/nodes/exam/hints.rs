@@ -10,22 +10,22 @@ use super::{
 use crate::common::TempDir;
 use crate::common::client_harness::utf8;
 
-fn correct_variant_with(name: &'static str, change: &str) -> Variant {
+fn variant_with_change(name: &'static str, change: &str) -> Variant {
     Variant { code: apply_change(CORRECT_NODE, change, name), ..correct_variant(name) }
 }
 
 #[test]
 #[ignore = "long, needs python3"]
 fn report_names_cause_of_failure() {
-    let heartbeat_with_term =
+    let heartbeat_with_term_code =
         correct_variant("term").code.replace("'heartbeat', entry)", "'heartbeat', self.term, entry)");
-    let excessive_printing =
+    let excessive_printing_change =
         "              time.sleep(0.02)\n+             for _ in range(30): print(); time.sleep(0.001)";
     // Each case has a node, the check to run, and the text that the report must contain.
     let cases = [
         (variant("open_not_served"), "starts", "port 1234 is open, but nothing calls serve_forever()"),
         (
-            correct_variant_with("late", "          server.register_instance(node)\n+         node.run()"),
+            variant_with_change("late", "          server.register_instance(node)\n+         node.run()"),
             "starts",
             "Which thread calls",
         ),
@@ -38,12 +38,16 @@ fn report_names_cause_of_failure() {
         (variant("leader_keeps_nothing"), "same-log", "the leader's own log?"),
         (variant("second_replaces_first"), "same-log", "Does it replace the first at the leader"),
         (
-            Variant { code: heartbeat_with_term, ..correct_variant("term") },
+            Variant { code: heartbeat_with_term_code, ..correct_variant("term") },
             "mid-round",
             "the lab's call is heartbeat(ENTRY)",
         ),
         (variant("server_greets"), "survives", "-     survives        node_1 calls port 5000; the lab requires 1234"),
-        (correct_variant_with("prints", excessive_printing), "dead-leader", "the nodes print more than 50000 times"),
+        (
+            variant_with_change("prints", excessive_printing_change),
+            "dead-leader",
+            "the nodes print more than 50000 times",
+        ),
     ];
     let failures = collect_failures(&cases, 2, |(node, check, expected)| {
         let report = run_exam([node], &[check], "").report;
@@ -59,11 +63,11 @@ fn report_names_cause_of_failure() {
 #[ignore = "needs python3"]
 fn exam_warns_about_third_party_import() {
     let dir = TempDir::new();
-    let bin = create_venv_with(&dir, "colors.py", "");
+    let venv_bin_dir = create_venv_with(&dir, "colors.py", "");
     fs::write(dir.path().join("beside.py"), "def later():\n    from colors import red\n").unwrap();
     fs::write(dir.path().join("node.py"), format!("import beside, json, os.path\n{CORRECT_NODE}")).unwrap();
     let mut command = exam_command();
-    command.current_dir(dir.path()).env("PATH", bin).args(["--only", "starts", "--csv", "-", "node.py"]);
+    command.current_dir(dir.path()).env("PATH", venv_bin_dir).args(["--only", "starts", "--csv", "-", "node.py"]);
     let (result, warning) =
         (run_to_completion(&mut command), "it imports colors: the lab forbids modules that are not part of Python");
     assert!(utf8(&result.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{result:?}");

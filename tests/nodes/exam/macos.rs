@@ -23,28 +23,28 @@ def call():
 ";
 
 #[track_caller]
-fn assert_prints(code: &str, line: &str) {
+fn assert_prints_in_virtual_time(code: &str, expected_line: &str) {
     let output = play_story(&format!("{PRELUDE}{code}\n"), "lab 3\nrun 4s", false);
-    assert!(output.contains(&format!("node_1 prints {line}\n")), "{output}");
+    assert!(output.contains(&format!("node_1 prints {expected_line}\n")), "{output}");
 }
 
-/// Asserts that the node prints `line` both in virtual time (`client play`) and in real time (`client cluster`).
-/// `variables` are environment variables for the client.
+/// Asserts that the node prints `expected_line` both in virtual time (`client play`) and in real time (`client cluster`).
+/// `client_env` are environment variables for the client.
 #[track_caller]
-fn assert_prints_in_both_modes(code: &str, variables: &[(&str, &Path)], line: &str) {
+fn assert_prints_in_virtual_and_real_time(code: &str, client_env: &[(&str, &Path)], expected_line: &str) {
     let (dir, code) = (TempDir::new(), format!("{PRELUDE}{code}\n"));
     fs::write(dir.path().join("node.py"), &code).unwrap();
     let mut command = client_command();
-    command.current_dir(dir.path()).args(["play", "node.py", "-"]).envs(variables.iter().copied());
+    command.current_dir(dir.path()).args(["play", "node.py", "-"]).envs(client_env.iter().copied());
     let result = run_with_story(&mut command, "lab 3\nrun 1s");
-    assert!(utf8(&result.stdout).contains(&format!("node_1 prints {line}\n")), "{result:?}");
-    StudentCluster::spawn(&code, variables).wait_for_lines(1, &format!("node_1  | {line}"));
+    assert!(utf8(&result.stdout).contains(&format!("node_1 prints {expected_line}\n")), "{result:?}");
+    StudentCluster::spawn(&code, client_env).wait_for_lines(1, &format!("node_1  | {expected_line}"));
 }
 
 /// macOS discards the data of a socket whose only reference is in an `SCM_RIGHTS` message.
 #[test]
 #[ignore = "needs python3"]
-fn connection_is_kept_open_only_until_accepted() {
+fn pending_connections_stay_open_and_do_not_leak() {
     let code = "def inodes():
     for file in range(99):
         try: yield os.fstat(file).st_ino
@@ -63,11 +63,11 @@ ends.append(callers[2].recv(1))
 for caller in callers: caller.close()
 time.sleep(0.1)
 print(was_open, ends, 'leaked:', len(list(inodes())) - before)";
-    assert_prints(code, "True [b'', b'', b''] leaked: 0");
+    assert_prints_in_virtual_time(code, "True [b'', b'', b''] leaked: 0");
 }
 
 /// Imitates the Unix sockets of macOS: their buffers are small, and a datagram that does not fit raises `ENOBUFS`.
-const SMALL_BUFFERS: &str = "class Small(_socket.socket):
+const IMITATE_SMALL_BUFFERS: &str = "class Small(_socket.socket):
     def send(self, data):
         try: return super().send(data)
         except BlockingIOError as error:
@@ -86,14 +86,14 @@ fn burst_of_maximum_size_datagrams_arrives_in_order() {
 sent = [bytes([number]) * size for number, size in enumerate([65507, 0, 3000] * 10)]
 for datagram in sent: sock.sendto(datagram, ('localhost', 99))
 print([sock.recv(70000) for _ in sent] == sent)";
-    assert_prints(&format!("{SMALL_BUFFERS}{code}"), "True");
+    assert_prints_in_virtual_time(&format!("{IMITATE_SMALL_BUFFERS}{code}"), "True");
 }
 
 #[test]
 #[ignore = "needs python3"]
 fn long_message_arrives_in_one_piece() {
     let code = "listener = listen()\ncall().send(bytes(60000))\nprint(len(listener.accept()[0].recv(70000)))";
-    assert_prints(&format!("{SMALL_BUFFERS}{code}"), "60000");
+    assert_prints_in_virtual_time(&format!("{IMITATE_SMALL_BUFFERS}{code}"), "60000");
 }
 
 /// On macOS, `SHUT_RD` and `SHUT_RDWR` fail with `ENOTCONN` once the peer has shut down its side.
@@ -109,7 +109,7 @@ caller.shutdown(socket.SHUT_WR)
 accepted = listener.accept()[0]
 accepted.recv(1); accepted.shutdown(socket.SHUT_RDWR)
 print(caller.recv(1))";
-    assert_prints(code, "b''");
+    assert_prints_in_virtual_time(code, "b''");
 }
 
 /// Some builds of Python for macOS lack `select.poll`.
@@ -129,19 +129,19 @@ fn exam_modules_load_without_select_poll() {
 fn node_can_keep_many_connections_open() {
     let code = "listener = listen()
 print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for _ in range(100)]), 'are open')";
-    assert_prints(code, "100 are open");
+    assert_prints_in_virtual_time(code, "100 are open");
 }
 
 /// `select()` rejects file descriptors of 1024 and above.
 #[test]
 #[ignore = "needs python3"]
-fn recv_waits_on_high_file_descriptor() {
+fn recv_works_with_file_descriptor_above_1023() {
     let code = "files = [open(os.devnull) for _ in range(1024)]
 listener, caller = listen(), call()
 try: caller.recv(1)
 except socket.timeout: listener.accept()[0].send(b'x')
 print(caller.recv(1))";
-    assert_prints(code, "b'x'");
+    assert_prints_in_virtual_time(code, "b'x'");
 }
 
 /// On macOS, `multiprocessing` spawns a new interpreter by default, and a spawned process cannot run a lambda.
@@ -151,19 +151,19 @@ fn multiprocessing_forks_by_default() {
     let dir = TempDir::new();
     let default_to_spawn =
         "import multiprocessing as m; m.context._default_context._default_context = m.get_context('spawn')";
-    let bin = create_venv_with(&dir, "macos.pth", default_to_spawn);
+    let venv_bin_dir = create_venv_with(&dir, "macos.pth", default_to_spawn);
     // From Python 3.14 on, Linux does not fork by default either.
     let code = "import multiprocessing
 if sys.version_info >= (3, 14): multiprocessing.set_start_method('fork')
 multiprocessing.Process(target=lambda: print('forked')).start(); time.sleep(99)";
-    assert_prints_in_both_modes(code, &[("PATH", &bin)], "forked");
+    assert_prints_in_virtual_and_real_time(code, &[("PATH", &venv_bin_dir)], "forked");
 }
 
 /// On macOS, `urllib` uses the system's proxy settings unless the environment has a proxy variable.
 #[test]
 #[ignore = "needs python3"]
 fn urllib_uses_no_proxy() {
-    assert_prints_in_both_modes(
+    assert_prints_in_virtual_and_real_time(
         "import urllib.request\nprint(urllib.request.getproxies_environment())",
         &[],
         "{'no': '*'}",
@@ -181,7 +181,7 @@ fn each_node_has_its_own_temporary_directory() {
     let code = "import multiprocessing.connection, tempfile
 multiprocessing.connection.Listener().close()
 print('its own:', os.path.samefile(tempfile.gettempdir(), '.'))";
-    assert_prints_in_both_modes(code, &[("TMPDIR", &link)], "its own: True");
+    assert_prints_in_virtual_and_real_time(code, &[("TMPDIR", &link)], "its own: True");
 }
 
 /// macOS refuses a UDP datagram that is larger than the send buffer, which has 9216 bytes by default.
@@ -209,5 +209,5 @@ fn only_exam_modules_have_cached_bytecode() {
 #[test]
 #[ignore = "needs python3"]
 fn virtual_time_node_uses_utc() {
-    assert_prints("print('TZ' in os.environ, time.strftime('%H:%M %Z'))", "True 08:00 UTC");
+    assert_prints_in_virtual_time("print('TZ' in os.environ, time.strftime('%H:%M %Z'))", "True 08:00 UTC");
 }

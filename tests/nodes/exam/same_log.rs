@@ -6,14 +6,14 @@ use crate::common::sample::{sample_unless_full, test_seed};
 
 /// Changes that make a follower drop a string: the leader no longer sends an empty heartbeat after a string, and the
 /// follower commits only when it receives an empty heartbeat.
-const DROP_STRING_CHANGES: [&str; 2] = [
+const LOSSY_NODE_CHANGES: [&str; 2] = [
     "-         self.beat('')                                       # the followers commit it too",
     "-             if self.pending and leader_entry != self.pending:\n+             if self.pending and not leader_entry:",
 ];
 
 /// The ways to store a log. The fields are: the name of the correct node, the name of the node that drops a string, the
 /// Python code that defines the log, and the Python code that stores `text` in it.
-const LOG_KINDS: [(&str, &str, &str, &str); 9] = [
+const STORAGE_KINDS: [(&str, &str, &str, &str); 9] = [
     ("list", "list_drops", "LOG = []", "LOG.append(text)"),
     ("dict", "dict_drops", "LOG = {}", "LOG[len(LOG)] = text"),
     ("keys", "keys_drops", "LOG = {}", "LOG[text] = True"),
@@ -32,37 +32,38 @@ Thread(target=lambda: keep([]), daemon=True).start()",
     ),
 ];
 
-fn assert_only_dropping_nodes_fail(log_kinds: &[(&'static str, &'static str, &str, &str)]) {
-    let nodes = log_kinds.iter().flat_map(|(correct_name, dropping_name, definition, store)| {
-        let store = format!("{definition}\ndef store(text):\n    {store}\nclass Node:");
-        let with_log_kind = |code: &str| code.replace("self.log.append(", "store(").replace("class Node:", &store);
-        let dropping = DROP_STRING_CHANGES
+fn assert_only_lossy_nodes_fail(storage_kinds: &[(&'static str, &'static str, &str, &str)]) {
+    let nodes = storage_kinds.iter().flat_map(|(correct_name, lossy_name, definition, store_statement)| {
+        let storage_code = format!("{definition}\ndef store(text):\n    {store_statement}\nclass Node:");
+        let with_storage =
+            |code: &str| code.replace("self.log.append(", "store(").replace("class Node:", &storage_code);
+        let lossy_code = LOSSY_NODE_CHANGES
             .iter()
-            .fold(CORRECT_NODE.to_string(), |code, change| apply_change(&code, change, dropping_name));
+            .fold(CORRECT_NODE.to_string(), |code, change| apply_change(&code, change, lossy_name));
         [
-            Variant { code: with_log_kind(CORRECT_NODE), ..correct_variant(correct_name) },
-            Variant { code: with_log_kind(&dropping), ..correct_variant(dropping_name) },
+            Variant { code: with_storage(CORRECT_NODE), ..correct_variant(correct_name) },
+            Variant { code: with_storage(&lossy_code), ..correct_variant(lossy_name) },
         ]
     });
     let verdicts = run_exam(&nodes.collect::<Vec<_>>(), &["same-log"], "");
-    for (correct_name, dropping_name, ..) in log_kinds {
-        let actual = [correct_name, dropping_name].map(|name| verdicts.verdict(name, "same-log"));
+    for (correct_name, lossy_name, ..) in storage_kinds {
+        let actual = [correct_name, lossy_name].map(|name| verdicts.verdict(name, "same-log"));
         assert_eq!(actual, ["ok", "FAIL"], "{correct_name}: {}", verdicts.report);
     }
-    let question = "What happens to the pending entry when the second one arrives?";
-    assert_eq!(verdicts.report.matches(question).count(), log_kinds.len(), "{}", verdicts.report);
+    let hint = "What happens to the pending entry when the second one arrives?";
+    assert_eq!(verdicts.report.matches(hint).count(), storage_kinds.len(), "{}", verdicts.report);
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn follower_that_drops_string_fails() {
-    assert_only_dropping_nodes_fail(&LOG_KINDS[..1]);
+fn check_fails_if_follower_loses_string() {
+    assert_only_lossy_nodes_fail(&STORAGE_KINDS[..1]);
 }
 
 #[test]
 #[ignore = "long, needs python3"]
-fn string_is_found_in_each_kind_of_log() {
-    assert_only_dropping_nodes_fail(&sample_unless_full(LOG_KINDS[1..].to_vec(), 2, test_seed()));
+fn check_finds_string_in_each_kind_of_storage() {
+    assert_only_lossy_nodes_fail(&sample_unless_full(STORAGE_KINDS[1..].to_vec(), 2, test_seed()));
 }
 
 /// The node loses a string only if no heartbeat is sent between the two appends. With some of these election timeouts,
@@ -70,10 +71,10 @@ fn string_is_found_in_each_kind_of_log() {
 #[test]
 #[ignore = "needs python3"]
 fn verdict_does_not_depend_on_election_time() {
-    let broken = variant("second_replaces_first");
+    let broken_node = variant("second_replaces_first");
     let nodes = [("early", 6.94), ("exact", 6.98), ("late", 7.02)].map(|(name, timeout)| {
-        let code = broken.code.replace("random.uniform(*ELECTION_TIMEOUT)", &format!("{timeout} + (self.id < 3)"));
-        Variant { code, name, ..broken.clone() }
+        let code = broken_node.code.replace("random.uniform(*ELECTION_TIMEOUT)", &format!("{timeout} + (self.id < 3)"));
+        Variant { code, name, ..broken_node.clone() }
     });
     let verdicts = run_exam(&nodes, &["same-log"], "");
     assert_eq!(verdicts.checks_with("FAIL").len(), nodes.len(), "{}", verdicts.report);

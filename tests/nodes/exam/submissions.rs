@@ -11,9 +11,9 @@ use crate::common::client_harness::utf8;
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 fn write_files(dir: &Path, files: &[(&str, &str)]) {
-    for (name, code) in files {
+    for (name, contents) in files {
         let path = dir.join(name);
-        let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&path, code));
+        let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&path, contents));
         written.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     }
 }
@@ -35,13 +35,13 @@ fn grade(dir: &TempDir, csv_path: &str, input_path: &str) -> (String, String) {
 #[ignore = "needs python3"]
 fn each_student_directory_gets_csv_row() {
     let dir = TempDir::new();
-    let helper = "print('no node')\n";
+    let helper_script = "print('no node')\n";
     write_files(
         dir.path(),
         &[
             ("in/Ada Example_1/node.py", CORRECT_NODE),
-            ("in/Ada Example_1/client.py", helper),
-            ("in/Ada Example_1/more/helper.py", helper),
+            ("in/Ada Example_1/client.py", helper_script),
+            ("in/Ada Example_1/more/helper.py", helper_script),
             ("in/Ben_2/raft.pdf", ""),
             ("in/Cem_3/src/Node.PY", &CORRECT_NODE.replace('\n', "\r\n")),
             ("in/Cem_3/README", ""),
@@ -50,8 +50,8 @@ fn each_student_directory_gets_csv_row() {
             ("in/Cem_3/venv/node.py", CORRECT_NODE),
             ("in/Cem_3/venv/lib/node.py", CORRECT_NODE),
             ("in/Cem_3/lib/site-packages/node.py", CORRECT_NODE),
-            ("in/Dora_4/a.py", helper),
-            ("in/Dora_4/b.py", helper),
+            ("in/Dora_4/a.py", helper_script),
+            ("in/Dora_4/b.py", helper_script),
             ("in/Dora_4/__pycache__/c.py", CORRECT_NODE),
             ("in/Eva_5/venv/node.py", CORRECT_NODE),
             ("in/Eva_5/venv/lib/pip.py", CORRECT_NODE),
@@ -62,14 +62,14 @@ fn each_student_directory_gets_csv_row() {
     std::os::unix::fs::symlink("Ada Example_1", dir.path().join("in/link")).unwrap();
     let (report, csv) = grade(&dir, "-", "in");
     let rows: Vec<&str> = csv.lines().skip(1).collect();
-    let finding =
+    let no_calls_finding =
         "starts: node_1 exits unexpectedly: the file has none of the lab's four calls. Is it for another lab?";
     let expected = [
         "in/Ada Example_1/node.py,ok,1,",
         "in/Ben_2,FAIL,0,starts: the folder holds no Python file",
         "in/Cem_3/src/Node.PY,ok,1,",
-        &format!("in/Dora_4/a.py,FAIL,0,{finding}"),
-        &format!("in/Dora_4/b.py,FAIL,0,{finding}"),
+        &format!("in/Dora_4/a.py,FAIL,0,{no_calls_finding}"),
+        &format!("in/Dora_4/b.py,FAIL,0,{no_calls_finding}"),
         "in/Eva_5/venv/node.py,ok,1,",
     ];
     assert_eq!(rows, expected, "{report}");
@@ -89,18 +89,18 @@ fn each_student_directory_gets_csv_row() {
 /// The course system Canvas renames all submitted files, and puts them into one directory.
 #[test]
 #[ignore = "needs python3"]
-fn renamed_file_is_graded_and_archive_gets_row() {
+fn txt_file_is_graded_and_zip_file_is_reported() {
     let dir = TempDir::new();
     write_files(
         dir.path(),
         &[("in/ben_2_node.py.txt", CORRECT_NODE), ("in/cem_3_lab.ZIP", "PK"), ("in/dora_4_report.txt", CORRECT_NODE)],
     );
-    let rows = "in/ben_2_node.py.txt,ok,1,\r\nin/cem_3_lab.ZIP,-,0,starts: handed in as .zip: unpack it\r\n";
-    assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{rows}"));
+    let base_rows = "in/ben_2_node.py.txt,ok,1,\r\nin/cem_3_lab.ZIP,-,0,starts: handed in as .zip: unpack it\r\n";
+    assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{base_rows}"));
     // Next to `.py.txt` and `.zip` files, the exam still finds a student's directory, and also a `.py` file.
     for file in ["in/ada_1/node.py.txt", "in/ada_1_node.py"] {
         write_files(dir.path(), &[(file, CORRECT_NODE)]);
-        assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{file},ok,1,\r\n{rows}"));
+        assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{file},ok,1,\r\n{base_rows}"));
     }
     write_files(dir.path(), &[("wrong.py.txt", "print('heartbeat')")]);
     let (report, _) = grade(&dir, "-", "wrong.py.txt");
@@ -111,10 +111,10 @@ fn renamed_file_is_graded_and_archive_gets_row() {
 /// column.
 #[test]
 #[ignore = "needs python3"]
-fn csv_has_same_log_last_and_is_replaced_unless_edited() {
+fn existing_csv_is_overwritten_unless_user_added_column() {
     let dir = TempDir::new();
     let read_csv = || fs::read_to_string(dir.path().join("grades.csv")).unwrap();
-    let run = |checks| {
+    let grade_with_checks = |checks| {
         run_to_completion(exam_command().current_dir(dir.path()).args([
             "--only",
             checks,
@@ -130,12 +130,16 @@ fn csv_has_same_log_last_and_is_replaced_unless_edited() {
         ("same-log", "file,ok,findings,same-log\r\n"),
         ("votes", "file,votes,ok,findings\r\n"),
     ] {
-        assert!(run(checks).status.code() == Some(3) && read_csv().starts_with(header), "{checks}: {}", read_csv());
+        assert!(
+            grade_with_checks(checks).status.code() == Some(3) && read_csv().starts_with(header),
+            "{checks}: {}",
+            read_csv()
+        );
     }
     // A CSV to which the teacher has added a column must not be overwritten.
     let header_with_notes = "file,votes,ok,findings,same-log,notes\r\n";
     write_files(dir.path(), &[("grades.csv", header_with_notes)]);
-    assert_eq!((run("votes").status.code(), &*read_csv()), (Some(2), header_with_notes));
+    assert_eq!((grade_with_checks("votes").status.code(), &*read_csv()), (Some(2), header_with_notes));
 }
 
 /// Excel reads a CSV file as UTF-8 only if it begins with a byte order mark.

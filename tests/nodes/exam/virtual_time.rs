@@ -11,12 +11,12 @@ use crate::common::sample::{sample_unless_full, test_seed};
 
 /// Python snippets that each wait for 5 s in a different way, and then print the time. Those after `==== named` cannot
 /// run in virtual time, so the client must report them.
-const WAIT_METHODS: &str = include_str!("waits.txt");
+const WAIT_SNIPPETS: &str = include_str!("waits.txt");
 /// The snippets that this operating system does not support.
 #[cfg(target_os = "linux")]
-const UNAVAILABLE_WAIT_METHODS: [&str; 0] = [];
+const UNAVAILABLE_SNIPPETS: [&str; 0] = [];
 #[cfg(not(target_os = "linux"))]
-const UNAVAILABLE_WAIT_METHODS: [&str; 2] = ["epoll", "signal.sigtimedwait"];
+const UNAVAILABLE_SNIPPETS: [&str; 2] = ["epoll", "signal.sigtimedwait"];
 /// The code that precedes each snippet.
 const PRELUDE: &str =
     "import asyncio, concurrent.futures, multiprocessing, os, queue, sched, select, selectors, signal, socket
@@ -39,7 +39,7 @@ crash 1\nrun 10s\nrestart 1\nrun 4s";
 /// The long determinism test uses every fourth variant of the reference node.
 const VARIANT_STEP: usize = 4;
 /// The number of clients that run at the same time.
-const JOBS: usize = 3;
+const PARALLEL_CLIENTS: usize = 3;
 
 /// Runs the command with the story on its standard input.
 pub fn run_with_story(command: &mut Command, story: &str) -> Output {
@@ -72,30 +72,30 @@ pub fn play_story(code: &str, story: &str, macos_mode: bool) -> String {
 #[test]
 #[ignore = "long, needs python3"]
 fn each_wait_method_uses_virtual_time_or_is_reported() {
-    let (supported, unsupported) = WAIT_METHODS.split_once("\n==== named\n").unwrap();
-    let parse_methods = |section: &'static str| {
-        let methods = section.split("\n== ").skip(1).map(|method| method.split_once('\n').unwrap());
-        methods
-            .filter(|(header, _)| !UNAVAILABLE_WAIT_METHODS.iter().any(|name| header.starts_with(name)))
+    let (supported, unsupported) = WAIT_SNIPPETS.split_once("\n==== named\n").unwrap();
+    let parse_snippets = |section: &'static str| {
+        let snippets = section.split("\n== ").skip(1).map(|snippet| snippet.split_once('\n').unwrap());
+        snippets
+            .filter(|(header, _)| !UNAVAILABLE_SNIPPETS.iter().any(|name| header.starts_with(name)))
             .collect::<Vec<_>>()
     };
     // Each of the three nodes in a cluster runs a different snippet.
-    let supported: Vec<_> = parse_methods(supported).chunks(3).map(<[_]>::to_vec).collect();
-    let indent = |method: &str| format!("    {}\n", method.replace('\n', "\n    "));
-    let failures = collect_failures(&supported, JOBS, |methods| {
-        let bodies = (1..).zip(methods).map(|(id, (_, method))| {
-            format!("if sys.argv[1] == '{id}' and __name__ == '__main__':\n{}", indent(method))
+    let supported: Vec<_> = parse_snippets(supported).chunks(3).map(<[_]>::to_vec).collect();
+    let indent = |snippet: &str| format!("    {}\n", snippet.replace('\n', "\n    "));
+    let failures = collect_failures(&supported, PARALLEL_CLIENTS, |snippets| {
+        let bodies = (1..).zip(snippets).map(|(id, (_, snippet))| {
+            format!("if sys.argv[1] == '{id}' and __name__ == '__main__':\n{}", indent(snippet))
         });
         let output = play_story(&format!("{PRELUDE}{}", bodies.collect::<String>()), "lab 3\nrun 8s", false);
         // Allow up to 5.3 s, because busy loops and child processes wake up slightly late.
         let woke_on_time =
             |id: usize| (0..=3).any(|tenths| output.contains(&format!("node_{id} prints at 5.{tenths}")));
-        (!(1..=methods.len()).all(woke_on_time)).then(|| format!("{methods:?}\n{output}"))
+        (!(1..=snippets.len()).all(woke_on_time)).then(|| format!("{snippets:?}\n{output}"))
     });
     assert!(failures.is_empty() && supported.len() > 10, "{}", failures.join("\n"));
-    let failures = collect_failures(&parse_methods(unsupported), JOBS, |(header, method)| {
+    let failures = collect_failures(&parse_snippets(unsupported), PARALLEL_CLIENTS, |(header, snippet)| {
         let (_, expected) = header.split_once(": ").unwrap();
-        let output = play_story(&format!("{PRELUDE}{method}\n"), "lab 3\nrun 8s", false);
+        let output = play_story(&format!("{PRELUDE}{snippet}\n"), "lab 3\nrun 8s", false);
         let is_reported = output.contains(&format!("Nothing was checked: node_1 {expected}"));
         (!is_reported).then(|| format!("{header}\n{output}"))
     });
@@ -104,13 +104,13 @@ fn each_wait_method_uses_virtual_time_or_is_reported() {
 
 /// Asserts that each node produces identical output in all runs of [`STORY`].
 fn assert_deterministic(nodes: &[Variant], runs: usize, macos_mode: bool) {
-    let failures = collect_failures(nodes, JOBS, |node| {
-        let first = play_story(&node.code, STORY, macos_mode);
-        assert!(first.contains(" story lab 3\n"), "{}: {first}", node.name);
+    let failures = collect_failures(nodes, PARALLEL_CLIENTS, |node| {
+        let first_output = play_story(&node.code, STORY, macos_mode);
+        assert!(first_output.contains(" story lab 3\n"), "{}: {first_output}", node.name);
         (1..runs).find_map(|_| {
-            let repeat = play_story(&node.code, STORY, macos_mode);
-            let first_difference = first.lines().zip(repeat.lines()).find(|(left, right)| left != right);
-            (first != repeat).then(|| format!("{}: {first_difference:?}", node.name))
+            let later_output = play_story(&node.code, STORY, macos_mode);
+            let first_difference = first_output.lines().zip(later_output.lines()).find(|(left, right)| left != right);
+            (first_output != later_output).then(|| format!("{}: {first_difference:?}", node.name))
         })
     });
     assert!(failures.is_empty(), "{}", failures.join("\n"));
@@ -125,7 +125,7 @@ fn variants_named(names: &[&str]) -> Vec<Variant> {
 
 #[test]
 #[ignore = "needs python3"]
-fn story_gives_same_run_twice() {
+fn story_output_is_deterministic() {
     assert_deterministic(&variants_named(&["good"]), 2, false);
 }
 
@@ -140,14 +140,14 @@ fn story_gives_same_run_with_many_nodes() {
 #[test]
 #[ignore = "long, needs python3"]
 #[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
-fn story_gives_same_run_in_macos_mode() {
+fn story_output_is_deterministic_in_macos_mode() {
     let nodes = variants_named(&["good", "second_process", "asyncio_loop", "one_by_one", "polls"]);
     assert_deterministic(&sample_unless_full(nodes, 2, test_seed()), 2, true);
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn story_commands_work_or_report_error_with_python_nodes() {
+fn story_commands_run_or_explain_why_they_cannot() {
     for (story, expected) in [
         ("lab 3\nsnapshot 1", "line 2, \"snapshot 1\": not possible with Python nodes: they have no snapshots"),
         ("lab 3\nread 1", "no call for reading"),
@@ -176,7 +176,7 @@ see 1: request_vote(7, 3) = True\nsee 1: request_vote(7, 2) = False\nplay 2 vote
 #[test]
 #[ignore = "needs python3"]
 fn python_features_work_in_virtual_time() {
-    let server = "import sys, threading, time, socket
+    let server_prelude = "import sys, threading, time, socket
 from xmlrpc.client import ServerProxy\nfrom xmlrpc.server import SimpleXMLRPCServer
 server = SimpleXMLRPCServer(('0.0.0.0', 1234), logRequests=False)\nserver.register_function(lambda: 7, 'seven')
 serving = threading.Thread(target=server.serve_forever)\nserving.start()\n";
@@ -224,8 +224,8 @@ time.sleep(2)\ntry: socket.create_connection(('localhost', 99))\nexcept Connecti
             "node_1 prints it has ended",
         ),
     ];
-    let failures = collect_failures(&cases, JOBS, |(code, expected)| {
-        let output = play_story(&format!("{server}{code}\n"), "lab 3\nrun 4s", false);
+    let failures = collect_failures(&cases, PARALLEL_CLIENTS, |(code, expected)| {
+        let output = play_story(&format!("{server_prelude}{code}\n"), "lab 3\nrun 4s", false);
         (!output.contains(expected)).then(|| format!("{code}\n{output}"))
     });
     assert!(failures.is_empty(), "{}", failures.join("\n"));
@@ -249,11 +249,11 @@ fn dropped_message_raises_socket_timeout() {
 #[ignore = "needs python3"]
 fn busy_wait_loop_is_throttled() {
     // The client throttles only loops that change no variable. It ignores module attributes such as `sys.passes`.
-    let loop_start = "import sched, sys, threading\nsys.passes, scheduler = 0, sched.scheduler()
+    let loop_prelude = "import sched, sys, threading\nsys.passes, scheduler = 0, sched.scheduler()
 threading.Timer(20, lambda: print('few' if sys.passes < 100000 else 'many')).start()\nwhile True:\n    sys.passes += 1\n";
-    let output = play_story(&format!("{loop_start}    scheduler.run()\n"), "lab 3\nrun 21s", false);
+    let output = play_story(&format!("{loop_prelude}    scheduler.run()\n"), "lab 3\nrun 21s", false);
     assert!(output.contains("node_1 prints few"), "{output}");
-    let output = play_story(&format!("{loop_start}    print('no such socket')\n"), "lab 3\nrun 21s", false);
+    let output = play_story(&format!("{loop_prelude}    print('no such socket')\n"), "lab 3\nrun 21s", false);
     assert!((400..1000).contains(&output.matches("node_1 prints no such socket").count()));
 }
 
@@ -310,11 +310,12 @@ fn killed_client_leaves_no_python_process() {
     let node = &variants_named(&["second_process"])[0];
     let file = dir.path().join("node_JaneDoe.py");
     fs::write(&file, &node.code).unwrap();
-    let kills = env::var("KILLS").map_or(if is_full_run() { 40 } else { 10 }, |kills| kills.parse().unwrap());
-    for kill in 0..kills {
+    let kill_count =
+        env::var("KILLS").map_or(if is_full_run() { 40 } else { 10 }, |kill_count| kill_count.parse().unwrap());
+    for attempt in 0..kill_count {
         let mut command = client_command();
         command.arg("play").arg(&file).arg("-");
-        if kill % 2 == 1 {
+        if attempt % 2 == 1 {
             command = exam_command();
             command.arg(&file);
         }
@@ -326,11 +327,13 @@ fn killed_client_leaves_no_python_process() {
         child.kill().unwrap();
         child.wait().unwrap();
     }
-    let (started_at, grep) =
+    let (started_at, find_processes_command) =
         (Instant::now(), format!("grep -l LD_OF_THIS_TEST={seed} /proc/[0-9]*/environ 2>/dev/null"));
-    let leftovers = || String::from_utf8(Command::new("sh").args(["-c", &grep]).output().unwrap().stdout).unwrap();
-    while !leftovers().is_empty() {
-        assert!(started_at.elapsed() < Duration::from_secs(20), "leftover processes: {}", leftovers());
+    let leftover_processes = || {
+        String::from_utf8(Command::new("sh").args(["-c", &find_processes_command]).output().unwrap().stdout).unwrap()
+    };
+    while !leftover_processes().is_empty() {
+        assert!(started_at.elapsed() < Duration::from_secs(20), "leftover processes: {}", leftover_processes());
         thread::sleep(Duration::from_millis(100));
     }
 }

@@ -28,14 +28,14 @@ unsafe extern "C" {
 
 /// Overrides a function of the C library. The body can call the original function by the name given between the bars.
 macro_rules! interpose {
-    (fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty = |$real:ident| $body:block) => {
+    (fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty = |$original:ident| $body:block) => {
         #[unsafe(no_mangle)]
         pub unsafe extern "C" fn $name($($argument: $type),*) -> $result {
             // SAFETY: the signature is that of the C library, and the caller passes valid pointers.
             unsafe {
                 // The handle -1 is `RTLD_NEXT`.
                 let next = dlsym(-1, concat!(stringify!($name), "\0").as_ptr().cast());
-                let $real: unsafe extern "C" fn($($type),*) -> $result = std::mem::transmute(next);
+                let $original: unsafe extern "C" fn($($type),*) -> $result = std::mem::transmute(next);
                 $body
             }
         }
@@ -47,8 +47,8 @@ fn imitates(behaviour: &str) -> bool {
 }
 
 // Windows: a killed process has exit code 1.
-interpose!(fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32 = |real| {
-    let result = real(pid, status, options);
+interpose!(fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32 = |original| {
+    let result = original(pid, status, options);
     if result > 0 && *status == SIGKILL && imitates("windows") {
         *status = 1 << 8;
     }
@@ -60,8 +60,8 @@ interpose!(fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32 = |real| 
 pub struct PollFd(i32, i16, i16);
 
 // Windows: a closed port refuses a connection only after 2 s.
-interpose!(fn poll(fds: *mut PollFd, count: u64, millis: i32) -> i32 = |real| {
-    let result = real(fds, count, millis);
+interpose!(fn poll(fds: *mut PollFd, count: u64, millis: i32) -> i32 = |original| {
+    let result = original(fds, count, millis);
     if result != 1 || (*fds).1 != POLLOUT || (*fds).2 & POLLERR == 0 || !imitates("slow-refusal") {
         return result;
     }
@@ -70,15 +70,15 @@ interpose!(fn poll(fds: *mut PollFd, count: u64, millis: i32) -> i32 = |real| {
 });
 
 // Windows: `shutdown` does not wake a thread that is reading.
-interpose!(fn shutdown(fd: i32, how: i32) -> i32 = |real| {
-    real(fd, if imitates("windows") { SHUT_WR } else { how })
+interpose!(fn shutdown(fd: i32, how: i32) -> i32 = |original| {
+    original(fd, if imitates("windows") { SHUT_WR } else { how })
 });
 
 /// For each file descriptor, whether a blocking call on it has timed out.
 static TIMED_OUT: [AtomicBool; 4096] = [const { AtomicBool::new(false) }; 4096];
 
 /// Windows: a socket is unusable after a blocking call has timed out. Runs `call`, or aborts if `fd` is such a socket.
-fn checked_io(fd: i32, call: impl FnOnce() -> isize) -> isize {
+fn with_timed_out_check(fd: i32, call: impl FnOnce() -> isize) -> isize {
     assert!(!TIMED_OUT[fd as usize].load(Relaxed), "a socket is used after a timeout");
     let result = call();
     let would_block = result < 0 && io::Error::last_os_error().raw_os_error() == Some(EAGAIN);
@@ -89,23 +89,23 @@ fn checked_io(fd: i32, call: impl FnOnce() -> isize) -> isize {
     result
 }
 
-interpose!(fn send(fd: i32, bytes: *const u8, count: usize, flags: i32) -> isize = |real| {
-    checked_io(fd, || real(fd, bytes, count, flags))
+interpose!(fn send(fd: i32, bytes: *const u8, count: usize, flags: i32) -> isize = |original| {
+    with_timed_out_check(fd, || original(fd, bytes, count, flags))
 });
 
-interpose!(fn recv(fd: i32, bytes: *mut u8, count: usize, flags: i32) -> isize = |real| {
-    checked_io(fd, || real(fd, bytes, count, flags))
+interpose!(fn recv(fd: i32, bytes: *mut u8, count: usize, flags: i32) -> isize = |original| {
+    with_timed_out_check(fd, || original(fd, bytes, count, flags))
 });
 
-interpose!(fn close(fd: i32) -> i32 = |real| {
+interpose!(fn close(fd: i32) -> i32 = |original| {
     TIMED_OUT.get(fd as usize).inspect(|timed_out| timed_out.store(false, Relaxed));
-    real(fd)
+    original(fd)
 });
 
 // Windows: a file that is open only for appending cannot be locked.
-interpose!(fn flock(fd: i32, operation: i32) -> i32 = |real| {
+interpose!(fn flock(fd: i32, operation: i32) -> i32 = |original| {
     if fcntl(fd, F_GETFL) & (O_APPEND | O_WRONLY) != O_APPEND | O_WRONLY || !imitates("windows") {
-        return real(fd, operation);
+        return original(fd, operation);
     }
     *__errno_location() = EACCES;
     -1
@@ -113,9 +113,9 @@ interpose!(fn flock(fd: i32, operation: i32) -> i32 = |real| {
 
 // Windows: a directory cannot be opened as a file. This is not part of "windows", because a node that is built for
 // Linux opens directories to sync them.
-interpose!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |real| {
+interpose!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |original| {
     if !imitates("no-open-directory") || !Path::new(&*CStr::from_ptr(path).to_string_lossy()).is_dir() {
-        return real(path, flags, mode);
+        return original(path, flags, mode);
     }
     *__errno_location() = EACCES;
     -1
@@ -123,30 +123,30 @@ interpose!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |real|
 
 static IS_READING_STDIN: AtomicBool = AtomicBool::new(false);
 
-interpose!(fn read(fd: i32, bytes: *mut u8, count: usize) -> isize = |real| {
+interpose!(fn read(fd: i32, bytes: *mut u8, count: usize) -> isize = |original| {
     IS_READING_STDIN.fetch_or(fd == 0, Relaxed);
-    let result = real(fd, bytes, count);
+    let result = original(fd, bytes, count);
     IS_READING_STDIN.fetch_and(fd != 0, Relaxed);
     result
 });
 
 // Windows: `isatty` blocks on a pipe while another thread is reading from that pipe.
-interpose!(fn isatty(fd: i32) -> i32 = |real| {
-    while fd == 0 && IS_READING_STDIN.load(Relaxed) && real(fd) == 0 && imitates("windows") {
+interpose!(fn isatty(fd: i32) -> i32 = |original| {
+    while fd == 0 && IS_READING_STDIN.load(Relaxed) && original(fd) == 0 && imitates("windows") {
         thread::sleep(Duration::from_millis(10));
     }
-    real(fd)
+    original(fd)
 });
 
 // Imitates a network in which every host name has only an IPv6 address.
-interpose!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *const u8, out: *mut u8) -> i32 = |real| {
-    real(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, out)
+interpose!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *const u8, out: *mut u8) -> i32 = |original| {
+    original(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, out)
 });
 
 // macOS: `setsockopt` fails after a connection reset. Here it always fails, so that no test depends on timing.
-interpose!(fn setsockopt(fd: i32, level: i32, name: i32, value: *const u8, length: u32) -> i32 = |real| {
+interpose!(fn setsockopt(fd: i32, level: i32, name: i32, value: *const u8, length: u32) -> i32 = |original| {
     if name == SO_REUSEADDR || !imitates("macos") {
-        return real(fd, level, name, value, length);
+        return original(fd, level, name, value, length);
     }
     *__errno_location() = EINVAL;
     -1

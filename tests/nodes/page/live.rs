@@ -35,7 +35,7 @@ fn assert_contains_in_order(text: &str, parts: &[&str]) {
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn node_buttons_work_and_walkthrough_explains_election() {
-    let (mut lab, _web, browser) = open_page_for_lab(Browser::start(), LabCluster::start_without_split_votes());
+    let (mut cluster, _web, browser) = open_page_for_lab(Browser::start(), LabCluster::start_without_split_votes());
     let old_leader = displayed_leader(&browser);
     click(&browser, &format!("node_{old_leader}: leader"));
     assert_readable_contrast(&browser);
@@ -76,22 +76,23 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     browser.wait_until(&format!("Page.run.view.pos === null && {}", caption_contains("it is on 2 of 3")));
 
     // Enter moves the focus from a node to its buttons. Using a button or pressing Escape moves it back.
-    lab.kill(old_leader);
-    lab.start_node(old_leader);
+    cluster.kill(old_leader);
+    cluster.start_node(old_leader);
     browser
         .wait_until(&caption_contains(&format!("node_{old_leader} restarted with its log. commitIndex is volatile")));
     let node_element = format!("document.querySelector('[data-node=\"{old_leader}\"]')");
     browser.run_script(&format!("{node_element}.focus()"));
     browser.press_keys(&format!("{ENTER}{TAB}{TAB}{ENTER}"));
-    let is_closed = format!("document.activeElement === {node_element} && document.querySelector('#selection').hidden");
+    let are_buttons_closed =
+        format!("document.activeElement === {node_element} && document.querySelector('#selection').hidden");
     browser.wait_until(&format!(
-        "{is_closed} && {}",
+        "{are_buttons_closed} && {}",
         caption_contains(&format!("node_{old_leader} is cut off from the others."))
     ));
     browser.press_keys(ENTER);
     browser.wait_until(&caption_contains(&format!("node_{old_leader} is a ")));
     browser.press_keys(ESCAPE);
-    browser.wait_until(&is_closed);
+    browser.wait_until(&are_buttons_closed);
 
     // Reconnecting one node does not reconnect another node that is cut off.
     for (node, action) in [(voter, "Cut off"), (old_leader, "Reconnect")] {
@@ -101,18 +102,18 @@ fn node_buttons_work_and_walkthrough_explains_election() {
         browser.wait_until(&format!("selection.hidden && {} === {}", is_isolated(node), action == "Cut off"));
     }
     browser.wait_until("document.querySelectorAll('#ring .link.cut').length === 2");
-    assert!(lab.request(voter, "faults").unwrap().iter().any(|line| line.contains("cut")));
+    assert!(cluster.request(voter, "faults").unwrap().iter().any(|line| line.contains("cut")));
     assert_no_page_errors(&browser);
 }
 
 /// The log output comes from stories (scripts for `client play`), so it is deterministic.
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn replay_describes_last_event_and_its_steps() {
+fn replay_shows_caption_and_walkthrough_for_last_event() {
     let browser = Browser::start();
     let dir = TempDir::new();
-    let elected = "lab 3\ntimer 1\ndeliver\n";
-    let split_vote = "lab 3 pre-vote=off\ntimer 1\ndeliver\npartition 1 | 2 3\ntimer 2\ntimer 3\ndeliver\n";
+    let elect_node_1 = "lab 3\ntimer 1\ndeliver\n";
+    let cause_split_vote = "lab 3 pre-vote=off\ntimer 1\ndeliver\npartition 1 | 2 3\ntimer 2\ntimer 3\ndeliver\n";
     let split_vote_steps = [
         "node_1 is cut off",
         "node_2 and node_3 started elections in term 2. Each voted for itself.",
@@ -121,45 +122,49 @@ fn replay_describes_last_event_and_its_steps() {
     ];
     for (story, expected_caption, expected_steps) in [
         (
-            format!("{elected}crash 1\nrun 1s"),
+            format!("{elect_node_1}crash 1\nrun 1s"),
             "The leader, node_1, stopped.",
             &["Before: node_1 is the leader", "timeouts"][..],
         ),
-        (format!("{elected}crash 3\nrun 1s"), "node_3 stopped. node_1 is the leader of term 1.", &["still a majority"]),
         (
-            format!("{elected}partition 1 | 2 | 3\nrun 30s"),
+            format!("{elect_node_1}crash 3\nrun 1s"),
+            "node_3 stopped. node_1 is the leader of term 1.",
+            &["still a majority"],
+        ),
+        (
+            format!("{elect_node_1}partition 1 | 2 | 3\nrun 30s"),
             "node_1 stepped down: it had no reply from a majority for 6.0 s. No node can reach a majority",
             &["Before: node_1 is the leader of term 1.", "All links are cut."],
         ),
         (
-            format!("{elected}crash 3\nappend 1 a\nappend 1 b\ndeliver\nrestart 3\ntimer 1\ndeliver"),
+            format!("{elect_node_1}crash 3\nappend 1 a\nappend 1 b\ndeliver\nrestart 3\ntimer 1\ndeliver"),
             "the node learned it again from a leader. node_1 is the leader of term 1.",
             &["node_3 restarted", "received the entries that it lacked, up to index 3"],
         ),
         (
-            format!("{elected}cut 1->2\nrun 12s"),
+            format!("{elect_node_1}cut 1->2\nrun 12s"),
             "node_2 receives no heartbeats from node_1 (link cut). node_1 and node_3 denied its pre-vote",
             &["node_2 retried the pre-vote.", "node_3 denied node_2"],
         ),
         (
-            format!("{elected}append 1 a\ndeliver 1->3\ndrop 1->2\ncrash 1\ntimer 2\ndeliver\ntimer 3\ndeliver"),
+            format!("{elect_node_1}append 1 a\ndeliver 1->3\ndrop 1->2\ncrash 1\ntimer 2\ndeliver\ntimer 3\ndeliver"),
             "itself and node_2. node_2 timed out earlier, but its log was less up-to-date than a voter's",
             &["node_2 timed out", "node_3 denied node_2 its pre-vote: its own log", "node_3 timed out"],
         ),
-        (format!("{split_vote}heal\nrun 3s"), "Split vote in term 2", &split_vote_steps),
-        (split_vote.to_string(), "Split vote in term 2: node_2 and node_3", &split_vote_steps),
+        (format!("{cause_split_vote}heal\nrun 3s"), "Split vote in term 2", &split_vote_steps),
+        (cause_split_vote.to_string(), "Split vote in term 2: node_2 and node_3", &split_vote_steps),
         (
-            format!("{split_vote}timer 3\ndeliver"),
+            format!("{cause_split_vote}timer 3\ndeliver"),
             "node_3 was elected leader of term 3 by 2 of 3 nodes: itself and node_2.",
             &[&split_vote_steps[..], &["node_2 voted for node_3", "node_3 became the leader of term 3"]].concat(),
         ),
         (
-            format!("{elected}crash 2 3\nappend 1 \"a\"\ndeliver"),
+            format!("{elect_node_1}crash 2 3\nappend 1 \"a\"\ndeliver"),
             "Entry 2 (\"a\") is not committed: it is on 1 of 3 nodes, and needs 2.",
             &["node_1 appended \"a\"", "It is not committed. Only 1 of 3"],
         ),
         (
-            format!("{elected}partition 1 | 2 3\nappend 1 \"a\"\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),
+            format!("{elect_node_1}partition 1 | 2 3\nappend 1 \"a\"\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),
             "Entry 2 (\"a\") was never committed: only node_1 had it. node_2, the leader of term 2, overwrote it.",
             &[
                 "node_1 appended \"a\"",
@@ -170,7 +175,9 @@ fn replay_describes_last_event_and_its_steps() {
             ],
         ),
         (
-            format!("{elected}partition 1 | 2 3\nappend 1 a\nappend 1 b\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),
+            format!(
+                "{elect_node_1}partition 1 | 2 3\nappend 1 a\nappend 1 b\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"
+            ),
             "Entry 2 (\"a\") was never committed",
             &["node_1 deleted its entries from index 2 on (\"a\", \"b\")"],
         ),
@@ -198,8 +205,8 @@ fn replay_describes_last_event_and_its_steps() {
             && !mid_election_steps.contains("no majority"),
         "{mid_election_steps}"
     );
-    let redirect = "{ kind: 'other', notice: { type: 'redirected', leader: 2 } }";
-    assert!(browser.eval(&format!("Page.meaning.long({redirect}).means")).starts_with("Only the leader accepts"));
+    let redirect_line = "{ kind: 'other', notice: { type: 'redirected', leader: 2 } }";
+    assert!(browser.eval(&format!("Page.meaning.long({redirect_line}).means")).starts_with("Only the leader accepts"));
     // The crash fault and the process exit are logged in the same millisecond.
     let caption_after_crash = "(tape => {
         tape.add([{ at: 1, node: 1, term: 1, role: 'LEADER', kind: 'state' },
@@ -221,9 +228,9 @@ fn replay_describes_last_event_and_its_steps() {
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn downtime_counts_from_crash_not_from_page_load() {
-    let (mut lab, web, browser) = open_page();
-    (1..=3).for_each(|node| lab.kill(node));
+fn downtime_is_measured_from_crash_not_from_page_load() {
+    let (mut cluster, web, browser) = open_page();
+    (1..=3).for_each(|node| cluster.kill(node));
     let downtime_seconds = "Number(/down ([\\d.]+) s/.exec(document.querySelector('[data-node=\"3\"]').ariaLabel)[1])";
     browser.wait_until(&format!("{downtime_seconds} >= 4"));
     browser.open("about:blank");
@@ -239,37 +246,37 @@ fn downtime_counts_from_crash_not_from_page_load() {
 fn idle_page_updates_only_node_timers() {
     let browser = Browser::start();
     // With this timeout there is no leader and no heartbeat, so the nodes log nothing.
-    let lab = LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "100000-200000")]);
-    let web = WebServer::start(&lab, &[]);
+    let cluster = LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "100000-200000")]);
+    let web = WebServer::start(&cluster, &[]);
     browser.open(&web.url(1, "/"));
     browser.wait_until("Page.run.state().nodes.every(n => Object.values(n.peers).join() === 'connected,connected')");
-    let changed_elements = "return new Promise(done => {
+    let find_changed_non_timer_elements = "return new Promise(done => {
         const changed = [];
         new MutationObserver(all => {
             changed.push(...all.map(({ target }) => target.getAttribute('class') || target.id || target.tagName));
             if (changed.length > 60) done([...new Set(changed)].filter(name => !/^(timer|risk)$/.test(name)).join());
         }).observe(document.querySelector('#left'), { subtree: true, childList: true, attributes: true });
     })";
-    assert_eq!(browser.run_script(changed_elements), "");
+    assert_eq!(browser.run_script(find_changed_non_timer_elements), "");
     assert!(!include_str!("../../../client/page/browser/page.css").contains(":has("));
 }
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn page_skips_lines_under_load_without_false_violation() {
-    let (mut lab, _web, browser) = open_page_with_settings(&VERY_SLOW_TIMERS);
-    append_items(&lab, 0..10_000);
+fn skipping_log_lines_under_load_causes_no_false_violation() {
+    let (mut cluster, _web, browser) = open_page_with_settings(&VERY_SLOW_TIMERS);
+    append_items(&cluster, 0..10_000);
     // Force an election among the skipped lines.
-    let old_leader = lab.wait_for_leader();
-    lab.kill(old_leader);
-    lab.start_node(old_leader);
-    lab.start_first_election();
-    append_items(&lab, 10_000..20_000);
-    lab.append("the end");
+    let old_leader = cluster.wait_for_leader();
+    cluster.kill(old_leader);
+    cluster.start_node(old_leader);
+    cluster.start_first_election();
+    append_items(&cluster, 10_000..20_000);
+    cluster.append("the end");
     browser.wait_until(&is_committed_on("the end", 3));
     browser.wait_until("Page.run.tape.rows.some(row => row.skipped > 0)");
     assert_eq!(browser.eval("Page.run.tape.lines.filter(line => line.kind === 'start').length"), "4");
     let last_line_time = browser.eval("Page.clock(Page.run.tape.head.at)");
-    let checked_through = "document.querySelector('#verdict.good .words').title.split('through ')[1]";
-    browser.wait_until(&format!("{checked_through} >= '{last_line_time}'"));
+    let last_checked_time = "document.querySelector('#verdict.good .words').title.split('through ')[1]";
+    browser.wait_until(&format!("{last_checked_time} >= '{last_line_time}'"));
 }

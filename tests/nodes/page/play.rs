@@ -15,9 +15,9 @@ pub const STORY_TEXT: &str = "document.querySelector('#story').innerText";
 const MENU_TEXT: &str = "document.querySelector('#menu').innerText";
 
 /// Starts `client play`, and opens its page with this URL fragment.
-pub fn open_story(browser: &Browser, story: &str) -> ClientProcess {
+pub fn open_story(browser: &Browser, fragment: &str) -> ClientProcess {
     let (client, url) = ClientProcess::start(&["play", "--http-base", &free_port().to_string()]);
-    browser.open(&url.replace("#start", story));
+    browser.open(&url.replace("#start", fragment));
     browser.wait_until("document.querySelector('#ring .node')");
     client
 }
@@ -55,13 +55,13 @@ fn tab_to(browser: &Browser, name: &str) {
 
 /// Waits until playback has stopped and the story shows `text`.
 #[track_caller]
-fn wait_for_stop_at(browser: &Browser, text: &str) {
+fn wait_for_pause_with_text(browser: &Browser, text: &str) {
     browser.wait_until(&format!("!Page.run.player.playing && {STORY_TEXT}.includes('{text}')"));
 }
 
 #[test]
 #[ignore = "needs chromedriver"]
-fn clicks_deliver_messages_and_history_undoes_them() {
+fn clicks_deliver_messages_and_back_button_undoes_them() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#start");
     assert!(browser.eval(STORY_TEXT).contains("Click Run to let time pass"));
@@ -76,8 +76,9 @@ fn clicks_deliver_messages_and_history_undoes_them() {
     click(&browser, "Time out node_1");
     browser.wait_until(&message_symbols_are("??"));
     assert_eq!(browser.eval("document.querySelector('#menu').checkVisibility()"), "false");
-    let arrow_counts = "['waiting', 'stub'].map(kind => document.querySelectorAll(`.arrow.${kind}`).length).join()";
-    assert_eq!(browser.eval(arrow_counts), "0,0");
+    let in_flight_and_lost_arrow_counts =
+        "['waiting', 'stub'].map(kind => document.querySelectorAll(`.arrow.${kind}`).length).join()";
+    assert_eq!(browser.eval(in_flight_and_lost_arrow_counts), "0,0");
     click(&browser, "node_1 to node_2");
     browser.wait_until(&message_symbols_are("?✓"));
     assert_eq!(browser.eval("location.hash"), "#story.lab.3..timer.1..deliver.1-to-2");
@@ -85,7 +86,7 @@ fn clicks_deliver_messages_and_history_undoes_them() {
     browser.wait_until("Page.fold.leader(Page.run.state())?.id === 1");
     click(&browser, "Append");
     browser.wait_until(&message_symbols_are("++"));
-    assert_eq!(browser.eval(arrow_counts), "2,0", "messages in flight must not be drawn as lost");
+    assert_eq!(browser.eval(in_flight_and_lost_arrow_counts), "2,0", "messages in flight must not be drawn as lost");
     assert!(browser.eval("location.hash").ends_with("..deliver..append.1._22SET.5_22"));
     // A link to the selected moment omits the later commands.
     browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit'))");
@@ -111,7 +112,7 @@ fn story_is_playable_by_keyboard_and_hides_quiz_answer() {
                  deliver;%23+Each+has+voted+for+itself.;timer+3;deliver";
     let _client = open_story(&browser, story);
     browser.press_keys(SPACE);
-    wait_for_stop_at(&browser, "Who wins?");
+    wait_for_pause_with_text(&browser, "Who wins?");
     assert_eq!(browser.eval("document.querySelector('#verdict').checkVisibility({visibilityProperty: true})"), "false");
     assert_eq!(browser.eval("Page.run.tape.lines.at(-1).words"), "? Who wins?");
     assert_eq!(browser.eval("document.querySelector('#caption').innerText"), "");
@@ -122,7 +123,7 @@ fn story_is_playable_by_keyboard_and_hides_quiz_answer() {
     );
     tab_to(&browser, "node_1");
     browser.press_keys(ENTER);
-    wait_for_stop_at(&browser, "Each has voted for itself.");
+    wait_for_pause_with_text(&browser, "Each has voted for itself.");
     assert!(browser.eval(STORY_TEXT).contains("Incorrect. The answer is: nobody yet."));
     assert_readable_contrast(&browser);
     let unnamed_control = browser
@@ -165,26 +166,27 @@ fn figure_8_story_fits_phone_and_can_branch() {
     let _client = open_story(&browser, "#figure8");
     browser.run_script("document.querySelector('#speed').value = 'real'");
     assert_readable_contrast(&browser);
-    let bottom = |selector: &str| format!("document.querySelector('{selector}').getBoundingClientRect().bottom");
-    let mut stops = 0;
+    let bottom_edge_of =
+        |selector: &str| format!("document.querySelector('{selector}').getBoundingClientRect().bottom");
+    let mut pause_count = 0;
     while browser.eval(&format!("{STORY_TEXT}.includes('Next story: ')")) == "false" {
-        let is_visible =
-            format!("scrollY === 0 && {} < {}", bottom("#ring"), "document.querySelector('footer').offsetTop");
-        assert_eq!(browser.eval(&is_visible), "true", "stop {stops}: the text or the ring is off screen");
+        let is_ring_on_screen =
+            format!("scrollY === 0 && {} < {}", bottom_edge_of("#ring"), "document.querySelector('footer').offsetTop");
+        assert_eq!(browser.eval(&is_ring_on_screen), "true", "stop {pause_count}: the text or the ring is off screen");
         assert_eq!(browser.eval("document.documentElement.scrollWidth"), "360");
-        let ring_bottom = bottom("#ring");
+        let ring_bottom = bottom_edge_of("#ring");
         assert_eq!(
             browser.eval(&format!("(Page.ring ??= {ring_bottom}) === {ring_bottom}")),
             "true",
-            "stop {stops}: the ring has moved"
+            "stop {pause_count}: the ring has moved"
         );
         browser.run_script("Page.stop = Page.run.view.pos");
         let has_question = browser.eval("Boolean(document.querySelector('#story .buttons button'))") == "true";
         click(&browser, if has_question { "no, it is from an earlier term" } else { "Continue" });
         browser.wait_until("!Page.run.player.playing && Page.run.view.pos > Page.stop");
-        stops += 1;
+        pause_count += 1;
     }
-    assert_eq!(stops, 6);
+    assert_eq!(pause_count, 6);
     assert_eq!(browser.eval("document.querySelector('#logs .lost').title"), "2@2 no-op");
     // (d): the entry at index 2 has been overwritten, although a majority had stored it.
     let terms_at_index_2 = "Page.run.state().nodes.slice(1).map(n => Page.fold.cell(n, 2).t).join()";
@@ -224,40 +226,41 @@ fn figure_8_story_fits_phone_and_can_branch() {
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn course_exercises_stop_at_required_screenshots() {
+fn exercise_stories_pause_at_required_screenshots() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#start");
     // For each node: its role, its term and its strings. Uncommitted strings are in brackets.
-    let logs = "[...document.querySelectorAll('#logs tbody tr')].map(row => [row.querySelector('.badge').textContent,
+    let displayed_node_states = "[...document.querySelectorAll('#logs tbody tr')].map(row => [row.querySelector('.badge').textContent,
         ...[...row.querySelectorAll('.string')].map(at => at.matches('.solid *') ? at.innerText : `[${at.innerText}]`)].join(' ')).join(', ')";
-    let same_logs = |nodes: [&str; 5], strings: &str| nodes.map(|node| format!("{node} {strings}")).join(", ");
-    for (story, screenshots) in [
+    let nodes_with_same_log =
+        |roles_and_terms: [&str; 5], strings: &str| roles_and_terms.map(|node| format!("{node} {strings}")).join(", ");
+    for (story, expected_screenshots) in [
         (
             "Lost request",
             [
                 "L t1 one [two], F t1 one, F t1 one, F t1 one, F t1 one".to_string(),
-                same_logs(["F t2", "L t2", "F t2", "F t2", "F t2"], "one three"),
+                nodes_with_same_log(["F t2", "L t2", "F t2", "F t2", "F t2"], "one three"),
             ],
         ),
         (
             "Two of five",
             [
-                same_logs(["× t1", "× t1", "× t1", "C t4", "F t4"], "with a majority"),
-                same_logs(["F t5", "F t5", "F t5", "L t5", "F t5"], "with a majority"),
+                nodes_with_same_log(["× t1", "× t1", "× t1", "C t4", "F t4"], "with a majority"),
+                nodes_with_same_log(["F t5", "F t5", "F t5", "L t5", "F t5"], "with a majority"),
             ],
         ),
     ] {
         click(&browser, story);
         browser.wait_until(&format!("{STORY_TEXT}.startsWith('{story}')"));
-        for (ordinal, expected) in ["first", "second"].into_iter().zip(screenshots) {
+        for (ordinal, expected) in ["first", "second"].into_iter().zip(expected_screenshots) {
             while !browser.eval(STORY_TEXT).contains(&format!("its {ordinal} screenshot")) {
                 assert_eq!(
-                    browser.run_script(super::projector::GO_TO_NEXT_STOP),
+                    browser.run_script(super::projector::GO_TO_NEXT_PAUSE),
                     "true",
                     "{story} ends before its {ordinal} screenshot"
                 );
             }
-            assert_eq!(browser.eval(logs), expected);
+            assert_eq!(browser.eval(displayed_node_states), expected);
         }
         click(&browser, "all stories");
     }
@@ -272,7 +275,10 @@ fn course_exercises_stop_at_required_screenshots() {
     for name in ["Drop all", "node_1: leader", "Stop"] {
         click(&browser, name);
     }
-    browser.wait_until(&format!("{logs} === '× t1 [SET 5], F t1, F t1, F t1, F t1' && {}", message_symbols_are("")));
+    browser.wait_until(&format!(
+        "{displayed_node_states} === '× t1 [SET 5], F t1, F t1, F t1, F t1' && {}",
+        message_symbols_are("")
+    ));
     assert_no_page_errors(&browser);
 }
 
@@ -293,7 +299,7 @@ fn safety_verdict_is_hidden_until_requested() {
 
 #[test]
 #[ignore = "needs chromedriver"]
-fn level_counts_moves_and_remembers_result() {
+fn level_shows_move_count_and_saves_result() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#levels");
     let is_verdict_visible = "document.querySelector('#verdict').checkVisibility({visibilityProperty: true})";
@@ -306,13 +312,13 @@ fn level_counts_moves_and_remembers_result() {
         click(&browser, &format!("Time out {node}"));
     }
     browser.wait_until(&format!("{STORY_TEXT}.includes('3 moves so far.')"));
-    let shows_lesson = format!("{STORY_TEXT}.includes('The bug: a node votes twice in one term.')");
-    assert_eq!(browser.eval(&shows_lesson), "false");
+    let shows_bug_explanation = format!("{STORY_TEXT}.includes('The bug: a node votes twice in one term.')");
+    assert_eq!(browser.eval(&shows_bug_explanation), "false");
     browser.wait_until(&caption_contains("Several candidates in term 1"));
     click(&browser, "Deliver all");
     browser.wait_until(&format!("/Solved in .* moves. The minimum is 6./.test({STORY_TEXT})"));
     browser.wait_until(is_verdict_visible);
-    browser.wait_until(&shows_lesson);
+    browser.wait_until(&shows_bug_explanation);
     browser.wait_until(&caption_contains(" leaders: node_"));
     assert_readable_contrast(&browser);
     click(&browser, "Copy the link");
@@ -365,11 +371,11 @@ fn invalid_link_is_reported_and_link_text_is_escaped() {
 
 #[test]
 #[ignore = "needs chromedriver"]
-fn claim_shows_result_and_links_to_deciding_line() {
+fn selecting_claim_shows_result_and_matching_log_line() {
     let browser = Browser::start();
-    let append = "append+1+a;deliver;".repeat(4);
+    let append_commands = "append+1+a;deliver;".repeat(4);
     let claims = "see+1:+LEADER+STATE;never+1:+LEADER+STATE";
-    let _client = open_story(&browser, &format!("#lab+3;timer+1;deliver;{append}{claims};timer+1;drop+1~2"));
+    let _client = open_story(&browser, &format!("#lab+3;timer+1;deliver;{append_commands}{claims};timer+1;drop+1~2"));
     let claim_symbols = "[...document.querySelectorAll('#ladder .k-claim .dot')].map(dot => dot.textContent).join('')";
     browser.wait_until(&format!("{claim_symbols} === '✓✗'"));
     assert_eq!(
@@ -387,18 +393,18 @@ fn claim_shows_result_and_links_to_deciding_line() {
     assert_readable_contrast(&browser);
 
     // The line that decides the claims is far above them, so the ladder must scroll to it.
-    let is_deciding_line_visible = "[...document.querySelectorAll('#ladder tr.decides')].some(row => {
+    let is_matching_line_visible = "[...document.querySelectorAll('#ladder tr.decides')].some(row => {
         const [line, ladder] = [row, document.querySelector('#ladder')].map(one => one.getBoundingClientRect());
         return row.textContent.includes('becomes leader') && line.top > ladder.top && line.bottom < ladder.bottom;
     })";
     browser.run_script("document.querySelector('#ladder .k-claim').click()");
-    browser.wait_until(is_deciding_line_visible);
+    browser.wait_until(is_matching_line_visible);
     browser.wait_until("document.querySelector('#detail').textContent.includes('This holds.')");
     browser.press_keys(RIGHT);
     browser.wait_until("document.querySelector('#ladder tr.focus .k-claim.fails')");
-    assert_eq!(browser.eval(is_deciding_line_visible), "false");
+    assert_eq!(browser.eval(is_matching_line_visible), "false");
     browser.press_keys(ENTER);
-    browser.wait_until(is_deciding_line_visible);
+    browser.wait_until(is_matching_line_visible);
     browser.wait_until(
         "document.querySelector('#detail').textContent.includes('This does not hold: found a matching line: ')",
     );
@@ -412,17 +418,17 @@ fn claim_shows_result_and_links_to_deciding_line() {
 /// A presenter remote sends Page Down and Page Up.
 #[test]
 #[ignore = "needs chromedriver"]
-fn presenter_remote_steps_through_story_and_stops_at_end() {
+fn page_keys_step_through_story_and_stop_at_end() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#story.lab.3.._23.One..timer.1.._23.Two..deliver.1-to-2");
     browser.run_script("document.querySelector('#speed').value = 'real'");
-    wait_for_stop_at(&browser, "One");
+    wait_for_pause_with_text(&browser, "One");
     browser.press_keys(PAGE_DOWN);
-    wait_for_stop_at(&browser, "Two");
+    wait_for_pause_with_text(&browser, "Two");
     browser.press_keys(PAGE_UP);
-    wait_for_stop_at(&browser, "One");
+    wait_for_pause_with_text(&browser, "One");
     browser.press_keys(PAGE_DOWN);
-    wait_for_stop_at(&browser, "Two");
+    wait_for_pause_with_text(&browser, "Two");
     let is_at_end = "Page.run.view.pos === Page.run.tape.lines.length && !Page.run.player.playing";
     browser.press_keys(SPACE);
     browser.wait_until(is_at_end);
@@ -467,8 +473,8 @@ fn plain_percent_encoded_and_legacy_links_open_same_story() {
         browser.wait_until("globalThis.Page?.run && document.querySelector('#ring .node')");
         browser.wait_until("Page.run.tape.lines.at(-1)?.kind === 'story'");
         let commands = "Page.run.tape.lines.filter(l => l.kind === 'story').map(l => l.words).join('\\n')";
-        let appended = "Page.run.tape.lines.find(l => l.kind === 'send').words";
-        let actual = format!("{}\n{}", browser.eval(commands), browser.eval(appended));
+        let appended_string = "Page.run.tape.lines.find(l => l.kind === 'send').words";
+        let actual = format!("{}\n{}", browser.eval(commands), browser.eval(appended_string));
         let expected = "lab 3 pre-vote=off\ntimer 1\ndeliver 1->2\n# node_1 leads: is *->2 a-to-b?\n\"it's 100% (mine); a~b ü%3B\"";
         assert_eq!(actual, expected, "{link}");
     }
@@ -478,7 +484,7 @@ fn plain_percent_encoded_and_legacy_links_open_same_story() {
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn user_can_switch_between_live_run_and_story() {
-    let (_lab, web, browser) = open_page();
+    let (_cluster, web, browser) = open_page();
     let mode_is =
         |mode: &str| format!("globalThis.Page?.run && document.querySelector('#mode').textContent === '{mode}'");
     click(&browser, "Play it yourself");

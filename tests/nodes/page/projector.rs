@@ -22,7 +22,7 @@ const LAYOUT_PROBLEMS: &str = "(() => {
 
 /// A script that advances to the next stop, or else to the end. It answers a question with the longest option. It
 /// returns false if the story was already at its end.
-pub const GO_TO_NEXT_STOP: &str = "
+pub const GO_TO_NEXT_PAUSE: &str = "
     const answers = [...document.querySelectorAll('#story .buttons button')];
     answers.sort((a, b) => b.textContent.length - a.textContent.length)[0]?.click();
     const { lines } = Page.run.tape;
@@ -33,26 +33,31 @@ pub const GO_TO_NEXT_STOP: &str = "
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn stories_fit_projector_screen_at_each_stop() {
+fn stories_fit_projector_screen_at_each_pause() {
     let browser = Browser::start();
     let (_client, url) = ClientProcess::start(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url);
     browser.wait_until("document.querySelector('#menu a')");
-    let stories =
+    let story_fragments =
         browser.eval("[...document.querySelectorAll('#menu a, .ways [href]')].map((at) => at.hash).join(' ')");
-    assert!(stories.contains("#figure8") && stories.contains("#gone") && stories.contains("#five-nodes"));
+    assert!(
+        story_fragments.contains("#figure8")
+            && story_fragments.contains("#gone")
+            && story_fragments.contains("#five-nodes")
+    );
     let seed = test_seed();
     for (width, height) in [(853, 480), (1024, 576), (1280, 720)] {
         browser.set_viewport(width, height);
-        for story in
-            sample_unless_full(stories.split(' '), 2, seed + u64::from(width)).into_iter().chain(["#levels", "#start"])
+        for story in sample_unless_full(story_fragments.split(' '), 2, seed + u64::from(width))
+            .into_iter()
+            .chain(["#levels", "#start"])
         {
             // The page replaces all its log lines when it has loaded the new story.
             browser.run_script(&format!("Page.first = Page.run.tape.lines[0]; location.hash = '{story}'"));
             browser.wait_until("Page.run.tape.lines[0] !== Page.first");
-            for stop in 0.. {
-                assert_eq!(browser.eval(LAYOUT_PROBLEMS), "", "{story}, stop {stop}, at {width} x {height}");
-                if browser.run_script(GO_TO_NEXT_STOP) == "false" {
+            for pause in 0.. {
+                assert_eq!(browser.eval(LAYOUT_PROBLEMS), "", "{story}, stop {pause}, at {width} x {height}");
+                if browser.run_script(GO_TO_NEXT_PAUSE) == "false" {
                     break;
                 }
             }
@@ -62,7 +67,7 @@ fn stories_fit_projector_screen_at_each_stop() {
     browser.set_viewport(640, 360);
     browser.run_script("location.hash = '#figure8'");
     browser.wait_until("Page.run.state().nodes.length === 5");
-    while browser.run_script(GO_TO_NEXT_STOP) == "true" {
+    while browser.run_script(GO_TO_NEXT_PAUSE) == "true" {
         assert!(!browser.eval(LAYOUT_PROBLEMS).contains("node_"), "{}", browser.eval(LAYOUT_PROBLEMS));
     }
     assert_no_page_errors(&browser);

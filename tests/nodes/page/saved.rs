@@ -8,7 +8,7 @@ use super::*;
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn saved_page_and_replay_match_live_run() {
-    let (lab, web, browser) = open_page();
+    let (cluster, web, browser) = open_page();
     submit_string(&browser, "kept </script><script>alert(1)</script>");
     browser.wait_until(&is_committed_on("kept", 3));
     browser.wait_until("document.querySelector('#verdict').className.includes('good')");
@@ -30,7 +30,7 @@ fn saved_page_and_replay_match_live_run() {
 
     // Save the nodes' log output, and replay it.
     let log = dir.path().join("run.log");
-    let lines: Vec<String> = (1..=3).flat_map(|node| lab.log_lines(node)).collect();
+    let lines: Vec<String> = (1..=3).flat_map(|node| cluster.log_lines(node)).collect();
     fs::write(&log, lines.join("\n") + "\n").unwrap();
     drop(web);
     let (_replay, url) = ClientProcess::replay(&log);
@@ -81,9 +81,10 @@ fn page_renders_correctly_with_incomplete_data() {
     browser.wait_until("Page.run.tape.lines.length > 10");
     // Within one millisecond, the leader's commit is sorted first. The fourth line is from a follower that commits the
     // entry again after its restart.
-    let commits = "Page.run.tape.lines.filter(l => l.kind === 'commit' && l.last.i === 3).map(l => l.role).join()";
-    assert_eq!(browser.eval(commits), "LEADER,FOLLOWER,FOLLOWER,FOLLOWER");
-    let save = |name: &str, lines: &str| {
+    let committer_roles =
+        "Page.run.tape.lines.filter(l => l.kind === 'commit' && l.last.i === 3).map(l => l.role).join()";
+    assert_eq!(browser.eval(committer_roles), "LEADER,FOLLOWER,FOLLOWER,FOLLOWER");
+    let save_as_html = |name: &str, lines: &str| {
         browser.run_script(&format!(
             "Page.file = ''; Page.keep.saved({lines}, null).then(text => {{ Page.file = text; }})"
         ));
@@ -92,7 +93,7 @@ fn page_renders_correctly_with_incomplete_data() {
         fs::write(&path, browser.eval("Page.file")).unwrap();
         format!("file://{}", path.display())
     };
-    let (full_page, empty_page) = (save("whole.html", "Page.run.tape.lines"), save("empty.html", "[]"));
+    let (full_page, empty_page) = (save_as_html("whole.html", "Page.run.tape.lines"), save_as_html("empty.html", "[]"));
 
     browser.open(&format!("{full_page}#t%3D07%3A51%3A51.105%26node%3D2"));
     browser.wait_until("document.querySelector('#ladder tr.focus')");
@@ -123,7 +124,7 @@ fn page_renders_correctly_with_incomplete_data() {
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn double_vote_is_flagged_with_both_lines() {
+fn double_vote_highlights_both_conflicting_lines() {
     let browser = Browser::start();
     let log = Path::new(env!("CARGO_MANIFEST_DIR")).join("client/wrong/two-votes.log");
     let text = fs::read_to_string(&log).unwrap();
@@ -131,7 +132,7 @@ fn double_vote_is_flagged_with_both_lines() {
         let line = text.lines().find(|line| line.contains(part)).unwrap();
         Mark::strip(line.split_once("| ").unwrap().1)
     };
-    let lines =
+    let conflicting_lines =
         [find_line("VOTE       granted to node_1"), find_line("node_2 t1  CANDIDATE VOTE       received from node_3")];
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
@@ -142,7 +143,7 @@ fn double_vote_is_flagged_with_both_lines() {
     let flagged_lines =
         browser.eval("[...document.querySelectorAll('#ladder tr.broken .label')].map(l => l.title).join('|')");
     let verdict = browser.eval("document.querySelector('#verdict').textContent");
-    for line in lines {
+    for line in conflicting_lines {
         assert!(flagged_lines.contains(line) && verdict.contains(&line[..19]), "{flagged_lines}\n{verdict}");
     }
     let row_bounds = "row => row.getBoundingClientRect()";
@@ -168,8 +169,8 @@ fn five_node_run_fits_screen_and_shows_lines_verbatim() {
     for (width, height) in [(1366, 625), (1280, 577), (1024, 650), (390, 740)] {
         browser.set_viewport(width, height);
         browser.wait_until(&format!("innerHeight === {height}"));
-        let overflowing = "[...document.querySelectorAll('#now, #caption .middle, #logs')].filter(box => box.scrollHeight > box.clientHeight)";
-        browser.wait_until(&format!("{overflowing}.length === 0"));
+        let overflowing_elements = "[...document.querySelectorAll('#now, #caption .middle, #logs')].filter(box => box.scrollHeight > box.clientHeight)";
+        browser.wait_until(&format!("{overflowing_elements}.length === 0"));
     }
     browser
         .run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit' && l.words.includes('x  x')))");
@@ -208,10 +209,10 @@ fn unresolvable_node_is_shown_as_unreachable_not_down() {
     let dir = TempDir::new();
     let start_line =
         |node| format!("12:00:00.000 node_{node} t0  FOLLOWER  START      node_{node} of 3, x, new disk\n");
-    let offline = "12:00:01.000 node_1 t0  FOLLOWER  PEER       node_2 offline: 10.0.0.2:1: connection refused\n\
+    let offline_lines = "12:00:01.000 node_1 t0  FOLLOWER  PEER       node_2 offline: 10.0.0.2:1: connection refused\n\
                    12:00:02.000 node_1 t0  FOLLOWER  PEER       node_3 offline: node_3:1: its name does not resolve\n";
     let log = dir.path().join("run.log");
-    fs::write(&log, [1, 2, 3].map(start_line).concat() + offline).unwrap();
+    fs::write(&log, [1, 2, 3].map(start_line).concat() + offline_lines).unwrap();
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
     browser.wait_until("Page.run.tape.lines.some(line => line.peer === 3)");

@@ -37,9 +37,9 @@ fn assert_no_control_moved(browser: &Browser, situation: &str) {
 #[ignore = "long, needs chromedriver"]
 fn controls_keep_their_position_when_state_changes() {
     let browser = Browser::start();
-    let mut lab = LabCluster::start_with(5, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    let web = WebServer::start(&lab, &[]);
+    let mut cluster = LabCluster::start_with(5, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    let web = WebServer::start(&cluster, &[]);
     let proxy = Proxy::start(web.address(1));
     browser.open(&proxy.url("/"));
     browser.wait_until("Page.fold.leader(Page.run.state()) && Page.run.state().nodes.every(n => n.known && n.up)");
@@ -59,7 +59,7 @@ fn controls_keep_their_position_when_state_changes() {
     assert_no_control_moved(&browser, "three strings were appended");
     click(&browser, "node_2: ");
     for node in [4, 2, 5] {
-        lab.kill(node);
+        cluster.kill(node);
         browser.wait_until(&format!("document.querySelector('.down[data-node=\"{node}\"]')"));
         assert_no_control_moved(&browser, "a node is down");
     }
@@ -74,8 +74,8 @@ fn controls_keep_their_position_when_state_changes() {
 /// The tables normally scroll as new lines arrive. They must not scroll while the user is about to click on a row.
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn lines_and_entries_freeze_while_pointer_moves_over_them() {
-    let (_lab, _web, browser) = open_page();
+fn tables_freeze_while_pointer_moves_over_them() {
+    let (_cluster, _web, browser) = open_page();
     submit_string(&browser, "before");
     browser.wait_until(&is_committed_on("before", 3));
     browser.run_script(
@@ -97,7 +97,7 @@ fn lines_and_entries_freeze_while_pointer_moves_over_them() {
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn page_reports_and_retries_failed_requests() {
-    let (_lab, web, browser) = open_page();
+    let (_cluster, web, browser) = open_page();
     let loaded_file_count =
         "performance.getEntriesByType('resource').filter(file => file.initiatorType !== 'fetch').length";
     assert_eq!(browser.eval(loaded_file_count), "2");
@@ -134,14 +134,14 @@ const INTERCEPT_UPDATES: &str = "const real = fetch;
 fn page_reports_malformed_update_and_continues() {
     let browser = Browser::start();
     browser.add_init_script(&format!("{INTERCEPT_UPDATES} globalThis.change = news => news;"));
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    lab.wait_for_leader();
-    let web = WebServer::start(&lab, &[]);
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    let web = WebServer::start(&cluster, &[]);
     browser.open(&web.url(1, "/"));
     browser.wait_until("Page.fold.leader(Page.run.state()) && document.querySelector('#mode').textContent === 'live'");
     let malformed_line =
         "{ at: Page.run.tape.head.at, node: 1, term: 1, role: 'LEADER', kind: 'append', raw: 'a line of tomorrow' }";
-    for (malformed_member, expected) in [
+    for (malformed_member, expected_condition) in [
         ("verdict: '{'".to_string(), "true"),
         (format!("lines: [{malformed_line}]"), "Page.run.tape.lines.some(l => l.text === 'a line of tomorrow')"),
     ] {
@@ -151,7 +151,7 @@ fn page_reports_malformed_update_and_continues() {
         ));
         browser
             .wait_until("document.querySelector('#alert').textContent.startsWith('Part of the page may be missing')");
-        browser.wait_until(expected);
+        browser.wait_until(expected_condition);
         let text = format!("after {}", &malformed_member[..5]);
         submit_string(&browser, &text);
         browser.wait_until(&is_committed_on(&text, 3));
@@ -179,10 +179,10 @@ fn timestamp_link_opens_its_line_or_reports_it_missing() {
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
     let (_replay, url) = ClientProcess::replay(&log);
     let mode_is = |text: &str| format!("document.querySelector('#mode').textContent === '{text}'");
-    let (last_moment, first_entry) = ("07:52:38.170&node=3", "document.querySelector('#logs .cell')");
+    let (last_timestamp, first_entry) = ("07:52:38.170&node=3", "document.querySelector('#logs .cell')");
     // Each case has the timestamp in the link, a user action while the lines load, and the expected final state.
-    for (moment, user_action, expected) in [
-        (last_moment, "", "Page.run.view.focus?.raw.startsWith('07:52:38.170 node_3')"),
+    for (timestamp, user_action, expected_condition) in [
+        (last_timestamp, "", "Page.run.view.focus?.raw.startsWith('07:52:38.170 node_3')"),
         // The node logged two lines in this millisecond, and the link selects the second.
         (
             "07:52:35.159&node=3&line=2",
@@ -196,31 +196,31 @@ fn timestamp_link_opens_its_line_or_reports_it_missing() {
         ),
         // If the user selects something else while the lines load, the page does not jump to the timestamp.
         (
-            last_moment,
+            last_timestamp,
             "scrub.value = 9; scrub.dispatchEvent(new Event('input'))",
             "Page.run.view.focus === Page.run.tape.lines[9]",
         ),
-        (last_moment, &format!("{first_entry}.click()"), "Page.run.view.entry && !Page.run.view.focus"),
+        (last_timestamp, &format!("{first_entry}.click()"), "Page.run.view.entry && !Page.run.view.focus"),
     ] {
         browser.open("about:blank");
-        browser.open(&format!("{url}#t={moment}"));
+        browser.open(&format!("{url}#t={timestamp}"));
         browser.wait_until(&format!("Page.run.tape.lines.length === 100 && {}", mode_is("catching up")));
         assert_eq!(browser.eval("Boolean(Page.run.view.focus || document.querySelector('.missing'))"), "false");
         browser.wait_until(first_entry);
         browser.run_script(&format!("{user_action}; goesOn = true"));
-        browser.wait_until(&format!("{} && {expected}", mode_is("replay")));
+        browser.wait_until(&format!("{} && {expected_condition}", mode_is("replay")));
     }
     assert_no_page_errors(&browser);
 }
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn notices_survive_updates_and_new_run_is_shown_live() {
+fn updates_keep_notices_and_new_run_resets_view() {
     let browser = Browser::start();
     browser.add_init_script(&format!("{INTERCEPT_UPDATES} globalThis.change = news => news;"));
-    let mut lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let leader = lab.wait_for_leader();
-    let web = WebServer::start(&lab, &[]);
+    let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let leader = cluster.wait_for_leader();
+    let web = WebServer::start(&cluster, &[]);
     browser.open(&web.url(1, "/#t=00:00:00.000"));
     browser.wait_until("document.querySelector('#detail .missing')");
     browser.run_script("Page.missed = document.querySelector('#detail .missing')");
@@ -230,7 +230,7 @@ fn notices_survive_updates_and_new_run_is_shown_live() {
     let shows_read_result = "document.querySelector('#outcome').textContent.startsWith('no such key')";
     browser.wait_until(shows_read_result);
     let follower = leader % 3 + 1;
-    lab.kill(follower);
+    cluster.kill(follower);
     browser.wait_until(&format!("document.querySelector('.down[data-node=\"{follower}\"]')"));
     assert_eq!(browser.eval(shows_read_result), "true");
     assert_eq!(browser.eval("Page.missed.isConnected"), "true");
@@ -287,7 +287,7 @@ fn url_updates_respect_browser_rate_limit() {
 
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn log_lines_keep_rtl_string_order_and_are_not_translated() {
+fn right_to_left_strings_keep_order_and_are_not_translated() {
     let browser = Browser::start();
     let dir = TempDir::new();
     let (log, html_file) = (dir.path().join("run.log"), dir.path().join("run.html"));

@@ -51,13 +51,13 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
 
     browser.open(&format!("file://{}", html_file.display()));
     browser.wait_until("document.querySelector('#ladder tr.broken.focus')");
-    let rows = "[...document.querySelectorAll('#logs tr')].map(row => [...row.cells].map(cell => cell.textContent).join('|')).join('\\n')";
+    let table_text = "[...document.querySelectorAll('#logs tr')].map(row => [...row.cells].map(cell => cell.textContent).join('|')).join('\\n')";
     // node_1 has restarted since it accepted the first string, so its cell is empty.
     let expected_table = "string|answer|node_1|node_2|node_3\n\"<b>1</b>  2\"|True||✓|leads\n\"SET 6\"|…||✓|";
-    assert_eq!(browser.eval(rows), expected_table);
-    let is_up_after_fault = "(state => { for (const line of Page.run.tape.lines) {
+    assert_eq!(browser.eval(table_text), expected_table);
+    let is_up_after_heal = "(state => { for (const line of Page.run.tape.lines) {
         Page.fold.apply(state, line); if (line.does === 'heal') return state.nodes[0].up; } })(Page.fold.empty(3))";
-    assert_eq!(browser.eval(is_up_after_fault), "false", "healing must not show a stopped node as up");
+    assert_eq!(browser.eval(is_up_after_heal), "false", "healing must not show a stopped node as up");
     let flagged_rows = "[...document.querySelectorAll('#ladder tr.broken .text')].map(text => text.textContent).join()";
     assert_eq!(browser.eval(flagged_rows), "True,True");
     let detail = browser.eval("document.querySelector('#detail').innerText");
@@ -65,10 +65,10 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
     for (width, height) in [(1280, 800), (1060, 600), (390, 800)] {
         browser.set_viewport(width, height);
         browser.wait_until(&format!("innerWidth === {width}"));
-        let is_question_visible =
+        let is_hint_visible =
             "(box => { const [q, b] = [box.querySelector('.question'), box].map(at => at.getBoundingClientRect());
             return q.height > 0 && q.top >= b.top && q.bottom <= b.bottom + 1; })(document.querySelector('#verdict'))";
-        assert_eq!(browser.eval(is_question_visible), "true", "the question is cut off at width {width}");
+        assert_eq!(browser.eval(is_hint_visible), "true", "the question is cut off at width {width}");
     }
     browser.run_script("document.querySelector('#verdict button').click()");
     browser.wait_until("Page.run.view.focus?.raw.endsWith('votes for node_1')");
@@ -79,7 +79,7 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
 /// `client play FILE.py` runs the file as three nodes in virtual time. The URL holds the story (the list of steps).
 #[test]
 #[ignore = "needs chromedriver and python3"]
-fn student_node_can_be_stepped_and_reruns_on_save() {
+fn page_plays_student_node_and_reruns_story_when_file_changes() {
     require_program("python3");
     let browser = Browser::start();
     let correct_node = include_str!("../exam/good.py");
@@ -104,9 +104,9 @@ fn student_node_can_be_stepped_and_reruns_on_save() {
     assert!(browser.eval("location.hash").ends_with("#story.lab.3..timer.1..deliver.1-to-2..deliver"));
     browser.wait_until(&caption_contains("node_1 was elected leader of term 1"));
     // Saving a version that never grants a vote reruns the same story with the new code.
-    let never_votes = correct_node.replace("        return granted", "        return False");
-    assert_ne!(never_votes, correct_node);
-    fs::write(&file, never_votes).unwrap();
+    let never_voting_node = correct_node.replace("        return granted", "        return False");
+    assert_ne!(never_voting_node, correct_node);
+    fs::write(&file, never_voting_node).unwrap();
     browser.wait_until("!Page.fold.leader(Page.run.state())");
     browser.wait_until(&has_row("False"));
     // If the saved file has a syntax error, the page reports it and keeps the last run.
@@ -122,9 +122,9 @@ fn student_node_can_be_stepped_and_reruns_on_save() {
     browser.run_script("location.hash = 'story.lab.3..timer.1..timer.2..deliver.1-to-2'");
     browser.wait_until(&caption_contains("No node acts as the leader. node_1 and node_2 requested votes in term 1."));
     // A story from the report of `client exam` opens at the violation.
-    let always_votes = correct_node.replace("        return granted", "        return True");
-    assert_ne!(always_votes, correct_node);
-    fs::write(&file, always_votes).unwrap();
+    let always_voting_node = correct_node.replace("        return granted", "        return True");
+    assert_ne!(always_voting_node, correct_node);
+    fs::write(&file, always_voting_node).unwrap();
     browser.run_script("location.hash = 'story.lab.3..vote.1.5.2..vote.1.5.3..run.3s'");
     browser.wait_until("Page.run.view.focus?.raw.endsWith(' request_vote(5, 3) = True')");
     assert_readable_contrast(&browser);

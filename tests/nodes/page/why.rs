@@ -39,8 +39,8 @@ const OPENINGS: [&str; 16] = [
     "lab 5 pre-vote=on\ntimer 1\ndeliver\ncut *->4 4->* *->5 5->*\nrun 12s",
 ];
 
-/// Returns a random command, which may be invalid at this point of the story. `number` makes appended strings unique.
-fn random_command(rng: &mut Random, cluster: &Inspector, number: usize) -> String {
+/// Returns a random command, which may be invalid at this point of the story. `command_index` makes appended strings unique.
+fn random_command(rng: &mut Random, cluster: &Inspector, command_index: usize) -> String {
     let size = cluster.nodes().count() as u64;
     let (node, peer) = (1 + rng.below(size), 1 + rng.below(size));
     let leaders =
@@ -53,8 +53,8 @@ fn random_command(rng: &mut Random, cluster: &Inspector, number: usize) -> Strin
         9..=10 => format!("deliver *->{node}"),
         11 => format!("deliver {leader}->*"),
         12 => format!("drop {node}->*"),
-        13..=15 => format!("append {leader} \"s{number}\""),
-        16 => format!("append {node} \"s{number}\""),
+        13..=15 => format!("append {leader} \"s{command_index}\""),
+        16 => format!("append {node} \"s{command_index}\""),
         17 => format!("crash {}", if rng.one_in(2) { node } else { leader }),
         // A restart that fails would still advance the clock.
         18..=19 if cluster.nodes().zip(1..).any(|((raft, _), id)| id == node && raft.is_none()) => {
@@ -70,7 +70,7 @@ fn random_command(rng: &mut Random, cluster: &Inspector, number: usize) -> Strin
 }
 
 /// Returns a node's real state as a JavaScript object.
-fn node_state((raft, disk): (Option<&Raft>, &Persistent)) -> String {
+fn node_state_as_js((raft, disk): (Option<&Raft>, &Persistent)) -> String {
     let format_entry = |Entry { id, command, .. }: &Entry| match command {
         EntryCommand::Append { text, .. } => format!("{{i: {}, t: {}, w: '\"{text}\"'}}", id.index, id.term),
         _ => format!("{{i: {}, t: {}, w: 'no-op'}}", id.index, id.term),
@@ -82,10 +82,10 @@ fn node_state((raft, disk): (Option<&Raft>, &Persistent)) -> String {
         let ballots =
             debug.split_once("ballots: ").and_then(|(_, rest)| rest.split_once('}')).map_or("{", |parts| parts.0);
         let ballots = ballots.replace("NodeId(", "").replace(')', "");
-        let matched: String = raft.progress().iter().map(|(id, _, matched)| format!("{}: {matched}, ", id.0)).collect();
+        let match_indexes: String = raft.progress().iter().map(|(id, _, index)| format!("{}: {index}, ", id.0)).collect();
         let (role, commit, leader) = (raft.role(), raft.commit_index(), raft.leader().map_or(0, |id| id.0));
         format!(
-            "up: true, role: '{role}', commit: {commit}, leader: {leader}, ballots: {ballots}}}, match: {{{matched}}}"
+            "up: true, role: '{role}', commit: {commit}, leader: {leader}, ballots: {ballots}}}, match: {{{match_indexes}}}"
         )
     });
     let (term, vote, base) = (disk.current_term, disk.voted_for.map_or(0, |id| id.0), disk.base);
@@ -96,7 +96,7 @@ fn node_state((raft, disk): (Option<&Raft>, &Persistent)) -> String {
 }
 
 /// Returns a random story, and the states of its nodes after each line, as a JavaScript object.
-fn random_story(seed: u64) -> String {
+fn random_story_as_js(seed: u64) -> String {
     let mut rng = Random::from_seed(seed);
     let mut opening = OPENINGS[seed as usize % OPENINGS.len()].lines().map(str::to_string);
     let (mut cluster, mut story, mut states) = (Inspector::default(), String::new(), Vec::new());
@@ -104,7 +104,7 @@ fn random_story(seed: u64) -> String {
         let command = opening.next().unwrap_or_else(|| random_command(&mut rng, &cluster, states.len()));
         let Story { lines, wrong } = Story::read(&format!("{story}{command}"));
         if wrong.is_none() && cluster.execute(&lines[lines.len() - 1].says).is_ok() {
-            states.push(format!("[{}]", cluster.nodes().map(node_state).collect::<Vec<_>>().join(", ")));
+            states.push(format!("[{}]", cluster.nodes().map(node_state_as_js).collect::<Vec<_>>().join(", ")));
             story += &format!("{command}\n");
         }
     }
@@ -114,12 +114,12 @@ fn random_story(seed: u64) -> String {
 /// `WHY_SEEDS=1000` checks more stories.
 #[test]
 #[ignore = "needs chromedriver"]
-fn caption_matches_real_node_state() {
+fn caption_matches_actual_node_state() {
     let browser = Browser::start();
     let _client = super::play::open_story(&browser, "#start");
     browser.run_script(include_str!("why.js"));
     for seed in 0..env::var("WHY_SEEDS").map_or(STORY_COUNT, |count| count.parse().unwrap()) {
-        assert_eq!(browser.run_script(&format!("return checkStory({})", random_story(seed))), "", "seed {seed}");
+        assert_eq!(browser.run_script(&format!("return checkStory({})", random_story_as_js(seed))), "", "seed {seed}");
     }
     assert_eq!(browser.eval("unusedClaims()"), "", "no story produced these statements");
     assert_no_page_errors(&browser);
@@ -128,9 +128,9 @@ fn caption_matches_real_node_state() {
 /// These situations occur only with real nodes and clients, not in stories.
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn caption_explains_held_messages_retry_and_stale_log() {
-    let (mut lab, _web, browser) = open_page_with_settings(&VERY_SLOW_TIMERS);
-    let old_leader = lab.wait_for_leader();
+fn caption_explains_stalled_write_retry_and_stale_log() {
+    let (mut cluster, _web, browser) = open_page_with_settings(&VERY_SLOW_TIMERS);
+    let old_leader = cluster.wait_for_leader();
     let (follower_a, follower_b) = (old_leader % 3 + 1, (old_leader + 1) % 3 + 1);
     // The input field accepts a string of the maximum length (64 KiB), and the server rejects a longer one.
     for (bytes, expected) in
@@ -145,7 +145,7 @@ fn caption_explains_held_messages_retry_and_stale_log() {
         browser.wait_until(expected);
     }
 
-    lab.inject_fault(old_leader, &format!("hold {follower_a} {follower_b}")).unwrap();
+    cluster.inject_fault(old_leader, &format!("hold {follower_a} {follower_b}")).unwrap();
     submit_string(&browser, "twice");
     browser.wait_until(&format!(
         "{} && {}",
@@ -153,12 +153,12 @@ fn caption_explains_held_messages_retry_and_stale_log() {
         caption_contains("(messages held)")
     ));
     for node in [follower_a, follower_b] {
-        lab.kill(node);
+        cluster.kill(node);
     }
     browser.wait_until(&caption_contains(&format!("Only 1 of 3 nodes is up. node_{old_leader} ")));
     browser.wait_until("!Page.fold.leader(Page.run.state())");
-    lab.inject_fault(old_leader, "heal").unwrap();
-    lab.start_node(follower_a);
+    cluster.inject_fault(old_leader, "heal").unwrap();
+    cluster.start_node(follower_a);
     browser.wait_until(&format!(
         "{} && {}",
         caption_contains("was elected leader"),
@@ -170,11 +170,11 @@ fn caption_explains_held_messages_retry_and_stale_log() {
     ));
 
     // Only `follower_a` and `old_leader` have the string, so `follower_b` cannot win an election.
-    let new_leader = lab.wait_for_leader();
+    let new_leader = cluster.wait_for_leader();
     let voter = old_leader + follower_a - new_leader;
-    lab.inject_fault(voter, "timer off").unwrap();
-    lab.kill(new_leader);
-    lab.start_node(follower_b);
+    cluster.inject_fault(voter, "timer off").unwrap();
+    cluster.kill(new_leader);
+    cluster.start_node(follower_b);
     browser.wait_until(&caption_contains(&format!(
         "node_{voter} denied node_{follower_b} its pre-vote: its own log was more up-to-date"
     )));
@@ -184,7 +184,7 @@ fn caption_explains_held_messages_retry_and_stale_log() {
 /// Follows task 1 of the key/value assignment in `client/docs/play.md`.
 #[test]
 #[ignore = "needs chromedriver"]
-fn caption_follows_each_move_and_run_lasts_until_pause() {
+fn story_controls_update_caption_and_url() {
     let browser = Browser::start();
     let _client = super::play::open_story(&browser, "#story.lab.5.pre-vote_3Doff..timer.1..deliver");
     let (text_input, node_select) =

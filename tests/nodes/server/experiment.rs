@@ -8,7 +8,7 @@ use crate::common::{LabCluster, SLOW_TIMERS};
 use raft_lab::types::Role;
 
 struct Experiment {
-    lab: LabCluster,
+    cluster: LabCluster,
     web: WebServer,
 }
 
@@ -24,30 +24,39 @@ impl Experiment {
     /// Waits until the running nodes have the same leader, have detected all stopped nodes, and have applied all
     /// entries.
     fn wait_until_stable(&self, description: &str) -> StableState {
-        let running = self.lab.running_nodes();
-        self.lab.wait_until(description, || {
-            let statuses = running.iter().map(|node| self.lab.status(*node)).collect::<Option<Vec<_>>>()?;
+        let running = self.cluster.running_nodes();
+        self.cluster.wait_until(description, || {
+            let statuses = running.iter().map(|node| self.cluster.status(*node)).collect::<Option<Vec<_>>>()?;
             let leader = statuses.iter().find(|status| status.role == Role::Leader)?;
             let is_up = |node: u64| running.contains(&(node as usize));
-            let agree = statuses.iter().all(|status| {
+            let statuses_agree = statuses.iter().all(|status| {
                 let indexes = [status.last.index, status.applied, status.commit, status.leader_commit];
                 (status.leader, status.term) == (Some(leader.node), leader.term)
                     && indexes == [leader.commit; 4]
                     && status.peers.iter().all(|(node, up)| *up == is_up(node.0))
             });
-            let live_progress = leader.progress.iter().filter(|(node, ..)| is_up(node.0));
-            let is_replicated = live_progress
+            let progress_of_running_nodes = leader.progress.iter().filter(|(node, ..)| is_up(node.0));
+            let is_replicated = progress_of_running_nodes
                 .into_iter()
                 .all(|(_, next, matched)| (*next, *matched) == (leader.commit + 1, leader.commit));
             let state = StableState { leader: leader.node.0 as usize, term: leader.term, commit: leader.commit };
-            (agree && is_replicated && leader.commit > 0).then_some(state)
+            (statuses_agree && is_replicated && leader.commit > 0).then_some(state)
         })
     }
 
     /// Sends a PUT or an APPEND. Asserts that it adds one entry on all nodes without an election, and that the key then
     /// has `expected_list`.
-    fn write(&self, node: usize, kind: &str, value: &str, before: StableState, expected_list: &str) -> StableState {
-        self.web.post(node, "/keys/a", &format!(r#"{{"type": "{kind}", "value": {value}}}"#)).expect_status(204);
+    fn write_and_verify(
+        &self,
+        node: usize,
+        request_type: &str,
+        value: &str,
+        before: StableState,
+        expected_list: &str,
+    ) -> StableState {
+        self.web
+            .post(node, "/keys/a", &format!(r#"{{"type": "{request_type}", "value": {value}}}"#))
+            .expect_status(204);
         let after = self.wait_until_stable("all nodes have the write");
         assert_eq!(after, StableState { commit: before.commit + 1, ..before });
         self.assert_list_on_all_nodes(expected_list);
@@ -56,7 +65,7 @@ impl Experiment {
 
     #[track_caller]
     fn assert_list_on_all_nodes(&self, expected_list: &str) {
-        for node in self.lab.running_nodes() {
+        for node in self.cluster.running_nodes() {
             assert_eq!(
                 self.web.get(node, "/keys/a").expect_status(200).body,
                 format!("{expected_list}\n"),
@@ -67,44 +76,46 @@ impl Experiment {
 }
 
 #[test]
-fn key_value_assignment_tasks_2_and_3() {
-    let lab = LabCluster::start_with(3, &SLOW_TIMERS);
-    let web = WebServer::start(&lab, &["--timeout", "20"]);
-    let mut experiment = Experiment { lab, web };
+fn key_value_store_survives_failover_and_quorum_loss() {
+    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let web = WebServer::start(&cluster, &["--timeout", "20"]);
+    let mut experiment = Experiment { cluster, web };
 
     // Tasks 2.1 to 2.3: all nodes have the same leader, and the log contains its no-op. (In the report, `log_len`
     // decreased after the APPEND, because PySyncObj compacted its log.)
     let initial = experiment.wait_until_stable("the first leader is elected");
     let old_leader = initial.leader;
-    let after_put = experiment.write(old_leader, "PUT", r#"["cat", "dog"]"#, initial, r#"["cat","dog"]"#);
-    let after_append = experiment.write(old_leader, "APPEND", r#"["mouse"]"#, after_put, r#"["cat","dog","mouse"]"#);
+    let after_put = experiment.write_and_verify(old_leader, "PUT", r#"["cat", "dog"]"#, initial, r#"["cat","dog"]"#);
+    let after_append =
+        experiment.write_and_verify(old_leader, "APPEND", r#"["mouse"]"#, after_put, r#"["cat","dog","mouse"]"#);
     // Task 2.4: a GET changes no state.
     experiment.web.get(old_leader, "/keys/a?consistency=linearizable").expect_status(200);
     assert_eq!(experiment.wait_until_stable("the cluster is stable after the read"), after_append);
 
     // Task 3.1: the cluster elects a new leader in a newer term, which begins with a no-op.
-    experiment.lab.kill(old_leader);
+    experiment.cluster.kill(old_leader);
     let after_failover = experiment.wait_until_stable("a new leader is elected");
-    let noops = after_failover.commit - after_append.commit;
+    let noop_count = after_failover.commit - after_append.commit;
     assert!(
-        noops >= 1 && noops <= after_failover.term - initial.term,
-        "expected one no-op per new leader, got {noops}"
+        noop_count >= 1 && noop_count <= after_failover.term - initial.term,
+        "expected one no-op per new leader, got {noop_count}"
     );
     // Task 3.2: send a PUT to the new leader. The old leader restarts as a follower and catches up.
-    let after_second_put = experiment.write(after_failover.leader, "PUT", r#"["bird"]"#, after_failover, r#"["bird"]"#);
-    experiment.lab.start_node(old_leader);
+    let after_second_put =
+        experiment.write_and_verify(after_failover.leader, "PUT", r#"["bird"]"#, after_failover, r#"["bird"]"#);
+    experiment.cluster.start_node(old_leader);
     // Task 3.3: neither the PUT nor the restart has caused an election.
     assert_eq!(experiment.wait_until_stable("the old leader has caught up"), after_second_put);
     experiment.assert_list_on_all_nodes(r#"["bird"]"#);
 
     // Task 3.4: stop a follower. The other two nodes are still a majority, so nothing changes.
-    let [stopped, survivor] = experiment.lab.other_nodes(after_second_put.leader)[..] else { panic!() };
-    experiment.lab.kill(stopped);
+    let [stopped_follower, survivor] = experiment.cluster.other_nodes(after_second_put.leader)[..] else { panic!() };
+    experiment.cluster.kill(stopped_follower);
     assert_eq!(experiment.wait_until_stable("the two remaining nodes are stable"), after_second_put);
     // Then stop the leader. The survivor has no quorum and no leader. (In the report, the last node still claims to be
     // leader. Here, a leader without a majority steps down, and a failed pre-vote does not raise the term.)
-    experiment.lab.kill(after_second_put.leader);
-    let survivor_status = experiment.lab.wait_until("the survivor is a pre-candidate", || {
+    experiment.cluster.kill(after_second_put.leader);
+    let survivor_status = experiment.cluster.wait_until("the survivor is a pre-candidate", || {
         // State 1 is a candidate or pre-candidate.
         Some(experiment.web.node_status(survivor)).filter(|status| json_number(status, "state") == 1)
     });
@@ -118,10 +129,10 @@ fn key_value_assignment_tasks_2_and_3() {
     );
 
     // Task 3.5: a GET reads the survivor's committed state. PUT and APPEND fail, because there is no leader.
-    let short_timeout_web = WebServer::start(&experiment.lab, &["--timeout", "0.3"]);
-    for kind in ["PUT", "APPEND"] {
+    let short_timeout_web = WebServer::start(&experiment.cluster, &["--timeout", "0.3"]);
+    for request_type in ["PUT", "APPEND"] {
         let response = short_timeout_web
-            .post(survivor, "/keys/a", &format!(r#"{{"type":"{kind}","value":["x"]}}"#))
+            .post(survivor, "/keys/a", &format!(r#"{{"type":"{request_type}","value":["x"]}}"#))
             .expect_status(503);
         assert_eq!(json_member(&response.json(), "may_still_happen"), Some(Json::Bool(false)), "{}", response.body);
     }
@@ -129,12 +140,12 @@ fn key_value_assignment_tasks_2_and_3() {
     experiment.assert_list_on_all_nodes(r#"["bird"]"#);
 
     // Task 3.6: after the restart, the nodes elect a leader in a newer term and have the same entries.
-    experiment.lab.start_node(stopped);
-    experiment.lab.start_node(after_second_put.leader);
+    experiment.cluster.start_node(stopped_follower);
+    experiment.cluster.start_node(after_second_put.leader);
     let after_restart = experiment.wait_until_stable("all three nodes are running again");
     assert!(
         after_restart.term > after_second_put.term && after_restart.commit > after_second_put.commit,
         "expected a new term and its no-op: {after_restart:?}"
     );
-    experiment.write(stopped, "APPEND", r#"["fish"]"#, after_restart, r#"["bird","fish"]"#);
+    experiment.write_and_verify(stopped_follower, "APPEND", r#"["fish"]"#, after_restart, r#"["bird","fish"]"#);
 }

@@ -7,8 +7,8 @@ unsafe extern "C" {
 
 #[unsafe(no_mangle)]
 pub extern "C" fn fdatasync(fd: i32) -> i32 {
-    let millis = std::env::var("SLOW_SYNC").map(|path| std::fs::read_to_string(path).unwrap_or_default());
-    std::thread::sleep(std::time::Duration::from_millis(millis.unwrap_or_default().parse().unwrap_or(0)));
+    let delay_millis_text = std::env::var("SLOW_SYNC").map(|path| std::fs::read_to_string(path).unwrap_or_default());
+    std::thread::sleep(std::time::Duration::from_millis(delay_millis_text.unwrap_or_default().parse().unwrap_or(0)));
     // SAFETY: `fsync` accepts any file descriptor, and accesses no memory.
     unsafe { fsync(fd) }
 }
