@@ -1,6 +1,7 @@
-//! Breadth-first search for the shortest story that reaches a goal or violates a safety property of Raft. A story is a
-//! script of commands such as `timer 1`. Its length is counted in moves: timer firings, message deliveries, crashes,
-//! restarts and client requests.
+//! Breadth-first search for the shortest story that reaches a goal or violates a safety property of Raft.
+//!
+//! A *story* is a script of commands such as `timer 1`. Its length is counted in *moves*: timer firings, message
+//! deliveries, crashes, restarts and client requests. A *claim* is an assertion that a node logs a certain line.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ pub struct Bounds {
     pub reads: usize,
     /// The highest term in which a node may start an election.
     pub terms: Term,
-    /// The maximum number of states to store.
+    /// The search gives up after it has visited this number of distinct states.
     pub states: usize,
 }
 
@@ -47,12 +48,13 @@ impl Default for Bounds {
 
 #[derive(Debug, Default)]
 pub struct SearchResult {
-    /// The shortest story that reaches the goal, if one was found.
+    /// The commands of the shortest story that reaches the goal, if one was found.
     pub story: Option<Vec<String>>,
-    /// All stories with up to this many moves have been tried.
+    /// The search has tried all stories of up to `depth` moves.
     pub depth: usize,
     /// True if every state within the bounds has been visited.
     pub complete: bool,
+    /// The number of distinct states that were visited.
     pub states: usize,
     exceeded_state_limit: bool,
 }
@@ -62,13 +64,17 @@ pub enum SearchGoal {
     /// A violation of any safety property.
     AnyViolation,
     Violation(Property),
-    /// A sequence of steps. A step is complete when each of its claims (assertions about log output) has matched a log
-    /// line.
+    /// Log lines that must appear, as a sequence of steps. Each step is a list of claims, and is complete when every
+    /// claim has matched a log line.
     LogLines(Vec<Vec<Claim>>),
 }
 
 impl SearchGoal {
-    /// Parses the `goal` lines of a story. A claim that starts with `*: ` is expanded into one claim per node.
+    /// Parses the `goal` lines of a story. The text after `see` is one of:
+    ///
+    /// - `judge: PROPERTY`, for a violation of that safety property;
+    /// - `*: TEXT`, which is expanded into one claim per node;
+    /// - a single claim.
     fn from_story(story: &str, members: Members) -> Result<SearchGoal, String> {
         let mut steps = Vec::new();
         for goal in story.lines().filter(|line| line.starts_with("goal ")) {
@@ -80,6 +86,7 @@ impl SearchGoal {
                 Some(claim_text) => members.all().iter().map(|id| format!("{id}: {claim_text}")).collect(),
                 None => vec![claim.to_string()],
             };
+            // The argument `false` makes each claim positive (`see`) rather than negative (`never`).
             steps.push(
                 node_claims
                     .iter()
@@ -99,7 +106,8 @@ impl SearchGoal {
 struct SearchState {
     cluster: ClusterState,
     history: History,
-    /// The number of completed steps of the goal, and a bit set of the matched claims of the next step.
+    /// For [`SearchGoal::LogLines`]: the number of completed steps, and a bit set with one bit for each claim of the
+    /// current step that has matched.
     goal_progress: (usize, u64),
     crashes: usize,
     appends: usize,
@@ -126,7 +134,7 @@ impl SearchState {
         reached
     }
 
-    /// Applies the move, and drops the messages that later moves do not need.
+    /// Applies the move, and then drops the messages in flight that are duplicates or can no longer have an effect.
     fn apply_and_prune(&mut self, next_move: Move, search: &Search) {
         self.apply_and_check_goal(next_move, search);
         self.cluster.prune_messages(&search.permutations, search.goal.ignores_log_output());
@@ -150,8 +158,10 @@ impl SearchState {
         self.goal_progress.0 == steps.len()
     }
 
-    /// Returns a hash of the nodes and their history, and the sorted hashes of the messages in flight. Uses the
-    /// permutation of the node ids that gives the smallest result, so that symmetric states have equal hashes.
+    /// Returns a hash of the nodes and their history, and the sorted hashes of the messages in flight.
+    ///
+    /// States that differ only in the numbering of the nodes must have equal hashes. The state is therefore hashed
+    /// under every permutation of the node ids, and the smallest result is used.
     fn canonical_hash(&self, search: &Search) -> (u128, Vec<u64>) {
         let SearchState { cluster, history, goal_progress, crashes, appends, reads } = self;
         let mut counter_hasher = StateHasher::new();
@@ -164,6 +174,7 @@ impl SearchState {
                 | bounded_count(reads, bounds.reads),
         );
         let hash_for_permutation = |(index, permutation): (usize, &Permutation)| {
+            // A `*:` step has one claim per node, so the bits of the matched claims must be permuted like node ids.
             let matched_nodes = (1..=cluster.nodes.len() as u64)
                 .filter(|id| goal_progress.1 >> (id - 1) & 1 == 1)
                 .map(NodeId)
@@ -183,6 +194,7 @@ impl SearchState {
             .iter()
             .map(|envelope| cluster.message_hashes(envelope, &search.permutations, search.goal.ignores_log_output()))
             .collect();
+        // Several permutations may give the smallest node hash. Choose among them by the message hashes.
         let minimal_permutations = (0..hashes.len()).filter(|index| hashes[*index] == min_hash);
         let messages = minimal_permutations.map(|index| {
             let mut messages: Vec<u64> = message_hashes.iter().map(|per_permutation| per_permutation[index]).collect();
@@ -206,6 +218,7 @@ impl SearchState {
             }
             if self.crashes < bounds.crashes {
                 moves.push(Move::Crash { id: *id, undetected: false });
+                // An undetected crash differs from a detected crash only if another node is the leader.
                 if running_nodes.iter().any(|peer| peer != id && self.cluster.is_leader(*peer)) {
                     moves.push(Move::Crash { id: *id, undetected: true });
                 }
@@ -224,16 +237,20 @@ impl SearchState {
     }
 }
 
-/// Maps each hash of the nodes and their history to the sets of in-flight messages with which it was visited.
+/// The key is the hash of the nodes and their history. The value has one set of in-flight messages for each visited
+/// state with that hash.
 #[derive(Default)]
 struct VisitedStates(HashMap<u128, Vec<Box<[u64]>>>);
 
 impl VisitedStates {
-    /// Records the state and returns true if it is new. It is not new if its messages are a subset of an earlier set,
-    /// because any message may be lost. `messages` must be sorted.
+    /// Records the state and returns true if it is new. `messages` must be sorted.
+    ///
+    /// A state is not new if a visited state has the same nodes and a superset of its messages. Any message may be
+    /// lost, so the visited state can already reach everything that this state can.
     fn insert(&mut self, (nodes_hash, messages): (u128, Vec<u64>)) -> bool {
         let message_sets = self.0.entry(nodes_hash).or_default();
         let is_new = !message_sets.iter().any(|earlier_messages| {
+            // Both lists are sorted, so a single pass checks for a subset.
             let mut earlier_messages = earlier_messages.iter();
             messages.iter().all(|message| earlier_messages.any(|other| other == message))
         });
@@ -244,8 +261,8 @@ impl VisitedStates {
     }
 }
 
-/// A node of the search tree, which represents the first path found to a state. Only the initial state is stored. The
-/// search rebuilds the others by replaying the moves.
+/// A node of the search tree. It represents a state by the last move of the first path that reached it. To save memory,
+/// it does not contain the state itself. The search rebuilds each state by replaying the moves from the root.
 struct TreeNode {
     last_move: Move,
     /// The children are consecutive elements of `Search::tree`, starting at this index.
@@ -265,7 +282,9 @@ struct Search {
 }
 
 impl Search {
-    /// Descends `remaining_depth` levels from this tree node, and tries every possible move from each state there.
+    /// Descends `remaining_depth` levels from the tree node at `tree_index`, whose state is `state`. Then tries every
+    /// possible move from each state at that level, and adds the new states to the tree.
+    ///
     /// Returns false if the subtree is exhausted. If the goal is reached, `path` contains the moves that lead to it.
     fn expand(&mut self, tree_index: usize, remaining_depth: usize, state: &SearchState, path: &mut Vec<Move>) -> bool {
         let mut has_new_states = false;
@@ -287,13 +306,14 @@ impl Search {
             }
         } else {
             let first_child = self.tree.len();
-            // States at the maximum depth are never expanded, so they are not stored.
+            // The states after the last permitted move are never expanded. They are checked against the goal, but not
+            // added to the tree.
             let is_last_move = self.result.depth + 1 == self.bounds.moves;
             for next_move in state.possible_moves(&self.bounds) {
                 let mut next_state = state.clone();
                 if next_state.apply_and_check_goal(next_move, self) {
                     path.push(next_move);
-                    // This placeholder stops the search. `search` replaces it with the story for `path`.
+                    // An empty story signals that the goal is reached. `search` later fills it from `path`.
                     self.result.story = Some(Vec::new());
                     return true;
                 }
@@ -308,6 +328,7 @@ impl Search {
             let child_count = self.tree.len() - first_child;
             (self.tree[tree_index].first_child, self.tree[tree_index].child_count) =
                 (first_child as u32, child_count as u16);
+            // After the last permitted move, the states were not compared with the visited states, so they may be new.
             has_new_states = child_count > 0 || is_last_move;
             self.result.states = self.tree.len();
             self.result.exceeded_state_limit = self.tree.len() > self.bounds.states;
@@ -328,8 +349,8 @@ fn all_permutations(size: u64) -> Vec<Vec<u64>> {
     })
 }
 
-/// Searches for the shortest continuation of `story` that reaches its goals. If it has no goals, searches for a
-/// violation of any safety property.
+/// Searches for the shortest continuation of `story` that reaches the story's goals. If the story has no goals,
+/// searches for a violation of any safety property.
 pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
     let (mut cluster, mut history) = (VirtualCluster::default(), History::default());
     for line in Story::read(story).lines {
@@ -372,8 +393,9 @@ pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
     Ok(search.result)
 }
 
-/// Converts the moves to story commands. A story's `deliver` consumes the message, so a message that is needed again is
-/// duplicated first.
+/// Converts the moves in `path` to story commands. A `Move::Deliver` leaves the message in flight, but the command
+/// `deliver` consumes it. If a later move delivers the message again, a `duplicate` command is therefore inserted
+/// first.
 fn moves_to_commands(
     mut cluster: VirtualCluster,
     initial_state: SearchState,
@@ -401,6 +423,7 @@ fn moves_to_commands(
             Move::Read(id) => vec![format!("read {}", id.0)],
             Move::Crash { id, undetected: false } => vec![format!("crash {}", id.0)],
             Move::Crash { id, undetected: true } => {
+                // Cut the links from the leaders first, so that they do not detect the crash.
                 let leaders = state
                     .cluster
                     .running_nodes()
@@ -409,6 +432,7 @@ fn moves_to_commands(
                 vec![format!("cut{}", format_links_to(id, leaders.collect())), format!("crash {}", id.0)]
             }
             Move::Restart(id) => {
+                // Heal the links that were cut for an undetected crash.
                 let cut_links = format_links_to(id, state.cluster.peers_connected_to(id));
                 let heal = (!cut_links.is_empty()).then(|| format!("heal{cut_links}"));
                 [format!("restart {}", id.0)].into_iter().chain(heal).collect()
@@ -421,14 +445,16 @@ fn moves_to_commands(
                     .filter(|other| other.link == envelope.link);
                 let on_link: Vec<_> = on_link.collect();
                 let position = on_link.iter().position(|other| other.message == envelope.message);
-                let position =
-                    position.ok_or_else(|| format!("after {lines:?}, this is not in flight: {envelope:?}"))?;
+                let position = position.ok_or_else(|| format!("after {lines:?}, {envelope:?} is not in flight"))?;
+                // `1->2.3` addresses the third message on the link from node 1 to node 2. A single message needs no
+                // suffix.
                 let suffix = if on_link.len() == 1 { String::new() } else { format!(".{}", position + 1) };
                 let message_address = format!("{}->{}{suffix}", envelope.link.0.0, envelope.link.1.0);
                 let is_delivered_again =
                     delivered[move_index + 1..].iter().flatten().any(|later| Arc::ptr_eq(later, envelope));
                 let duplicate = is_delivered_again.then(|| format!("duplicate {message_address}"));
-                // The duplicate is queued last, so the original keeps its position, which must now be explicit.
+                // After `duplicate`, the link has several messages, so the address needs a suffix. The copy is queued
+                // last, so the original keeps its position.
                 let message_address = if is_delivered_again {
                     format!("{}->{}.{}", envelope.link.0.0, envelope.link.1.0, position + 1)
                 } else {

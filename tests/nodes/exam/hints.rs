@@ -1,5 +1,5 @@
-//! Tests the hints of `client exam`, the autograder for students' Python nodes. The reason and the question that it
-//! prints below a verdict must point to the bug.
+//! Tests the hints of `client exam`, the autograder for students' Python nodes. Below each verdict, the report prints
+//! an explanation and a question for the student. Both must help the student to find the bug.
 
 use std::fs;
 
@@ -10,6 +10,7 @@ use super::{
 use crate::common::TempDir;
 use crate::common::client_harness::utf8;
 
+/// Returns the reference node with `change`, a diff, applied to its code.
 fn variant_with_change(name: &'static str, change: &str) -> Variant {
     Variant { code: apply_change(CORRECT_NODE, change, name), ..correct_variant(name) }
 }
@@ -21,7 +22,7 @@ fn report_names_cause_of_failure() {
         correct_variant("term").code.replace("'heartbeat', entry)", "'heartbeat', self.term, entry)");
     let excessive_printing_change =
         "              time.sleep(0.02)\n+             for _ in range(30): print(); time.sleep(0.001)";
-    // Each case has a node, the check to run, and the text that the report must contain.
+    // Each case has a node, the name of the exam check to run, and the text that the report must contain.
     let cases = [
         (variant("open_not_served"), "starts", "port 1234 is open, but nothing calls serve_forever()"),
         (
@@ -51,14 +52,16 @@ fn report_names_cause_of_failure() {
     ];
     let failures = collect_failures(&cases, 2, |(node, check, expected)| {
         let report = run_exam([node], &[check], "").report;
-        // The report must not quote the normal output of a running node as evidence.
+        // The reference node prints status lines that start with "node ". These lines do not indicate a bug, so the
+        // report must not quote them.
         (!report.contains(expected) || report.contains("prints: node "))
             .then(|| format!("expected {expected:?}, and no quoted node output, in:\n{report}"))
     });
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// The package is installed in a virtual environment, so the file runs locally but would fail in the lab's container.
+/// The node imports `colors` through a helper module. The test installs `colors` in a virtual environment, so the node
+/// passes here. The exam must still warn, because the course's container has only the standard library.
 #[test]
 #[ignore = "needs python3"]
 fn exam_warns_about_third_party_import() {

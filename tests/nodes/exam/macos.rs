@@ -1,5 +1,8 @@
-//! Tests that a student's Python node behaves on macOS as it does in the lab's Linux container. Each test imitates one
-//! difference between the systems, or checks the invariant that makes the difference harmless.
+//! Tests that a student's Python node behaves on macOS as it does in the course's Linux container. Each test covers one
+//! difference between the systems. It either imitates macOS, or checks the client's workaround.
+//!
+//! `client play` runs the nodes in virtual time, driven by a script: `lab 3` starts three nodes, and `run 4s` advances
+//! their clocks. `client cluster` runs the nodes in real time.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +14,7 @@ use super::{client_command, create_venv_with, run_to_completion};
 use crate::common::TempDir;
 use crate::common::client_harness::utf8;
 
-/// The code that precedes each test's code. Only node_1 gets past its second line.
+/// Python code that precedes each test's code. All nodes except node_1 sleep, so only node_1 runs the test.
 const PRELUDE: &str = "import _socket, errno, os, socket, sys, time
 if sys.argv[1] != '1': time.sleep(99)
 def listen():
@@ -28,8 +31,7 @@ fn assert_prints_in_virtual_time(code: &str, expected_line: &str) {
     assert!(output.contains(&format!("node_1 prints {expected_line}\n")), "{output}");
 }
 
-/// Asserts that the node prints `expected_line` both in virtual time (`client play`) and in real time (`client cluster`).
-/// `client_env` are environment variables for the client.
+/// Asserts that node_1 prints `expected_line` under both `client play` and `client cluster`.
 #[track_caller]
 fn assert_prints_in_virtual_and_real_time(code: &str, client_env: &[(&str, &Path)], expected_line: &str) {
     let (dir, code) = (TempDir::new(), format!("{PRELUDE}{code}\n"));
@@ -41,7 +43,9 @@ fn assert_prints_in_virtual_and_real_time(code: &str, client_env: &[(&str, &Path
     StudentCluster::spawn(&code, client_env).wait_for_lines(1, &format!("node_1  | {expected_line}"));
 }
 
-/// macOS discards the data of a socket whose only reference is in an `SCM_RIGHTS` message.
+/// In virtual time, a new connection reaches the listener as a file descriptor in an `SCM_RIGHTS` message. macOS
+/// discards the socket's data if that message holds its only reference. The node must therefore keep the descriptor
+/// open until the connection is accepted or the listener is closed, and must close it then.
 #[test]
 #[ignore = "needs python3"]
 fn pending_connections_stay_open_and_do_not_leak() {
@@ -66,7 +70,8 @@ print(was_open, ends, 'leaked:', len(list(inodes())) - before)";
     assert_prints_in_virtual_time(code, "True [b'', b'', b''] leaked: 0");
 }
 
-/// Imitates the Unix sockets of macOS: their buffers are small, and a datagram that does not fit raises `ENOBUFS`.
+/// Python code that imitates the Unix sockets of macOS. Their buffers are small, and sending a datagram that does not
+/// fit raises `ENOBUFS`.
 const IMITATE_SMALL_BUFFERS: &str = "class Small(_socket.socket):
     def send(self, data):
         try: return super().send(data)
@@ -96,7 +101,8 @@ fn long_message_arrives_in_one_piece() {
     assert_prints_in_virtual_time(&format!("{IMITATE_SMALL_BUFFERS}{code}"), "60000");
 }
 
-/// On macOS, `SHUT_RD` and `SHUT_RDWR` fail with `ENOTCONN` once the peer has shut down its side.
+/// On macOS, `SHUT_RD` and `SHUT_RDWR` fail with `ENOTCONN` once the peer has shut down its side. The test patches
+/// `shutdown` to fail like that, and the node must not see the error.
 #[test]
 #[ignore = "needs python3"]
 fn shutdown_succeeds_after_peer_has_shut_down() {
@@ -112,7 +118,8 @@ print(caller.recv(1))";
     assert_prints_in_virtual_time(code, "b''");
 }
 
-/// Some builds of Python for macOS lack `select.poll`.
+/// Some builds of Python for macOS lack `select.poll`. The test removes it, and then loads `held`, the exam's Python
+/// package for virtual time. `HELD_PLAIN=1` selects that package's macOS mode.
 #[test]
 #[ignore = "needs python3"]
 fn exam_modules_load_without_select_poll() {
@@ -123,7 +130,7 @@ fn exam_modules_load_without_select_poll() {
     assert!(result.status.success(), "{}", utf8(&result.stderr));
 }
 
-/// A shell on macOS has a soft limit of 256 open files.
+/// A shell on macOS has a soft limit of 256 open files. `play_story` sets that limit too, so the client must raise it.
 #[test]
 #[ignore = "needs python3"]
 fn node_can_keep_many_connections_open() {
@@ -132,7 +139,7 @@ print(len([(socket.create_connection(('localhost', 99)), listener.accept()) for 
     assert_prints_in_virtual_time(code, "100 are open");
 }
 
-/// `select()` rejects file descriptors of 1024 and above.
+/// `select()` rejects file descriptors of 1024 and above, so a blocking `recv` must not depend on it.
 #[test]
 #[ignore = "needs python3"]
 fn recv_works_with_file_descriptor_above_1023() {
@@ -144,7 +151,8 @@ print(caller.recv(1))";
     assert_prints_in_virtual_time(code, "b'x'");
 }
 
-/// On macOS, `multiprocessing` spawns a new interpreter by default, and a spawned process cannot run a lambda.
+/// On macOS, `multiprocessing` starts a new interpreter by default, whereas on Linux it forks. The test installs the
+/// macOS default, and the client must override it. The target is a lambda, which only a forked process can run.
 #[test]
 #[ignore = "needs python3"]
 fn multiprocessing_forks_by_default() {
@@ -152,14 +160,15 @@ fn multiprocessing_forks_by_default() {
     let default_to_spawn =
         "import multiprocessing as m; m.context._default_context._default_context = m.get_context('spawn')";
     let venv_bin_dir = create_venv_with(&dir, "macos.pth", default_to_spawn);
-    // From Python 3.14 on, Linux does not fork by default either.
+    // From Python 3.14 on, Linux does not fork by default either, so the node must request it explicitly.
     let code = "import multiprocessing
 if sys.version_info >= (3, 14): multiprocessing.set_start_method('fork')
 multiprocessing.Process(target=lambda: print('forked')).start(); time.sleep(99)";
     assert_prints_in_virtual_and_real_time(code, &[("PATH", &venv_bin_dir)], "forked");
 }
 
-/// On macOS, `urllib` uses the system's proxy settings unless the environment has a proxy variable.
+/// On macOS, `urllib` uses the system's proxy settings unless the environment has a proxy variable. The client must
+/// therefore set `no_proxy=*` for the nodes.
 #[test]
 #[ignore = "needs python3"]
 fn urllib_uses_no_proxy() {
@@ -170,7 +179,9 @@ fn urllib_uses_no_proxy() {
     );
 }
 
-/// On macOS, `TMPDIR` is a long path through a symbolic link, and a socket path is limited to 104 bytes.
+/// On macOS, `TMPDIR` is a long path through a symbolic link, and a socket path is limited to 104 bytes. The test sets
+/// a similar `TMPDIR`. The node must still be able to create a Unix socket, and its temporary directory must be its
+/// working directory.
 #[test]
 #[ignore = "needs python3"]
 fn each_node_has_its_own_temporary_directory() {
@@ -184,7 +195,8 @@ print('its own:', os.path.samefile(tempfile.gettempdir(), '.'))";
     assert_prints_in_virtual_and_real_time(code, &[("TMPDIR", &link)], "its own: True");
 }
 
-/// macOS refuses a UDP datagram that is larger than the send buffer, which has 9216 bytes by default.
+/// macOS refuses a UDP datagram that is larger than the send buffer, which has 9216 bytes by default. The test sets
+/// that size, and checks that `bind` enlarges the buffer enough for the largest datagram.
 #[test]
 #[ignore = "needs python3"]
 fn real_time_node_can_send_maximum_size_datagram() {
@@ -195,17 +207,19 @@ print('fits:', sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) >= len(sock.
     StudentCluster::spawn(&format!("{PRELUDE}{code}"), &[]).wait_for_lines(1, "node_1  | fits: True");
 }
 
-/// On macOS, each node starts a new interpreter, which must not have to compile the exam's modules again.
+/// On macOS, each node starts a new interpreter. The bytecode of the exam's modules must be cached, so that nodes start
+/// quickly. Caching must then be switched off, so that the student's directory gets no `__pycache__`.
 #[test]
 #[ignore = "needs python3"]
-#[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
+#[cfg(debug_assertions)] // only debug builds can use the macOS mode on Linux
 fn only_exam_modules_have_cached_bytecode() {
     let code = "import held.node, os, sys\nprint(os.path.exists(held.node.__cached__), sys.dont_write_bytecode)";
     let output = play_story(code, "lab 3", true);
     assert!(output.contains("node_1 prints True True\n"), "{output}");
 }
 
-/// Without `TZ` a node would use the machine's time zone, which on a laptop is rarely UTC.
+/// The course's container uses UTC, but a laptop rarely does, so the client must set `TZ`. The virtual clock starts at
+/// 08:00 UTC.
 #[test]
 #[ignore = "needs python3"]
 fn virtual_time_node_uses_utc() {

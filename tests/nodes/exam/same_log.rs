@@ -1,18 +1,20 @@
-//! Tests the check `same-log` of `client exam`, the autograder for students' Python nodes. The check must find an
-//! appended string in any data structure or file, and must fail if a follower has lost the string.
+//! Tests the `same-log` check of `client exam`, the autograder for students' Python nodes. The check appends strings at
+//! the leader, and then searches each node's memory and files for them. It must find a string however the node stores
+//! it, and must fail if a follower has lost a string.
 
 use super::{CORRECT_NODE, Variant, apply_change, correct_variant, run_exam, variant};
 use crate::common::sample::{sample_unless_full, test_seed};
 
-/// Changes that make a follower drop a string: the leader no longer sends an empty heartbeat after a string, and the
-/// follower commits only when it receives an empty heartbeat.
+/// Diffs that turn the reference node into a lossy node. The leader no longer sends an empty heartbeat after each
+/// string, and a follower commits its pending string only on an empty heartbeat. If two strings arrive in a row, the
+/// follower therefore loses the first.
 const LOSSY_NODE_CHANGES: [&str; 2] = [
     "-         self.beat('')                                       # the followers commit it too",
     "-             if self.pending and leader_entry != self.pending:\n+             if self.pending and not leader_entry:",
 ];
 
-/// The ways to store a log. The fields are: the name of the correct node, the name of the node that drops a string, the
-/// Python code that defines the log, and the Python code that stores `text` in it.
+/// The ways in which a node can store its log. The fields are: a name for the correct node, a name for the lossy node,
+/// the Python code that defines the log, and the Python statement that stores `text` in the log.
 const STORAGE_KINDS: [(&str, &str, &str, &str); 9] = [
     ("list", "list_drops", "LOG = []", "LOG.append(text)"),
     ("dict", "dict_drops", "LOG = {}", "LOG[len(LOG)] = text"),
@@ -32,6 +34,7 @@ Thread(target=lambda: keep([]), daemon=True).start()",
     ),
 ];
 
+/// Runs the check on a correct node and a lossy node for each kind of storage.
 fn assert_only_lossy_nodes_fail(storage_kinds: &[(&'static str, &'static str, &str, &str)]) {
     let nodes = storage_kinds.iter().flat_map(|(correct_name, lossy_name, definition, store_statement)| {
         let storage_code = format!("{definition}\ndef store(text):\n    {store_statement}\nclass Node:");
@@ -66,13 +69,15 @@ fn check_finds_string_in_each_kind_of_storage() {
     assert_only_lossy_nodes_fail(&sample_unless_full(STORAGE_KINDS[1..].to_vec(), 2, test_seed()));
 }
 
-/// The node loses a string only if no heartbeat is sent between the two appends. With some of these election timeouts,
-/// a heartbeat is due exactly when the check is ready to append.
+/// The broken node loses a string only if it sends no heartbeat between the check's two appends. The test varies the
+/// election timeout, and thereby the heartbeat times, so that a heartbeat may be due just when the check wants to
+/// append. The check must detect the bug with every timeout.
 #[test]
 #[ignore = "needs python3"]
 fn verdict_does_not_depend_on_election_time() {
     let broken_node = variant("second_replaces_first");
     let nodes = [("early", 6.94), ("exact", 6.98), ("late", 7.02)].map(|(name, timeout)| {
+        // Nodes 1 and 2 wait one second longer, so that node 3 wins the election after exactly `timeout` seconds.
         let code = broken_node.code.replace("random.uniform(*ELECTION_TIMEOUT)", &format!("{timeout} + (self.id < 3)"));
         Variant { code, name, ..broken_node.clone() }
     });

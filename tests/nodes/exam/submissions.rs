@@ -1,5 +1,5 @@
-//! Tests how `client exam`, the autograder for students' Python nodes, finds the submissions in the export of a course
-//! system, and how it writes the grades as CSV.
+//! Tests how `client exam`, the autograder for students' Python nodes, finds submissions and writes the grades as CSV.
+//! The input directories imitate downloads from a learning management system, such as Canvas.
 
 use std::fs;
 use std::path::Path;
@@ -18,8 +18,8 @@ fn write_files(dir: &Path, files: &[(&str, &str)]) {
     }
 }
 
-/// Runs the check `starts` on `input_path`, and returns the report and the CSV. If `csv_path` is `-`, the CSV goes to
-/// stdout and the report to stderr.
+/// Runs the exam on `input_path` with only the `starts` check, and returns the report and the CSV. If `csv_path` is
+/// `-`, the exam writes the CSV to stdout and the report to stderr.
 fn grade(dir: &TempDir, csv_path: &str, input_path: &str) -> (String, String) {
     let result = run_to_completion(
         exam_command().current_dir(dir.path()).args(["--only", "starts", "--csv", csv_path, input_path]),
@@ -74,7 +74,7 @@ fn each_student_directory_gets_csv_row() {
     ];
     assert_eq!(rows, expected, "{report}");
     assert!(report.contains("\nskipped (no request_vote): client.py, more/helper.py\n"), "{report}");
-    // If a directory contains Python files, the exam grades these files and skips the subdirectories.
+    // If the input directory itself contains Python files, the exam grades each of them and skips the subdirectories.
     let (report, csv) = grade(&dir, "-", "in/Dora_4");
     assert_eq!(csv.lines().count(), 3, "{report}");
     write_files(dir.path(), &[("in/node.py", CORRECT_NODE)]);
@@ -86,7 +86,7 @@ fn each_student_directory_gets_csv_row() {
     );
 }
 
-/// The course system Canvas renames all submitted files, and puts them into one directory.
+/// Canvas puts the files of all students into one directory, and renames them. A node may be named `*.py.txt`.
 #[test]
 #[ignore = "needs python3"]
 fn txt_file_is_graded_and_zip_file_is_reported() {
@@ -97,18 +97,19 @@ fn txt_file_is_graded_and_zip_file_is_reported() {
     );
     let base_rows = "in/ben_2_node.py.txt,ok,1,\r\nin/cem_3_lab.ZIP,-,0,starts: handed in as .zip: unpack it\r\n";
     assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{base_rows}"));
-    // Next to `.py.txt` and `.zip` files, the exam still finds a student's directory, and also a `.py` file.
+    // The `.py.txt` and `.zip` files must not hide other submissions: first a student's directory, then a `.py` file.
     for file in ["in/ada_1/node.py.txt", "in/ada_1_node.py"] {
         write_files(dir.path(), &[(file, CORRECT_NODE)]);
         assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{file},ok,1,\r\n{base_rows}"));
     }
+    // A `.py.txt` file can also be passed directly. The report's command to replay a failure must use that file name.
     write_files(dir.path(), &[("wrong.py.txt", "print('heartbeat')")]);
     let (report, _) = grade(&dir, "-", "wrong.py.txt");
     assert!(report.starts_with("Exam 5 ") && report.contains(" play wrong.py.txt story."), "{report}");
 }
 
-/// The column of the newest check, `same-log`, comes last. An existing CSV is replaced whether or not it has that
-/// column.
+/// The exam overwrites a CSV from an earlier run, even if that run had other checks. The `same-log` column comes last,
+/// because that check was added after the others.
 #[test]
 #[ignore = "needs python3"]
 fn existing_csv_is_overwritten_unless_user_added_column() {
@@ -130,13 +131,14 @@ fn existing_csv_is_overwritten_unless_user_added_column() {
         ("same-log", "file,ok,findings,same-log\r\n"),
         ("votes", "file,votes,ok,findings\r\n"),
     ] {
+        // Exit code 3 means "inconclusive", because the exam does not unpack the archive.
         assert!(
             grade_with_checks(checks).status.code() == Some(3) && read_csv().starts_with(header),
             "{checks}: {}",
             read_csv()
         );
     }
-    // A CSV to which the teacher has added a column must not be overwritten.
+    // If the teacher has added a column, the exam must keep the file and exit with code 2 (usage error).
     let header_with_notes = "file,votes,ok,findings,same-log,notes\r\n";
     write_files(dir.path(), &[("grades.csv", header_with_notes)]);
     assert_eq!((grade_with_checks("votes").status.code(), &*read_csv()), (Some(2), header_with_notes));

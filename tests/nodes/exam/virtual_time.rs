@@ -1,5 +1,5 @@
-//! Tests `client play FILE.py -`, which runs a student's Python nodes in virtual time. Their clocks advance only when
-//! the story, a script of commands such as `run 4s`, advances them.
+//! Tests `client play FILE.py -`, which runs a student's Python nodes in virtual time. The client reads a *story*, a
+//! script of commands, from stdin. For example, `lab 3` starts three nodes, and `run 4s` advances their clocks by 4 s.
 
 use std::fs;
 use std::io::Write;
@@ -9,8 +9,8 @@ use super::{CORRECT_NODE, Variant, client_command, collect_failures, correct_var
 use crate::common::TempDir;
 use crate::common::sample::{sample_unless_full, test_seed};
 
-/// Python snippets that each wait for 5 s in a different way, and then print the time. Those after `==== named` cannot
-/// run in virtual time, so the client must report them.
+/// Python snippets that each wait for 5 s in a different way, and then print the time. The snippets after the line
+/// `==== named` cannot run in virtual time. The header of each of those contains the error that the client must report.
 const WAIT_SNIPPETS: &str = include_str!("waits.txt");
 /// The snippets that this operating system does not support.
 #[cfg(target_os = "linux")]
@@ -36,9 +36,8 @@ def wait():
 const STORY: &str =
     "lab 3\ntimer 1\ndeliver 1->2\ndeliver\nappend 1 \"SET 5\"\ndeliver\nrun 4s\ntimer 2\ntimer 3\ndeliver\nrun 8s
 crash 1\nrun 10s\nrestart 1\nrun 4s";
-/// The long determinism test uses every fourth variant of the reference node.
+/// `story_gives_same_run_with_many_nodes` tests only every fourth variant of the reference node, to save time.
 const VARIANT_STEP: usize = 4;
-/// The number of clients that run at the same time.
 const PARALLEL_CLIENTS: usize = 3;
 
 /// Runs the command with the story on its standard input.
@@ -49,8 +48,10 @@ pub fn run_with_story(command: &mut Command, story: &str) -> Output {
     child.wait_with_output().unwrap()
 }
 
-/// Runs the story on this node, and returns the client's stdout followed by its stderr. The limit on open files is 256,
-/// as in a shell on macOS. With `macos_mode`, the client runs the nodes as it does on macOS.
+/// Runs the story on three nodes with the Python source `code`. Returns the client's stdout followed by its stderr.
+///
+/// The client starts with a limit of 256 open files, as in a shell on macOS. With `macos_mode`, it runs the nodes as it
+/// does on macOS.
 pub fn play_story(code: &str, story: &str, macos_mode: bool) -> String {
     let dir = TempDir::new();
     let file = dir.path().join("node_JaneDoe.py");
@@ -59,7 +60,8 @@ pub fn play_story(code: &str, story: &str, macos_mode: bool) -> String {
     let mut shell = Command::new("sh");
     shell.args(["-c", "ulimit -S -n 256; exec \"$0\" play \"$1\" -"]);
     if macos_mode {
-        // The binary that `PROGRAMS` selects ignores `HELD_PLAIN`, so use the binary of this build.
+        // `HELD_PLAIN=1` selects the macOS mode, but only in a debug build. `client_command` may return a release
+        // binary, so use the binary that Cargo built for this test.
         shell.arg(env!("CARGO_BIN_EXE_client")).env("HELD_PLAIN", "1");
     } else {
         shell.arg(client_command().get_program());
@@ -129,6 +131,7 @@ fn story_output_is_deterministic() {
     assert_deterministic(&variants_named(&["good"]), 2, false);
 }
 
+/// Checks that the output is deterministic for many variants of the reference node.
 #[test]
 #[ignore = "long, needs python3"]
 fn story_gives_same_run_with_many_nodes() {
@@ -136,10 +139,10 @@ fn story_gives_same_run_with_many_nodes() {
     assert_deterministic(&variants().into_iter().skip(offset).step_by(VARIANT_STEP).collect::<Vec<_>>(), 2, false);
 }
 
-/// In macOS mode, the client starts a new Python for each node instead of forking, and `epoll` is not available.
+/// In macOS mode, the client starts a new interpreter for each node instead of forking, and `epoll` is not available.
 #[test]
 #[ignore = "long, needs python3"]
-#[cfg(debug_assertions)] // other builds ignore HELD_PLAIN
+#[cfg(debug_assertions)] // only debug builds can use the macOS mode on Linux
 fn story_output_is_deterministic_in_macos_mode() {
     let nodes = variants_named(&["good", "second_process", "asyncio_loop", "one_by_one", "polls"]);
     assert_deterministic(&sample_unless_full(nodes, 2, test_seed()), 2, true);
@@ -162,12 +165,13 @@ fn story_commands_run_or_explain_why_they_cannot() {
         let output = play_story(CORRECT_NODE, story, false);
         assert!(output.contains(expected), "{story}: {output}");
     }
-    // `play 2 …` replaces a node with a scripted one, and `vote` sends a vote request to a node.
+    // `play 2 refuses` replaces node 2 with a stub that refuses votes. `vote 1 7 3` asks node 1 to vote for node 3 in
+    // term 7. `see` and `never` are assertions. The client would report a failed command as "client: …".
     let story = "lab 3\nplay 2 refuses\nplay 3 refuses\ntimer 1\ndeliver\nnever 1: is_leader() = True\nvote 1 7 3\nvote 1 7 2
 see 1: request_vote(7, 3) = True\nsee 1: request_vote(7, 2) = False\nplay 2 votes\ntimer 1\ndeliver\ntimer 1\nsee 1: is_leader() = True";
     let output = play_story(CORRECT_NODE, story, false);
     assert!(output.ends_with('\n') && !output.contains("client: "), "{output}");
-    // The actions of a scripted node must not be flagged as violations.
+    // Node 1 is a stub that grants every vote. The client must not flag its double vote as a violation (`✗`).
     let output = play_story(CORRECT_NODE, "lab 3\nplay 1 votes\ntimer 2\ntimer 3\ndeliver", false);
     assert!(!output.contains('✗'), "{output}");
 }
@@ -188,7 +192,7 @@ serving = threading.Thread(target=server.serve_forever)\nserving.start()\n";
         ),
         ("class Clock:\n    now = time.monotonic\nprint(Clock().now() > 0)", "node_1 prints True"),
         ("sys.stdout.write('no end')", "node_1 prints no end"),
-        // Python's XML-RPC server compresses a reply of this length if the caller accepts compression.
+        // The reply is long enough that Python's XML-RPC server compresses it. The client must still show its content.
         (
             "server.register_function(lambda: ['SET 5'] * 99, 'log')\ntime.sleep(1)\nServerProxy('http://node_2:1234').log()",
             "node_2 log() = ['SET 5', 'SET 5',",
@@ -200,7 +204,7 @@ threading.Thread(target=lambda: there.accept()[0].sendall(b'hello')).start()\nti
 if sys.argv[1] == '2': print('reads', socket.create_connection(('node_1', 99)).recv(9))",
             "node_2 prints reads b'hello'",
         ),
-        // The reply must arrive before the short sleeps end.
+        // An XML-RPC call must complete while another thread of the caller sleeps for only 40 ms.
         (
             "time.sleep(1); time.sleep(0.001); got = []
 threading.Thread(target=lambda: got.append(ServerProxy('http://node_2:1234').seven())).start()
@@ -231,8 +235,8 @@ time.sleep(2)\ntry: socket.create_connection(('localhost', 99))\nexcept Connecti
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// The exception must be `socket.timeout`, as with a real socket. Before Python 3.10, `except socket.timeout` does not
-/// catch the operating system's `TimeoutError`, which has an error number.
+/// The exception must be `socket.timeout`, as with a real socket. A plain `TimeoutError` is not enough, because before
+/// Python 3.10 `except socket.timeout` does not catch it.
 #[test]
 #[ignore = "needs python3"]
 fn dropped_message_raises_socket_timeout() {
@@ -244,20 +248,24 @@ fn dropped_message_raises_socket_timeout() {
     assert!(output.contains("node_1 prints True timed out\n"), "{output}");
 }
 
-/// The number of iterations must not depend on the speed of the machine.
+/// In virtual time, each iteration of a busy-wait loop must advance the clock. The number of iterations is then small,
+/// and does not depend on the speed of the machine.
 #[test]
 #[ignore = "needs python3"]
 fn busy_wait_loop_is_throttled() {
-    // The client throttles only loops that change no variable. It ignores module attributes such as `sys.passes`.
+    // The client throttles a loop only if the loop changes no variable. The test therefore counts iterations in the
+    // module attribute `sys.passes`, which the client does not inspect.
     let loop_prelude = "import sched, sys, threading\nsys.passes, scheduler = 0, sched.scheduler()
 threading.Timer(20, lambda: print('few' if sys.passes < 100000 else 'many')).start()\nwhile True:\n    sys.passes += 1\n";
     let output = play_story(&format!("{loop_prelude}    scheduler.run()\n"), "lab 3\nrun 21s", false);
     assert!(output.contains("node_1 prints few"), "{output}");
+    // A loop that only prints is throttled too, to a few dozen iterations per second.
     let output = play_story(&format!("{loop_prelude}    print('no such socket')\n"), "lab 3\nrun 21s", false);
     assert!((400..1000).contains(&output.matches("node_1 prints no such socket").count()));
 }
 
-/// This node's server polls for requests every 50 ms instead of blocking.
+/// The node's server polls for requests every 50 ms instead of blocking. The client must advance the node's clock until
+/// it replies, so that the story runs without an error ("client: …") or a violation (`✗`).
 #[test]
 #[ignore = "needs python3"]
 fn polling_server_gets_time_to_reply() {
@@ -291,7 +299,7 @@ import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=
     }
 }
 
-/// Kills `client play` and `client exam` at random times. `KILLS` sets the number of attempts.
+/// Kills `client play` and `client exam` in turn, each after a random delay. `$KILLS` sets the number of attempts.
 #[test]
 #[ignore = "long, needs python3"]
 #[cfg(target_os = "linux")] // the processes are read from /proc
@@ -319,7 +327,8 @@ fn killed_client_leaves_no_python_process() {
             command = exam_command();
             command.arg(&file);
         }
-        // The client passes `LD_*` variables on to Python, so this variable identifies all processes of this test.
+        // Tag every process with an environment variable, to find leftovers later. The name starts with `LD_`, because
+        // the client passes such variables on to Python but removes most others.
         let command = command.env("LD_OF_THIS_TEST", seed.to_string()).stdout(Stdio::null()).stderr(Stdio::null());
         let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
         child.stdin.take().unwrap().write_all(format!("{STORY}\nrun 60s").as_bytes()).unwrap();

@@ -1,5 +1,7 @@
-//! A library for `LD_PRELOAD` that imitates behaviours of Windows and macOS on Linux. `$IMITATE` lists the behaviours,
-//! separated by commas. `other_systems.rs` compiles this file with `rustc`, because Cargo.toml forbids unsafe code.
+//! A library for `LD_PRELOAD` that imitates behaviours of Windows and macOS on Linux. `$IMITATE` is a comma-separated
+//! list of the behaviours to enable, such as `windows,slow-refusal`.
+//!
+//! The library needs unsafe code, which Cargo.toml forbids, so `other_systems.rs` compiles it directly with `rustc`.
 
 use std::ffi::{CStr, c_char, c_void};
 use std::path::Path;
@@ -26,7 +28,7 @@ unsafe extern "C" {
     fn __errno_location() -> *mut i32;
 }
 
-/// Overrides a function of the C library. The body can call the original function by the name given between the bars.
+/// Overrides a function of the C library. The body is written like a closure, whose parameter is the original function.
 macro_rules! interpose {
     (fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty = |$original:ident| $body:block) => {
         #[unsafe(no_mangle)]
@@ -46,7 +48,8 @@ fn imitates(behaviour: &str) -> bool {
     env::var("IMITATE").is_ok_and(|value| value.split(',').any(|name| name == behaviour))
 }
 
-// Windows: a killed process has exit code 1.
+// On Windows, a killed process has exit code 1. Replace the status "killed by `SIGKILL`" with that exit code, which is
+// stored in the second byte of `status`.
 interpose!(fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32 = |original| {
     let result = original(pid, status, options);
     if result > 0 && *status == SIGKILL && imitates("windows") {
@@ -59,7 +62,8 @@ interpose!(fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32 = |origin
 #[repr(C)]
 pub struct PollFd(i32, i16, i16);
 
-// Windows: a closed port refuses a connection only after 2 s.
+// On Windows, a closed port refuses a connection only after 2 s. If `poll` reports a failed `connect` (`POLLERR` while
+// waiting for `POLLOUT`), delay that result by 2 s. If the caller's timeout ends first, report a timeout instead.
 interpose!(fn poll(fds: *mut PollFd, count: u64, millis: i32) -> i32 = |original| {
     let result = original(fds, count, millis);
     if result != 1 || (*fds).1 != POLLOUT || (*fds).2 & POLLERR == 0 || !imitates("slow-refusal") {
@@ -69,7 +73,7 @@ interpose!(fn poll(fds: *mut PollFd, count: u64, millis: i32) -> i32 = |original
     i32::from(millis > 2000)
 });
 
-// Windows: `shutdown` does not wake a thread that is reading.
+// On Windows, `shutdown` does not wake a thread that is reading. Imitate this by shutting down only the write side.
 interpose!(fn shutdown(fd: i32, how: i32) -> i32 = |original| {
     original(fd, if imitates("windows") { SHUT_WR } else { how })
 });
@@ -77,7 +81,8 @@ interpose!(fn shutdown(fd: i32, how: i32) -> i32 = |original| {
 /// For each file descriptor, whether a blocking call on it has timed out.
 static TIMED_OUT: [AtomicBool; 4096] = [const { AtomicBool::new(false) }; 4096];
 
-/// Windows: a socket is unusable after a blocking call has timed out. Runs `call`, or aborts if `fd` is such a socket.
+/// Runs `call`, and records whether it timed out. Aborts if an earlier call on `fd` has timed out, because on Windows a
+/// socket is unusable after a blocking call has timed out.
 fn with_timed_out_check(fd: i32, call: impl FnOnce() -> isize) -> isize {
     assert!(!TIMED_OUT[fd as usize].load(Relaxed), "a socket is used after a timeout");
     let result = call();
@@ -102,7 +107,7 @@ interpose!(fn close(fd: i32) -> i32 = |original| {
     original(fd)
 });
 
-// Windows: a file that is open only for appending cannot be locked.
+// On Windows, a file that is open only for appending cannot be locked.
 interpose!(fn flock(fd: i32, operation: i32) -> i32 = |original| {
     if fcntl(fd, F_GETFL) & (O_APPEND | O_WRONLY) != O_APPEND | O_WRONLY || !imitates("windows") {
         return original(fd, operation);
@@ -111,8 +116,8 @@ interpose!(fn flock(fd: i32, operation: i32) -> i32 = |original| {
     -1
 });
 
-// Windows: a directory cannot be opened as a file. This is not part of "windows", because a node that is built for
-// Linux opens directories to sync them.
+// On Windows, a directory cannot be opened as a file. This behaviour has its own name in `$IMITATE`, so that tests can
+// enable it for the client alone. A node that is built for Linux must open directories to sync them.
 interpose!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |original| {
     if !imitates("no-open-directory") || !Path::new(&*CStr::from_ptr(path).to_string_lossy()).is_dir() {
         return original(path, flags, mode);
@@ -123,6 +128,7 @@ interpose!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |origi
 
 static IS_READING_STDIN: AtomicBool = AtomicBool::new(false);
 
+// Sets `IS_READING_STDIN` for the duration of a read from stdin. `isatty` below uses the flag.
 interpose!(fn read(fd: i32, bytes: *mut u8, count: usize) -> isize = |original| {
     IS_READING_STDIN.fetch_or(fd == 0, Relaxed);
     let result = original(fd, bytes, count);
@@ -130,7 +136,7 @@ interpose!(fn read(fd: i32, bytes: *mut u8, count: usize) -> isize = |original| 
     result
 });
 
-// Windows: `isatty` blocks on a pipe while another thread is reading from that pipe.
+// On Windows, `isatty` blocks on a pipe while another thread is reading from that pipe.
 interpose!(fn isatty(fd: i32) -> i32 = |original| {
     while fd == 0 && IS_READING_STDIN.load(Relaxed) && original(fd) == 0 && imitates("windows") {
         thread::sleep(Duration::from_millis(10));
@@ -143,7 +149,8 @@ interpose!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *cons
     original(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, out)
 });
 
-// macOS: `setsockopt` fails after a connection reset. Here it always fails, so that no test depends on timing.
+// On macOS, `setsockopt` fails after a connection reset. Here it fails even without a reset, so that no test depends on
+// timing. `SO_REUSEADDR` still works, because binding a listener needs it.
 interpose!(fn setsockopt(fd: i32, level: i32, name: i32, value: *const u8, length: u32) -> i32 = |original| {
     if name == SO_REUSEADDR || !imitates("macos") {
         return original(fd, level, name, value, length);

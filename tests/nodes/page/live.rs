@@ -1,5 +1,7 @@
-//! Tests the page (the web UI) on live and replayed runs: the caption at the top, the buttons of the selected node, and
-//! the walkthrough, which the button "See it again, slowly" opens to explain the last event step by step.
+//! Tests the caption, the node buttons and the walkthrough of the page (the web UI), on live and replayed runs.
+//!
+//! The *caption* is the sentence at the top of the page. The *walkthrough* explains the last event step by step, and
+//! opens with the button "See it again, slowly". In the page's scripts, `Page.run.tape` holds the log lines.
 
 use std::io::Write;
 
@@ -44,7 +46,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     browser.wait_until(&caption_contains("was elected leader"));
     browser.wait_until("Page.fold.leader(Page.run.state()).commit > 1");
     let new_leader = displayed_leader(&browser);
-    // The node ids add up to 6.
+    // The node ids add up to 6, so this is the id of the third node.
     let voter = 6 - old_leader - new_leader;
     browser.wait_until(&caption_contains(&format!(
         "itself and node_{voter}. Its random election timeout expired first; node_{voter} had"
@@ -63,8 +65,8 @@ fn node_buttons_work_and_walkthrough_explains_election() {
         ],
     );
 
-    // The walkthrough advances automatically and animates each message (`+` is AppendEntries). Afterwards the page
-    // returns to the live view.
+    // Unless it is paused, the walkthrough advances automatically and animates each message. The symbol `+` stands for
+    // AppendEntries. Afterwards the page returns to the live view.
     submit_string(&browser, "SET 7");
     browser.wait_until(&caption_contains("committed \"SET 7\" at index 3: it is on 2 of 3 nodes."));
     browser.wait_until(
@@ -75,7 +77,8 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     browser.wait_until(&caption_contains("committed \"SET 7\"."));
     browser.wait_until(&format!("Page.run.view.pos === null && {}", caption_contains("it is on 2 of 3")));
 
-    // Enter moves the focus from a node to its buttons. Using a button or pressing Escape moves it back.
+    // Pressing Enter on a node opens its buttons. Activating a button or pressing Escape closes them, and returns the
+    // focus to the node. The key sequence below activates "Cut off".
     cluster.kill(old_leader);
     cluster.start_node(old_leader);
     browser
@@ -94,7 +97,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     browser.press_keys(ESCAPE);
     browser.wait_until(&are_buttons_closed);
 
-    // Reconnecting one node does not reconnect another node that is cut off.
+    // Cut off a second node, and then reconnect the first. The second node must stay cut off.
     for (node, action) in [(voter, "Cut off"), (old_leader, "Reconnect")] {
         click(&browser, &format!("node_{node}: "));
         click(&browser, action);
@@ -106,7 +109,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     assert_no_page_errors(&browser);
 }
 
-/// The log output comes from stories (scripts for `client play`), so it is deterministic.
+/// Each case generates its log output by running a story (a script for `client play`), so the output is deterministic.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn replay_shows_caption_and_walkthrough_for_last_event() {
@@ -194,7 +197,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         assert_contains_in_order(&walkthrough_captions(&browser), expected_steps);
     }
 
-    // In the middle of an election, the walkthrough still covers the whole election.
+    // Move to the first granted vote of the last story. The walkthrough must still cover the whole election.
     let mid_election_steps = "(tape => {
         const count = tape.lines.findIndex(line => line.kind === 'granted' && !line.pre) + 1;
         return Page.stepsOf(tape, Page.lastEvent(tape, count, tape.stateAt(count))).map(step => step.words).join();
@@ -207,7 +210,8 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
     );
     let redirect_line = "{ kind: 'other', notice: { type: 'redirected', leader: 2 } }";
     assert!(browser.eval(&format!("Page.meaning.long({redirect_line}).means")).starts_with("Only the leader accepts"));
-    // The crash fault and the process exit are logged in the same millisecond.
+    // If an injected crash and the resulting process exit have the same timestamp, the caption must still report that
+    // the leader stopped.
     let caption_after_crash = "(tape => {
         tape.add([{ at: 1, node: 1, term: 1, role: 'LEADER', kind: 'state' },
             { at: 2, node: 1, term: 1, role: 'LEADER', kind: 'fault', does: 'crash' },
@@ -215,7 +219,8 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         return Page.headline(tape.head, Page.lastEvent(tape, 3, tape.head), null);
     })(new Page.Tape())";
     assert_eq!(browser.eval(caption_after_crash), "The leader, node_1, stopped. No node is up.");
-    // Heartbeats do not split the collapsed row of a busy run.
+    // The page collapses a burst of log lines into one row, starting at about the 100th line. Heartbeats within the
+    // burst must not start a new row. `row.a` is the index of a row's first line.
     browser.run_script(
         "Page.busy = new Page.Tape();
          const id = { i: 1, t: 1 };
@@ -239,13 +244,13 @@ fn downtime_is_measured_from_crash_not_from_page_load() {
     assert_eq!(browser.eval(&format!("{downtime_seconds} >= 3.5")), "true");
 }
 
-/// Also checks that the style sheet avoids `:has()`, which makes the browser match every element again after each
-/// change. On a slow machine, that takes 400 ms per second.
+/// Also checks that the style sheet avoids `:has()`. That selector makes the browser match every element again after
+/// each change, which takes 40 % of the time on a slow machine.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn idle_page_updates_only_node_timers() {
     let browser = Browser::start();
-    // With this timeout there is no leader and no heartbeat, so the nodes log nothing.
+    // The election timeout is so long that no election starts, so the nodes log nothing after they have connected.
     let cluster = LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "100000-200000")]);
     let web = WebServer::start(&cluster, &[]);
     browser.open(&web.url(1, "/"));
@@ -261,12 +266,14 @@ fn idle_page_updates_only_node_timers() {
     assert!(!include_str!("../../../client/page/browser/page.css").contains(":has("));
 }
 
+/// Under heavy load, the web server skips log lines instead of sending them all to the page. The safety check must not
+/// report a violation because of that.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn skipping_log_lines_under_load_causes_no_false_violation() {
     let (mut cluster, _web, browser) = open_page_with_settings(&VERY_SLOW_TIMERS);
     append_items(&cluster, 0..10_000);
-    // Force an election among the skipped lines.
+    // Force an election in the middle of the load, while lines are being skipped.
     let old_leader = cluster.wait_for_leader();
     cluster.kill(old_leader);
     cluster.start_node(old_leader);
@@ -275,7 +282,9 @@ fn skipping_log_lines_under_load_causes_no_false_violation() {
     cluster.append("the end");
     browser.wait_until(&is_committed_on("the end", 3));
     browser.wait_until("Page.run.tape.rows.some(row => row.skipped > 0)");
+    // Start lines must not be skipped: there are three initial starts and one restart.
     assert_eq!(browser.eval("Page.run.tape.lines.filter(line => line.kind === 'start').length"), "4");
+    // Wait until the safety check has reached the last line without finding a violation.
     let last_line_time = browser.eval("Page.clock(Page.run.tape.head.at)");
     let last_checked_time = "document.querySelector('#verdict.good .words').title.split('through ')[1]";
     browser.wait_until(&format!("{last_checked_time} >= '{last_line_time}'"));

@@ -1,6 +1,10 @@
-//! Tests the page (the web UI) of `client play`, where the user delivers each message by hand. A *story* is the script
-//! of commands for such a run, and is stored in the URL fragment. A *claim* is an assertion in a story, and a *level*
-//! is a puzzle story with a goal. The *ring* is the diagram of the nodes, and the *ladder* is the table of log lines.
+//! Tests the page (the web UI) of `client play`, where the user delivers each message by hand.
+//!
+//! - A *story* is the script of commands for a run. The page stores it in the URL fragment.
+//! - A *claim* is an assertion in a story, written with `see` or `never`.
+//! - A *level* is a puzzle: a story with a goal that the user must reach in few moves.
+//! - The *ring* is the diagram of the nodes, and the *ladder* is the table of log lines.
+//! - The *verdict* is the result of the page's check of Raft's safety properties.
 
 use super::*;
 
@@ -14,7 +18,7 @@ pub const STORY_TEXT: &str = "document.querySelector('#story').innerText";
 
 const MENU_TEXT: &str = "document.querySelector('#menu').innerText";
 
-/// Starts `client play`, and opens its page with this URL fragment.
+/// Starts `client play`, and opens its page with the URL fragment `fragment`.
 pub fn open_story(browser: &Browser, fragment: &str) -> ClientProcess {
     let (client, url) = ClientProcess::start(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url.replace("#start", fragment));
@@ -22,8 +26,8 @@ pub fn open_story(browser: &Browser, fragment: &str) -> ClientProcess {
     client
 }
 
-/// Returns a JavaScript condition: the messages in flight have these symbols. `?` is RequestVote, `+` is AppendEntries,
-/// `♥` is a heartbeat, and `✓` is a positive reply.
+/// Returns a JavaScript condition that is true if the messages in flight are drawn as `symbols`. `?` is RequestVote,
+/// `+` is AppendEntries, `♥` is a heartbeat, and `✓` is a positive reply.
 pub fn message_symbols_are(symbols: &str) -> String {
     format!("[...document.querySelectorAll('.message text')].map(t => t.textContent).join('') === '{symbols}'")
 }
@@ -88,7 +92,7 @@ fn clicks_deliver_messages_and_back_button_undoes_them() {
     browser.wait_until(&message_symbols_are("++"));
     assert_eq!(browser.eval(in_flight_and_lost_arrow_counts), "2,0", "messages in flight must not be drawn as lost");
     assert!(browser.eval("location.hash").ends_with("..deliver..append.1._22SET.5_22"));
-    // A link to the selected moment omits the later commands.
+    // Select the first commit, and copy a link to it. The link must omit the commands after that commit.
     browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit'))");
     click(&browser, "Save");
     click(&browser, "Copy a link to this moment");
@@ -113,6 +117,7 @@ fn story_is_playable_by_keyboard_and_hides_quiz_answer() {
     let _client = open_story(&browser, story);
     browser.press_keys(SPACE);
     wait_for_pause_with_text(&browser, "Who wins?");
+    // While the question is open, nothing on the page may reveal the answer.
     assert_eq!(browser.eval("document.querySelector('#verdict').checkVisibility({visibilityProperty: true})"), "false");
     assert_eq!(browser.eval("Page.run.tape.lines.at(-1).words"), "? Who wins?");
     assert_eq!(browser.eval("document.querySelector('#caption').innerText"), "");
@@ -136,7 +141,8 @@ fn story_is_playable_by_keyboard_and_hides_quiz_answer() {
     browser.press_keys(SPACE);
     browser.wait_until("!Page.run.player.playing && Page.fold.leader(Page.run.state())?.id === 3");
 
-    // The script has ended, so deliver the messages by hand. After each one, the focus moves to the next message.
+    // The story has ended, so deliver further messages by hand. After each delivery, the focus moves to the next
+    // message.
     tab_to(&browser, "Heartbeat from node_3");
     browser.press_keys(ENTER);
     browser.wait_until(&message_symbols_are("♥♥"));
@@ -157,7 +163,8 @@ fn story_is_playable_by_keyboard_and_hides_quiz_answer() {
     assert_no_page_errors(&browser);
 }
 
-/// Figure 8 of the Raft paper. The letters (b) to (e) in this test refer to the parts of that figure.
+/// Plays the story of Figure 8 in the Raft paper, and then deviates from it by hand. The letters (b) to (e) refer to
+/// the parts of that figure.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn figure_8_story_fits_phone_and_can_branch() {
@@ -172,13 +179,13 @@ fn figure_8_story_fits_phone_and_can_branch() {
     while browser.eval(&format!("{STORY_TEXT}.includes('Next story: ')")) == "false" {
         let is_ring_on_screen =
             format!("scrollY === 0 && {} < {}", bottom_edge_of("#ring"), "document.querySelector('footer').offsetTop");
-        assert_eq!(browser.eval(&is_ring_on_screen), "true", "stop {pause_count}: the text or the ring is off screen");
+        assert_eq!(browser.eval(&is_ring_on_screen), "true", "pause {pause_count}: the text or the ring is off screen");
         assert_eq!(browser.eval("document.documentElement.scrollWidth"), "360");
         let ring_bottom = bottom_edge_of("#ring");
         assert_eq!(
             browser.eval(&format!("(Page.ring ??= {ring_bottom}) === {ring_bottom}")),
             "true",
-            "stop {pause_count}: the ring has moved"
+            "pause {pause_count}: the ring has moved"
         );
         browser.run_script("Page.stop = Page.run.view.pos");
         let has_question = browser.eval("Boolean(document.querySelector('#story .buttons button'))") == "true";
@@ -188,7 +195,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
     }
     assert_eq!(pause_count, 6);
     assert_eq!(browser.eval("document.querySelector('#logs .lost').title"), "2@2 no-op");
-    // (d): the entry at index 2 has been overwritten, although a majority had stored it.
+    // In part (d), the entry at index 2 has been overwritten, although a majority had stored it.
     let terms_at_index_2 = "Page.run.state().nodes.slice(1).map(n => Page.fold.cell(n, 2).t).join()";
     assert_eq!(browser.eval(terms_at_index_2), "3,3,3,3");
     assert!(browser.eval(STORY_TEXT).contains("Next story: "));
@@ -197,7 +204,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
     assert_eq!(browser.eval(terms_at_index_2), "2,2,2,3");
     browser.run_script("history.back()");
     browser.wait_until(&format!("location.hash === '#figure8' && {terms_at_index_2} === '3,3,3,3'"));
-    // A touch target must be at least 24 px wide.
+    // A message must be at least 24 px wide, so that it can be tapped.
     click(&browser, "Heartbeat from node_5");
     browser.wait_until("document.querySelector('.message .touch')?.getBoundingClientRect().width >= 24");
 
@@ -212,7 +219,8 @@ fn figure_8_story_fits_phone_and_can_branch() {
     browser.run_script("history.back()");
     browser.wait_until(&format!("location.hash === '#figure8' && {STORY_TEXT}.includes('(b) node_5 has crashed')"));
 
-    // Reach (e) by hand from the question at (c). The page still shows the answer, although the log has changed since.
+    // Go to the question in (c), and reach (e) by delivering all messages instead of answering. The page must still
+    // show the answer for (c), although the entry is now committed.
     let question = "Page.run.tape.lines.find(l => l.words?.startsWith('? (c)'))";
     browser.wait_until(question);
     browser.run_script(&format!("Page.run.lookAt({question})"));
@@ -224,12 +232,13 @@ fn figure_8_story_fits_phone_and_can_branch() {
     assert_no_page_errors(&browser);
 }
 
+/// The course's exercises ask for two screenshots each. The built-in story for an exercise must pause at both states.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn exercise_stories_pause_at_required_screenshots() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#start");
-    // For each node: its role, its term and its strings. Uncommitted strings are in brackets.
+    // Lists each node's role (`L`, `F`, `C`, or `×` if it is down), term and log. Uncommitted strings are in brackets.
     let displayed_node_states = "[...document.querySelectorAll('#logs tbody tr')].map(row => [row.querySelector('.badge').textContent,
         ...[...row.querySelectorAll('.string')].map(at => at.matches('.solid *') ? at.innerText : `[${at.innerText}]`)].join(' ')).join(', ')";
     let nodes_with_same_log =
@@ -265,7 +274,7 @@ fn exercise_stories_pause_at_required_screenshots() {
         click(&browser, "all stories");
     }
 
-    // Perform question 2 of the key/value assignment ("Lost request") by hand.
+    // Perform the steps of the "Lost request" exercise (question 2 of the key/value assignment) by hand.
     click(&browser, "Five nodes, as in the paper");
     browser.wait_until("Page.run.state().nodes.length === 5");
     for name in ["Time out node_1", "Deliver all", "Append"] {
@@ -306,7 +315,8 @@ fn level_shows_move_count_and_saves_result() {
     click(&browser, "4. Twins");
     browser.wait_until(&format!("{STORY_TEXT}.includes('Goal: elect two leaders')"));
     assert_eq!(browser.eval(is_verdict_visible), "false", "a visible verdict would reveal the solution");
-    // The minimum number of moves, 6, stays hidden until the goal is reached.
+    // The level's `goal` command contains the minimum number of moves, 6. It must stay hidden until the level is
+    // solved.
     assert_eq!(browser.eval("document.querySelector('#ladder').innerText.includes('goal 6')"), "false");
     for node in ["node_1", "node_2", "node_3"] {
         click(&browser, &format!("Time out {node}"));
@@ -359,7 +369,7 @@ fn invalid_link_is_reported_and_link_text_is_escaped() {
 
     let stories = ["# IMAGE;lab 3;timer 1;deliver;append 1 \"IMAGE\"", "lab 3;? IMAGE | IMAGE | b", "lab 3;IMAGE"];
     for (number, story) in stories.iter().enumerate() {
-        // Each story has a different text, so that the previous story cannot satisfy the wait below.
+        // Put the story's number into the markup. Otherwise the wait below could match the previous story's text.
         let image = format!("<img src=x onerror=alert({number})>");
         let story = story.replace("IMAGE", &image);
         browser.run_script(&format!("location.hash = {story:?}.split(';').map(encodeURIComponent).join(';')"));
@@ -392,7 +402,7 @@ fn selecting_claim_shows_result_and_matching_log_line() {
     }
     assert_readable_contrast(&browser);
 
-    // The line that decides the claims is far above them, so the ladder must scroll to it.
+    // Both claims match the line "becomes leader", which is far above them. Selecting a claim must scroll to that line.
     let is_matching_line_visible = "[...document.querySelectorAll('#ladder tr.decides')].some(row => {
         const [line, ladder] = [row, document.querySelector('#ladder')].map(one => one.getBoundingClientRect());
         return row.textContent.includes('becomes leader') && line.top > ladder.top && line.bottom < ladder.bottom;
@@ -415,7 +425,7 @@ fn selecting_claim_shows_result_and_matching_log_line() {
     assert_no_page_errors(&browser);
 }
 
-/// A presenter remote sends Page Down and Page Up.
+/// Page Down and Page Up are the keys that a presentation remote sends.
 #[test]
 #[ignore = "needs chromedriver"]
 fn page_keys_step_through_story_and_stop_at_end() {
@@ -444,8 +454,8 @@ fn page_keys_step_through_story_and_stop_at_end() {
     assert_no_page_errors(&browser);
 }
 
-/// Chats, wikis and mail programs may percent-encode a link. Links in the format of an earlier version must still work,
-/// and must be percent-decoded only once.
+/// Chat, wiki and mail programs may percent-encode a link, and the link must still work. So must links in the format of
+/// an earlier version. The story contains the literal text `%3B`, to check that a link is decoded only once.
 #[test]
 #[ignore = "needs chromedriver"]
 fn plain_percent_encoded_and_legacy_links_open_same_story() {

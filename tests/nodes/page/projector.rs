@@ -1,12 +1,12 @@
-//! Tests that the built-in stories (scripted runs with explanations) fit on a projector, where the browser is zoomed in
-//! and the viewport is small. A *stop* is a point at which a story pauses to show a text or a question.
+//! Tests that the web UI's built-in stories fit on a projector, where the browser is zoomed in and the viewport is
+//! small. A *story* is a scripted run of a cluster, which pauses to show explanations and questions.
 
 use super::*;
 use crate::common::sample::{sample_unless_full, test_seed};
 
-/// A JavaScript expression that lists layout problems, separated by commas. The ring of nodes, the caption, each node's
-/// log, and the story's text and buttons must be fully visible without scrolling. The ring must be at least 240 px
-/// high.
+/// A JavaScript expression that lists layout problems, separated by commas. These elements must be fully visible
+/// without scrolling: the diagram of the nodes (`#ring`), the caption, each node's log, and the story's text and
+/// buttons. The diagram must also be at least 240 px high.
 const LAYOUT_PROBLEMS: &str = "(() => {
     const box = (at) => at.getBoundingClientRect();
     const [top, bottom] = [box(document.querySelector('header')).bottom, box(document.querySelector('footer')).top];
@@ -20,8 +20,8 @@ const LAYOUT_PROBLEMS: &str = "(() => {
     return [...cut, ...(scroll ? ['the words scroll'] : []), ...(height < 240 ? [`the ring has ${height} px`] : [])].join();
 })()";
 
-/// A script that advances to the next stop, or else to the end. It answers a question with the longest option. It
-/// returns false if the story was already at its end.
+/// A script that advances the story to its next pause, or to its end. If a question is shown, the script first clicks
+/// the longest answer. It returns false if the story was already at its end.
 pub const GO_TO_NEXT_PAUSE: &str = "
     const answers = [...document.querySelectorAll('#story .buttons button')];
     answers.sort((a, b) => b.textContent.length - a.textContent.length)[0]?.click();
@@ -52,18 +52,19 @@ fn stories_fit_projector_screen_at_each_pause() {
             .into_iter()
             .chain(["#levels", "#start"])
         {
-            // The page replaces all its log lines when it has loaded the new story.
+            // Remember the first log line. The new story has loaded when the page has replaced that line.
             browser.run_script(&format!("Page.first = Page.run.tape.lines[0]; location.hash = '{story}'"));
             browser.wait_until("Page.run.tape.lines[0] !== Page.first");
             for pause in 0.. {
-                assert_eq!(browser.eval(LAYOUT_PROBLEMS), "", "{story}, stop {pause}, at {width} x {height}");
+                assert_eq!(browser.eval(LAYOUT_PROBLEMS), "", "{story}, pause {pause}, at {width} x {height}");
                 if browser.run_script(GO_TO_NEXT_PAUSE) == "false" {
                     break;
                 }
             }
         }
     }
-    // At 1280 x 720 with 200 % zoom, every node's log must still be visible. Figure 8 depends on the last, node_5's.
+    // This viewport equals 1280 x 720 at 200 % zoom. Other elements may be cut off here, but every node's log must be
+    // visible. The story of the Raft paper's Figure 8 cannot be followed without node_5's log, which is the last row.
     browser.set_viewport(640, 360);
     browser.run_script("location.hash = '#figure8'");
     browser.wait_until("Page.run.state().nodes.length === 5");

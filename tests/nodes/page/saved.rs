@@ -1,5 +1,8 @@
-//! Tests the page (the web UI) for a saved run, both as an HTML file and served by `client web --replay`. The *ladder*
-//! is the page's table of log lines.
+//! Tests how the page (the web UI) shows a saved run. The run is either saved as an HTML file, or served from a log
+//! file by `client web --replay`.
+//!
+//! `#ladder` is the table of log lines, `#ring` is the diagram of the nodes, and `#verdict` shows the result of the
+//! safety check. In the page's scripts, `Page.run.tape` holds the log lines.
 
 use raft_lab::event::mark::Mark;
 
@@ -67,8 +70,9 @@ fn page_reports_multiple_runs_and_disabled_javascript() {
     }
 }
 
-/// First opens a saved run at a timestamp. Then opens an empty page and adds lines to it while scrolling. The first
-/// added line refers to a node that has not logged anything yet.
+/// Covers two situations in which the page must draw before it has all data. First, a link opens a saved run at a
+/// timestamp. Second, lines are added to an empty page while it scrolls, and the first line mentions a node that has
+/// not logged anything yet.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn page_renders_correctly_with_incomplete_data() {
@@ -79,8 +83,8 @@ fn page_renders_correctly_with_incomplete_data() {
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
     browser.wait_until("Page.run.tape.lines.length > 10");
-    // Within one millisecond, the leader's commit is sorted first. The fourth line is from a follower that commits the
-    // entry again after its restart.
+    // If commits have the same timestamp, the page must list the leader's commit first. There are four commits of entry
+    // 3, because one follower commits the entry again after its restart.
     let committer_roles =
         "Page.run.tape.lines.filter(l => l.kind === 'commit' && l.last.i === 3).map(l => l.role).join()";
     assert_eq!(browser.eval(committer_roles), "LEADER,FOLLOWER,FOLLOWER,FOLLOWER");
@@ -95,6 +99,7 @@ fn page_renders_correctly_with_incomplete_data() {
     };
     let (full_page, empty_page) = (save_as_html("whole.html", "Page.run.tape.lines"), save_as_html("empty.html", "[]"));
 
+    // The fragment is `#t=07:51:51.105&node=2`, percent-encoded.
     browser.open(&format!("{full_page}#t%3D07%3A51%3A51.105%26node%3D2"));
     browser.wait_until("document.querySelector('#ladder tr.focus')");
     assert_no_page_errors(&browser);
@@ -113,7 +118,7 @@ fn page_renders_correctly_with_incomplete_data() {
         browser.wait_until(&format!("document.querySelectorAll('#ring .node').length === {node_count}"));
         assert_eq!(browser.eval("document.querySelectorAll('#ladder thead .lane:not(.web)').length"), node_count);
         if node_count == "2" {
-            // Node 2 has not logged anything, so its role and whether it is up are unknown.
+            // Node 2 has not logged anything, so the page must show its state as unknown.
             browser.wait_until(&caption_contains("Waiting for the first lines"));
             assert_eq!(browser.eval("document.querySelectorAll('#logs .badge')[1].innerText"), "?");
         }
@@ -130,6 +135,7 @@ fn double_vote_highlights_both_conflicting_lines() {
     let text = fs::read_to_string(&log).unwrap();
     let find_line = |part: &str| {
         let line = text.lines().find(|line| line.contains(part)).unwrap();
+        // Remove the `node_N | ` prefix and the trailing line number and checksum, which the page does not show.
         Mark::strip(line.split_once("| ").unwrap().1)
     };
     let conflicting_lines =
@@ -144,6 +150,7 @@ fn double_vote_highlights_both_conflicting_lines() {
         browser.eval("[...document.querySelectorAll('#ladder tr.broken .label')].map(l => l.title).join('|')");
     let verdict = browser.eval("document.querySelector('#verdict').textContent");
     for line in conflicting_lines {
+        // The verdict cites a line by its first 19 characters: the timestamp and the node name.
         assert!(flagged_lines.contains(line) && verdict.contains(&line[..19]), "{flagged_lines}\n{verdict}");
     }
     let row_bounds = "row => row.getBoundingClientRect()";
@@ -162,6 +169,7 @@ fn five_node_run_fits_screen_and_shows_lines_verbatim() {
     let browser = Browser::start();
     let dir = TempDir::new();
     let (log, html_file) = (dir.path().join("run.log"), dir.path().join("run.html"));
+    // Put two spaces into a string, to check that the page does not collapse whitespace.
     fs::write(&log, include_str!("../logs/five-nodes.log").replace("\"x\"", "\"x  x\"")).unwrap();
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
@@ -177,6 +185,7 @@ fn five_node_run_fits_screen_and_shows_lines_verbatim() {
     for selector in ["#ladder .focus .text", "#detail .raw"] {
         browser.wait_until(&format!("document.querySelector('{selector}').innerText.includes('x  x')"));
     }
+    // The explanation of a denial cites Ongaro's thesis for a pre-vote, and the Raft paper for a vote.
     let denied_vote = "Page.run.tape.lines.find(l => l.kind === 'denied' && l.pre === PRE)";
     for (is_pre_vote, expected) in [("true", "thesis §9.6"), ("false", "§5.2")] {
         assert_eq!(
@@ -186,12 +195,13 @@ fn five_node_run_fits_screen_and_shows_lines_verbatim() {
     }
     let arguments = ["columns", log.to_str().unwrap(), "--html", html_file.to_str().unwrap()];
     assert!(Command::new(binary_path("client")).args(arguments).output().unwrap().status.success());
-    // The page from `client columns` opens at the last line, and includes every row when it is printed.
+    // The HTML file that `client columns` writes must open scrolled to the last line.
     browser.open(&format!("file://{}", html_file.display()));
     browser
         .wait_until("(box => box.scrollTop > 0 && box.scrollTop + box.clientHeight > box.scrollHeight - 24)(ladder)");
-    // This test has edited some lines, so their checksums no longer match.
+    // The edit of the string above has invalidated the checksums of some lines, so the verdict is "INCOMPLETE".
     browser.wait_until("document.querySelector('#verdict .words').textContent.includes('INCOMPLETE')");
+    // A printout must contain every row, not only the visible rows.
     browser.run_script("dispatchEvent(new Event('beforeprint'))");
     let printed_rows = "[...document.querySelectorAll('#ladder .text')].map(text => text.textContent)";
     assert_eq!(browser.eval(&format!("{printed_rows}.some(words => words.endsWith('\"x  x\"'))")), "true");

@@ -1,12 +1,14 @@
 //! Tests that the page (the web UI) is stable: controls stay in place, failed requests and malformed updates are
 //! reported, links to a timestamp work, and log lines are shown unaltered.
 //!
-//! `#ladder` is the table of log lines, and `#logs` is the table of each node's log entries.
+//! `#ladder` is the table of log lines, and `#logs` is the table of each node's Raft log entries. The page polls
+//! `/page/news` for updates, and stores the received log lines in `Page.run.tape`.
 
 use super::*;
 
-/// A script that records the position of each control, and returns the controls that have moved since its first run
-/// with the same width and tab. It ignores `#ladder` and `#logs`, which scroll as new lines arrive.
+/// A script that returns the controls that have moved. Its first run for each window width and selected tab records the
+/// positions in `Page.places`, and later runs compare with them. It ignores `#ladder` and `#logs`, which scroll as new
+/// lines arrive.
 const FIND_MOVED_CONTROLS: &str = "return new Promise(done => setTimeout(() => {
     const found = [...document.querySelectorAll('button, a, input, select, [role=button]')]
         .filter(at => at.getClientRects().length && !at.closest('#ladder, #logs'))
@@ -45,6 +47,7 @@ fn controls_keep_their_position_when_state_changes() {
     browser.wait_until("Page.fold.leader(Page.run.state()) && Page.run.state().nodes.every(n => n.known && n.up)");
     click(&browser, "node_2: ");
     assert_no_control_moved(&browser, "initial layout");
+    // Make sure that the script has found the controls, because otherwise the test would pass trivially.
     assert!(browser.eval("Object.keys(Page.places['1280 tab-break']).length").parse::<usize>().unwrap() > 35);
 
     browser.run_script(
@@ -71,7 +74,8 @@ fn controls_keep_their_position_when_state_changes() {
     assert_no_control_moved(&browser, "connection lost");
 }
 
-/// The tables normally scroll as new lines arrive. They must not scroll while the user is about to click on a row.
+/// `#ladder` and `#logs` normally update and scroll as new lines arrive. They must stand still while the pointer moves
+/// over them, because the user may be about to click on a row.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn tables_freeze_while_pointer_moves_over_them() {
@@ -93,11 +97,13 @@ fn tables_freeze_while_pointer_moves_over_them() {
     browser.wait_until(&format!("document.querySelector('#ladder').scrollTop > {scroll_top}"));
 }
 
-/// Chromium cancels all requests when a container starts or stops (`ERR_NETWORK_CHANGED`).
+/// Requests can fail even on localhost: Chromium cancels all of them when a Docker container starts or stops
+/// (`ERR_NETWORK_CHANGED`).
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn page_reports_and_retries_failed_requests() {
     let (_cluster, web, browser) = open_page();
+    // The page loads only page.js and page.css, so the cases below cover all of its files.
     let loaded_file_count =
         "performance.getEntriesByType('resource').filter(file => file.initiatorType !== 'fetch').length";
     assert_eq!(browser.eval(loaded_file_count), "2");
@@ -116,6 +122,7 @@ fn page_reports_and_retries_failed_requests() {
         browser.wait_until(
             "!/tries again|Reconnecting/.test(document.body.innerText) && document.querySelector('#ring .node')",
         );
+        // The body is a grid only if the style sheet has loaded.
         assert_eq!(browser.eval("getComputedStyle(document.body).display"), "grid", "{blocked:?}");
     }
 }
@@ -141,6 +148,7 @@ fn page_reports_malformed_update_and_continues() {
     browser.wait_until("Page.fold.leader(Page.run.state()) && document.querySelector('#mode').textContent === 'live'");
     let malformed_line =
         "{ at: Page.run.tape.head.at, node: 1, term: 1, role: 'LEADER', kind: 'append', raw: 'a line of tomorrow' }";
+    // Each case has a malformed JSON member for the next update, and a condition that must hold after that update.
     for (malformed_member, expected_condition) in [
         ("verdict: '{'".to_string(), "true"),
         (format!("lines: [{malformed_line}]"), "Page.run.tape.lines.some(l => l.text === 'a line of tomorrow')"),
@@ -152,6 +160,7 @@ fn page_reports_malformed_update_and_continues() {
         browser
             .wait_until("document.querySelector('#alert').textContent.startsWith('Part of the page may be missing')");
         browser.wait_until(expected_condition);
+        // The page must still process updates. The start of the member's name makes the string unique for each case.
         let text = format!("after {}", &malformed_member[..5]);
         submit_string(&browser, &text);
         browser.wait_until(&is_committed_on(&text, 3));
@@ -162,7 +171,7 @@ fn page_reports_malformed_update_and_continues() {
 #[ignore = "long, needs chromedriver"]
 fn timestamp_link_opens_its_line_or_reports_it_missing() {
     let browser = Browser::start();
-    // The page receives the first 100 lines at once, and the rest when the test sets `goesOn`.
+    // The page receives the first 100 lines immediately, and the rest only after the test sets the global `goesOn`.
     browser.add_init_script(&format!(
         "{INTERCEPT_UPDATES} let rest = null;
          globalThis.change = async news => {{
@@ -213,6 +222,7 @@ fn timestamp_link_opens_its_line_or_reports_it_missing() {
     assert_no_page_errors(&browser);
 }
 
+/// Checks two notices: that a link's timestamp was not found, and the result of reading a key.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn updates_keep_notices_and_new_run_resets_view() {
@@ -237,12 +247,14 @@ fn updates_keep_notices_and_new_run_resets_view() {
     browser.run_script("document.querySelector('#live').click()");
     browser.wait_until("!document.querySelector('#detail .missing') && document.querySelector('#live').disabled");
 
-    // `resumed: false` signals that the server has started a new run.
+    // Step back from the live view, and then imitate a new run with `resumed: false`. The page must return to the live
+    // view, and scroll with new lines again.
     browser.run_script("Page.run.step(-1)");
     browser.wait_until("location.hash.startsWith('#t=')");
     browser.run_script("change = news => { change = later => later; return { ...news, resumed: false }; }");
     browser.wait_until("Page.run.view.pos === null && location.hash === ''");
     (0..5).for_each(|number| submit_string(&browser, &format!("string {number}")));
+    // The page lists only the last three requests.
     browser.wait_until("document.querySelectorAll('.sends .ok').length === 3");
     browser.wait_until(
         "(box => box.scrollTop > 0 && box.scrollTop + box.clientHeight > box.scrollHeight - 24)(document.querySelector('#ladder'))",
@@ -274,10 +286,12 @@ fn url_updates_respect_browser_rate_limit() {
     browser.wait_until("Page.run.tape.rowOf(Page.run.view.pos - 1) === Page.run.tape.rows.length - 131");
     browser.wait_until("location.hash.startsWith(`#t=${Page.clock(Page.run.view.focus.at)}`)");
 
-    // Opening a story (a scripted run) reloads the page. The old page also has three nodes, so wait for `.play`.
+    // Open a story (a scripted run), which reloads the page. The old page also has three nodes, so wait for the class
+    // `play`, which only the new page has.
     browser.delay_frames();
     browser.open(&format!("{url}#lab+3"));
     browser.wait_until("document.body?.matches('.play') && globalThis.Page?.run?.state().nodes.length === 3");
+    // Change the story while no URL changes are left. The page must update the URL as soon as that is allowed again.
     browser.run_script("left = 0; document.querySelector('#ring .clock').dispatchEvent(new Event('click'))");
     browser.wait_until("document.querySelectorAll('.message').length === 2");
     browser.run_script("left = 100");

@@ -1,11 +1,12 @@
-//! Tests the page (the web UI) for a student's Python nodes, where each line shows an XML-RPC call.
+//! Tests how the page (the web UI) shows a student's Python nodes. For these nodes, `#ladder` is a table of XML-RPC
+//! calls, and `#logs` is a table of the strings that each node has accepted.
 
 use super::play::{STORY_TEXT, message_symbols_are};
 use super::*;
 use crate::common::prerequisites::require_program;
 
-/// A script that defines the `lines` and the `verdict` of a run. Only node_2 accepts the second string, and node_2
-/// votes for two candidates in one term. `line(node, text, members)` creates a line.
+/// A script that defines two variables for a faulty run: its log `lines`, and the `verdict` of the safety check. In
+/// this run, only node_2 accepts the second string. It then votes for two candidates in one term.
 const FAULTY_RUN: &str = r#"
     const [terms, roles] = [{}, {}];
     let at = 27000000;
@@ -41,6 +42,7 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
     let browser = Browser::start();
     let dir = TempDir::new();
     let (log, html_file) = (dir.path().join("run.log"), dir.path().join("run.html"));
+    // Any log will do here. The replayed page is needed only to save `FAULTY_RUN` as an HTML file.
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
     let (_replay, url) = ClientProcess::replay(&log);
     browser.open(&url);
@@ -52,13 +54,14 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
     browser.open(&format!("file://{}", html_file.display()));
     browser.wait_until("document.querySelector('#ladder tr.broken.focus')");
     let table_text = "[...document.querySelectorAll('#logs tr')].map(row => [...row.cells].map(cell => cell.textContent).join('|')).join('\\n')";
-    // node_1 has restarted since it accepted the first string, so its cell is empty.
+    // node_1 accepted the first string but has restarted since, so its cell for that string is empty.
     let expected_table = "string|answer|node_1|node_2|node_3\n\"<b>1</b>  2\"|True||✓|leads\n\"SET 6\"|…||✓|";
     assert_eq!(browser.eval(table_text), expected_table);
     let is_up_after_heal = "(state => { for (const line of Page.run.tape.lines) {
         Page.fold.apply(state, line); if (line.does === 'heal') return state.nodes[0].up; } })(Page.fold.empty(3))";
-    assert_eq!(browser.eval(is_up_after_heal), "false", "healing must not show a stopped node as up");
+    assert_eq!(browser.eval(is_up_after_heal), "false", "healing the network must not show a stopped node as up");
     let flagged_rows = "[...document.querySelectorAll('#ladder tr.broken .text')].map(text => text.textContent).join()";
+    // Both of node_2's votes are flagged. Each row shows the return value of `request_vote`.
     assert_eq!(browser.eval(flagged_rows), "True,True");
     let detail = browser.eval("document.querySelector('#detail').innerText");
     assert!(detail.contains("It contradicts node_2: votes for node_1") && !detail.contains("its one vote"), "{detail}");
@@ -68,7 +71,7 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
         let is_hint_visible =
             "(box => { const [q, b] = [box.querySelector('.question'), box].map(at => at.getBoundingClientRect());
             return q.height > 0 && q.top >= b.top && q.bottom <= b.bottom + 1; })(document.querySelector('#verdict'))";
-        assert_eq!(browser.eval(is_hint_visible), "true", "the question is cut off at width {width}");
+        assert_eq!(browser.eval(is_hint_visible), "true", "the hint is cut off at width {width}");
     }
     browser.run_script("document.querySelector('#verdict button').click()");
     browser.wait_until("Page.run.view.focus?.raw.endsWith('votes for node_1')");
@@ -76,7 +79,8 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
     assert_no_page_errors(&browser);
 }
 
-/// `client play FILE.py` runs the file as three nodes in virtual time. The URL holds the story (the list of steps).
+/// `client play FILE.py` runs the file as three nodes in virtual time. The URL contains the *story*, which is the list
+/// of commands that the user has run so far.
 #[test]
 #[ignore = "needs chromedriver and python3"]
 fn page_plays_student_node_and_reruns_story_when_file_changes() {
@@ -115,13 +119,13 @@ fn page_plays_student_node_and_reruns_story_when_file_changes() {
     browser.wait_until(&has_row("False"));
     fs::write(&file, correct_node).unwrap();
     browser.wait_until("Page.fold.leader(Page.run.state())?.id === 1");
-    // A link pasted into the command field opens its story, even if the link has another port.
+    // Pasting a link into the command field opens the link's story, even if its port differs. `\u{e007}` is Enter.
     browser.run_script("document.querySelector('#pane-play input[placeholder^=\"a command\"]').focus()");
     browser.press_keys("http://127.0.0.1:8090/#two-candidates\u{e007}");
     browser.wait_until(&format!("{STORY_TEXT}.includes('when two nodes start an election in the same term')"));
     browser.run_script("location.hash = 'story.lab.3..timer.1..timer.2..deliver.1-to-2'");
     browser.wait_until(&caption_contains("No node acts as the leader. node_1 and node_2 requested votes in term 1."));
-    // A story from the report of `client exam` opens at the violation.
+    // If a story contains a safety violation, the page selects the violating line. `client exam` reports such stories.
     let always_voting_node = correct_node.replace("        return granted", "        return True");
     assert_ne!(always_voting_node, correct_node);
     fs::write(&file, always_voting_node).unwrap();

@@ -1,6 +1,7 @@
-//! Tests the caption, the sentence at the top of the web page that explains the state of the cluster. The main test
-//! runs random stories (scripts of commands such as `crash 1`), and compares each statement in the caption with the
-//! real state of the nodes.
+//! Tests the caption, the sentence at the top of the web page that explains why the cluster is in its current state.
+//!
+//! The main test runs random *stories*, which are scripts of commands such as `lab 3` (start three nodes) and
+//! `crash 1`. `why.js` compares each statement in the caption with the actual state of the nodes.
 
 use raft_lab::play::{Inspector, Story};
 use raft_lab::raft::Raft;
@@ -13,8 +14,8 @@ use crate::common::web::json::Json;
 const STORY_COUNT: u64 = 75;
 const COMMANDS_PER_STORY: usize = 40;
 
-/// The first commands of the stories, used in rotation. The later ones lead to states that random commands rarely
-/// reach.
+/// Each story starts with one of these command sequences, in rotation. The multi-line sequences set up states that
+/// random commands rarely reach.
 const OPENINGS: [&str; 16] = [
     "lab 3 pre-vote=on",
     "lab 3 pre-vote=off",
@@ -39,7 +40,8 @@ const OPENINGS: [&str; 16] = [
     "lab 5 pre-vote=on\ntimer 1\ndeliver\ncut *->4 4->* *->5 5->*\nrun 12s",
 ];
 
-/// Returns a random command, which may be invalid at this point of the story. `command_index` makes appended strings unique.
+/// Returns a random command, which may be invalid at this point of the story. Appended strings contain `command_index`,
+/// so that they are unique.
 fn random_command(rng: &mut Random, cluster: &Inspector, command_index: usize) -> String {
     let size = cluster.nodes().count() as u64;
     let (node, peer) = (1 + rng.below(size), 1 + rng.below(size));
@@ -56,7 +58,8 @@ fn random_command(rng: &mut Random, cluster: &Inspector, command_index: usize) -
         13..=15 => format!("append {leader} \"s{command_index}\""),
         16 => format!("append {node} \"s{command_index}\""),
         17 => format!("crash {}", if rng.one_in(2) { node } else { leader }),
-        // A restart that fails would still advance the clock.
+        // Restart only a node that is down. A failed restart is left out of the story, but it would still advance the
+        // clock of `cluster`, which would then differ from the page's clock.
         18..=19 if cluster.nodes().zip(1..).any(|((raft, _), id)| id == node && raft.is_none()) => {
             format!("restart {node}")
         }
@@ -69,7 +72,7 @@ fn random_command(rng: &mut Random, cluster: &Inspector, command_index: usize) -
     }
 }
 
-/// Returns a node's real state as a JavaScript object.
+/// Returns a node's actual state as a JavaScript object. The `Raft` is `None` if the node is down.
 fn node_state_as_js((raft, disk): (Option<&Raft>, &Persistent)) -> String {
     let format_entry = |Entry { id, command, .. }: &Entry| match command {
         EntryCommand::Append { text, .. } => format!("{{i: {}, t: {}, w: '\"{text}\"'}}", id.index, id.term),
@@ -77,7 +80,8 @@ fn node_state_as_js((raft, disk): (Option<&Raft>, &Persistent)) -> String {
     };
     let log = disk.entries.iter().map(format_entry).collect::<Vec<_>>().join(", ");
     let volatile_state = raft.map_or("up: false".to_string(), |raft| {
-        // No method returns the votes of a candidate, but `Debug` shows them: `ballots: {NodeId(1): true, …}`.
+        // `Raft` has no accessor for a candidate's votes, so extract them from its `Debug` output, which contains
+        // `ballots: {NodeId(1): true, …}`.
         let debug = format!("{raft:?}");
         let ballots =
             debug.split_once("ballots: ").and_then(|(_, rest)| rest.split_once('}')).map_or("{", |parts| parts.0);
@@ -95,7 +99,7 @@ fn node_state_as_js((raft, disk): (Option<&Raft>, &Persistent)) -> String {
     )
 }
 
-/// Returns a random story, and the states of its nodes after each line, as a JavaScript object.
+/// Returns a JavaScript object with a random story, and the states of all nodes after each of its commands.
 fn random_story_as_js(seed: u64) -> String {
     let mut rng = Random::from_seed(seed);
     let mut opening = OPENINGS[seed as usize % OPENINGS.len()].lines().map(str::to_string);
@@ -103,6 +107,7 @@ fn random_story_as_js(seed: u64) -> String {
     while states.len() < COMMANDS_PER_STORY {
         let command = opening.next().unwrap_or_else(|| random_command(&mut rng, &cluster, states.len()));
         let Story { lines, wrong } = Story::read(&format!("{story}{command}"));
+        // Keep the command only if it parses (`wrong` is the parse error) and runs. `says` is the parsed instruction.
         if wrong.is_none() && cluster.execute(&lines[lines.len() - 1].says).is_ok() {
             states.push(format!("[{}]", cluster.nodes().map(node_state_as_js).collect::<Vec<_>>().join(", ")));
             story += &format!("{command}\n");
@@ -111,7 +116,7 @@ fn random_story_as_js(seed: u64) -> String {
     format!("{{story: {}, states: [{}]}}", Json::string(story.trim_end()), states.join(", "))
 }
 
-/// `WHY_SEEDS=1000` checks more stories.
+/// Set `WHY_SEEDS` to change the number of stories.
 #[test]
 #[ignore = "needs chromedriver"]
 fn caption_matches_actual_node_state() {
@@ -121,18 +126,19 @@ fn caption_matches_actual_node_state() {
     for seed in 0..env::var("WHY_SEEDS").map_or(STORY_COUNT, |count| count.parse().unwrap()) {
         assert_eq!(browser.run_script(&format!("return checkStory({})", random_story_as_js(seed))), "", "seed {seed}");
     }
-    assert_eq!(browser.eval("unusedClaims()"), "", "no story produced these statements");
+    assert_eq!(browser.eval("unusedClaims()"), "", "no story produced a caption that matches these patterns");
     assert_no_page_errors(&browser);
 }
 
-/// These situations occur only with real nodes and clients, not in stories.
+/// Uses node processes and a live client, because stories cannot produce these situations.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn caption_explains_stalled_write_retry_and_stale_log() {
     let (mut cluster, _web, browser) = open_page_with_settings(&VERY_SLOW_TIMERS);
     let old_leader = cluster.wait_for_leader();
     let (follower_a, follower_b) = (old_leader % 3 + 1, (old_leader + 1) % 3 + 1);
-    // The input field accepts a string of the maximum length (64 KiB), and the server rejects a longer one.
+    // A string that exceeds the limit of 64 KiB must reach the server and be rejected. A string of exactly 64 KiB must
+    // be committed.
     for (bytes, expected) in
         [(65_537, "outcome.textContent.includes('65537 bytes')"), (65_536, &is_committed_on("xx", 3))]
     {
@@ -145,6 +151,7 @@ fn caption_explains_stalled_write_retry_and_stale_log() {
         browser.wait_until(expected);
     }
 
+    // `hold` makes the leader queue its messages to the followers instead of sending them, so the write stalls.
     cluster.inject_fault(old_leader, &format!("hold {follower_a} {follower_b}")).unwrap();
     submit_string(&browser, "twice");
     browser.wait_until(&format!(
@@ -169,7 +176,8 @@ fn caption_explains_stalled_write_retry_and_stale_log() {
         is_committed_on("twice", 2)
     ));
 
-    // Only `follower_a` and `old_leader` have the string, so `follower_b` cannot win an election.
+    // Only `follower_a` and `old_leader` have the string, so `follower_b` cannot win an election. Kill the current
+    // leader and pause the election timer of the other up-to-date node, so that no leader is elected.
     let new_leader = cluster.wait_for_leader();
     let voter = old_leader + follower_a - new_leader;
     cluster.inject_fault(voter, "timer off").unwrap();
@@ -181,7 +189,7 @@ fn caption_explains_stalled_write_retry_and_stale_log() {
     browser.wait_until(&caption_contains(&format!("only node_{voter} can win an election, and its timer is paused.")));
 }
 
-/// Follows task 1 of the key/value assignment in `client/docs/play.md`.
+/// Begins with the steps that `client/docs/play.md` gives for task 1 of the course's key/value assignment.
 #[test]
 #[ignore = "needs chromedriver"]
 fn story_controls_update_caption_and_url() {
@@ -198,7 +206,7 @@ fn story_controls_update_caption_and_url() {
     click(&browser, "Append");
     browser.wait_until(&caption_contains("Missing on node_2, node_3, node_4 and node_5 (AppendEntries in flight)."));
 
-    // The Run button adds one command and one browser history entry, regardless of how long it runs.
+    // However long the Run button stays active, it adds only one `run` command and one browser history entry.
     let history_length: usize = browser.eval("history.length").parse().unwrap();
     click(&browser, "Run");
     browser.wait_until(&format!(
@@ -222,6 +230,7 @@ fn story_controls_update_caption_and_url() {
              return document.elementsFromPoint(x + width / 5, y + height / 2).includes(disc);
          })",
     );
+    // Nodes 1 to 3 are down, so the Append form must have switched to the first running node.
     assert_eq!(browser.eval(&format!("{node_select}.value")), "4");
     click(&browser, "Time out node_4");
     // At the end of a story, the play button acts like the Run button.
@@ -233,7 +242,8 @@ fn story_controls_update_caption_and_url() {
     click(&browser, "node_1: down");
     browser.wait_until(&caption_contains("node_1 is down. Its disk keeps currentTerm, votedFor and the log."));
 
-    // If the URL changes while a request of the Run button is pending, the late response must not undo the change.
+    // Delay the response to a request from the Run button, and change the URL meanwhile. The late response must not
+    // undo that change.
     browser.run_script(
         "const real = fetch;
          globalThis.fetch = (...given) => {
@@ -246,14 +256,15 @@ fn story_controls_update_caption_and_url() {
     browser.run_script("location.hash = '#figure8'; Page.finish()");
     browser.wait_until("location.hash === '#figure8' && story.innerText.startsWith('Figure 8')");
 
-    // If the nodes have an injected bug, the caption states facts, but not the rule that the bug violates.
+    // `bug=4` injects a bug into the nodes. The caption must then omit the explanation of Raft's rules, because the
+    // nodes may violate them.
     browser.run_script("location.hash = '#story.lab.3.pre-vote_3Doff.bug_3D4..crash.1'");
     browser.wait_until("Page.run.state().nodes.length === 3");
     click(&browser, "node_2: ");
     click(&browser, "node_1: down");
     browser.wait_until("document.querySelector('#caption').innerText.trim() === 'node_1 is down.'");
 
-    // An old link may contain an earlier wording of a built-in story. The page still shows the story's title.
+    // An old link may contain a built-in story with outdated text. The page must still show that story's title.
     browser.run_script("location.hash = '#story._23.Five.nodes_3A.an.older.text..lab.5.pre-vote_3Doff'");
     browser.wait_until("document.querySelector('#story .title b')?.textContent === 'Five nodes'");
     assert_no_page_errors(&browser);

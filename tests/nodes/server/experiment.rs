@@ -1,6 +1,8 @@
-//! Runs tasks 2 and 3 of the course's key/value assignment over HTTP with real processes: writes and reads, a leader
-//! failure, and the loss of the majority. Comments note where the results differ from the course's report, which used
-//! the PySyncObj library. `client/server/status_tests.rs` tests the status fields.
+//! Runs tasks 2 and 3 of the course's key/value assignment over HTTP, against node processes. The tasks cover writes
+//! and reads, a leader failure, and the loss of the majority.
+//!
+//! The course's report on these tasks used the PySyncObj library. Comments note where our results differ from that
+//! report. The status fields are tested in `client/server/status_tests.rs`.
 
 use crate::common::web::json::Json;
 use crate::common::web::{WebServer, json_member, json_number};
@@ -44,8 +46,8 @@ impl Experiment {
         })
     }
 
-    /// Sends a PUT or an APPEND. Asserts that it adds one entry on all nodes without an election, and that the key then
-    /// has `expected_list`.
+    /// Sends a PUT or an APPEND for the key `a` to `node`. Asserts that the write adds one entry on all nodes without
+    /// an election, and that the key's value is then `expected_list`. Returns the new state.
     fn write_and_verify(
         &self,
         node: usize,
@@ -81,8 +83,8 @@ fn key_value_store_survives_failover_and_quorum_loss() {
     let web = WebServer::start(&cluster, &["--timeout", "20"]);
     let mut experiment = Experiment { cluster, web };
 
-    // Tasks 2.1 to 2.3: all nodes have the same leader, and the log contains its no-op. (In the report, `log_len`
-    // decreased after the APPEND, because PySyncObj compacted its log.)
+    // Tasks 2.1 to 2.3: elect a leader, and send a PUT and an APPEND. Each write adds one log entry. In the course's
+    // report, the log became shorter after the APPEND, because PySyncObj compacted it.
     let initial = experiment.wait_until_stable("the first leader is elected");
     let old_leader = initial.leader;
     let after_put = experiment.write_and_verify(old_leader, "PUT", r#"["cat", "dog"]"#, initial, r#"["cat","dog"]"#);
@@ -92,15 +94,15 @@ fn key_value_store_survives_failover_and_quorum_loss() {
     experiment.web.get(old_leader, "/keys/a?consistency=linearizable").expect_status(200);
     assert_eq!(experiment.wait_until_stable("the cluster is stable after the read"), after_append);
 
-    // Task 3.1: the cluster elects a new leader in a newer term, which begins with a no-op.
+    // Task 3.1: kill the leader. The cluster elects a new leader in a later term, and that leader commits a no-op.
     experiment.cluster.kill(old_leader);
     let after_failover = experiment.wait_until_stable("a new leader is elected");
     let noop_count = after_failover.commit - after_append.commit;
     assert!(
         noop_count >= 1 && noop_count <= after_failover.term - initial.term,
-        "expected one no-op per new leader, got {noop_count}"
+        "expected at least one no-op, and at most one per new term, got {noop_count}"
     );
-    // Task 3.2: send a PUT to the new leader. The old leader restarts as a follower and catches up.
+    // Task 3.2: send a PUT to the new leader. Then restart the old leader, which becomes a follower and catches up.
     let after_second_put =
         experiment.write_and_verify(after_failover.leader, "PUT", r#"["bird"]"#, after_failover, r#"["bird"]"#);
     experiment.cluster.start_node(old_leader);
@@ -112,11 +114,12 @@ fn key_value_store_survives_failover_and_quorum_loss() {
     let [stopped_follower, survivor] = experiment.cluster.other_nodes(after_second_put.leader)[..] else { panic!() };
     experiment.cluster.kill(stopped_follower);
     assert_eq!(experiment.wait_until_stable("the two remaining nodes are stable"), after_second_put);
-    // Then stop the leader. The survivor has no quorum and no leader. (In the report, the last node still claims to be
-    // leader. Here, a leader without a majority steps down, and a failed pre-vote does not raise the term.)
+    // Then stop the leader. The surviving follower has no quorum and no leader, and its failed pre-votes do not raise
+    // its term. In the course's report, the last node still claimed to be leader. That cannot happen here, because a
+    // leader without a majority steps down.
     experiment.cluster.kill(after_second_put.leader);
     let survivor_status = experiment.cluster.wait_until("the survivor is a pre-candidate", || {
-        // State 1 is a candidate or pre-candidate.
+        // The status field `state` is 1 for a candidate or a pre-candidate.
         Some(experiment.web.node_status(survivor)).filter(|status| json_number(status, "state") == 1)
     });
     assert_eq!(
@@ -128,7 +131,8 @@ fn key_value_store_survives_failover_and_quorum_loss() {
         (after_second_put.term, after_second_put.commit)
     );
 
-    // Task 3.5: a GET reads the survivor's committed state. PUT and APPEND fail, because there is no leader.
+    // Task 3.5: PUT, APPEND and a linearizable GET fail, because there is no leader. A plain GET still returns the
+    // survivor's committed state.
     let short_timeout_web = WebServer::start(&experiment.cluster, &["--timeout", "0.3"]);
     for request_type in ["PUT", "APPEND"] {
         let response = short_timeout_web
@@ -139,7 +143,7 @@ fn key_value_store_survives_failover_and_quorum_loss() {
     short_timeout_web.get(survivor, "/keys/a?consistency=linearizable").expect_status(503);
     experiment.assert_list_on_all_nodes(r#"["bird"]"#);
 
-    // Task 3.6: after the restart, the nodes elect a leader in a newer term and have the same entries.
+    // Task 3.6: restart both stopped nodes. The cluster elects a leader in a later term, and all logs are equal again.
     experiment.cluster.start_node(stopped_follower);
     experiment.cluster.start_node(after_second_put.leader);
     let after_restart = experiment.wait_until_stable("all three nodes are running again");

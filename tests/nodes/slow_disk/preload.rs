@@ -1,5 +1,7 @@
 //! A library for `LD_PRELOAD` that delays each `fdatasync`. `$SLOW_SYNC` is the path of a file that contains the delay
-//! in milliseconds. `slow_disk.rs` compiles this file with `rustc`, because Cargo.toml forbids unsafe code.
+//! in milliseconds.
+//!
+//! The library needs unsafe code, which Cargo.toml forbids, so `slow_disk.rs` compiles it directly with `rustc`.
 
 unsafe extern "C" {
     fn fsync(fd: i32) -> i32;
@@ -9,6 +11,7 @@ unsafe extern "C" {
 pub extern "C" fn fdatasync(fd: i32) -> i32 {
     let delay_millis_text = std::env::var("SLOW_SYNC").map(|path| std::fs::read_to_string(path).unwrap_or_default());
     std::thread::sleep(std::time::Duration::from_millis(delay_millis_text.unwrap_or_default().parse().unwrap_or(0)));
+    // Call `fsync`, because calling `fdatasync` would recurse into this function.
     // SAFETY: `fsync` accepts any file descriptor, and accesses no memory.
     unsafe { fsync(fd) }
 }
