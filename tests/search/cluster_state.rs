@@ -105,8 +105,9 @@ impl ClusterState {
     /// Returns the running peers that treat the node as connected. If the node is down, they have not detected its
     /// crash.
     pub fn peers_connected_to(&self, id: NodeId) -> Vec<NodeId> {
-        let connected = |peer: &NodeId| *peer != id && self.raft(*peer).is_some_and(|raft| raft.is_connected(id));
-        self.running_nodes().into_iter().filter(connected).collect()
+        let treats_as_connected =
+            |peer: &NodeId| *peer != id && self.raft(*peer).is_some_and(|raft| raft.is_connected(id));
+        self.running_nodes().into_iter().filter(treats_as_connected).collect()
     }
 
     pub fn running_nodes(&self) -> Vec<NodeId> {
@@ -207,16 +208,16 @@ impl ClusterState {
     }
 
     /// Drops duplicate messages, because a single copy can be delivered repeatedly. If the search's goal does not
-    /// depend on log output (`ignores_output`), also drops the replies that can no longer change any state.
-    pub fn prune_messages(&mut self, permutations: &[Permutation], ignores_output: bool) {
+    /// depend on log output (`ignore_log_output`), also drops the replies that can no longer change any state.
+    pub fn prune_messages(&mut self, permutations: &[Permutation], ignore_log_output: bool) {
         let mut seen_hashes = BTreeSet::new();
         let envelopes = std::mem::take(&mut self.in_flight);
         let mut is_needed = |envelope: &Arc<Envelope>| {
-            seen_hashes.insert(self.message_hashes(envelope, permutations, ignores_output)[0])
-                && !(ignores_output && self.is_obsolete(envelope))
+            seen_hashes.insert(self.message_hashes(envelope, permutations, ignore_log_output)[0])
+                && !(ignore_log_output && self.is_obsolete(envelope))
         };
-        let kept = envelopes.into_iter().filter(|envelope| is_needed(envelope)).collect();
-        self.in_flight = kept;
+        let needed_envelopes = envelopes.into_iter().filter(|envelope| is_needed(envelope)).collect();
+        self.in_flight = needed_envelopes;
     }
 
     /// Returns true if the message's round is later than the round of the follower's last acknowledgement. A round is a
@@ -232,11 +233,19 @@ impl ClusterState {
     }
 
     /// Returns the message's hash under each permutation.
-    pub fn message_hashes(&self, envelope: &Envelope, permutations: &[Permutation], ignores_output: bool) -> Vec<u64> {
+    pub fn message_hashes(
+        &self,
+        envelope: &Envelope,
+        permutations: &[Permutation],
+        ignore_log_output: bool,
+    ) -> Vec<u64> {
         // Correct nodes all have the same cluster id, so the id matters only with a bug.
         let cluster = envelope.hello.cluster.filter(|_| self.bug.is_some());
         let compute_hashes = || {
-            permutations.iter().map(|permutation| envelope.state_hash(cluster, permutation, ignores_output)).collect()
+            permutations
+                .iter()
+                .map(|permutation| envelope.state_hash(cluster, permutation, ignore_log_output))
+                .collect()
         };
         envelope
             .cached_hashes
@@ -247,7 +256,7 @@ impl ClusterState {
     }
 
     /// Returns the hashes of the nodes and of the messages, without permuting the node ids.
-    pub fn hashes(&self) -> (Vec<u128>, Vec<u64>) {
+    pub fn unpermuted_hashes(&self) -> (Vec<u128>, Vec<u64>) {
         let disks = self.nodes.values().map(|node| node.config.disk.0).collect();
         let permutations = [Permutation { new_ids: (1..=self.nodes.len() as u64).collect(), disks }];
         let mut messages: Vec<u64> =
@@ -284,14 +293,14 @@ impl Node {
 
     fn state_hash(&self, permutation: &Permutation) -> u128 {
         let mut hasher = StateHasher::new();
-        hasher.add(permutation.node(self.config.id));
+        hasher.add(permutation.encode_node(self.config.id));
         match &self.raft {
             Some(raft) => raft.hash_state(permutation, &mut hasher),
             None => {
                 let Persistent { current_term, voted_for, base: _, base_sum: _, entries, identity } = &self.disk;
-                hasher.add(4 << 60 | current_term << 8 | voted_for.map_or(0, |node| permutation.node(node)));
-                entries.iter().for_each(|entry| hasher.add(permutation.entry(entry)));
-                hasher.add(permutation.identity(identity));
+                hasher.add(4 << 60 | current_term << 8 | voted_for.map_or(0, |node| permutation.encode_node(node)));
+                entries.iter().for_each(|entry| hasher.add(permutation.encode_entry(entry)));
+                hasher.add(permutation.encode_identity(identity));
             }
         }
         hasher.finish()
@@ -300,14 +309,14 @@ impl Node {
 
 impl Envelope {
     /// The top four bits of a hashed value identify the message type.
-    fn state_hash(&self, cluster: Option<ClusterId>, permutation: &Permutation, ignores_output: bool) -> u64 {
+    fn state_hash(&self, cluster: Option<ClusterId>, permutation: &Permutation, ignore_log_output: bool) -> u64 {
         let Envelope { link, hello: _, message, cached_hashes: _ } = self;
         let mut hasher = StateHasher::new();
         hasher.add(
             message.term << 16
-                | permutation.cluster(cluster) << 8
-                | permutation.node(link.0) << 4
-                | permutation.node(link.1),
+                | permutation.encode_cluster(cluster) << 8
+                | permutation.encode_node(link.0) << 4
+                | permutation.encode_node(link.1),
         );
         let mut add_entry_id = |kind: u64, id: EntryId| hasher.add(kind << 60 | id.term << 30 | id.index);
         match &message.body {
@@ -316,19 +325,19 @@ impl Envelope {
             Body::AppendEntries { prev, commit, heartbeat, round: _, entries, sum: _ } => {
                 add_entry_id(3, *prev);
                 // The `heartbeat` flag affects only log output.
-                hasher.add(u64::from(*heartbeat && !ignores_output) << 63 | commit);
-                entries.iter().for_each(|entry| hasher.add(permutation.entry(entry)));
+                hasher.add(u64::from(*heartbeat && !ignore_log_output) << 63 | commit);
+                entries.iter().for_each(|entry| hasher.add(permutation.encode_entry(entry)));
             }
             Body::Matched { index, round: _ } => hasher.add(4 << 60 | index),
             Body::Rejected { prev, conflict, round: _ } => {
                 add_entry_id(5, *prev);
                 hasher.add(conflict.index());
-                hasher.add(if let Conflict::Term(first) = conflict { first.term } else { 0 });
+                hasher.add(if let Conflict::Term(first_of_term) = conflict { first_of_term.term } else { 0 });
             }
             Body::TermIsOver => hasher.add(6 << 60),
             // Buggy nodes can form two clusters, which refuse each other. `disk` is always the receiver's disk.
             Body::Refused { disk: _ } => hasher.add(7 << 60),
-            other => unreachable!("{other:?} is never sent during a search"),
+            body => unreachable!("{body:?} is never sent during a search"),
         }
         // The lowest bit is reserved for `has_new_round`.
         hasher.finish() as u64 & !1

@@ -13,12 +13,12 @@ impl StateHasher {
     }
 
     pub fn add(&mut self, value: u64) {
-        let fold = |a: u64, b: u64| {
+        let multiply_and_fold = |a: u64, b: u64| {
             let product = u128::from(a) * u128::from(b);
             product as u64 ^ (product >> 64) as u64
         };
-        self.0 = fold(self.0 ^ value, 0xa076_1d64_78bd_642f).wrapping_add(value);
-        self.1 = fold(self.1 ^ value.rotate_left(31), 0xe703_7ed1_a0b4_28db).wrapping_add(self.0);
+        self.0 = multiply_and_fold(self.0 ^ value, 0xa076_1d64_78bd_642f).wrapping_add(value);
+        self.1 = multiply_and_fold(self.1 ^ value.rotate_left(31), 0xe703_7ed1_a0b4_28db).wrapping_add(self.0);
     }
 
     pub fn finish(self) -> u128 {
@@ -36,39 +36,39 @@ pub struct Permutation {
 }
 
 impl Permutation {
-    pub fn node(&self, id: NodeId) -> u64 {
+    pub fn encode_node(&self, id: NodeId) -> u64 {
         self.new_ids[id.0 as usize - 1]
     }
 
-    pub fn optional_node(&self, id: Option<NodeId>) -> u64 {
-        id.map_or(0, |id| self.node(id))
+    pub fn encode_optional_node(&self, id: Option<NodeId>) -> u64 {
+        id.map_or(0, |id| self.encode_node(id))
     }
 
     /// Encodes the nodes as a bit set.
     pub fn node_set<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> u64 {
-        nodes.fold(0, |bits, id| bits | 1 << self.node(*id))
+        nodes.fold(0, |bits, id| bits | 1 << self.encode_node(*id))
     }
 
     /// A cluster id is the disk id of the cluster's first leader. Returns that node's new id, or 0 if there is none.
-    pub fn cluster(&self, cluster: Option<ClusterId>) -> u64 {
-        let owner = cluster.and_then(|ClusterId(disk)| self.disks.iter().position(|other| *other == disk));
-        owner.map_or(0, |index| self.new_ids[index])
+    pub fn encode_cluster(&self, cluster: Option<ClusterId>) -> u64 {
+        let founder_index = cluster.and_then(|ClusterId(disk)| self.disks.iter().position(|other| *other == disk));
+        founder_index.map_or(0, |index| self.new_ids[index])
     }
 
-    pub fn identity(&self, Identity { cluster, disks }: &Identity) -> u64 {
-        self.cluster(*cluster) << 32 | self.node_set(disks.keys())
+    pub fn encode_identity(&self, Identity { cluster, disks }: &Identity) -> u64 {
+        self.encode_cluster(*cluster) << 32 | self.node_set(disks.keys())
     }
 
     /// Encodes an entry. Bits 16 to 18 distinguish the kinds of command. The text `SET n` is renumbered too, because
     /// the search appends it at node n.
-    pub fn entry(&self, Entry { id, command }: &Entry) -> u64 {
+    pub fn encode_entry(&self, Entry { id, command }: &Entry) -> u64 {
         let command_hash = match command {
             Command::Append { text, .. } => match text.strip_prefix("SET ").and_then(|node| node.parse().ok()) {
-                Some(node) => 1 << 16 | self.node(NodeId(node)),
+                Some(node) => 1 << 16 | self.encode_node(NodeId(node)),
                 None => text.bytes().fold(1 << 17, |hash, byte| (hash * 31 + u64::from(byte)) & 0x3_ffff | 1 << 17),
             },
             Command::Names(registration) => {
-                1 << 18 | self.cluster(registration.cluster) << 8 | self.node_set(registration.disks.keys())
+                1 << 18 | self.encode_cluster(registration.cluster) << 8 | self.node_set(registration.disks.keys())
             }
             Command::Noop => 0,
             other => unreachable!("the search never appends {other:?}"),

@@ -14,7 +14,7 @@ pub struct History {
     /// Every leader so far, with its log at the time of its election.
     leaders: BTreeMap<(Term, NodeId), Arc<[EntryId]>>,
     /// Every committed entry, with the lowest term in which any node treated it as committed.
-    committed: Vec<(Entry, Term)>,
+    committed_entries: Vec<(Entry, Term)>,
 }
 
 impl History {
@@ -33,18 +33,18 @@ impl History {
                 self.leaders.insert((term, *id), earlier_entries.collect());
             }
             for entry in log.range(1, raft.commit_index()) {
-                if let Some((_, commit_term)) = self.committed.iter_mut().find(|(other, _)| other == entry) {
+                if let Some((_, commit_term)) = self.committed_entries.iter_mut().find(|(other, _)| other == entry) {
                     *commit_term = term.min(*commit_term);
                     continue;
                 }
-                if self.committed.iter().any(|(other, _)| other.id.index == entry.id.index) {
+                if self.committed_entries.iter().any(|(other, _)| other.id.index == entry.id.index) {
                     violations.push(Property::StateMachineSafety);
                 }
-                self.committed.push((entry.clone(), term));
+                self.committed_entries.push((entry.clone(), term));
             }
         }
         let lacks_committed_entry = |((term, _), log): (&(Term, NodeId), &Arc<[EntryId]>)| {
-            self.committed.iter().any(|(entry, commit_term)| commit_term < term && !log.contains(&entry.id))
+            self.committed_entries.iter().any(|(entry, commit_term)| commit_term < term && !log.contains(&entry.id))
         };
         if self.leaders.iter().any(lacks_committed_entry) {
             violations.push(Property::LeaderCompleteness);
@@ -69,18 +69,18 @@ impl History {
         let mut hasher = StateHasher::new();
         // No further leader can be elected in a term that all nodes have left.
         let min_term = nodes.values().map(|node| node.disk.current_term).min().unwrap_or_default();
-        let leaders = self.leaders.range((min_term, NodeId(0))..).map(|((term, id), _)| {
+        let leader_hashes = self.leaders.range((min_term, NodeId(0))..).map(|((term, id), _)| {
             let mut leader_hasher = StateHasher::new();
-            leader_hasher.add(term << 8 | permutation.node(*id));
+            leader_hasher.add(term << 8 | permutation.encode_node(*id));
             leader_hasher.finish() as u64
         });
-        hasher.add(leaders.fold(0, u64::wrapping_add));
-        let committed = self.committed.iter().map(|(entry, commit_term)| {
+        hasher.add(leader_hashes.fold(0, u64::wrapping_add));
+        let entry_hashes = self.committed_entries.iter().map(|(entry, commit_term)| {
             let mut entry_hasher = StateHasher::new();
-            entry_hasher.add(permutation.entry(entry) ^ commit_term << 56);
+            entry_hasher.add(permutation.encode_entry(entry) ^ commit_term << 56);
             entry_hasher.finish() as u64
         });
-        hasher.add(committed.fold(0, u64::wrapping_add));
+        hasher.add(entry_hashes.fold(0, u64::wrapping_add));
         hasher.finish()
     }
 }

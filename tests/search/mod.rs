@@ -55,11 +55,12 @@ fn no_story_of_two_terms_violates_safety() {
 /// receives the level's file name and that number.
 fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("client/stories/levels");
-    let mut checked = 0;
+    let mut checked_count = 0;
     for file in fs::read_dir(dir).unwrap().map(Result::unwrap) {
         let (name, text) = (file.file_name().display().to_string(), fs::read_to_string(file.path()).unwrap());
-        let goal = text.lines().filter_map(|line| line.strip_prefix("goal ")).next_back().expect("a level has a goal");
-        let min_moves: usize = goal.split(' ').next().unwrap().parse().expect("the last goal has a move count");
+        let last_goal =
+            text.lines().filter_map(|line| line.strip_prefix("goal ")).next_back().expect("a level has a goal");
+        let min_moves: usize = last_goal.split(' ').next().unwrap().parse().expect("the last goal has a move count");
         if !is_selected(&name, min_moves) {
             continue;
         }
@@ -76,9 +77,9 @@ fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
         let score = super::story(&format!("{text}{story}")).score.unwrap();
         assert_eq!(score.reached, Some(min_moves as u64), "playing this solution does not solve {name}:\n{story}");
         println!("{name}: {min_moves} moves, after {} states\n{story}\n", shorter_search.states);
-        checked += 1;
+        checked_count += 1;
     }
-    assert!(checked > 0, "no level was selected");
+    assert!(checked_count > 0, "no level was selected");
 }
 
 #[test]
@@ -91,8 +92,8 @@ fn no_easy_level_can_be_solved_in_fewer_moves() {
 #[test]
 #[ignore = "long"]
 fn no_level_can_be_solved_in_fewer_moves() {
-    let prefix = env::var("LEVEL").unwrap_or_default();
-    check_levels(|name, _| name.starts_with(&prefix));
+    let name_prefix = env::var("LEVEL").unwrap_or_default();
+    check_levels(|name, _| name.starts_with(&name_prefix));
 }
 
 /// Plays the story, and returns the nodes that are running at its end.
@@ -114,8 +115,8 @@ fn search_model_matches_virtual_cluster() {
         let mut rng = Random::from_seed(seed);
         let mut cluster = VirtualCluster::default();
         let bug = if seed % 8 == 0 { String::new() } else { format!(" bug={}", seed % 8) };
-        let lab_command = format!("lab 3 pre-vote=off{bug}");
-        cluster.execute_instruction(&Instruction::read(&lab_command, Members::default(), &[]).unwrap()).unwrap();
+        let create_command = format!("lab 3 pre-vote=off{bug}");
+        cluster.execute_instruction(&Instruction::read(&create_command, Members::default(), &[]).unwrap()).unwrap();
         let (mut state, mut history) = (ClusterState::from_cluster(&cluster), History::default());
         let (mut events, mut search_violations) = (Vec::new(), BTreeSet::new());
         for _ in 0..60 {
@@ -143,7 +144,7 @@ fn search_model_matches_virtual_cluster() {
                 state.apply(Move::Timer(id));
                 cluster.fire_timer(id).unwrap();
             }
-            assert_eq!(state.hashes(), ClusterState::from_cluster(&cluster).hashes());
+            assert_eq!(state.unpermuted_hashes(), ClusterState::from_cluster(&cluster).unpermuted_hashes());
 
             let trace = std::mem::take(&mut cluster.trace).into_iter();
             events.extend(

@@ -60,33 +60,34 @@ impl Raft {
 
     /// The constants in the top bits are tags: they mark the end of the log, and distinguish the roles.
     pub(crate) fn hash_state(&self, permutation: &Permutation, hasher: &mut StateHasher) {
-        hasher.add(self.current_term << 8 | permutation.optional_node(self.voted_for));
-        self.log.range(1, self.log.last().index).for_each(|entry| hasher.add(permutation.entry(entry)));
+        hasher.add(self.current_term << 8 | permutation.encode_optional_node(self.voted_for));
+        self.log.range(1, self.log.last().index).for_each(|entry| hasher.add(permutation.encode_entry(entry)));
         hasher.add(1 << 63 | self.commit_index);
         let connected = self.links.iter().filter(|(_, link)| **link == PeerState::Connected);
         hasher
             .add(permutation.node_set(connected.map(|(peer, _)| peer)) << 8 | permutation.node_set(self.links.keys()));
         let (trust, peers) = (&self.trust, self.peers());
         let trusted = permutation.node_set(peers.iter().filter(|peer| trust.trusted_disk_of(**peer).is_some()));
-        let once_trusted =
+        let ever_trusted =
             permutation.node_set(peers.iter().filter(|peer| trust.last_trusted_disk_of(**peer).is_some()));
-        hasher.add(permutation.identity(trust.identity()) << 16 | trusted << 8 | once_trusted);
+        hasher.add(permutation.encode_identity(trust.identity()) << 16 | trusted << 8 | ever_trusted);
         match &self.state {
-            State::Follower { leader } => hasher.add(1 << 60 | permutation.optional_node(*leader)),
+            State::Follower { leader } => hasher.add(1 << 60 | permutation.encode_optional_node(*leader)),
             State::PreCandidate(tally) | State::Candidate(tally) => {
-                let voters = |granted| {
+                let encode_voters = |granted| {
                     permutation.node_set(
                         tally.ballots.iter().filter(move |(_, vote)| **vote == granted).map(|ballot| ballot.0),
                     )
                 };
-                hasher.add(2 << 60 | voters(true) << 8 | voters(false));
+                hasher.add(2 << 60 | encode_voters(true) << 8 | encode_voters(false));
             }
             State::Leader(leader) => {
                 hasher.add(3 << 60);
                 // The hashes are summed, so that the order of the peers does not matter.
                 let peer_hashes = leader.progress.iter().map(|(peer, progress)| {
                     let mut peer_hasher = StateHasher::new();
-                    peer_hasher.add(permutation.node(*peer) << 32 | progress.next_index << 16 | progress.match_index);
+                    peer_hasher
+                        .add(permutation.encode_node(*peer) << 32 | progress.next_index << 16 | progress.match_index);
                     let is_new_round = u64::from(leader.round > progress.acknowledged_round);
                     peer_hasher.add(progress.acknowledged_index << 40 | is_new_round << 20 | progress.commit_sent);
                     peer_hasher.add(match progress.mode {
@@ -129,8 +130,11 @@ fn every_node_field_is_classified() {
     for (type_name, hashed, ignored) in FIELDS {
         let listed: BTreeSet<&str> =
             hashed.split(' ').chain(ignored.split(' ')).filter(|field| !field.is_empty()).collect();
-        let actual: BTreeSet<&str> =
-            all_fields.iter().filter(|(owner, _)| owner == type_name).map(|(_, field)| &**field).collect();
+        let actual: BTreeSet<&str> = all_fields
+            .iter()
+            .filter(|(enclosing_type, _)| enclosing_type == type_name)
+            .map(|(_, field)| &**field)
+            .collect();
         assert_eq!(
             actual, listed,
             "{type_name}: list each field in `FIELDS`. If it affects behaviour, also add it to `hash_state`."

@@ -45,29 +45,29 @@ pub fn fail<T>(check: &str, details: String) -> Result<T, Failure> {
 pub struct Checker {
     /// If false, only log output and replies to clients are checked, as a user could do.
     pub white_box: bool,
-    size: u64,
+    cluster_size: u64,
     audit: Audit,
     /// The highest index that each node has acknowledged in each term.
-    acknowledged: BTreeMap<(NodeId, Term), Index>,
+    highest_acks: BTreeMap<(NodeId, Term), Index>,
     /// The sender of AppendEntries in each term, and its disk.
     pub leaders: BTreeMap<Term, (NodeId, DiskId)>,
-    /// The committed entries. `results` has the result of applying each of them to `store`.
+    /// The committed entries. `apply_results` has the result of applying each of them to `store`.
     pub committed: Vec<Entry>,
-    results: Vec<Applied>,
+    apply_results: Vec<Applied>,
     store: Store,
     /// Every applied string, and the entry that wrote it.
-    strings: HashMap<Arc<str>, EntryId>,
-    versions: Versions,
+    written_strings: HashMap<Arc<str>, EntryId>,
+    list_versions: Versions,
     pub disk_tracker: DiskTracker,
     /// The injected disk corruption, which excuses certain errors and violations.
-    pub damages: Vec<Damage>,
-    snapshots: SnapshotChecker,
+    pub injected_damage: Vec<Damage>,
+    snapshot_checker: SnapshotChecker,
     /// The identity after each entry that registers disks.
     identities: BTreeMap<Index, Identity>,
 }
 
 /// Returns the strings that a command writes. Simulated clients never use a string in two different writes.
-fn strings_of(command: &Command) -> &[Arc<str>] {
+fn strings_written_by(command: &Command) -> &[Arc<str>] {
     match command {
         Command::Append { text, .. } => std::slice::from_ref(text),
         Command::Write { write, .. } => &write.values,
@@ -85,22 +85,30 @@ fn without_session(command: &Command) -> Command {
 
 impl Checker {
     pub fn new(profile: &Profile, white_box: bool) -> Checker {
-        Checker { white_box, size: profile.size, ..Checker::default() }
+        Checker { white_box, cluster_size: profile.size, ..Checker::default() }
     }
 
     pub fn majority(&self) -> usize {
-        self.size as usize / 2 + 1
+        self.cluster_size as usize / 2 + 1
     }
 
     /// Checks that a node's identity includes everything registered up to `applied`, and nothing that is uncommitted.
     /// An identity without a cluster id is not checked, because it may contain disks learnt from handshakes.
-    pub fn check_identity(&self, node: NodeId, applied: Index, identity: &Identity) -> CheckResult {
-        let lower =
-            self.identities.range(..=applied).next_back().map(|(_, identity)| identity.clone()).unwrap_or_default();
-        let upper = self.store.identity();
+    pub fn check_identity(&self, node: NodeId, last_applied: Index, identity: &Identity) -> CheckResult {
+        let min_identity = self
+            .identities
+            .range(..=last_applied)
+            .next_back()
+            .map(|(_, identity)| identity.clone())
+            .unwrap_or_default();
+        let max_identity = self.store.identity();
         let is_checkable = self.white_box && identity.cluster.is_some();
-        if is_checkable && (identity.merged(&lower) != *identity || upper.merged(identity) != *upper) {
-            let details = format!("{node} has applied {applied} and has {identity:?}, expected {lower:?} to {upper:?}");
+        if is_checkable
+            && (identity.merged(&min_identity) != *identity || max_identity.merged(identity) != *max_identity)
+        {
+            let details = format!(
+                "{node} has applied {last_applied} and has {identity:?}, expected {min_identity:?} to {max_identity:?}"
+            );
             return fail("identity follows the log", details);
         }
         Ok(())
@@ -108,7 +116,7 @@ impl Checker {
 
     /// Checks a node's snapshot against the committed log.
     pub fn check_snapshot(&mut self, node: NodeId, meta: SnapshotMeta) -> CheckResult {
-        if self.white_box { self.snapshots.check(node, meta, &self.committed) } else { Ok(()) }
+        if self.white_box { self.snapshot_checker.check(node, meta, &self.committed) } else { Ok(()) }
     }
 
     /// Checks the state machine of a node that has applied all committed entries.
@@ -123,13 +131,13 @@ impl Checker {
     pub fn check_event(&mut self, event: &Event) -> CheckResult {
         if let EventKind::Replicated { last, on, .. } = &event.fact
             && self.white_box
-            && self.acknowledged.get(&(*on, event.term)).is_none_or(|index| *index < last.index)
+            && self.highest_acks.get(&(*on, event.term)).is_none_or(|index| *index < last.index)
         {
             return fail("acks truthful", format!("{} counts {last} on {on}, which never acknowledged it", event.node));
         }
         if let EventKind::Error { text } = &event.fact
             && self.is_false_alarm(text)
-            && !self.damages.iter().any(|damage| damage.excuses_error(event.node, text))
+            && !self.injected_damage.iter().any(|damage| damage.excuses_error(event.node, text))
         {
             return fail("no false alarm", format!("{}: {text}", event.node));
         }
@@ -140,7 +148,8 @@ impl Checker {
     /// Simulated nodes are correct, and simulated disks keep all synced data. So an ERROR line is a false alarm unless
     /// it names a swapped disk or reports an error that the simulation has injected.
     fn is_false_alarm(&self, text: &str) -> bool {
-        let is_swapped_disk = |word| hex(word, 16).is_some_and(|id| self.disk_tracker.was_swapped(DiskId(id)));
+        let is_swapped_disk =
+            |word| hex(word, 16).is_some_and(|id| self.disk_tracker.was_inserted_or_removed(DiskId(id)));
         !text.contains(": simulated;") && !text.split([' ', ',', ':', ';']).any(is_swapped_disk)
     }
 
@@ -151,7 +160,8 @@ impl Checker {
     }
 
     fn check_violations(&self, violations: Vec<Violation>) -> CheckResult {
-        let is_excused = |violation: &Violation| self.damages.iter().any(|damage| damage.excuses(violation));
+        let is_excused =
+            |violation: &Violation| self.injected_damage.iter().any(|damage| damage.excuses_violation(violation));
         let Some(violation) = violations.iter().find(|violation| !is_excused(violation)) else { return Ok(()) };
         let mut details = format!("{violation}\n    event:   {:?}", violation.event);
         if let Some(earlier) = &violation.earlier {
@@ -160,44 +170,49 @@ impl Checker {
         fail(&violation.property.to_string(), details)
     }
 
-    /// Checks that an iteration of the raft loop sends a bounded number of messages for its number of `inputs`.
-    pub fn check_iteration(&self, node: NodeId, inputs: usize, operations: &VecDeque<Operation>) -> CheckResult {
+    /// Checks that an iteration of the raft loop sends a bounded number of messages for its number of `input_count`.
+    pub fn check_iteration(&self, node: NodeId, input_count: usize, operations: &VecDeque<Operation>) -> CheckResult {
         if !self.white_box {
             return Ok(());
         }
-        let (mut messages, mut followers) = (0, Vec::new());
+        let (mut message_count, mut recipients) = (0, Vec::new());
         for operation in operations {
-            messages += usize::from(matches!(operation, Operation::Send(..)));
+            message_count += usize::from(matches!(operation, Operation::Send(..)));
             match operation {
-                Operation::EndOfStep => followers.clear(),
+                Operation::EndOfStep => recipients.clear(),
                 Operation::Send(to, Message { body: Body::AppendEntries { .. }, .. }, _) => {
-                    if followers.contains(to) {
+                    if recipients.contains(to) {
                         return fail("one AppendEntries", format!("{node} sends {to} two AppendEntries in a step"));
                     }
-                    followers.push(*to);
+                    recipients.push(*to);
                 }
                 _ => {}
             }
         }
         // Allow one reply per input, plus three messages per node.
-        if messages > inputs + 3 * self.size as usize {
-            return fail("bounded queues", format!("{node} sends {messages} messages for {inputs} inputs"));
+        if message_count > input_count + 3 * self.cluster_size as usize {
+            return fail("bounded queues", format!("{node} sends {message_count} messages for {input_count} inputs"));
         }
         Ok(())
     }
 
-    /// Checks that the commit index has not fallen below `before`, and that a leader has advanced it only to an entry
+    /// Checks that the commit index has not fallen below `old_index`, and that a leader has advanced it only to an entry
     /// of its own term (§5.4.2).
-    pub fn check_commit_index(&self, node: NodeId, before: Index, raft: &Raft) -> CheckResult {
-        let (after, term) = (raft.commit_index(), raft.current_term());
-        if self.white_box && after < before {
-            return fail("commit index grows", format!("the commit index of {node} falls from {before} to {after}"));
+    pub fn check_commit_index(&self, node: NodeId, old_index: Index, raft: &Raft) -> CheckResult {
+        let (new_index, term) = (raft.commit_index(), raft.current_term());
+        if self.white_box && new_index < old_index {
+            return fail(
+                "commit index grows",
+                format!("the commit index of {node} falls from {old_index} to {new_index}"),
+            );
         }
-        match raft.log().id(after) {
-            Some(id) if self.white_box && after > before && raft.role() == Role::Leader && id.term != term => fail(
-                "commit rule 5.4.2",
-                format!("{node}, leader of t{term}, commits {id} from an earlier term directly"),
-            ),
+        match raft.log().id(new_index) {
+            Some(id) if self.white_box && new_index > old_index && raft.role() == Role::Leader && id.term != term => {
+                fail(
+                    "commit rule 5.4.2",
+                    format!("{node}, leader of t{term}, commits {id} from an earlier term directly"),
+                )
+            }
             _ => Ok(()),
         }
     }
@@ -278,10 +293,10 @@ impl Checker {
         if !disk.is_valid_prev(prev) || !entries.iter().all(|entry| entry_at(entry.id.index) == Some(entry)) {
             return fail("sends its own log", format!("{node} sends entries after {prev} that it does not have"));
         }
-        let known_commit = self.committed.len() as Index;
-        if commit > known_commit {
+        let known_commit_index = self.committed.len() as Index;
+        if commit > known_commit_index {
             let new_entries: Option<Vec<Entry>> =
-                (known_commit + 1..=commit).map(|index| entry_at(index).cloned()).collect();
+                (known_commit_index + 1..=commit).map(|index| entry_at(index).cloned()).collect();
             let Some(new_entries) = new_entries else {
                 return fail("commit by majority", format!("{node} sends commit index {commit}, beyond its log"));
             };
@@ -297,14 +312,14 @@ impl Checker {
             let details = format!("{node} acknowledges {index}, but its disk ends at {}", durable.last());
             return fail("message before its record", details);
         }
-        let highest = self.acknowledged.entry((node, term)).or_default();
-        *highest = index.max(*highest);
+        let highest_ack = self.highest_acks.entry((node, term)).or_default();
+        *highest_ack = index.max(*highest_ack);
         let Some(follower_entry) = durable.entry(index) else { return Ok(()) };
-        let leader = &disks[to.0 as usize - 1];
-        if leader.durable.current_term == term && self.leaders.get(&term) == Some(&(to, leader.id)) {
+        let leader_disk = &disks[to.0 as usize - 1];
+        if leader_disk.durable.current_term == term && self.leaders.get(&term) == Some(&(to, leader_disk.id)) {
             // The leader may have lost unsynced entries in a crash. It is then no longer the leader of this term, and
             // may be writing an entry of a later term at this index.
-            let leader_entry = leader.entry(index).filter(|leader_entry| leader_entry.id.term <= term);
+            let leader_entry = leader_disk.entry(index).filter(|leader_entry| leader_entry.id.term <= term);
             if leader_entry.is_some_and(|leader_entry| leader_entry != follower_entry) {
                 return fail(
                     "acks truthful",
@@ -319,7 +334,7 @@ impl Checker {
     /// unless the write of that file has failed.
     pub fn check_logged_commit(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
-        let SimDisk { durable, committed, failed_commit, .. } = &disks[node.0 as usize - 1];
+        let SimDisk { durable, committed: saved, failed_commit: unsaved, .. } = &disks[node.0 as usize - 1];
         for entry in raft.log().range(span.first.index.max(raft.log().base().index + 1), span.last.index) {
             self.record_commit(node, entry, disks)?;
             if self.white_box && durable.entry(entry.id.index) != Some(entry) {
@@ -329,8 +344,8 @@ impl Checker {
                 );
             }
         }
-        if self.white_box && failed_commit.or(*committed).is_none_or(|saved| saved.last.index < span.last.index) {
-            return fail("commit is saved", format!("{node} commits {}, but has saved {committed:?}", span.last));
+        if self.white_box && unsaved.or(*saved).is_none_or(|log_end| log_end.last.index < span.last.index) {
+            return fail("commit is saved", format!("{node} commits {}, but has saved {saved:?}", span.last));
         }
         Ok(())
     }
@@ -350,8 +365,8 @@ impl Checker {
     /// now, because the node may crash before it logs their commit.
     pub fn on_identity_write(&mut self, raft: &Raft, identity: &Identity, disks: &[SimDisk]) -> CheckResult {
         for entry in raft.log().range(self.committed.len() as Index + 1, raft.commit_index()) {
-            let known = self.store.identity();
-            if identity.cluster.is_some() && known.merged(identity) != *known {
+            let known_identity = self.store.identity();
+            if identity.cluster.is_some() && known_identity.merged(identity) != *known_identity {
                 self.record_commit(raft.hello().node, entry, disks)?;
             }
         }
@@ -362,16 +377,19 @@ impl Checker {
     /// a majority of the trusted disks.
     fn record_commit(&mut self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> CheckResult {
         let position = entry.id.index as usize - 1;
-        if let Some(known) = self.committed.get(position) {
-            return match known == entry || !self.white_box {
+        if let Some(committed_entry) = self.committed.get(position) {
+            return match committed_entry == entry || !self.white_box {
                 true => Ok(()),
-                false => fail("one history", format!("{node} commits {}, but {} is committed", entry.id, known.id)),
+                false => {
+                    fail("one history", format!("{node} commits {}, but {} is committed", entry.id, committed_entry.id))
+                }
             };
         }
         if self.white_box {
-            let copies = self.disk_tracker.count_copies(entry, disks);
-            if copies < self.majority() {
-                let details = format!("{node} commits {}, which {copies} of {} disks hold", entry.id, self.size);
+            let copy_count = self.disk_tracker.count_copies(entry, disks);
+            if copy_count < self.majority() {
+                let details =
+                    format!("{node} commits {}, which {copy_count} of {} disks hold", entry.id, self.cluster_size);
                 return fail("commit by majority", details);
             }
         }
@@ -384,14 +402,14 @@ impl Checker {
             self.identities.insert(entry.id.index, self.store.identity().clone());
         }
         if let Applied::Ok(id) = result {
-            self.versions.record_write(entry);
-            for text in strings_of(&entry.command) {
-                if let Some(first) = self.strings.insert(text.clone(), id) {
-                    return fail("exactly once", format!("{text:?} is written twice: {first} and {id}"));
+            self.list_versions.record_write(entry);
+            for text in strings_written_by(&entry.command) {
+                if let Some(first_id) = self.written_strings.insert(text.clone(), id) {
+                    return fail("exactly once", format!("{text:?} is written twice: {first_id} and {id}"));
                 }
             }
         }
-        self.results.push(result);
+        self.apply_results.push(result);
         Ok(())
     }
 
@@ -400,7 +418,7 @@ impl Checker {
         let position = id.index as usize - 1;
         let entry = self.committed.get(position).filter(|entry| entry.id == id);
         let is_same_command = entry.is_some_and(|entry| without_session(&entry.command) == without_session(command));
-        match is_same_command && self.results[position] == Applied::Ok(id) {
+        match is_same_command && self.apply_results[position] == Applied::Ok(id) {
             true => Ok(()),
             false => fail(
                 "acknowledged",
@@ -409,21 +427,27 @@ impl Checker {
         }
     }
 
-    /// Checks that a read has returned the state after the log entries up to `prefix`, and returns `prefix`. `from` is
+    /// Checks that a read has returned the state after the log entries up to `last_index`, and returns `last_index`. `first_index` is
     /// the first requested index, for a read of the log.
-    pub fn check_read(&self, key: &str, from: Index, prefix: Index, result: &ReadResult) -> Result<Index, Failure> {
+    pub fn check_read(
+        &self,
+        key: &str,
+        first_index: Index,
+        last_index: Index,
+        result: &ReadResult,
+    ) -> Result<Index, Failure> {
         let is_correct = match result {
             _ if !self.white_box => true,
-            ReadResult::List(list) => self.versions.has_value_at(key, prefix, list.as_ref()),
+            ReadResult::List(list) => self.list_versions.has_value_at(key, last_index, list.as_ref()),
             ReadResult::Log(strings) => {
-                let all = self.store.strings();
-                let (start, end) = (all.position_of(from), all.position_of(prefix + 1));
-                all.iter_from(start).take(end.saturating_sub(start)).eq(strings)
+                let all_strings = self.store.strings();
+                let (start, end) = (all_strings.position_of(first_index), all_strings.position_of(last_index + 1));
+                all_strings.iter_from(start).take(end.saturating_sub(start)).eq(strings)
             }
         };
         match is_correct {
-            true => Ok(prefix),
-            false => fail("linearizable", format!("a read of {key:?} at index {prefix} returns {result:?}")),
+            true => Ok(last_index),
+            false => fail("linearizable", format!("a read of {key:?} at index {last_index} returns {result:?}")),
         }
     }
 }

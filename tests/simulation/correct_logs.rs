@@ -23,7 +23,7 @@ const RUNS: [&str; 6] = [
     include_str!("../nodes/logs/old-disk-put-back.log"),
 ];
 /// The output of the release at commit cbf6e5b, which wrote no marks.
-const RELEASED: &str = include_str!("../nodes/logs/released.log");
+const OLD_RELEASE_OUTPUT: &str = include_str!("../nodes/logs/released.log");
 
 /// Returns one of the words that users typically search a log for.
 fn random_keyword(rng: &mut Random) -> &'static str {
@@ -34,52 +34,54 @@ fn random_keyword(rng: &mut Random) -> &'static str {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
     /// No line is lost, so every property must be verified.
-    Pass,
+    Verified,
     /// Lines are missing or altered. Some properties may remain unverified, but none may be violated.
     NoFail,
 }
-use Expected::{NoFail, Pass};
+use Expected::{NoFail, Verified};
 
 /// Turns the lines of a run into the contents of one or more files, as a user's tools might.
 type Transformation = fn(&[&str], &mut Random) -> Vec<String>;
 
 const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
-    ("unchanged", Pass, |lines, _| vec![join_lines(lines)]),
-    ("cat twice", Pass, |lines, _| vec![join_lines(&[lines, lines].concat())]),
-    ("the same file twice", Pass, |lines, _| vec![join_lines(lines), join_lines(lines)]),
-    ("tac", Pass, |lines, _| vec![join_lines(&lines.iter().rev().copied().collect::<Vec<_>>())]),
-    ("sort", Pass, |lines, _| sort_lines(lines, 0)),
-    ("sort by time", Pass, |lines, _| sort_lines(lines, 1)),
-    ("sort by term", Pass, |lines, _| sort_lines(lines, 3)),
-    ("sort by text", Pass, |lines, _| sort_lines(lines, 5)),
-    ("shuf", Pass, |lines, rng| vec![join_lines(&shuffled(lines.to_vec(), rng))]),
-    ("a file for each node", Pass, |lines, rng| shuffled(group_into_files(lines, |_, line| node_name(line)), rng)),
-    ("a file for each process", Pass, split_by_process),
-    ("wrapped", Pass, |lines, rng| vec![wrap_lines(lines, 60 + rng.below(110) as usize, false)]),
-    ("wrapped, with trailing spaces", Pass, |lines, rng| vec![wrap_lines(lines, 60 + rng.below(110) as usize, true)]),
-    ("spaces collapsed", Pass, |lines, _| {
+    ("unchanged", Verified, |lines, _| vec![join_lines(lines)]),
+    ("cat twice", Verified, |lines, _| vec![join_lines(&[lines, lines].concat())]),
+    ("the same file twice", Verified, |lines, _| vec![join_lines(lines), join_lines(lines)]),
+    ("tac", Verified, |lines, _| vec![join_lines(&lines.iter().rev().copied().collect::<Vec<_>>())]),
+    ("sort", Verified, |lines, _| sort_lines(lines, 0)),
+    ("sort by time", Verified, |lines, _| sort_lines(lines, 1)),
+    ("sort by term", Verified, |lines, _| sort_lines(lines, 3)),
+    ("sort by text", Verified, |lines, _| sort_lines(lines, 5)),
+    ("shuf", Verified, |lines, rng| vec![join_lines(&shuffled(lines.to_vec(), rng))]),
+    ("a file for each node", Verified, |lines, rng| shuffled(group_into_files(lines, |_, line| node_name(line)), rng)),
+    ("a file for each process", Verified, split_by_process),
+    ("wrapped", Verified, |lines, rng| vec![wrap_lines(lines, 60 + rng.below(110) as usize, false)]),
+    ("wrapped, with trailing spaces", Verified, |lines, rng| {
+        vec![wrap_lines(lines, 60 + rng.below(110) as usize, true)]
+    }),
+    ("spaces collapsed", Verified, |lines, _| {
         map_lines(lines, |line| line.split_whitespace().collect::<Vec<_>>().join(" "))
     }),
-    ("non-breaking spaces", Pass, |lines, _| map_lines(lines, |line| line.replace(' ', "\u{a0}"))),
-    ("curly quotes", Pass, |lines, _| map_lines(lines, |line| line.replace(" \"", " “").replace('"', "”"))),
-    ("newlines to spaces", Pass, |lines, _| vec![lines.join(" ")]),
-    ("newlines deleted", Pass, |lines, _| vec![lines.concat()]),
-    ("a comment after each line", Pass, |lines, _| map_lines(lines, |line| format!("{line}  ◀ why \"now\"?"))),
-    ("email quoting", Pass, |lines, _| map_lines(lines, |line| format!("> {line}"))),
-    ("a clock 2 h ahead after a start", Pass, |lines, rng| shift_clock_after_start(lines, 2, rng)),
-    ("a clock 22 h ahead after a start", Pass, |lines, rng| shift_clock_after_start(lines, 22, rng)),
-    ("a clock 1 h ahead for a while", Pass, |lines, rng| {
-        let first = rng.below(lines.len() as u64) as usize;
-        let end = first + rng.below(lines.len() as u64) as usize;
-        shift_clock(lines, 1, |number, line| {
-            (first..end).contains(&number) && node_name(line) == node_name(lines[first])
+    ("non-breaking spaces", Verified, |lines, _| map_lines(lines, |line| line.replace(' ', "\u{a0}"))),
+    ("curly quotes", Verified, |lines, _| map_lines(lines, |line| line.replace(" \"", " “").replace('"', "”"))),
+    ("newlines to spaces", Verified, |lines, _| vec![lines.join(" ")]),
+    ("newlines deleted", Verified, |lines, _| vec![lines.concat()]),
+    ("a comment after each line", Verified, |lines, _| map_lines(lines, |line| format!("{line}  ◀ why \"now\"?"))),
+    ("email quoting", Verified, |lines, _| map_lines(lines, |line| format!("> {line}"))),
+    ("a clock 2 h ahead after a start", Verified, |lines, rng| shift_clock_after_start(lines, 2, rng)),
+    ("a clock 22 h ahead after a start", Verified, |lines, rng| shift_clock_after_start(lines, 22, rng)),
+    ("a clock 1 h ahead for a while", Verified, |lines, rng| {
+        let first_index = rng.below(lines.len() as u64) as usize;
+        let end = first_index + rng.below(lines.len() as u64) as usize;
+        shift_clock(lines, 1, |line_index, line| {
+            (first_index..end).contains(&line_index) && node_name(line) == node_name(lines[first_index])
         })
     }),
-    ("all clocks set back by 1 h", Pass, |lines, rng| {
-        let first = rng.below(lines.len() as u64) as usize;
-        shift_clock(lines, 1, |number, _| number < first)
+    ("all clocks set back by 1 h", Verified, |lines, rng| {
+        let first_index = rng.below(lines.len() as u64) as usize;
+        shift_clock(lines, 1, |line_index, _| line_index < first_index)
     }),
-    ("a clock that jumps, sorted by time", Pass, |lines, rng| {
+    ("a clock that jumps, sorted by time", Verified, |lines, rng| {
         let text = shift_clock_after_start(lines, 1, rng).concat();
         sort_lines(&text.lines().collect::<Vec<_>>(), 1)
     }),
@@ -93,9 +95,9 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
     }),
     ("without marks", NoFail, |lines, _| map_lines(lines, |line| Mark::strip(line).to_owned())),
     ("consecutive lines lost", NoFail, |lines, rng| {
-        let first = rng.below(lines.len() as u64) as usize;
-        let end = (first + 1 + rng.below(10) as usize).min(lines.len());
-        vec![join_lines(&[&lines[..first], &lines[end..]].concat())]
+        let first_index = rng.below(lines.len() as u64) as usize;
+        let end = (first_index + 1 + rng.below(10) as usize).min(lines.len());
+        vec![join_lines(&[&lines[..first_index], &lines[end..]].concat())]
     }),
     ("consecutive lines of one node lost", NoFail, |lines, rng| {
         drop_node_lines(lines, rng.below(lines.len() as u64) as usize, 1 + rng.below(20) as usize)
@@ -105,8 +107,8 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
         drop_node_lines(lines, start, 1 + rng.below(20) as usize)
     }),
     ("random lines lost", NoFail, |lines, rng| {
-        let one_in = 2 + rng.below(100);
-        filter_lines(lines, |_| rng.below(one_in) > 0)
+        let loss_one_in = 2 + rng.below(100);
+        filter_lines(lines, |_| rng.below(loss_one_in) > 0)
     }),
     ("a file for each process but one", NoFail, |lines, rng| split_by_process(lines, rng).split_off(1)),
     ("head", NoFail, |lines, rng| vec![join_lines(&lines[..rng.below(lines.len() as u64) as usize])]),
@@ -178,18 +180,24 @@ pub fn shuffled<T>(mut items: Vec<T>, rng: &mut Random) -> Vec<T> {
 /// Returns one file per distinct `key`, sorted by key.
 fn group_into_files(lines: &[&str], key: impl Fn(usize, &str) -> String) -> Vec<String> {
     let mut files: BTreeMap<String, String> = BTreeMap::new();
-    for (number, line) in lines.iter().enumerate() {
-        files.entry(key(number, line)).or_default().push_str(&format!("{line}\n"));
+    for (line_index, line) in lines.iter().enumerate() {
+        files.entry(key(line_index, line)).or_default().push_str(&format!("{line}\n"));
     }
     files.into_values().collect()
 }
 
 /// Returns one file per process, in random order.
 fn split_by_process(lines: &[&str], rng: &mut Random) -> Vec<String> {
-    let start_count = |number: usize, line: &str| {
-        lines[..=number].iter().filter(|start| start.contains(" START ") && node_name(start) == node_name(line)).count()
+    let process_number = |line_index: usize, line: &str| {
+        lines[..=line_index]
+            .iter()
+            .filter(|start| start.contains(" START ") && node_name(start) == node_name(line))
+            .count()
     };
-    shuffled(group_into_files(lines, |number, line| format!("{} {}", node_name(line), start_count(number, line))), rng)
+    shuffled(
+        group_into_files(lines, |line_index, line| format!("{} {}", node_name(line), process_number(line_index, line))),
+        rng,
+    )
 }
 
 /// Wraps the lines like a terminal of this width.
@@ -206,17 +214,17 @@ fn wrap_lines(lines: &[&str], width: usize, keep_trailing_spaces: bool) -> Strin
 }
 
 fn random_start_line(lines: &[&str], rng: &mut Random) -> usize {
-    let starts: Vec<usize> = (0..lines.len()).filter(|number| lines[*number].contains(" START ")).collect();
+    let starts: Vec<usize> = (0..lines.len()).filter(|line_index| lines[*line_index].contains(" START ")).collect();
     starts[rng.below(starts.len() as u64) as usize]
 }
 
-/// Drops `count` consecutive lines of the node that printed the line `first`, as docker-compose 1.29 sometimes does.
-fn drop_node_lines(lines: &[&str], first: usize, mut count: usize) -> Vec<String> {
-    let target_node = node_name(lines[first]);
-    let mut number = 0;
+/// Drops `count` consecutive lines of the node that printed the line `first_index`, as docker-compose 1.29 sometimes does.
+fn drop_node_lines(lines: &[&str], first_index: usize, mut count: usize) -> Vec<String> {
+    let target_node = node_name(lines[first_index]);
+    let mut lines_seen = 0;
     filter_lines(lines, |line| {
-        number += 1;
-        let is_dropped = count > 0 && number > first && node_name(line) == target_node;
+        lines_seen += 1;
+        let is_dropped = count > 0 && lines_seen > first_index && node_name(line) == target_node;
         count -= usize::from(is_dropped);
         !is_dropped
     })
@@ -225,14 +233,14 @@ fn drop_node_lines(lines: &[&str], first: usize, mut count: usize) -> Vec<String
 /// Sets one node's clock ahead, beginning at a random START line.
 fn shift_clock_after_start(lines: &[&str], hours: u64, rng: &mut Random) -> Vec<String> {
     let start = random_start_line(lines, rng);
-    shift_clock(lines, hours, |number, line| number >= start && node_name(line) == node_name(lines[start]))
+    shift_clock(lines, hours, |line_index, line| line_index >= start && node_name(line) == node_name(lines[start]))
 }
 
 /// Adds `hours` to the timestamps of the selected lines, and recomputes the marks.
 fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> bool) -> Vec<String> {
-    let shift_line = |(number, line): (usize, &&str)| {
+    let shift_line = |(line_index, line): (usize, &&str)| {
         let (hour, rest) = strip_compose_prefix(line).split_once(':').unwrap();
-        let hour = (hour.parse::<u64>().unwrap() + if is_ahead(number, line) { hours } else { 0 }) % 24;
+        let hour = (hour.parse::<u64>().unwrap() + if is_ahead(line_index, line) { hours } else { 0 }) % 24;
         format!("{hour:02}:{rest}\n")
     };
     vec![add_marks(&lines.iter().enumerate().map(shift_line).collect::<String>())]
@@ -241,19 +249,19 @@ fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> boo
 /// Checks the files like one call of `client verify`. Returns the runs, or an error if the result is not `expected`.
 pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, String> {
     let mut reader = LogReader::new();
-    for (number, file) in files.iter().enumerate() {
-        reader.read(&format!("{number}.log"), file.as_bytes()).map_err(|error| format!("{error:?}"))?;
+    for (file_index, file) in files.iter().enumerate() {
+        reader.read(&format!("{file_index}.log"), file.as_bytes()).map_err(|error| format!("{error:?}"))?;
     }
     let runs = reader.finish().split();
     for logs in &runs {
-        let judgement = check_properties(logs);
+        let result = check_properties(logs);
         let is_complete = logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. }));
-        let is_expected =
-            judgement.holds() && (expected == NoFail || (is_complete && judgement.inconclusive().count() == 0));
-        let not_holding = judgement.verdicts.iter().filter(|(_, verdict)| !matches!(verdict, Verdict::Holds(_)));
-        let not_holding: Vec<_> = not_holding.collect();
+        let is_expected = result.holds() && (expected == NoFail || (is_complete && result.inconclusive().count() == 0));
+        let unverified_or_violated =
+            result.verdicts.iter().filter(|(_, verdict)| !matches!(verdict, Verdict::Holds(_)));
+        let unverified_or_violated: Vec<_> = unverified_or_violated.collect();
         if !is_expected {
-            return Err(format!("{not_holding:#?}\n{:?}\n{}", logs.holes, files.join("\n--\n")));
+            return Err(format!("{unverified_or_violated:#?}\n{:?}\n{}", logs.holes, files.join("\n--\n")));
         }
     }
     Ok(runs)
@@ -275,23 +283,27 @@ fn check_transformation(
     (label, expected, transform): (&str, Expected, Transformation),
     rng: &mut Random,
 ) {
-    let lines = run_indexes.iter().flat_map(|number| node_lines(RUNS[*number])).collect::<Vec<_>>();
+    let lines = run_indexes.iter().flat_map(|run_index| node_lines(RUNS[*run_index])).collect::<Vec<_>>();
     let label = format!("runs {run_indexes:?}, {label}");
     let runs = assert_verifies(&transform(&lines, rng), expected, &label);
     assert!(runs.len() == run_indexes.len() || expected == NoFail, "{label}: {} runs", runs.len());
-    let count: usize = runs.iter().map(|logs| logs.lines.len()).sum();
-    assert!(count == lines.len() || expected == NoFail, "{label}: {count} lines of {}", lines.len());
+    let parsed_line_count: usize = runs.iter().map(|logs| logs.lines.len()).sum();
+    assert!(
+        parsed_line_count == lines.len() || expected == NoFail,
+        "{label}: {parsed_line_count} lines of {}",
+        lines.len()
+    );
 }
 
 /// Applies each transformation to one run, and every fourth transformation also to a pair of runs.
 #[test]
 fn transformed_logs_show_no_violation() {
     let mut rng = Random::from_seed(1);
-    for (number, transformation) in TRANSFORMATIONS.into_iter().enumerate() {
-        let (run, next_run) = (number % RUNS.len(), (number + 1) % RUNS.len());
-        check_transformation(&[run], transformation, &mut rng);
-        if number % 4 == 0 {
-            check_transformation(&[run, next_run], transformation, &mut rng);
+    for (index, transformation) in TRANSFORMATIONS.into_iter().enumerate() {
+        let (run_index, next_run_index) = (index % RUNS.len(), (index + 1) % RUNS.len());
+        check_transformation(&[run_index], transformation, &mut rng);
+        if index % 4 == 0 {
+            check_transformation(&[run_index, next_run_index], transformation, &mut rng);
         }
     }
 }
@@ -304,7 +316,7 @@ fn transformed_logs_show_no_violation_for_all_runs() {
         let mut rng = Random::from_seed(seed);
         println!("seed {seed}");
         for transformation in TRANSFORMATIONS {
-            (0..RUNS.len()).for_each(|run| check_transformation(&[run], transformation, &mut rng));
+            (0..RUNS.len()).for_each(|run_index| check_transformation(&[run_index], transformation, &mut rng));
             check_transformation(&[[0, 1], [1, 4], [5, 2], [3, 0]][seed as usize % 4], transformation, &mut rng);
         }
     }
@@ -312,13 +324,13 @@ fn transformed_logs_show_no_violation_for_all_runs() {
 
 /// Removes each line in turn. Exactly that line must be reported, unless it was the last line of its process.
 #[test]
-fn missing_line_is_reported_by_number() {
+fn missing_line_is_reported_with_its_line_number() {
     let lines = node_lines(RUNS[0]);
-    for (number, line) in lines.iter().enumerate() {
+    for (line_index, line) in lines.iter().enumerate() {
         let (_, mark) = Mark::split(line).unwrap();
-        let next = lines[number + 1..].iter().find(|next| node_name(next) == node_name(line));
+        let next = lines[line_index + 1..].iter().find(|next| node_name(next) == node_name(line));
         let has_later_line = next.is_some_and(|next| !next.contains(" START "));
-        let text = join_lines(&[&lines[..number], &lines[number + 1..]].concat());
+        let text = join_lines(&[&lines[..line_index], &lines[line_index + 1..]].concat());
         let runs = assert_verifies(&[text], NoFail, line);
         let holes: Vec<(u64, u64)> = runs[0]
             .holes
@@ -334,8 +346,8 @@ fn missing_line_is_reported_by_number() {
 
 #[test]
 fn output_of_old_release_passes() {
-    let lines = node_lines(RELEASED);
-    let runs = assert_verifies(&[RELEASED.to_owned()], Pass, "released");
+    let lines = node_lines(OLD_RELEASE_OUTPUT);
+    let runs = assert_verifies(&[OLD_RELEASE_OUTPUT.to_owned()], Verified, "released");
     assert_eq!((runs.len(), runs[0].lines.len()), (1, lines.len()));
 }
 
@@ -345,13 +357,13 @@ fn output_converted_to_old_format_passes() {
         let events = run.lines().filter_map(|line| Mark::strip(strip_compose_prefix(line)).parse().ok());
         let text: String = events.map(|event| format_as_old_release(&event)).collect();
         assert_eq!(text.lines().count(), node_lines(run).len());
-        assert_verifies(&[text], Pass, "converted to the old format");
+        assert_verifies(&[text], Verified, "converted to the old format");
     }
 }
 
 #[test]
 fn transformed_output_of_old_release_shows_no_violation() {
-    let lines = node_lines(RELEASED);
+    let lines = node_lines(OLD_RELEASE_OUTPUT);
     let mut rng = Random::from_seed(3);
     for (label, _, transform) in TRANSFORMATIONS.iter().filter(|(label, ..)| !label.contains("clock")) {
         assert_verifies(&transform(&lines, &mut rng), NoFail, &format!("released, {label}"));
@@ -396,8 +408,9 @@ fn reader_skips_line_prefixes_and_colours() {
         "\x1b[36mnode_1    |\x1b[0m ",
         "\x1b[36mnode_1  |\x1b[0m \x1b[2m",
     ] {
-        for end in ["\n", "\x1b[0m\n"] {
-            let text: String = run.lines().map(|line| format!("{prefix}{}{end}", strip_compose_prefix(line))).collect();
+        for line_ending in ["\n", "\x1b[0m\n"] {
+            let text: String =
+                run.lines().map(|line| format!("{prefix}{}{line_ending}", strip_compose_prefix(line))).collect();
             assert_reads_all_lines(text.as_bytes(), prefix);
         }
     }
@@ -406,11 +419,11 @@ fn reader_skips_line_prefixes_and_colours() {
 #[test]
 fn reader_accepts_docker_json_log_format() {
     let run = RUNS[0];
-    let json = |line: &str| {
+    let to_json_line = |line: &str| {
         format!("{{\"log\":\"{}\\n\",\"stream\":\"stdout\"}}\n", line.replace('\\', "\\\\").replace('"', "\\\""))
     };
     assert_reads_all_lines(
-        run.lines().map(|line| json(strip_compose_prefix(line))).collect::<String>().as_bytes(),
+        run.lines().map(|line| to_json_line(strip_compose_prefix(line))).collect::<String>().as_bytes(),
         "json-file",
     );
 }

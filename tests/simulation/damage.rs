@@ -27,30 +27,32 @@ pub struct Damage {
     /// The node's term at the time of the damage.
     term: Term,
     /// The last entry that remains in the log.
-    last_entry: EntryId,
+    last_kept: EntryId,
     /// The last entry that was lost. It is named in the file `committed`.
-    committed: EntryId,
-    lost: RangeInclusive<Index>,
+    last_lost: EntryId,
+    lost_indexes: RangeInclusive<Index>,
 }
 
 impl Damage {
     /// Returns true if the ERROR line reports this loss, either from the damaged node or from a leader that had
     /// received its acknowledgement.
     pub fn excuses_error(&self, node: NodeId, text: &str) -> bool {
-        let is_own = node == self.node && text.starts_with(&format!("committed entry {} is missing", self.committed));
-        is_own || self.lost.clone().any(|index| text.starts_with(&format!("{} acknowledged {index}@", self.node)))
+        let is_from_damaged_node =
+            node == self.node && text.starts_with(&format!("committed entry {} is missing", self.last_lost));
+        is_from_damaged_node
+            || self.lost_indexes.clone().any(|index| text.starts_with(&format!("{} acknowledged {index}@", self.node)))
     }
 
     /// Returns true for the violations that this loss must cause: the node restarts with a shorter log than it had, or
     /// a leader has counted a copy that the node no longer has.
-    pub fn excuses(&self, Violation { property, event, .. }: &Violation) -> bool {
+    pub fn excuses_violation(&self, Violation { property, event, .. }: &Violation) -> bool {
         let Event { node, term, fact, .. } = &**event;
         match (property, fact) {
             (Property::KeptOnDisk, EventKind::Start { disk, last, .. }) => {
-                (*node, *disk, *term, *last) == (self.node, Some(self.disk), self.term, self.last_entry)
+                (*node, *disk, *term, *last) == (self.node, Some(self.disk), self.term, self.last_kept)
             }
             (Property::CommitByMajority, EventKind::Replicated { on, last, .. }) => {
-                *on == self.node && *term <= self.term && self.lost.contains(&last.index)
+                *on == self.node && *term <= self.term && self.lost_indexes.contains(&last.index)
             }
             _ => false,
         }
@@ -61,7 +63,8 @@ impl SimDisk {
     /// Reads the file `committed` at startup, with the real parser.
     pub fn read_committed(&mut self, log: &Persistent, mutant: Option<Mutant>) -> Option<LogEnd> {
         self.failed_commit = None;
-        let mut bytes = self.damaged_committed.clone().or(self.committed.map(|end| committed::encode(end).into()))?;
+        let mut bytes =
+            self.damaged_committed.clone().or(self.committed.map(|saved| committed::encode(saved).into()))?;
         match mutant {
             Some(Mutant::IgnoresCommittedFile) if self.missing_entry().is_some() => return None,
             Some(Mutant::IgnoresCommittedCrc) => bytes.truncate(bytes.iter().position(|byte| *byte == b'\n')? + 1),
@@ -75,13 +78,13 @@ impl SimDisk {
 impl World {
     /// Stops a node, and flips a bit in its file `committed` or truncates it. Skips a node that has lost an entry,
     /// because the file is its only record of the loss.
-    pub fn damage_committed(&mut self) {
+    pub fn damage_committed_file(&mut self) {
         let node_index = self.random_node();
-        let Some(end) = self.disks[node_index].committed.filter(|_| self.disks[node_index].missing_entry().is_none())
+        let Some(saved) = self.disks[node_index].committed.filter(|_| self.disks[node_index].missing_entry().is_none())
         else {
             return;
         };
-        let mut bytes = committed::encode(end).into_bytes();
+        let mut bytes = committed::encode(saved).into_bytes();
         let offset = self.rng.below(bytes.len() as u64) as usize;
         match self.rng.one_in(4) {
             true => bytes.truncate(offset),
@@ -94,34 +97,35 @@ impl World {
     /// Damages the last batch of a node, if it can be repaired. In half of the cases all other nodes crash too, so that
     /// the entry must survive an election.
     pub fn damage_last_batch(&mut self) -> CheckResult {
-        let all: Vec<usize> = (0..self.nodes.len()).collect();
-        if all.len() == 1 || !self.is_safe_to_lose_disk(&all) {
+        let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
+        if all_nodes.len() == 1 || !self.is_safe_to_lose_disk(&all_nodes) {
             return Ok(());
         }
-        let node_index = pick(&mut self.rng, &all);
-        let Some((committed, damaged)) = self.disks[node_index].with_damaged_last_batch(&mut self.rng)? else {
+        let node_index = pick(&mut self.rng, &all_nodes);
+        let Some((last_lost, damaged_disk)) = self.disks[node_index].with_damaged_last_batch(&mut self.rng)? else {
             return Ok(());
         };
         let (node, disk) = (self.nodes[node_index].id, &self.disks[node_index]);
-        let kept = disk.durable.entries.iter().take_while(|entry| damaged.durable.has(entry.id)).count() as Index;
-        let lost = disk.durable.base.index + kept + 1..=committed.index;
-        let (term, last_entry) = (damaged.durable.current_term, damaged.durable.last());
-        self.checker.damages.push(Damage { node, disk: disk.id, term, last_entry, committed, lost });
+        let kept_count =
+            disk.durable.entries.iter().take_while(|entry| damaged_disk.durable.has(entry.id)).count() as Index;
+        let lost_indexes = disk.durable.base.index + kept_count + 1..=last_lost.index;
+        let (term, last_kept) = (damaged_disk.durable.current_term, damaged_disk.durable.last());
+        self.checker.injected_damage.push(Damage { node, disk: disk.id, term, last_kept, last_lost, lost_indexes });
 
-        self.crash(node_index, &format!("its last batch is damaged, including {committed}"));
-        self.disks[node_index] = damaged;
+        self.crash(node_index, &format!("its last batch is damaged, including {last_lost}"));
+        self.disks[node_index] = damaged_disk;
         // As with TCP, the new process receives nothing that was sent to the old one.
         self.drop_messages_to(node_index);
         if self.rng.one_in(2) {
-            all.into_iter().for_each(|other| self.crash_if_up(other));
+            all_nodes.into_iter().for_each(|other| self.crash_if_up(other));
         }
         Ok(())
     }
 
-    /// Returns true if each committed entry that one of `members` has lost is on another of them. Otherwise they must
+    /// Returns true if each committed entry that one of `node_indexes` has lost is on another of them. Otherwise they must
     /// not elect a leader on their own.
-    pub fn can_repair_each_other(&self, members: &[usize]) -> bool {
-        let disks = || members.iter().map(|node_index| &self.disks[*node_index]);
+    pub fn can_repair_each_other(&self, node_indexes: &[usize]) -> bool {
+        let disks = || node_indexes.iter().map(|node_index| &self.disks[*node_index]);
         let has_entry = |id: EntryId, disk: &SimDisk| disk.durable.has(id) || disk.durable.base.index > id.index;
         disks().filter_map(SimDisk::missing_entry).all(|id| disks().any(|disk| has_entry(id, disk)))
     }
@@ -131,9 +135,9 @@ impl World {
 pub fn run(seed: u64, options: RunOptions) -> Outcome {
     let mut rng = Random::from_seed(seed);
     let mut profile = Profile::generate(&mut rng);
-    let count = profile.faults.len() + 1;
-    profile.faults.extend(vec![Fault::DamageLastBatch; count]);
-    profile.faults.extend(vec![Fault::DamageCommitted; count.div_ceil(3)]);
+    let weight = profile.faults.len() + 1;
+    profile.faults.extend(vec![Fault::DamageLastBatch; weight]);
+    profile.faults.extend(vec![Fault::DamageCommitted; weight.div_ceil(3)]);
     profile.transient_error_rate = pick(&mut rng, &[0, 0, 100, 700]);
     run_with_liveness_check(
         seed,
@@ -143,6 +147,6 @@ pub fn run(seed: u64, options: RunOptions) -> Outcome {
 }
 
 #[test]
-fn seeds() {
+fn cluster_survives_disk_damage() {
     run_seeds("damage", run);
 }

@@ -20,11 +20,11 @@ pub struct DiskTracker {
     /// count only in later terms.
     admitted_in_term: BTreeMap<DiskId, Term>,
     /// The trusted disk of each node, according to the committed log.
-    trusted: BTreeMap<NodeId, DiskId>,
+    trusted_disks: BTreeMap<NodeId, DiskId>,
     /// The contents of removed disks. Their copies of entries still count, because a leader may have counted them
     /// already. This is safe: until the node is readmitted, no candidate can win without a node that has another copy.
     /// The readmission then puts all earlier entries on a majority that excludes this node.
-    removed: BTreeMap<DiskId, Persistent>,
+    removed_disks: BTreeMap<DiskId, Persistent>,
     /// The candidate that each voter has voted for, by term, voter and disk. Includes a candidate's vote for itself.
     votes: BTreeMap<(Term, NodeId, DiskId), NodeId>,
 }
@@ -33,40 +33,40 @@ impl DiskTracker {
     pub fn register_initial_disks(&mut self, disks: &[SimDisk]) {
         for (disk, node) in disks.iter().zip((1..).map(NodeId)) {
             self.admitted_in_term.insert(disk.id, 0);
-            self.trusted.insert(node, disk.id);
+            self.trusted_disks.insert(node, disk.id);
         }
     }
 
     pub fn record_removal(&mut self, disk: DiskId, content: Persistent) {
-        self.removed.insert(disk, content);
+        self.removed_disks.insert(disk, content);
     }
 
     /// Records that an entry of `term` which readmits `node` with `disk` is committed.
     pub fn record_readmission(&mut self, node: NodeId, disk: DiskId, term: Term) {
         self.admitted_in_term.entry(disk).or_insert(term);
-        self.trusted.insert(node, disk);
+        self.trusted_disks.insert(node, disk);
     }
 
     /// Returns the indexes of the nodes whose current disk is not trusted.
     pub fn untrusted_nodes(&self, disks: &[SimDisk]) -> Vec<usize> {
-        let is_trusted = |i: &usize| self.trusted.get(&NodeId(*i as u64 + 1)) == Some(&disks[*i].id);
+        let is_trusted = |i: &usize| self.trusted_disks.get(&NodeId(*i as u64 + 1)) == Some(&disks[*i].id);
         (0..disks.len()).filter(|i| !is_trusted(i)).collect()
     }
 
     /// Returns true if the disk was inserted or removed after the start of the run.
-    pub fn was_swapped(&self, disk: DiskId) -> bool {
-        self.admitted_in_term.get(&disk) != Some(&0) || self.removed.contains_key(&disk)
+    pub fn was_inserted_or_removed(&self, disk: DiskId) -> bool {
+        self.admitted_in_term.get(&disk) != Some(&0) || self.removed_disks.contains_key(&disk)
     }
 
     /// Returns true if a vote from this disk counts in `term`.
     pub fn vote_counts(&self, disk: DiskId, term: Term) -> bool {
-        self.admitted_in_term.get(&disk).is_some_and(|since| *since < term)
+        self.admitted_in_term.get(&disk).is_some_and(|admission_term| *admission_term < term)
     }
 
     pub fn record_vote(&mut self, node: NodeId, disk: DiskId, term: Term, candidate: NodeId) -> CheckResult {
-        let vote = *self.votes.entry((term, node, disk)).or_insert(candidate);
-        if vote != candidate {
-            return fail("one vote", format!("{node} votes for {vote} and for {candidate} in t{term}"));
+        let first_vote = *self.votes.entry((term, node, disk)).or_insert(candidate);
+        if first_vote != candidate {
+            return fail("one vote", format!("{node} votes for {first_vote} and for {candidate} in t{term}"));
         }
         Ok(())
     }
@@ -85,9 +85,9 @@ impl DiskTracker {
     pub fn count_copies(&self, entry: &Entry, disks: &[SimDisk]) -> usize {
         let has_entry = |log: &Persistent| log.entry(entry.id.index) == Some(entry);
         let has_copy = |(disk, node): &(&SimDisk, NodeId)| {
-            let trusted = self.trusted.get(node);
-            (trusted == Some(&disk.id) && has_entry(&disk.durable))
-                || trusted.and_then(|id| self.removed.get(id)).is_some_and(has_entry)
+            let trusted_disk = self.trusted_disks.get(node);
+            (trusted_disk == Some(&disk.id) && has_entry(&disk.durable))
+                || trusted_disk.and_then(|id| self.removed_disks.get(id)).is_some_and(has_entry)
         };
         disks.iter().zip((1..).map(NodeId)).filter(has_copy).count()
     }
@@ -100,24 +100,24 @@ pub struct SnapshotChecker {
     expected: BTreeMap<Index, SnapshotMeta>,
     /// The state after the most recently computed prefix. `sum` is the log's checksum up to the same index.
     store: Store,
-    sum: u32,
+    checksum: u32,
 }
 
 impl SnapshotChecker {
-    pub fn check(&mut self, node: NodeId, meta: SnapshotMeta, committed: &[Entry]) -> CheckResult {
+    pub fn check(&mut self, node: NodeId, meta: SnapshotMeta, committed_log: &[Entry]) -> CheckResult {
         let index = meta.last.index;
-        if committed.get(index as usize - 1).is_none_or(|entry| entry.id != meta.last) {
+        if committed_log.get(index as usize - 1).is_none_or(|entry| entry.id != meta.last) {
             return fail("snapshots", format!("{node} has a snapshot through {}, which is not committed", meta.last));
         }
         if !self.expected.contains_key(&index) {
             if self.store.last_applied() > index {
-                (self.store, self.sum) = (Store::new(), 0);
+                (self.store, self.checksum) = (Store::new(), 0);
             }
-            for entry in &committed[self.store.last_applied() as usize..index as usize] {
+            for entry in &committed_log[self.store.last_applied() as usize..index as usize] {
                 self.store.apply(entry);
-                self.sum = chain_entry(self.sum, entry);
+                self.checksum = chain_entry(self.checksum, entry);
             }
-            match snapshot::write(&self.store, meta.last, self.sum, &mut std::io::sink()) {
+            match snapshot::write(&self.store, meta.last, self.checksum, &mut std::io::sink()) {
                 Ok(expected) => self.expected.insert(index, expected),
                 Err(error) => return fail("snapshots", format!("cannot encode the expected snapshot: {error}")),
             };
