@@ -1,7 +1,8 @@
-//! The cluster model of the state-space search: three nodes and the messages in flight between them. It has no clock,
+//! The cluster model of the state-space search: the nodes and the messages in flight between them. It has no clock,
 //! disk delays or message encoding, so that the search can visit millions of states.
 //!
-//! It must behave like [`VirtualCluster`], which `search_model_matches_virtual_cluster` checks.
+//! The model must behave like [`VirtualCluster`], the full simulator behind `client play`. The test
+//! `search_model_matches_virtual_cluster` compares the two.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,11 +24,11 @@ use crate::wire::peer;
 /// One transition of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Move {
+    /// Fires the node's timer: the heartbeat timer of a leader, or the election timer of any other node.
     Timer(NodeId),
     /// Delivers the message at this index of `in_flight`. The message stays in flight, so it can be delivered again.
     Deliver(usize),
-    /// If `undetected` is true, the leader's link to the node is cut until the restart, so the leader does not detect
-    /// the crash.
+    /// Crashes the node. If `undetected` is true, leaders are not notified, and still treat the node as connected.
     Crash {
         id: NodeId,
         undetected: bool,
@@ -49,7 +50,9 @@ pub struct Node {
 
 #[derive(Debug)]
 pub struct Envelope {
+    /// The sender and the receiver.
     pub link: Direction,
+    /// The sender's handshake, which identifies its cluster and disk.
     pub hello: Hello,
     pub message: Message,
     cached_hashes: OnceCell<Vec<u64>>,
@@ -59,7 +62,9 @@ pub struct Envelope {
 pub struct ClusterState {
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
     pub in_flight: Vec<Arc<Envelope>>,
+    /// The flow control limits for replication.
     pub window: Window,
+    /// The deliberate bug that is injected into the nodes, if any.
     pub bug: Option<Bug>,
     /// The events that the nodes have logged since this list was last cleared.
     pub events: Vec<Event>,
@@ -102,8 +107,8 @@ impl ClusterState {
         self.raft(id).is_some_and(|raft| raft.role() == Role::Leader)
     }
 
-    /// Returns the running peers that treat the node as connected. If the node is down, they have not detected its
-    /// crash.
+    /// Returns the running peers that treat node `id` as connected. If node `id` is down, these are the peers that have
+    /// not detected its crash.
     pub fn peers_connected_to(&self, id: NodeId) -> Vec<NodeId> {
         let treats_as_connected =
             |peer: &NodeId| *peer != id && self.raft(*peer).is_some_and(|raft| raft.is_connected(id));
@@ -144,7 +149,7 @@ impl ClusterState {
 
     fn send(&mut self, from: NodeId, to: NodeId, message: Message) {
         if let Some(raft) = self.raft(from).filter(|_| self.raft(to).is_some()) {
-            // The handshake contains the cluster id only after the sender has stored it on disk.
+            // Take the cluster id from the sender's disk, because a node announces the id only after storing it.
             let hello = Hello { cluster: self.nodes[&from].disk.identity.cluster, ..raft.hello() };
             self.in_flight.push(Envelope { link: (from, to), hello, message, cached_hashes: OnceCell::new() }.into());
         }
@@ -172,8 +177,8 @@ impl ClusterState {
                 if forgets_vote {
                     node.disk.voted_for = None;
                 }
-                // Drop the messages to this node, except those from crashed senders: these can arrive after its
-                // restart.
+                // Drop the messages from running nodes to the crashed node. Keep a message whose sender is also down,
+                // because it can still arrive after the restart.
                 let running_nodes = self.running_nodes();
                 self.in_flight.retain(|envelope| envelope.link.1 != id || !running_nodes.contains(&envelope.link.0));
                 let detects_crash = |peer: &NodeId| !(undetected && self.is_leader(*peer));
@@ -190,6 +195,8 @@ impl ClusterState {
                 if let Some(input) = self.handle_ready(id, ready) {
                     self.step(id, input);
                 }
+                // Reconnect the node to its peers: exchange handshakes, then report each link as connected. A peer that
+                // has missed the crash exchanges no handshake, and is not notified.
                 let peers: Vec<NodeId> = self.running_nodes().into_iter().filter(|peer| *peer != id).collect();
                 let is_notified = |link: &Direction| !unaware_peers.contains(&link.0);
                 let links = peers.iter().flat_map(|peer| [(id, *peer), (*peer, id)]);
@@ -207,8 +214,10 @@ impl ClusterState {
         }
     }
 
-    /// Drops duplicate messages, because a single copy can be delivered repeatedly. If the search's goal does not
-    /// depend on log output (`ignore_log_output`), also drops the replies that can no longer change any state.
+    /// Drops duplicate messages, because a single copy can be delivered repeatedly.
+    ///
+    /// With `ignore_log_output`, also drops obsolete replies. They cannot change a node's state, but may still make it
+    /// print a log line.
     pub fn prune_messages(&mut self, permutations: &[Permutation], ignore_log_output: bool) {
         let mut seen_hashes = BTreeSet::new();
         let envelopes = std::mem::take(&mut self.in_flight);
@@ -220,15 +229,16 @@ impl ClusterState {
         self.in_flight = needed_envelopes;
     }
 
-    /// Returns true if the message's round is later than the round of the follower's last acknowledgement. A round is a
-    /// counter that each AppendEntries carries and each reply echoes.
+    /// Returns true if the message's round is later than the round of the follower's last acknowledgement. The *round*
+    /// is a counter of the leader. Each AppendEntries carries it, and each reply echoes it.
     fn has_new_round(&self, Envelope { link, message, .. }: &Envelope) -> bool {
         let (leader, peer, round) = match message.body {
             Body::AppendEntries { round, .. } => (link.0, link.1, round),
             Body::Rejected { round, .. } => (link.1, link.0, round),
             _ => return false,
         };
-        // The round matters only if a follower rejects an entry that it has acknowledged, which requires a bug.
+        // Ignore rounds unless a bug is injected. The leader compares rounds only if a follower rejects an entry that
+        // it has acknowledged, and a correct follower never does that.
         self.bug.is_some() && self.raft(leader).is_some_and(|raft| raft.is_new_round(message.term, peer, round))
     }
 
@@ -239,7 +249,7 @@ impl ClusterState {
         permutations: &[Permutation],
         ignore_log_output: bool,
     ) -> Vec<u64> {
-        // Correct nodes all have the same cluster id, so the id matters only with a bug.
+        // Hash the cluster id only if a bug is injected. Otherwise all nodes have the same cluster id.
         let cluster = envelope.hello.cluster.filter(|_| self.bug.is_some());
         let compute_hashes = || {
             permutations
@@ -266,8 +276,10 @@ impl ClusterState {
     }
 
     /// Returns true for a reply that can never have an effect, because its term has ended or the receiver no longer
-    /// waits for it. This is permanent: terms never decrease, and a node is a candidate or a leader at most once per
-    /// term. A reply is kept if an injected bug makes the receiver accept stale replies.
+    /// waits for it. An obsolete reply stays obsolete: terms never decrease, and a node is a candidate or a leader at
+    /// most once per term.
+    ///
+    /// Returns false if an injected bug makes the receiver accept the reply in a later term.
     fn is_obsolete(&self, Envelope { link, message, .. }: &Envelope) -> bool {
         let node = &self.nodes[&link.1];
         let Some(raft) = &node.raft else { return false };
@@ -298,6 +310,7 @@ impl Node {
             Some(raft) => raft.hash_state(permutation, &mut hasher),
             None => {
                 let Persistent { current_term, voted_for, base: _, base_sum: _, entries, identity } = &self.disk;
+                // The tag 4 means "down". `hash_state` uses the tags 1 to 3 for the roles of a running node.
                 hasher.add(4 << 60 | current_term << 8 | voted_for.map_or(0, |node| permutation.encode_node(node)));
                 entries.iter().for_each(|entry| hasher.add(permutation.encode_entry(entry)));
                 hasher.add(permutation.encode_identity(identity));
@@ -308,7 +321,7 @@ impl Node {
 }
 
 impl Envelope {
-    /// The top four bits of a hashed value identify the message type.
+    /// Hashes the message. A tag in the top four bits (`<< 60`) identifies the message type.
     fn state_hash(&self, cluster: Option<ClusterId>, permutation: &Permutation, ignore_log_output: bool) -> u64 {
         let Envelope { link, hello: _, message, cached_hashes: _ } = self;
         let mut hasher = StateHasher::new();
@@ -335,11 +348,12 @@ impl Envelope {
                 hasher.add(if let Conflict::Term(first_of_term) = conflict { first_of_term.term } else { 0 });
             }
             Body::TermIsOver => hasher.add(6 << 60),
-            // Buggy nodes can form two clusters, which refuse each other. `disk` is always the receiver's disk.
+            // Sent only if a bug splits the nodes into two clusters. `disk` is not hashed, because it is always the
+            // receiver's disk.
             Body::Refused { disk: _ } => hasher.add(7 << 60),
             body => unreachable!("{body:?} is never sent during a search"),
         }
-        // The lowest bit is reserved for `has_new_round`.
+        // Clear the lowest bit, in which `message_hashes` stores the result of `has_new_round`.
         hasher.finish() as u64 & !1
     }
 }

@@ -1,5 +1,5 @@
-//! Hashing for the state-space search. Nodes, entries and disks are encoded as integers under a permutation of the node
-//! ids, so that the search can detect symmetric states.
+//! Hashing for the state-space search. Nodes, entries and disks are encoded as integers after the node ids are
+//! permuted. The search can then detect states that differ only in the numbering of the nodes.
 
 use crate::types::{ClusterId, Command, Entry, Identity, NodeId};
 
@@ -49,24 +49,27 @@ impl Permutation {
         nodes.fold(0, |bits, id| bits | 1 << self.encode_node(*id))
     }
 
-    /// A cluster id is the disk id of the cluster's first leader. Returns that node's new id, or 0 if there is none.
+    /// Encodes a cluster id as the new id of the cluster's first leader, or as 0 if there is no such node. This works
+    /// because the cluster id equals the disk id of the first leader.
     pub fn encode_cluster(&self, cluster: Option<ClusterId>) -> u64 {
         let founder_index = cluster.and_then(|ClusterId(disk)| self.disks.iter().position(|other| *other == disk));
         founder_index.map_or(0, |index| self.new_ids[index])
     }
 
+    /// Encodes a cluster id together with the set of nodes that have a registered disk.
     pub fn encode_identity(&self, Identity { cluster, disks }: &Identity) -> u64 {
         self.encode_cluster(*cluster) << 32 | self.node_set(disks.keys())
     }
 
-    /// Encodes an entry. Bits 16 to 18 distinguish the kinds of command. The text `SET n` is renumbered too, because
-    /// the search appends it at node n.
+    /// Encodes an entry. Bits 16 to 18 distinguish the kinds of command. The search appends the text `SET n` at node n,
+    /// so the n is a node id and is renumbered too.
     pub fn encode_entry(&self, Entry { id, command }: &Entry) -> u64 {
         let command_hash = match command {
             Command::Append { text, .. } => match text.strip_prefix("SET ").and_then(|node| node.parse().ok()) {
                 Some(node) => 1 << 16 | self.encode_node(NodeId(node)),
                 None => text.bytes().fold(1 << 17, |hash, byte| (hash * 31 + u64::from(byte)) & 0x3_ffff | 1 << 17),
             },
+            // A no-op that registers the cluster id and the nodes' disks.
             Command::Names(registration) => {
                 1 << 18 | self.encode_cluster(registration.cluster) << 8 | self.node_set(registration.disks.keys())
             }

@@ -28,7 +28,7 @@ impl History {
                 if self.leaders.range((term, NodeId(0))..(term + 1, NodeId(0))).next().is_some() {
                     violations.push(Property::ElectionSafety);
                 }
-                // Entries of the leader's own term were appended after its election.
+                // Reconstruct the log at the time of the election by leaving out the entries of the leader's own term.
                 let earlier_entries = log.range(1, log.last().index).map(|entry| entry.id).filter(|id| id.term < term);
                 self.leaders.insert((term, *id), earlier_entries.collect());
             }
@@ -63,17 +63,19 @@ impl History {
 
     /// Hashes the parts of the history that can still cause a violation.
     ///
-    /// The leaders' logs can be left out. They matter only if an old leader commits an entry after a new leader's
-    /// election, and the search also explores the order in which the commit comes first.
+    /// The leaders' logs are not hashed. A log that is recorded here causes a later violation only if a leader of an
+    /// older term commits an entry after the election. The search also tries the commit before the election, and finds
+    /// the violation in that order.
     pub fn state_hash(&self, nodes: &BTreeMap<NodeId, Arc<Node>>, permutation: &Permutation) -> u128 {
         let mut hasher = StateHasher::new();
-        // No further leader can be elected in a term that all nodes have left.
+        // Skip the leaders of terms that all nodes have left, because no second leader can be elected there.
         let min_term = nodes.values().map(|node| node.disk.current_term).min().unwrap_or_default();
         let leader_hashes = self.leaders.range((min_term, NodeId(0))..).map(|((term, id), _)| {
             let mut leader_hasher = StateHasher::new();
             leader_hasher.add(term << 8 | permutation.encode_node(*id));
             leader_hasher.finish() as u64
         });
+        // Sum the hashes, so that their order does not matter.
         hasher.add(leader_hashes.fold(0, u64::wrapping_add));
         let entry_hashes = self.committed_entries.iter().map(|(entry, commit_term)| {
             let mut entry_hasher = StateHasher::new();

@@ -1,15 +1,17 @@
-//! Exhaustive search over all stories (scripts of commands such as `timer 1`) up to a given number of moves. It checks
-//! that no story violates a safety property of Raft, and that each level (a puzzle story with goals) states its true
-//! minimum number of moves.
+//! Exhaustive search over all stories up to a given number of moves. The tests check that no story violates a safety
+//! property of Raft, and that each level states its true minimum number of moves.
 //!
-//! A move is a timer firing, a message delivery, a crash, a restart or a client request. Any message may be delayed,
-//! lost or delivered repeatedly. These reductions keep the state space finite:
+//! A *story* is a script of commands for a simulated cluster. For example, `lab 3` creates three nodes, and `timer 1`
+//! fires the timer of node 1. A *level* is a puzzle: a story with goals for the player to reach. A *move* is a timer
+//! firing, a message delivery, a crash, a restart or a client request.
 //!
-//! - States are compared by a hash of the fields that determine the nodes' behaviour, without the time. Only pre-vote
-//!   depends on the time, so a searched story must set `pre-vote=off`.
+//! Any message may be delayed, lost or delivered repeatedly. The following reductions keep the state space finite:
+//!
+//! - States are compared by a hash of the fields that determine the nodes' behaviour. The hash excludes the time.
+//!   Pre-vote depends on the time, so each story must set `pre-vote=off`.
 //! - States that differ only by a permutation of the node ids are equivalent.
 //! - Duplicate messages are dropped, and so are replies that can no longer have an effect.
-//! - A state is skipped if an earlier state had the same nodes and a superset of its messages.
+//! - A state is skipped if an earlier state had the same node states and a superset of its messages.
 
 mod bfs;
 mod cluster_state;
@@ -51,8 +53,8 @@ fn no_story_of_two_terms_violates_safety() {
     assert_eq!((result.complete, result.story), (true, None));
 }
 
-/// Checks that each selected level can be solved in the number of moves that it states, and not in fewer. `is_selected`
-/// receives the level's file name and that number.
+/// Checks that each selected level can be solved in its stated number of moves, and not in fewer. `is_selected`
+/// receives the level's file name and its stated number of moves.
 fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("client/stories/levels");
     let mut checked_count = 0;
@@ -70,7 +72,7 @@ fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
             (min_moves - 1, &None),
             "{name} has a shorter solution"
         );
-        // Any solution of this length is enough, and tight bounds find one quickly.
+        // Now find one solution with `min_moves` moves. For speed, allow no client requests and at most one crash.
         let tight_bounds = |crashes| Bounds { moves: min_moves, crashes, appends: 0, reads: 0, ..Bounds::default() };
         let solution = [0, 1].into_iter().find_map(|crashes| search(&text, tight_bounds(crashes)).unwrap().story);
         let story = solution.unwrap_or_else(|| panic!("{name} cannot be solved in {min_moves} moves")).join("\n");
@@ -87,8 +89,8 @@ fn no_easy_level_can_be_solved_in_fewer_moves() {
     check_levels(|_, min_moves| min_moves <= 8);
 }
 
-/// To print the solution of one level, run
-/// `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored --nocapture`.
+/// The variable `LEVEL` selects levels by a prefix of their file name. For example, to print the solution of the level
+/// "gone", run `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored --nocapture`.
 #[test]
 #[ignore = "long"]
 fn no_level_can_be_solved_in_fewer_moves() {
@@ -106,7 +108,8 @@ pub fn nodes_after_story(story: &str) -> Vec<Raft> {
 }
 
 /// Applies the same random moves to the search's model, `ClusterState`, and to the `VirtualCluster` that plays stories.
-/// Their states must stay equal, and `History` must find every violation that the story checker, `judge`, finds.
+/// Their states must stay equal. `History` must also find every violation that `judge::first_violation` finds in the
+/// nodes' log output.
 #[test]
 fn search_model_matches_virtual_cluster() {
     let (mut violation_count, properties) = (0, [Property::ElectionSafety, Property::LeaderCompleteness]);
@@ -114,6 +117,7 @@ fn search_model_matches_virtual_cluster() {
         println!("seed {seed}");
         let mut rng = Random::from_seed(seed);
         let mut cluster = VirtualCluster::default();
+        // Inject one of the bugs 1 to 7 for most seeds, so that violations occur.
         let bug = if seed % 8 == 0 { String::new() } else { format!(" bug={}", seed % 8) };
         let create_command = format!("lab 3 pre-vote=off{bug}");
         cluster.execute_instruction(&Instruction::read(&create_command, Members::default(), &[]).unwrap()).unwrap();
@@ -130,7 +134,7 @@ fn search_model_matches_virtual_cluster() {
                 };
                 let index = state.in_flight.iter().position(is_same_message).expect("the model sent the message too");
                 state.apply(Move::Deliver(index));
-                // The model keeps a delivered message, but the virtual cluster does not.
+                // The virtual cluster consumes a delivered message, so remove the message from the model too.
                 let index = state.in_flight.iter().position(is_same_message).expect("the model keeps the message");
                 state.in_flight.remove(index);
                 cluster.deliver(envelope).unwrap();
@@ -152,8 +156,8 @@ fn search_model_matches_virtual_cluster() {
             );
             search_violations.extend(history.observe(&state));
             for property in properties {
-                // The checker has incomplete information after contradictory log lines, so it may find fewer violations
-                // than `History`, but never more.
+                // Compare in one direction only. `judge` has only the log output, so it may miss a violation once log
+                // lines contradict each other.
                 let violation = judge::first_violation(property, events.iter().enumerate());
                 assert!(violation.is_none() || search_violations.contains(&property), "{property}: {violation:?}");
                 violation_count += usize::from(violation.is_some());

@@ -1,5 +1,5 @@
-//! Hashes the state of a Raft node for the state-space search. Two nodes with the same hash behave identically from
-//! then on, even if other fields differ.
+//! Hashes the state of a Raft node for the state-space search. The hash covers only the fields that affect the node's
+//! future behaviour, so the search treats two nodes with the same hash as equal.
 //!
 //! [`FIELDS`] classifies every field as hashed or ignored, and a test fails if a new field is not listed there.
 
@@ -12,8 +12,12 @@ use crate::play::search::nodes_after_story;
 use crate::raft::progress::Mode;
 use crate::types::{NodeId, Term};
 
-/// Each row has a type, its hashed fields and its ignored fields. The ignored fields cannot affect the search: it has
-/// no snapshots or lost disks, no rule reads the time without pre-vote, and every write is synced before the next step.
+/// Each row has a type, its hashed fields and its ignored fields.
+///
+/// The ignored fields cannot affect the search, for these reasons:
+/// - The search takes no snapshots and loses no disks.
+/// - Pre-vote is off, and no other rule reads the time.
+/// - Every write is synced before the next step.
 const FIELDS: [(&str, &str, &str); 8] = [
     (
         "Raft",
@@ -47,10 +51,12 @@ impl Raft {
     }
 
     /// Returns true if this node is the leader of `term`, and `round` is later than the round in which the peer last
-    /// acknowledged a new entry. A round is a counter that each AppendEntries carries and each reply echoes.
+    /// acknowledged a new entry. The *round* is a counter of the leader. Each AppendEntries carries it, and each reply
+    /// echoes it.
     ///
-    /// The hash uses this result instead of the round number. Apart from reads, rounds are used only in this
-    /// comparison, and the next acknowledgement makes it false for all existing rounds.
+    /// The search hashes this boolean instead of the round number. That loses no information: apart from serving reads,
+    /// Raft uses rounds only in this comparison. New rounds need not be told apart either, because they all become old
+    /// at the peer's next acknowledgement.
     pub(crate) fn is_new_round(&self, term: Term, peer: NodeId, round: u64) -> bool {
         match &self.state {
             State::Leader(leader) if self.current_term == term => round > leader.progress[&peer].acknowledged_round,
@@ -58,7 +64,8 @@ impl Raft {
         }
     }
 
-    /// The constants in the top bits are tags: they mark the end of the log, and distinguish the roles.
+    /// Adds this node's state to `hasher`. The top bits of some values are tags: `1 << 63` marks the end of the log,
+    /// and `n << 60` identifies the role.
     pub(crate) fn hash_state(&self, permutation: &Permutation, hasher: &mut StateHasher) {
         hasher.add(self.current_term << 8 | permutation.encode_optional_node(self.voted_for));
         self.log.range(1, self.log.last().index).for_each(|entry| hasher.add(permutation.encode_entry(entry)));
@@ -103,7 +110,8 @@ impl Raft {
     }
 }
 
-/// Parses `Debug` output. Returns each field as a pair of its struct or variant name and its own name.
+/// Parses `Debug` output, and returns `(type name, field name)` for each field. For a field of an enum variant, the
+/// type name is the variant's name.
 fn field_names(text: &str) -> BTreeSet<(String, String)> {
     let (mut fields, mut enclosing_types, mut word) = (BTreeSet::new(), Vec::new(), String::new());
     // Skip string literals, which may contain braces and colons.
@@ -125,6 +133,7 @@ fn field_names(text: &str) -> BTreeSet<(String, String)> {
 /// If the hash omitted a field that affects behaviour, the search would treat different states as equal.
 #[test]
 fn every_node_field_is_classified() {
+    // This story leaves a leader, a candidate and a follower, so that every type in `FIELDS` occurs.
     let story = "lab 3 pre-vote=off\ntimer 1\ntimer 2\ndeliver 1->3\ndeliver 3->1\ncrash 3\nrestart 3";
     let all_fields = field_names(&format!("{:?}", nodes_after_story(story)));
     for (type_name, hashed, ignored) in FIELDS {

@@ -1,11 +1,11 @@
 //! The safety checks that run during a simulation, with access to every message, disk and committed entry.
 //!
 //! The checker is independent of the Raft implementation. It checks that a node's messages agree with its durable
-//! state, and that each committed entry is on a majority of the trusted disks. [`Audit`] uses only the nodes' log
-//! output, and checks Raft's five safety properties, among others.
+//! state, and that each committed entry is on a majority of the trusted disks. It also passes the nodes' log output to
+//! [`Audit`], which checks Raft's five safety properties and several others.
 //!
-//! An *identity* is a cluster id with the disk that is registered for each node. The file `committed` saves a node's
-//! last committed entry.
+//! An *identity* consists of a cluster id and the registered disk of each node. Only registered disks are *trusted*.
+//! Each node saves the id of its last committed entry in a file named `committed`.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -43,23 +43,25 @@ pub fn fail<T>(check: &str, details: String) -> Result<T, Failure> {
 
 #[derive(Default)]
 pub struct Checker {
-    /// If false, only log output and replies to clients are checked, as a user could do.
+    /// If false, the checker uses only the information that a user has: log output and replies to clients.
     pub white_box: bool,
     cluster_size: u64,
     audit: Audit,
     /// The highest index that each node has acknowledged in each term.
     highest_acks: BTreeMap<(NodeId, Term), Index>,
-    /// The sender of AppendEntries in each term, and its disk.
+    /// The leader of each term and its disk. A leader is recorded when it sends its first AppendEntries.
     pub leaders: BTreeMap<Term, (NodeId, DiskId)>,
-    /// The committed entries. `apply_results` has the result of applying each of them to `store`.
+    /// All entries that any node has committed, in log order.
     pub committed: Vec<Entry>,
+    /// The result of applying each committed entry to `store`.
     apply_results: Vec<Applied>,
+    /// The reference state machine, which has applied all committed entries.
     store: Store,
-    /// Every applied string, and the entry that wrote it.
+    /// Every string that was written to `store`, and the entry that wrote it.
     written_strings: HashMap<Arc<str>, EntryId>,
     list_versions: Versions,
     pub disk_tracker: DiskTracker,
-    /// The injected disk corruption, which excuses certain errors and violations.
+    /// The disk corruption that the simulator has injected. Errors and violations that result from it are expected.
     pub injected_damage: Vec<Damage>,
     snapshot_checker: SnapshotChecker,
     /// The identity after each entry that registers disks.
@@ -92,8 +94,8 @@ impl Checker {
         self.cluster_size as usize / 2 + 1
     }
 
-    /// Checks that a node's identity includes everything registered up to `applied`, and nothing that is uncommitted.
-    /// An identity without a cluster id is not checked, because it may contain disks learnt from handshakes.
+    /// Checks that a node's identity includes all registrations up to `last_applied`, and no uncommitted ones. Skips an
+    /// identity without a cluster id, because its disks may come from handshakes instead of the log.
     pub fn check_identity(&self, node: NodeId, last_applied: Index, identity: &Identity) -> CheckResult {
         let min_identity = self
             .identities
@@ -107,7 +109,7 @@ impl Checker {
             && (identity.merged(&min_identity) != *identity || max_identity.merged(identity) != *max_identity)
         {
             let details = format!(
-                "{node} has applied {last_applied} and has {identity:?}, expected {min_identity:?} to {max_identity:?}"
+                "{node} has {identity:?} at index {last_applied}, expected {min_identity:?} to {max_identity:?}"
             );
             return fail("identity follows the log", details);
         }
@@ -133,7 +135,10 @@ impl Checker {
             && self.white_box
             && self.highest_acks.get(&(*on, event.term)).is_none_or(|index| *index < last.index)
         {
-            return fail("acks truthful", format!("{} counts {last} on {on}, which never acknowledged it", event.node));
+            return fail(
+                "acks truthful",
+                format!("{} reports {last} as replicated on {on} without an ack", event.node),
+            );
         }
         if let EventKind::Error { text } = &event.fact
             && self.is_false_alarm(text)
@@ -145,8 +150,9 @@ impl Checker {
         self.check_violations(violations)
     }
 
-    /// Simulated nodes are correct, and simulated disks keep all synced data. So an ERROR line is a false alarm unless
-    /// it names a swapped disk or reports an error that the simulation has injected.
+    /// Returns true if the ERROR line with this `text` has no legitimate cause. There are two legitimate causes: a disk
+    /// that the simulator has inserted or removed, and an injected I/O error. Otherwise the nodes are correct and their
+    /// disks keep all synced data, so no error should occur.
     fn is_false_alarm(&self, text: &str) -> bool {
         let is_swapped_disk =
             |word| hex(word, 16).is_some_and(|id| self.disk_tracker.was_inserted_or_removed(DiskId(id)));
@@ -170,7 +176,8 @@ impl Checker {
         fail(&violation.property.to_string(), details)
     }
 
-    /// Checks that an iteration of the raft loop sends a bounded number of messages for its number of `input_count`.
+    /// Checks that one iteration of a node's main loop does not send too many messages. An iteration consists of Raft
+    /// steps, and each step may send at most one AppendEntries to each follower.
     pub fn check_iteration(&self, node: NodeId, input_count: usize, operations: &VecDeque<Operation>) -> CheckResult {
         if !self.white_box {
             return Ok(());
@@ -196,8 +203,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that the commit index has not fallen below `old_index`, and that a leader has advanced it only to an entry
-    /// of its own term (§5.4.2).
+    /// Checks that the commit index has not fallen below `old_index`. If a leader has advanced its commit index, checks
+    /// that the new index is at an entry of the leader's term (§5.4.2).
     pub fn check_commit_index(&self, node: NodeId, old_index: Index, raft: &Raft) -> CheckResult {
         let (new_index, term) = (raft.commit_index(), raft.current_term());
         if self.white_box && new_index < old_index {
@@ -217,7 +224,8 @@ impl Checker {
         }
     }
 
-    /// Checks that the state which a message reports is durable on the sender's disk (design rule 3 in `src/lib.rs`).
+    /// Checks that the sender has synced the term, vote or entries that its message reports (design rule 3 in
+    /// `src/lib.rs`).
     pub fn check_sent_message(
         &mut self,
         node: NodeId,
@@ -238,7 +246,8 @@ impl Checker {
         match &message.body {
             Body::RequestVote { last, .. } => {
                 let last_durable = durable.last();
-                // A candidate that has accepted a leader in the same step may have another log by now, but cannot win.
+                // Compare only if the sender is still a candidate. If it has become a follower in the same step, its
+                // log may have changed. That is harmless, because it can no longer win the election.
                 if *last != last_durable && role == Role::Candidate {
                     let details = format!("{node} requests votes with {last}, but its disk ends at {last_durable}");
                     return fail("message before its record", details);
@@ -317,8 +326,8 @@ impl Checker {
         let Some(follower_entry) = durable.entry(index) else { return Ok(()) };
         let leader_disk = &disks[to.0 as usize - 1];
         if leader_disk.durable.current_term == term && self.leaders.get(&term) == Some(&(to, leader_disk.id)) {
-            // The leader may have lost unsynced entries in a crash. It is then no longer the leader of this term, and
-            // may be writing an entry of a later term at this index.
+            // Ignore an entry of a later term. The leader may have lost its unsynced entries in a crash, and may now be
+            // writing a newer leader's entry at this index.
             let leader_entry = leader_disk.entry(index).filter(|leader_entry| leader_entry.id.term <= term);
             if leader_entry.is_some_and(|leader_entry| leader_entry != follower_entry) {
                 return fail(
@@ -330,8 +339,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks the entries of a COMMIT log line. They must be on the node's disk, and covered by its file `committed`
-    /// unless the write of that file has failed.
+    /// Checks the entries that a COMMIT log line reports. They must be on the node's disk. The node must also have
+    /// saved their commit in its `committed` file, or have tried to and failed.
     pub fn check_logged_commit(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         let SimDisk { durable, committed: saved, failed_commit: unsaved, .. } = &disks[node.0 as usize - 1];
@@ -350,7 +359,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks a write of the file `committed`, which must never be ahead of the durable log.
+    /// Checks a write of the `committed` file. The saved entry, `last`, must already be in the durable log.
     pub fn check_saved_commit(&mut self, raft: &Raft, last: EntryId, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         let mut new_entries = raft.log().range(self.committed.len() as Index + 1, last.index);
@@ -361,8 +370,9 @@ impl Checker {
         Ok(())
     }
 
-    /// A node writes an identity only after the entries that register its disks are committed. Records these entries
-    /// now, because the node may crash before it logs their commit.
+    /// Records the commit of the entries that `identity` is derived from. A node writes an identity only after those
+    /// entries are committed. The checker cannot wait for the COMMIT log line, because the node may crash before
+    /// printing it.
     pub fn on_identity_write(&mut self, raft: &Raft, identity: &Identity, disks: &[SimDisk]) -> CheckResult {
         for entry in raft.log().range(self.committed.len() as Index + 1, raft.commit_index()) {
             let known_identity = self.store.identity();
@@ -413,7 +423,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that the entry `id`, which a client received in an "ok" reply, is committed and has applied `command`.
+    /// Checks an "ok" reply to a client's write. The entry `id` from the reply must be committed, must contain
+    /// `command`, and must have been applied successfully.
     pub fn check_acknowledged(&self, id: EntryId, command: &Command) -> CheckResult {
         let position = id.index as usize - 1;
         let entry = self.committed.get(position).filter(|entry| entry.id == id);
@@ -427,8 +438,8 @@ impl Checker {
         }
     }
 
-    /// Checks that a read has returned the state after the log entries up to `last_index`, and returns `last_index`. `first_index` is
-    /// the first requested index, for a read of the log.
+    /// Checks that a read has returned the state after applying the log up to `last_index`, and returns `last_index`. A
+    /// read of a list uses `key`. A read of the log starts at `first_index`.
     pub fn check_read(
         &self,
         key: &str,

@@ -1,4 +1,6 @@
 //! The clock of a simulated node, which has its own offset and drift.
+//!
+//! The clock advances in ticks. Without drift, a tick lasts one simulated microsecond.
 
 use std::time::Duration;
 
@@ -8,9 +10,9 @@ use crate::text::random::Random;
 #[derive(Clone, Copy)]
 pub struct Clock {
     offset_ticks: Micros,
-    /// The simulated time that passes during 1000 ticks of this clock.
+    /// Determines the drift: 1000 is exact, and a higher value makes the clock slow.
     sim_micros_per_1000_ticks: Micros,
-    /// The microseconds that the node counts per tick.
+    /// Usually 1. A higher value speeds up the node's time, so that its long fixed timeouts expire within a run.
     node_micros_per_tick: u64,
 }
 
@@ -24,7 +26,7 @@ impl Clock {
         }
     }
 
-    /// Converts a simulated duration to the node's unit, without drift.
+    /// Converts a number of ticks to the duration that the node measures.
     pub fn duration(&self, ticks: Micros) -> Duration {
         Duration::from_micros(ticks * self.node_micros_per_tick)
     }
@@ -34,7 +36,7 @@ impl Clock {
         self.duration(self.offset_ticks + now * 1000 / self.sim_micros_per_1000_ticks)
     }
 
-    /// Returns the first simulated time at which this clock reads at least `reading`.
+    /// Returns the first simulated time at which this clock shows at least `reading`.
     pub fn sim_time_at(&self, reading: Duration) -> Micros {
         let ticks = (reading.as_nanos() as u64).div_ceil(1000 * self.node_micros_per_tick);
         (ticks.saturating_sub(self.offset_ticks) * self.sim_micros_per_1000_ticks).div_ceil(1000)

@@ -1,7 +1,8 @@
-//! Tests that `client verify`, the checker for log output, reports no violation for a correct run, however its output
-//! was saved. If no line is lost, every property must be verified.
+//! Tests `client verify`, the checker for the nodes' log output. It must report no violation for a correct run, no
+//! matter how the output was saved or reformatted. If no line is lost, it must also verify every property.
 //!
-//! Each log line ends with a *mark*: its line number and a checksum.
+//! Each log line ends with a *mark*: its line number and a checksum. A node prints a START line whenever its process
+//! starts. A *hole* is a missing or altered part of the output.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +13,14 @@ use crate::test_util::case_count;
 use crate::text::random::Random;
 use crate::verify::logs::{Hole, LogReader, Logs, Verdict, check_properties};
 
-/// The output of real runs, in this order: with the default timers, kills and pauses; three nodes on loopback with
-/// kills; the same with five nodes; with snapshots; with a replaced disk; with an old disk that was put back.
+/// The saved output of correct clusters:
+///
+/// 0. Default timers, with kills and pauses.
+/// 1. Three nodes on the loopback interface, with kills.
+/// 2. Five nodes on the loopback interface, with kills.
+/// 3. Nodes that take snapshots.
+/// 4. A node whose disk is replaced.
+/// 5. A node whose old disk is put back.
 const RUNS: [&str; 6] = [
     include_str!("../nodes/logs/lab.log"),
     include_str!("../nodes/logs/loopback.log"),
@@ -22,7 +29,7 @@ const RUNS: [&str; 6] = [
     include_str!("../nodes/logs/readmitted.log"),
     include_str!("../nodes/logs/old-disk-put-back.log"),
 ];
-/// The output of the release at commit cbf6e5b, which wrote no marks.
+/// The output of an old release (commit cbf6e5b). Its lines have no marks.
 const OLD_RELEASE_OUTPUT: &str = include_str!("../nodes/logs/released.log");
 
 /// Returns one of the words that users typically search a log for.
@@ -43,6 +50,7 @@ use Expected::{NoFail, Verified};
 /// Turns the lines of a run into the contents of one or more files, as a user's tools might.
 type Transformation = fn(&[&str], &mut Random) -> Vec<String>;
 
+/// Each row has a label, the expected result and the transformation. Labels such as `tac` name a shell command.
 const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
     ("unchanged", Verified, |lines, _| vec![join_lines(lines)]),
     ("cat twice", Verified, |lines, _| vec![join_lines(&[lines, lines].concat())]),
@@ -68,8 +76,8 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
     ("newlines deleted", Verified, |lines, _| vec![lines.concat()]),
     ("a comment after each line", Verified, |lines, _| map_lines(lines, |line| format!("{line}  ◀ why \"now\"?"))),
     ("email quoting", Verified, |lines, _| map_lines(lines, |line| format!("> {line}"))),
-    ("a clock 2 h ahead after a start", Verified, |lines, rng| shift_clock_after_start(lines, 2, rng)),
-    ("a clock 22 h ahead after a start", Verified, |lines, rng| shift_clock_after_start(lines, 22, rng)),
+    ("a clock 2 h ahead after a START line", Verified, |lines, rng| shift_clock_after_start(lines, 2, rng)),
+    ("a clock 22 h ahead after a START line", Verified, |lines, rng| shift_clock_after_start(lines, 22, rng)),
     ("a clock 1 h ahead for a while", Verified, |lines, rng| {
         let first_index = rng.below(lines.len() as u64) as usize;
         let end = first_index + rng.below(lines.len() as u64) as usize;
@@ -110,7 +118,7 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
         let loss_one_in = 2 + rng.below(100);
         filter_lines(lines, |_| rng.below(loss_one_in) > 0)
     }),
-    ("a file for each process but one", NoFail, |lines, rng| split_by_process(lines, rng).split_off(1)),
+    ("one file per process, one file lost", NoFail, |lines, rng| split_by_process(lines, rng).split_off(1)),
     ("head", NoFail, |lines, rng| vec![join_lines(&lines[..rng.below(lines.len() as u64) as usize])]),
     ("tail", NoFail, |lines, rng| vec![join_lines(&lines[rng.below(lines.len() as u64) as usize..])]),
     ("grep", NoFail, |lines, rng| {
@@ -218,7 +226,8 @@ fn random_start_line(lines: &[&str], rng: &mut Random) -> usize {
     starts[rng.below(starts.len() as u64) as usize]
 }
 
-/// Drops `count` consecutive lines of the node that printed the line `first_index`, as docker-compose 1.29 sometimes does.
+/// Drops `count` consecutive lines of one node, as docker-compose 1.29 sometimes does. The line at `first_index`
+/// selects the node, and is the first to be dropped.
 fn drop_node_lines(lines: &[&str], first_index: usize, mut count: usize) -> Vec<String> {
     let target_node = node_name(lines[first_index]);
     let mut lines_seen = 0;
@@ -236,7 +245,7 @@ fn shift_clock_after_start(lines: &[&str], hours: u64, rng: &mut Random) -> Vec<
     shift_clock(lines, hours, |line_index, line| line_index >= start && node_name(line) == node_name(lines[start]))
 }
 
-/// Adds `hours` to the timestamps of the selected lines, and recomputes the marks.
+/// Adds `hours` to the timestamps of the lines that `is_ahead` selects, and recomputes the marks.
 fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> bool) -> Vec<String> {
     let shift_line = |(line_index, line): (usize, &&str)| {
         let (hour, rest) = strip_compose_prefix(line).split_once(':').unwrap();
@@ -246,7 +255,8 @@ fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> boo
     vec![add_marks(&lines.iter().enumerate().map(shift_line).collect::<String>())]
 }
 
-/// Checks the files like one call of `client verify`. Returns the runs, or an error if the result is not `expected`.
+/// Checks the files as one call of `client verify` would. Returns the parsed output of each cluster run that they
+/// contain, or an error if the result is not `expected`.
 pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, String> {
     let mut reader = LogReader::new();
     for (file_index, file) in files.iter().enumerate() {
@@ -255,6 +265,7 @@ pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, S
     let runs = reader.finish().split();
     for logs in &runs {
         let result = check_properties(logs);
+        // A truncated last line (`CutOff`) is normal for a killed process, so it does not count as a lost line.
         let is_complete = logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. }));
         let is_expected = result.holds() && (expected == NoFail || (is_complete && result.inconclusive().count() == 0));
         let unverified_or_violated =
@@ -272,12 +283,13 @@ fn assert_verifies(files: &[String], expected: Expected, label: &str) -> Vec<Log
     verify_files(files, expected).unwrap_or_else(|error| panic!("{label}: {error}"))
 }
 
+/// Returns the lines that nodes have printed, without any other output.
 fn node_lines(run: &'static str) -> Vec<&'static str> {
     run.lines().filter(|line| line.contains(" node_")).collect()
 }
 
-/// Transforms these runs together, and verifies the result. The runs must be told apart by their disk ids, regardless
-/// of their timestamps.
+/// Concatenates the selected `RUNS`, transforms the text, and verifies the result. The checker must separate the runs
+/// by their disk ids, regardless of their timestamps.
 fn check_transformation(
     run_indexes: &[usize],
     (label, expected, transform): (&str, Expected, Transformation),
@@ -286,11 +298,11 @@ fn check_transformation(
     let lines = run_indexes.iter().flat_map(|run_index| node_lines(RUNS[*run_index])).collect::<Vec<_>>();
     let label = format!("runs {run_indexes:?}, {label}");
     let runs = assert_verifies(&transform(&lines, rng), expected, &label);
-    assert!(runs.len() == run_indexes.len() || expected == NoFail, "{label}: {} runs", runs.len());
+    assert!(runs.len() == run_indexes.len() || expected == NoFail, "{label}: found {} runs", runs.len());
     let parsed_line_count: usize = runs.iter().map(|logs| logs.lines.len()).sum();
     assert!(
         parsed_line_count == lines.len() || expected == NoFail,
-        "{label}: {parsed_line_count} lines of {}",
+        "{label}: parsed {parsed_line_count} of {} lines",
         lines.len()
     );
 }
@@ -308,7 +320,8 @@ fn transformed_logs_show_no_violation() {
     }
 }
 
-/// Applies each transformation to each run, and to a pair of runs. `CASES` multiplies the number of seeds.
+/// Applies each transformation to each run, and to a pair of runs. The environment variable `CASES` multiplies the
+/// number of seeds.
 #[test]
 #[ignore = "long"]
 fn transformed_logs_show_no_violation_for_all_runs() {
@@ -322,7 +335,8 @@ fn transformed_logs_show_no_violation_for_all_runs() {
     }
 }
 
-/// Removes each line in turn. Exactly that line must be reported, unless it was the last line of its process.
+/// Removes each line in turn. The checker must report exactly the removed line as missing. The exception is the last
+/// line of a process, whose loss cannot be detected.
 #[test]
 fn missing_line_is_reported_with_its_line_number() {
     let lines = node_lines(RUNS[0]);
@@ -347,7 +361,7 @@ fn missing_line_is_reported_with_its_line_number() {
 #[test]
 fn output_of_old_release_passes() {
     let lines = node_lines(OLD_RELEASE_OUTPUT);
-    let runs = assert_verifies(&[OLD_RELEASE_OUTPUT.to_owned()], Verified, "released");
+    let runs = assert_verifies(&[OLD_RELEASE_OUTPUT.to_owned()], Verified, "old release");
     assert_eq!((runs.len(), runs[0].lines.len()), (1, lines.len()));
 }
 
@@ -366,18 +380,22 @@ fn transformed_output_of_old_release_shows_no_violation() {
     let lines = node_lines(OLD_RELEASE_OUTPUT);
     let mut rng = Random::from_seed(3);
     for (label, _, transform) in TRANSFORMATIONS.iter().filter(|(label, ..)| !label.contains("clock")) {
-        assert_verifies(&transform(&lines, &mut rng), NoFail, &format!("released, {label}"));
+        assert_verifies(&transform(&lines, &mut rng), NoFail, &format!("old release, {label}"));
     }
 }
 
-/// Asserts that the reader finds every line of the first run in `text`.
+/// Asserts that the reader finds every line of `RUNS[0]` in `text`, which is a reformatted copy of that run.
 #[track_caller]
 fn assert_reads_all_lines(text: &[u8], label: &str) {
     let line_count = node_lines(RUNS[0]).len();
     let mut reader = LogReader::new();
     reader.read("run.log", text).unwrap();
     let logs = reader.finish();
-    assert!(logs.lines.len() == line_count && logs.holes.is_empty(), "{label}: {} of {line_count}", logs.lines.len());
+    assert!(
+        logs.lines.len() == line_count && logs.holes.is_empty(),
+        "{label}: read {} of {line_count} lines",
+        logs.lines.len()
+    );
 }
 
 #[test]

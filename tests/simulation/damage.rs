@@ -1,9 +1,12 @@
-//! Simulates disk corruption in addition to the other faults: a damaged last batch in a stopped node's log, a damaged
-//! file `committed` (which saves the last committed entry), and transient errors. No committed entry may be lost, no
-//! node may falsely report a loss, and the cluster must make progress.
+//! Simulates disk corruption in addition to the other faults. No committed entry may be lost, no node may falsely
+//! report a loss, and the cluster must make progress.
 //!
-//! A batch is damaged only if the node can detect the damage and the cluster can repair it: `committed` names the last
-//! entry of the batch, the batch has no vote, and all other disks are intact.
+//! Each node writes its log in *batches*, and saves the id of its last committed entry in a file named `committed`. The
+//! simulator damages the last batch or the `committed` file of a stopped node. It also injects transient I/O errors.
+//!
+//! The simulator damages a batch only if the node can detect the damage and the cluster can repair it. So the
+//! `committed` file must name the last entry of the batch, the batch must contain no vote, and all other disks must be
+//! intact.
 
 use std::ops::RangeInclusive;
 
@@ -20,7 +23,8 @@ use crate::text::random::Random;
 use crate::types::{DiskId, EntryId, Index, NodeId, Persistent, Term};
 use crate::verify::property::{Property, Violation};
 
-/// The entries that one fault has removed from a disk. The checker excuses only the log lines that report this loss.
+/// The entries that one fault has removed from a disk. The checker *excuses* the errors and violations that this loss
+/// causes: they do not fail the test.
 pub struct Damage {
     node: NodeId,
     disk: DiskId,
@@ -28,14 +32,14 @@ pub struct Damage {
     term: Term,
     /// The last entry that remains in the log.
     last_kept: EntryId,
-    /// The last entry that was lost. It is named in the file `committed`.
+    /// The last entry that was lost. The `committed` file still names it.
     last_lost: EntryId,
     lost_indexes: RangeInclusive<Index>,
 }
 
 impl Damage {
-    /// Returns true if the ERROR line reports this loss, either from the damaged node or from a leader that had
-    /// received its acknowledgement.
+    /// Returns true if the ERROR line with this `text` reports this loss. The damaged node reports a missing committed
+    /// entry. A leader reports that the damaged node no longer has an entry that it acknowledged.
     pub fn excuses_error(&self, node: NodeId, text: &str) -> bool {
         let is_from_damaged_node =
             node == self.node && text.starts_with(&format!("committed entry {} is missing", self.last_lost));
@@ -43,8 +47,8 @@ impl Damage {
             || self.lost_indexes.clone().any(|index| text.starts_with(&format!("{} acknowledged {index}@", self.node)))
     }
 
-    /// Returns true for the violations that this loss must cause: the node restarts with a shorter log than it had, or
-    /// a leader has counted a copy that the node no longer has.
+    /// Returns true if this loss explains the violation. There are two cases: the node restarts with a shorter log, or
+    /// a leader has counted one of the lost entries towards a majority.
     pub fn excuses_violation(&self, Violation { property, event, .. }: &Violation) -> bool {
         let Event { node, term, fact, .. } = &**event;
         match (property, fact) {
@@ -60,7 +64,7 @@ impl Damage {
 }
 
 impl SimDisk {
-    /// Reads the file `committed` at startup, with the real parser.
+    /// Reads the `committed` file at startup, with the production parser.
     pub fn read_committed(&mut self, log: &Persistent, mutant: Option<Mutant>) -> Option<LogEnd> {
         self.failed_commit = None;
         let mut bytes =
@@ -76,8 +80,8 @@ impl SimDisk {
 }
 
 impl World {
-    /// Stops a node, and flips a bit in its file `committed` or truncates it. Skips a node that has lost an entry,
-    /// because the file is its only record of the loss.
+    /// Stops a random node, and flips a bit in its `committed` file or truncates the file. Does nothing if the node has
+    /// lost a committed entry, because the file is the only record of that loss.
     pub fn damage_committed_file(&mut self) {
         let node_index = self.random_node();
         let Some(saved) = self.disks[node_index].committed.filter(|_| self.disks[node_index].missing_entry().is_none())
@@ -90,12 +94,12 @@ impl World {
             true => bytes.truncate(offset),
             false => bytes[offset] ^= 1 << self.rng.below(8),
         }
-        self.crash(node_index, "its file `committed` is damaged");
+        self.crash(node_index, "its `committed` file is damaged");
         self.disks[node_index].damaged_committed = Some(bytes);
     }
 
-    /// Damages the last batch of a node, if it can be repaired. In half of the cases all other nodes crash too, so that
-    /// the entry must survive an election.
+    /// Damages the last batch of a random node, provided that the cluster can repair it. In half of the cases, also
+    /// crashes all other nodes, so that the lost entries must survive an election.
     pub fn damage_last_batch(&mut self) -> CheckResult {
         let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
         if all_nodes.len() == 1 || !self.is_safe_to_lose_disk(&all_nodes) {
@@ -114,7 +118,7 @@ impl World {
 
         self.crash(node_index, &format!("its last batch is damaged, including {last_lost}"));
         self.disks[node_index] = damaged_disk;
-        // As with TCP, the new process receives nothing that was sent to the old one.
+        // Drop the messages to the old process. With TCP, the restarted process would not receive them.
         self.drop_messages_to(node_index);
         if self.rng.one_in(2) {
             all_nodes.into_iter().for_each(|other| self.crash_if_up(other));
@@ -122,8 +126,9 @@ impl World {
         Ok(())
     }
 
-    /// Returns true if each committed entry that one of `node_indexes` has lost is on another of them. Otherwise they must
-    /// not elect a leader on their own.
+    /// Returns true if the nodes in `node_indexes` can recover all their lost committed entries without outside help.
+    /// Each lost entry must still be on the disk of some node in the group. Otherwise the group must not be able to
+    /// elect a leader by itself.
     pub fn can_repair_each_other(&self, node_indexes: &[usize]) -> bool {
         let disks = || node_indexes.iter().map(|node_index| &self.disks[*node_index]);
         let has_entry = |id: EntryId, disk: &SimDisk| disk.durable.has(id) || disk.durable.base.index > id.index;
@@ -131,10 +136,12 @@ impl World {
     }
 }
 
-/// Runs a seed with its usual faults, and damages a batch about as often as all those faults together occur.
+/// Runs the default simulation for one seed, with disk corruption added to its faults.
 pub fn run(seed: u64, options: RunOptions) -> Outcome {
     let mut rng = Random::from_seed(seed);
     let mut profile = Profile::generate(&mut rng);
+    // Faults are picked uniformly from the list, so repeating a fault makes it more likely. `DamageLastBatch` gets one
+    // more slot than all the original faults together.
     let weight = profile.faults.len() + 1;
     profile.faults.extend(vec![Fault::DamageLastBatch; weight]);
     profile.faults.extend(vec![Fault::DamageCommitted; weight.div_ceil(3)]);

@@ -1,8 +1,8 @@
-//! Tracks which disks are trusted, their votes, and the contents of removed disks, so that the checker can count votes
-//! and copies. Also checks snapshots against the committed log.
+//! Tracks the trusted disks, the votes cast with each disk, and the contents of removed disks. The checker uses this
+//! information to count votes and copies of entries. This module also checks snapshots against the committed log.
 //!
-//! A node's first disk is trusted. A replacement is trusted once an entry that *readmits* the node with it is
-//! committed.
+//! A node's first disk is trusted from the start. A replacement disk is registered by a log entry that *readmits* the
+//! node. The replacement is trusted once that entry is committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,14 +16,17 @@ use super::disk::SimDisk;
 
 #[derive(Default)]
 pub struct DiskTracker {
-    /// Every disk that was ever trusted, with the term of its first readmission (0 for an initial disk). Its votes
-    /// count only in later terms.
+    /// Every disk that was ever trusted, with the term of its first readmission, or 0 for an initial disk. A vote cast
+    /// with the disk counts only in a later term.
     admitted_in_term: BTreeMap<DiskId, Term>,
     /// The trusted disk of each node, according to the committed log.
     trusted_disks: BTreeMap<NodeId, DiskId>,
-    /// The contents of removed disks. Their copies of entries still count, because a leader may have counted them
-    /// already. This is safe: until the node is readmitted, no candidate can win without a node that has another copy.
-    /// The readmission then puts all earlier entries on a majority that excludes this node.
+    /// The contents of removed disks. An entry on a removed disk still counts towards a majority, because the leader
+    /// may have counted it before the removal.
+    ///
+    /// This is safe. The node cannot vote until it is readmitted, so every election winner needs the vote of another
+    /// node that has the entry. The readmission is committed without the node, which puts all earlier entries on a
+    /// majority of the other disks.
     removed_disks: BTreeMap<DiskId, Persistent>,
     /// The candidate that each voter has voted for, by term, voter and disk. Includes a candidate's vote for itself.
     votes: BTreeMap<(Term, NodeId, DiskId), NodeId>,
@@ -41,7 +44,7 @@ impl DiskTracker {
         self.removed_disks.insert(disk, content);
     }
 
-    /// Records that an entry of `term` which readmits `node` with `disk` is committed.
+    /// Records a committed readmission of `node` with `disk`. `term` is the term of the readmitting entry.
     pub fn record_readmission(&mut self, node: NodeId, disk: DiskId, term: Term) {
         self.admitted_in_term.entry(disk).or_insert(term);
         self.trusted_disks.insert(node, disk);
@@ -98,8 +101,9 @@ impl DiskTracker {
 pub struct SnapshotChecker {
     /// The correct snapshot for each last index that was checked so far.
     expected: BTreeMap<Index, SnapshotMeta>,
-    /// The state after the most recently computed prefix. `sum` is the log's checksum up to the same index.
+    /// A cache of the state after the most recently replayed prefix of the log.
     store: Store,
+    /// The log's checksum up to the last entry that `store` has applied.
     checksum: u32,
 }
 
