@@ -21,7 +21,7 @@ use crate::types::{
 const NODE_2: NodeId = NodeId(2);
 const NODE_3: NodeId = NodeId(3);
 
-fn id(index: u64, term: Term) -> EntryId {
+fn entry_id(index: u64, term: Term) -> EntryId {
     EntryId::new(index, term)
 }
 
@@ -30,7 +30,7 @@ fn hello(node: NodeId, disk: DiskId) -> Hello {
     Hello { node, size: 3, cluster: Some(ClusterId(1)), disk: Disk { id: disk, since: EntryId::ZERO } }
 }
 
-fn from_node_2(body: Body) -> Input {
+fn message_from_node_2(body: Body) -> Input {
     Input::Message { from: hello(NODE_2, DiskId(2)), message: Message { term: 1, body } }
 }
 
@@ -74,7 +74,7 @@ impl TestNode {
     fn new_leader(rng: &mut Random) -> TestNode {
         let mut node = TestNode::new(false);
         node.step(rng, vec![Input::ElectionTimeout]);
-        node.step(rng, vec![from_node_2(Body::RequestVoteReply { granted: true })]);
+        node.step(rng, vec![message_from_node_2(Body::RequestVoteReply { granted: true })]);
         assert_eq!(node.raft.role(), Role::Leader);
         node
     }
@@ -93,7 +93,7 @@ impl TestNode {
             for record in unsynced.batch().iter().flat_map(|batch| &batch.records) {
                 self.disk.apply(record.clone()).expect("the node must write valid records");
             }
-            let mut applied = None;
+            let mut last_applied = None;
             for effect in unsynced.after_sync() {
                 if let Effect::Refuse(token, _)
                 | Effect::Serve(token)
@@ -111,7 +111,7 @@ impl TestNode {
                     Effect::Apply(committed) => {
                         let index = committed.entry.id.index;
                         assert!(
-                            applied.replace(index).is_none_or(|before| before + 1 == index),
+                            last_applied.replace(index).is_none_or(|previous| previous + 1 == index),
                             "{index} is applied out of order"
                         );
                     }
@@ -134,7 +134,7 @@ impl TestNode {
     }
 
     /// Takes a snapshot at a random committed index, if any committed entry is not in a snapshot yet.
-    fn compact(&mut self, rng: &mut Random) {
+    fn take_snapshot(&mut self, rng: &mut Random) {
         self.finish_syncs(rng);
         let (base, commit) = (self.raft.log().base().index, self.raft.commit_index());
         if commit == base {
@@ -145,10 +145,10 @@ impl TestNode {
         let meta = SnapshotMeta { last, sum: self.raft.log().checksum(index), bytes: 10, crc: index as u32 };
         assert!(!self.raft.opening_records(index).is_empty());
         self.disk.compact(last, meta.sum);
-        let older = self.snapshot.replace(meta);
+        let older_snapshot = self.snapshot.replace(meta);
         self.step(rng, vec![Input::SnapshotMade { meta }]);
         // The notification for an older snapshot may arrive late.
-        self.step(rng, older.map(|meta| Input::SnapshotMade { meta }).into_iter().collect());
+        self.step(rng, older_snapshot.map(|meta| Input::SnapshotMade { meta }).into_iter().collect());
         assert_eq!((self.raft.log().base(), self.raft.snapshot()), (last, Some(meta)));
     }
 }
@@ -156,7 +156,7 @@ impl TestNode {
 /// Returns a random result of storing a snapshot chunk: an error, a stored chunk, or a complete snapshot.
 fn random_store_result(rng: &mut Random, chunk: &StoreChunk) -> Input {
     let (meta, through) = (chunk.meta, chunk.offset + chunk.data.len() as u64);
-    let disk = Disk { id: DiskId(30 + rng.below(3)), since: id(1 + rng.below(9), 1) };
+    let disk = Disk { id: DiskId(30 + rng.below(3)), since: entry_id(1 + rng.below(9), 1) };
     match rng.below(8) {
         0 => Input::SnapshotBroken { meta, why: "so it is".to_owned() },
         _ if through < meta.bytes => Input::ChunkStored { meta, through },
@@ -171,8 +171,8 @@ fn random_store_result(rng: &mut Random, chunk: &StoreChunk) -> Input {
 fn random_entry_id(rng: &mut Random, term: Term) -> EntryId {
     match (rng.below(12), term) {
         (0, _) | (_, 0) => EntryId::ZERO,
-        (11, _) => id(MAX_NUMBER, term),
-        (index, _) => id(index, 1 + rng.below(term)),
+        (11, _) => entry_id(MAX_NUMBER, term),
+        (index, _) => entry_id(index, 1 + rng.below(term)),
     }
 }
 
@@ -180,34 +180,34 @@ fn random_number(rng: &mut Random) -> u64 {
     if rng.one_in(20) { MAX_NUMBER } else { rng.below(12) }
 }
 
-fn proposal() -> Command {
+fn append_command() -> Command {
     Command::Append { session: None, text: "x".into() }
 }
 
 fn random_entry(rng: &mut Random, index: u64, term: Term) -> Entry {
     let readmit = Command::Readmit { node: NodeId(1 + rng.below(4)), disk: DiskId(30 + rng.below(3)) };
     match rng.one_in(6) {
-        true => Entry { id: id(index, term), command: readmit },
-        false => Entry { id: id(index, term), command: proposal() },
+        true => Entry { id: entry_id(index, term), command: readmit },
+        false => Entry { id: entry_id(index, term), command: append_command() },
     }
 }
 
 fn random_body(rng: &mut Random, term: Term) -> Body {
-    let (prev, flag) = (random_entry_id(rng, term), rng.one_in(2));
-    let last = if prev.index == 0 || rng.one_in(2) { id(4, term.max(1)) } else { prev };
+    let (prev, random_flag) = (random_entry_id(rng, term), rng.one_in(2));
+    let last = if prev.index == 0 || rng.one_in(2) { entry_id(4, term.max(1)) } else { prev };
     let meta =
         SnapshotMeta { last, sum: 7, bytes: if rng.one_in(9) { MAX_NUMBER } else { 10 }, crc: last.index as u32 };
     match rng.below(14) {
-        0 => Body::PreVote { last: prev, voter: flag.then_some(DiskId(30)) },
-        1 => Body::PreVoteReply { granted: flag },
-        2 => Body::RequestVote { last: prev, voter: flag.then_some(DiskId(30)) },
-        3 | 4 => Body::RequestVoteReply { granted: flag },
+        0 => Body::PreVote { last: prev, voter: random_flag.then_some(DiskId(30)) },
+        1 => Body::PreVoteReply { granted: random_flag },
+        2 => Body::RequestVote { last: prev, voter: random_flag.then_some(DiskId(30)) },
+        3 | 4 => Body::RequestVoteReply { granted: random_flag },
         5 => Body::Matched { index: random_number(rng), round: random_number(rng) % 3 },
         6 => {
             let index = random_number(rng).max(1);
             let conflict = match rng.below(term + 1) {
                 0 => Conflict::Lacks(index),
-                term => Conflict::Term(id(index, term)),
+                term => Conflict::Term(entry_id(index, term)),
             };
             Body::Rejected { prev, conflict, round: random_number(rng) % 3 }
         }
@@ -221,7 +221,7 @@ fn random_body(rng: &mut Random, term: Term) -> Body {
             let entries = (1..=entry_count).map(|n| random_entry(rng, prev.index + n, term)).collect();
             let (commit, round) = (random_number(rng), random_number(rng));
             let sum = rng.one_in(8).then(|| rng.below(3) as u32);
-            Body::AppendEntries { prev, commit, heartbeat: flag, round, entries, sum }
+            Body::AppendEntries { prev, commit, heartbeat: random_flag, round, entries, sum }
         }
     }
 }
@@ -233,11 +233,11 @@ fn random_input(rng: &mut Random, node: &TestNode, token: u64) -> Input {
     let mut hello = hello(from, disk);
     if rng.one_in(8) {
         hello.cluster = (!rng.one_in(3)).then_some(ClusterId(rng.below(3)));
-        hello.disk.since = if hello.cluster.is_some() { id(rng.below(9), 1) } else { EntryId::ZERO };
+        hello.disk.since = if hello.cluster.is_some() { entry_id(rng.below(9), 1) } else { EntryId::ZERO };
     }
     match rng.below(20) {
         0 if rng.one_in(3) => Input::HungUp { peer: from },
-        0 => Input::Propose { token, command: proposal() },
+        0 => Input::Propose { token, command: append_command() },
         1 => Input::Read { token },
         2 => Input::Readmit { token, node: NodeId(rng.below(5)) },
         3 => Input::Hello { hello },
@@ -253,18 +253,18 @@ fn random_input(rng: &mut Random, node: &TestNode, token: u64) -> Input {
 
 #[test]
 fn arbitrary_peer_messages_cause_no_panic() {
-    let runs = case_count(325);
+    let run_count = case_count(325);
     let (mut steps_as_leader, mut snapshots_installed, mut snapshots_taken) = (0, 0, 0);
-    for seed in 0..runs {
+    for seed in 0..run_count {
         let mut rng = Random::from_seed(seed);
         let mut node = TestNode::new(rng.one_in(2));
-        for token in 0..200 {
+        for step_number in 0..200 {
             node.now += rng.duration(Duration::ZERO, Duration::from_secs(1));
             let base = node.raft.log().base();
             match rng.below(60) {
                 0 => node.restart(),
                 1 | 2 => {
-                    node.compact(&mut rng);
+                    node.take_snapshot(&mut rng);
                     snapshots_taken += u64::from(node.raft.log().base() > base);
                     continue;
                 }
@@ -272,17 +272,18 @@ fn arbitrary_peer_messages_cause_no_panic() {
                 6..18 => node.finish_syncs(&mut rng),
                 _ => {}
             }
-            let inputs = (0..=rng.below(3)).map(|n| random_input(&mut rng, &node, 10 * token + n)).collect();
+            let inputs = (0..=rng.below(3)).map(|n| random_input(&mut rng, &node, 10 * step_number + n)).collect();
             node.step(&mut rng, inputs);
             steps_as_leader += u64::from(node.raft.role() == Role::Leader);
             snapshots_installed += u64::from(node.raft.log().base() > base);
         }
     }
     // Check that the node has often been the leader, installed a snapshot, and taken one.
-    let has_coverage = steps_as_leader > 2 * runs && snapshots_installed > runs && snapshots_taken > runs / 5;
+    let has_coverage =
+        steps_as_leader > 2 * run_count && snapshots_installed > run_count && snapshots_taken > run_count / 5;
     assert!(
         has_coverage,
-        "too little coverage in {runs} runs: {steps_as_leader} steps as leader, \
+        "too little coverage in {run_count} runs: {steps_as_leader} steps as leader, \
          {snapshots_installed} snapshots installed, {snapshots_taken} snapshots taken"
     );
 }
@@ -308,17 +309,17 @@ fn leader_without_majority_limits_uncommitted_memory() {
 fn leader_counts_its_own_copy_only_once_it_is_durable() {
     let mut rng = Random::from_seed(0);
     let mut node = TestNode::new_leader(&mut rng);
-    let durable = node.raft.log().last().index;
-    node.step(&mut rng, vec![from_node_2(Body::Matched { index: durable, round: 0 })]);
+    let durable_index = node.raft.log().last().index;
+    node.step(&mut rng, vec![message_from_node_2(Body::Matched { index: durable_index, round: 0 })]);
     node.delayed_syncs = Some(Vec::new());
     for token in [1, 2] {
-        node.step(&mut rng, vec![Input::Propose { token, command: proposal() }]);
+        node.step(&mut rng, vec![Input::Propose { token, command: append_command() }]);
     }
-    node.step(&mut rng, vec![from_node_2(Body::Matched { index: durable + 2, round: 0 })]);
-    let mut commits = vec![node.raft.commit_index()];
-    for synced in node.delayed_syncs.take().unwrap() {
-        node.step(&mut rng, vec![synced]);
-        commits.push(node.raft.commit_index());
+    node.step(&mut rng, vec![message_from_node_2(Body::Matched { index: durable_index + 2, round: 0 })]);
+    let mut commit_indexes = vec![node.raft.commit_index()];
+    for sync_completion in node.delayed_syncs.take().unwrap() {
+        node.step(&mut rng, vec![sync_completion]);
+        commit_indexes.push(node.raft.commit_index());
     }
-    assert_eq!(commits, [durable, durable + 1, durable + 2]);
+    assert_eq!(commit_indexes, [durable_index, durable_index + 1, durable_index + 2]);
 }

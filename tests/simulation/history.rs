@@ -46,10 +46,10 @@ pub fn check(history: &[Operation]) -> Verdict {
     if history.len() > MAX_OPERATIONS {
         return Verdict::Undecided;
     }
-    let mut order: Vec<usize> = (0..history.len()).collect();
-    order.sort_by_key(|i| estimate_position(history, &history[*i]));
-    let writers = history.iter().map(|operation| writers_of(history, operation)).collect();
-    let mut search = Search { history, order, writers, visited: HashSet::new() };
+    let mut search_order: Vec<usize> = (0..history.len()).collect();
+    search_order.sort_by_key(|i| estimate_position(history, &history[*i]));
+    let seen_writes = history.iter().map(|operation| writes_seen_by(history, operation)).collect();
+    let mut search = Search { history, search_order, seen_writes, visited: HashSet::new() };
     match search.can_linearize(0, Value::Missing) {
         true => Verdict::Linearizable,
         false if search.visited.len() > MAX_VISITED_STATES => Verdict::Undecided,
@@ -73,13 +73,13 @@ fn estimate_position(history: &[Operation], operation: &Operation) -> (u64, usiz
 }
 
 /// Returns the writes whose strings `read` returned, as a bit set.
-fn writers_of(history: &[Operation], read: &Operation) -> u64 {
+fn writes_seen_by(history: &[Operation], read: &Operation) -> u64 {
     let Action::Read(Some(list)) = &read.action else { return 0 };
-    let is_writer = |operation: &Operation| match &operation.action {
+    let is_seen_write = |operation: &Operation| match &operation.action {
         Action::Put(values) | Action::Append(values) => values.iter().any(|text| list.contains(text)),
         Action::Read(_) => false,
     };
-    history.iter().enumerate().filter(|(_, operation)| is_writer(operation)).map(|(i, _)| 1 << i).sum()
+    history.iter().enumerate().filter(|(_, operation)| is_seen_write(operation)).map(|(i, _)| 1 << i).sum()
 }
 
 /// The value of the key.
@@ -95,9 +95,9 @@ enum Value {
 struct Search<'a> {
     history: &'a [Operation],
     /// The order in which the operations are tried.
-    order: Vec<usize>,
-    /// The result of [`writers_of`] for each operation.
-    writers: Vec<u64>,
+    search_order: Vec<usize>,
+    /// The result of [`writes_seen_by`] for each operation.
+    seen_writes: Vec<u64>,
     /// The visited states: a bit set of the placed operations, and the value after them.
     visited: HashSet<(u64, Value)>,
 }
@@ -109,7 +109,7 @@ impl Search<'_> {
         while let Some(i) = self.candidates(placed).find(|i| self.is_matching_read(*i, &value)) {
             placed |= 1 << i;
         }
-        let Some(value) = self.prune(placed, value) else { return false };
+        let Some(value) = self.prune_or_simplify(placed, value) else { return false };
         let must_be_placed =
             |(i, operation): (usize, &Operation)| operation.returned_at.is_some() && placed & (1 << i) == 0;
         if !self.history.iter().enumerate().any(must_be_placed) {
@@ -141,14 +141,14 @@ impl Search<'_> {
     /// Returns `None` if a remaining read can no longer match. Otherwise returns `value`, or `Unobserved` if no such
     /// read depends on it. No string is written twice, so a read that contains a placed write must start with this
     /// list.
-    fn prune(&self, placed: u64, value: Value) -> Option<Value> {
+    fn prune_or_simplify(&self, placed: u64, value: Value) -> Option<Value> {
         let mut is_observed = false;
         for (i, operation) in self.history.iter().enumerate().filter(|(i, _)| placed & (1 << i) == 0) {
             match (&operation.action, &value) {
                 (Action::Read(None), Value::Missing) => is_observed = true,
                 (Action::Read(None), _) => return None,
                 (Action::Read(Some(read)), Value::List(list)) if read.starts_with(list) => is_observed = true,
-                (Action::Read(Some(_)), _) if self.writers[i] & placed != 0 => return None,
+                (Action::Read(Some(_)), _) if self.seen_writes[i] & placed != 0 => return None,
                 _ => {}
             }
         }
@@ -158,9 +158,11 @@ impl Search<'_> {
     /// Returns the operations that may be placed next: those invoked before any unplaced operation returned.
     fn candidates(&self, placed: u64) -> impl Iterator<Item = usize> {
         let is_unplaced = move |i: &usize| placed & (1 << i) == 0;
-        let all = self.order.iter().copied();
-        let first_return = all.clone().filter(is_unplaced).filter_map(|i| self.history[i].returned_at).min();
-        all.filter(is_unplaced).filter(move |i| first_return.is_none_or(|first| self.history[*i].invoked_at < first))
+        let indexes = self.search_order.iter().copied();
+        let first_return = indexes.clone().filter(is_unplaced).filter_map(|i| self.history[i].returned_at).min();
+        indexes
+            .filter(is_unplaced)
+            .filter(move |i| first_return.is_none_or(|first| self.history[*i].invoked_at < first))
     }
 }
 
@@ -174,7 +176,7 @@ mod tests {
 
     /// Checks a history of `(invoked_at, returned_at, operation)`. A return time of 0 means no reply. The operation is
     /// `put`, `append` or `read` followed by its strings, or `missing` for a read that finds no key.
-    fn check_lines(lines: &[(u64, u64, &str)]) -> Verdict {
+    fn parse_and_check(history: &[(u64, u64, &str)]) -> Verdict {
         let operation = |(invoked_at, returned_at, text): &(u64, u64, &str)| {
             let (kind, words) = text.split_once(' ').unwrap_or((text, ""));
             let action = match kind {
@@ -185,7 +187,7 @@ mod tests {
             };
             Operation { invoked_at: *invoked_at, returned_at: (*returned_at > 0).then_some(*returned_at), action }
         };
-        check(&lines.iter().map(operation).collect::<Vec<_>>())
+        check(&history.iter().map(operation).collect::<Vec<_>>())
     }
 
     #[test]
@@ -205,8 +207,8 @@ mod tests {
             // A key can hold an empty list.
             &[(1, 2, "put a"), (3, 4, "put"), (5, 6, "read"), (7, 8, "append b"), (9, 10, "read b")],
         ];
-        for lines in histories {
-            assert_eq!(check_lines(lines), Verdict::Linearizable, "{lines:?}");
+        for history in histories {
+            assert_eq!(parse_and_check(history), Verdict::Linearizable, "{history:?}");
         }
     }
 
@@ -232,24 +234,24 @@ mod tests {
             // A key with an empty list is reported as missing.
             &[(1, 2, "put"), (3, 4, "missing")],
         ];
-        for lines in histories {
-            assert_eq!(check_lines(lines), Verdict::NotLinearizable, "{lines:?}");
+        for history in histories {
+            assert_eq!(parse_and_check(history), Verdict::NotLinearizable, "{history:?}");
         }
     }
 
     #[test]
-    fn decides_many_concurrent_appends() {
+    fn search_reaches_verdict_for_many_concurrent_appends() {
         let appends: Vec<String> = (0..14).map(|n| format!("append {n}")).collect();
-        let mut lines: Vec<(u64, u64, &str)> = appends.iter().map(|text| (1, 50, text.as_str())).collect();
-        lines.push((60, 61, "read 13 12 11 10 9 8 7 6 5 4 3 2 1 0"));
-        assert_eq!(check_lines(&lines), Verdict::Linearizable);
-        lines.push((62, 63, "read 0"));
-        assert_eq!(check_lines(&lines), Verdict::NotLinearizable);
-        let mut lines: Vec<(u64, u64, &str)> = appends.iter().map(|text| (1, 50, text.as_str())).collect();
-        lines.push((1, 50, "put x"));
-        lines.push((60, 61, "read x"));
-        assert_eq!(check_lines(&lines), Verdict::Linearizable);
-        lines.push((62, 63, "read x 7"));
-        assert_eq!(check_lines(&lines), Verdict::NotLinearizable);
+        let mut history: Vec<(u64, u64, &str)> = appends.iter().map(|text| (1, 50, text.as_str())).collect();
+        history.push((60, 61, "read 13 12 11 10 9 8 7 6 5 4 3 2 1 0"));
+        assert_eq!(parse_and_check(&history), Verdict::Linearizable);
+        history.push((62, 63, "read 0"));
+        assert_eq!(parse_and_check(&history), Verdict::NotLinearizable);
+        let mut history: Vec<(u64, u64, &str)> = appends.iter().map(|text| (1, 50, text.as_str())).collect();
+        history.push((1, 50, "put x"));
+        history.push((60, 61, "read x"));
+        assert_eq!(parse_and_check(&history), Verdict::Linearizable);
+        history.push((62, 63, "read x 7"));
+        assert_eq!(parse_and_check(&history), Verdict::NotLinearizable);
     }
 }

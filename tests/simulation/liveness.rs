@@ -31,12 +31,12 @@ impl World {
         majority.truncate(self.checker.majority());
         self.note(format!("the faults stop; running nodes: {:?}", majority.iter().map(|i| i + 1).collect::<Vec<_>>()));
         // A majority can make progress alone if its members trust each other and can repair each other's logs.
-        if self.trust_each_other(&majority) && self.can_repair_each_other(&majority) {
+        if self.are_all_disks_trusted_by(&majority) && self.can_repair_each_other(&majority) {
             self.check_progress(&majority)?;
         }
         self.note("all nodes are up".to_owned());
-        let all: Vec<usize> = (0..self.nodes.len()).collect();
-        self.check_progress(&all)?;
+        let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
+        self.check_progress(&all_nodes)?;
         for node in &self.nodes {
             self.checker.check_store(node.id, node.store())?;
         }
@@ -47,11 +47,11 @@ impl World {
         self.checker.finish()
     }
 
-    /// Returns true if no disk is lost, and each of `members` trusts the current disks of all nodes.
-    fn trust_each_other(&self, members: &[usize]) -> bool {
-        let disks = || members.iter().map(|i| &self.disks[*i]);
-        let none_lost = self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty();
-        none_lost && disks().any(SimDisk::has_cluster_id) && disks().all(|disk| disk.trusts_disk_ids(&self.disks))
+    /// Returns true if no disk is lost, and each of `running_nodes` trusts the current disks of all nodes.
+    fn are_all_disks_trusted_by(&self, running_nodes: &[usize]) -> bool {
+        let disks = || running_nodes.iter().map(|i| &self.disks[*i]);
+        let is_no_disk_lost = self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty();
+        is_no_disk_lost && disks().any(SimDisk::has_cluster_id) && disks().all(|disk| disk.trusts_disk_ids(&self.disks))
     }
 
     fn trusted_nodes(&self) -> Vec<usize> {
@@ -59,19 +59,19 @@ impl World {
         (0..self.nodes.len()).filter(|i| !untrusted.contains(i)).collect()
     }
 
-    /// Runs only `members`, and waits until they have converged. If they are the whole cluster, any node with a lost
+    /// Runs only `running_nodes`, and waits until they have converged. If they are the whole cluster, any node with a lost
     /// disk must also be readmitted and catch up.
-    fn check_progress(&mut self, members: &[usize]) -> CheckResult {
-        let is_whole_cluster = members.len() == self.nodes.len();
+    fn check_progress(&mut self, running_nodes: &[usize]) -> CheckResult {
+        let is_whole_cluster = running_nodes.len() == self.nodes.len();
         for i in 0..self.nodes.len() {
             let node = &mut self.nodes[i];
-            node.is_held_down = !is_whole_cluster && !members.contains(&i);
+            node.must_stay_down = !is_whole_cluster && !running_nodes.contains(&i);
             node.paused_until = 0;
             node.slow_disk_until = 0;
             if let Some(replica) = node.replica_mut() {
                 replica.raft.set_window(self.profile.window);
             }
-            if node.is_held_down && node.is_up() {
+            if node.must_stay_down && node.is_up() {
                 self.crash(i, "kept down");
             } else if node.is_up() {
                 self.schedule_task(0, i, NodeTask::Wake);
@@ -83,16 +83,16 @@ impl World {
         self.refresh_connections();
         self.workload.queue_final_requests(&mut self.rng);
         let deadline = self.now + PROGRESS_TIMEOUT;
-        while !self.has_converged(members) {
+        while !self.has_converged(running_nodes) {
             if self.now > deadline {
                 // A delayed readmission request has arrived in the meantime. Only the whole cluster can resolve it.
-                if !is_whole_cluster && !self.trust_each_other(members) {
+                if !is_whole_cluster && !self.are_all_disks_trusted_by(running_nodes) {
                     return Ok(());
                 }
                 let details = format!(
                     "after {} s without faults: {}",
                     PROGRESS_TIMEOUT / 1_000_000,
-                    self.describe_nodes(members)
+                    self.describe_nodes(running_nodes)
                 );
                 return fail("progress", details);
             }
@@ -107,8 +107,8 @@ impl World {
         if pick(&mut self.rng, &[true, false, false]) {
             self.toggle_foreign_disk();
         }
-        let trusted: Vec<usize> = (0..self.nodes.len()).filter(|i| !self.disks[*i].is_foreign).collect();
-        let trusted = &trusted[..];
+        let own_cluster_nodes: Vec<usize> = (0..self.nodes.len()).filter(|i| !self.disks[*i].is_foreign).collect();
+        let own_cluster_nodes = &own_cluster_nodes[..];
         let faults =
             [Fault::CutOneWay, Fault::CutTwoWay, Fault::Ring, Fault::Bridge, Fault::IsolateLeader, Fault::Partition];
         for _ in 0..=self.rng.below(4) {
@@ -119,15 +119,15 @@ impl World {
         self.refresh_connections();
         self.workload.queue_final_requests(&mut self.rng);
         let deadline = self.now + PROGRESS_TIMEOUT;
-        let expects_progress = self.is_progress_possible(trusted);
+        let expects_progress = self.is_progress_possible(own_cluster_nodes);
         while expects_progress && !self.workload.all_answered() {
-            if self.now > deadline && !self.is_progress_possible(trusted) {
+            if self.now > deadline && !self.is_progress_possible(own_cluster_nodes) {
                 break;
             }
             if self.now > deadline {
                 return fail(
                     "progress in part",
-                    format!("links cut: {}; {}", self.network.describe_cuts(), self.describe_nodes(trusted)),
+                    format!("links cut: {}; {}", self.network.describe_cuts(), self.describe_nodes(own_cluster_nodes)),
                 );
             }
             self.step()?;
@@ -139,31 +139,34 @@ impl World {
     ///
     /// Connectivity alone is not enough. The only node that reaches a majority may lack an entry that a recent leader
     /// left on one of the voters. Raft then makes no progress (Omni-Paxos calls this the quorum-loss scenario).
-    fn is_progress_possible(&self, trusted: &[usize]) -> bool {
+    fn is_progress_possible(&self, own_cluster_nodes: &[usize]) -> bool {
         let last_entry = |i: usize| self.nodes[i].raft().map(|raft| raft.log().last());
         let could_vote_for = |voter: usize, candidate: usize| {
             let (a, b) = (self.nodes[voter].id, self.nodes[candidate].id);
             !self.network.is_cut(a, b) && !self.network.is_cut(b, a) && last_entry(voter) <= last_entry(candidate)
         };
-        let votes = |i: &usize| trusted.iter().filter(|voter| could_vote_for(**voter, *i)).count();
-        trusted.iter().any(|i| votes(i) >= self.checker.majority())
+        let vote_count = |i: &usize| own_cluster_nodes.iter().filter(|voter| could_vote_for(**voter, *i)).count();
+        own_cluster_nodes.iter().any(|i| vote_count(i) >= self.checker.majority())
     }
 
-    /// Returns true if there is a leader, no client is waiting, and all `members` have applied all committed entries.
-    fn has_converged(&self, members: &[usize]) -> bool {
-        let committed = self.checker.committed.len() as u64;
+    /// Returns true if there is a leader, no client is waiting, and all `running_nodes` have applied all committed entries.
+    fn has_converged(&self, running_nodes: &[usize]) -> bool {
+        let commit_index = self.checker.committed.len() as u64;
         let is_caught_up = |i: &usize| {
             let node = &self.nodes[*i];
-            node.is_up() && node.applied == committed && node.store().last_applied() == committed
+            node.is_up() && node.applied == commit_index && node.store().last_applied() == commit_index
         };
         let is_trust_restored =
-            members.len() < self.nodes.len() || self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty();
-        is_trust_restored && self.workload.all_answered() && members.iter().all(is_caught_up) && self.leader().is_some()
+            running_nodes.len() < self.nodes.len() || self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty();
+        is_trust_restored
+            && self.workload.all_answered()
+            && running_nodes.iter().all(is_caught_up)
+            && self.leader().is_some()
     }
 
-    fn describe_nodes(&self, members: &[usize]) -> String {
+    fn describe_nodes(&self, running_nodes: &[usize]) -> String {
         let mut parts = vec![format!("{} entries are committed", self.checker.committed.len())];
-        parts.extend(members.iter().map(|i| match self.nodes[*i].raft() {
+        parts.extend(running_nodes.iter().map(|i| match self.nodes[*i].raft() {
             Some(raft) => {
                 let (id, role, term, last) = (self.nodes[*i].id, raft.role(), raft.current_term(), raft.log().last());
                 format!("{id} t{term} {role}, log through {last}, committed through {}", raft.commit_index())

@@ -14,13 +14,13 @@ use crate::types::{Record, Role};
 pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskError> {
     let Replica { raft, io, store, .. } = &mut process.replica;
     let inputs = io.inbox.iter().filter_map(|item| if let Incoming::Input(input) = item { Some(input) } else { None });
-    let corrupt_state = raft.inject_bug(bug, inputs.collect());
+    let corrupt_state_after_iteration = raft.inject_bug(bug, inputs.collect());
     let old_store = (bug == Mutant::InstallNotLoaded).then(|| store.clone());
 
     let result = process.run_once();
 
     let Replica { raft, io, store, .. } = &mut process.replica;
-    corrupt_state(raft);
+    corrupt_state_after_iteration(raft);
     let mut operations = Vec::from(std::mem::take(&mut io.operations));
     for step in operations.split_mut(|operation| matches!(operation, Operation::EndOfStep)) {
         reorder_or_skip(bug, step, raft.role());
@@ -32,8 +32,8 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
             }
             // A new sync is about to start, so the sync that was skipped earlier completes now.
             (Mutant::UnsyncedSelfAck, operation @ Operation::SyncStatus(Some(_))) => *operation = Operation::Sync,
-            (Mutant::RotationDropsEntries, Operation::Rotate(opening)) => {
-                opening.retain(|record| !matches!(record, Record::Entry(_)));
+            (Mutant::RotationDropsEntries, Operation::Rotate(opening_records)) => {
+                opening_records.retain(|record| !matches!(record, Record::Entry(_)));
             }
             (Mutant::InstallNotLoaded, Operation::Write(_, Some(_))) => *store = old_store.clone().unwrap_or_default(),
             _ => {}
@@ -45,19 +45,21 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
 
 /// Changes the operations of one step.
 fn reorder_or_skip(bug: Mutant, step: &mut [Operation], role: Role) {
-    let writes_only = |is_kind: fn(&Record) -> bool| {
+    let has_batch_of = |is_kind: fn(&Record) -> bool| {
         step.iter().any(|operation| matches!(operation, Operation::Write(records, _) if records.iter().all(is_kind)))
     };
-    let is_vote = writes_only(|record| matches!(record, Record::Vote { .. }));
-    let is_own_copy = role == Role::Leader && writes_only(|record| matches!(record, Record::Entry(_)));
+    let writes_vote = has_batch_of(|record| matches!(record, Record::Vote { .. }));
+    let leader_writes_entries = role == Role::Leader && has_batch_of(|record| matches!(record, Record::Entry(_)));
     step.sort_by_key(|operation| match (bug, operation) {
         (Mutant::SpeaksBeforeSync, Operation::Send(..)) | (Mutant::CommittedBeforeSync, Operation::SaveCommit(_)) => 0,
         _ => 1,
     });
     for operation in step {
         let is_skipped = match (bug, &operation) {
-            (Mutant::VoteNotWritten, Operation::Write(..)) | (Mutant::DoubleVoteRestart, Operation::Sync) => is_vote,
-            (Mutant::UnsyncedSelfAck, Operation::Sync) => is_own_copy,
+            (Mutant::VoteNotWritten, Operation::Write(..)) | (Mutant::DoubleVoteRestart, Operation::Sync) => {
+                writes_vote
+            }
+            (Mutant::UnsyncedSelfAck, Operation::Sync) => leader_writes_entries,
             (Mutant::CommittedNotWritten, Operation::SaveCommit(_)) => true,
             _ => false,
         };

@@ -45,19 +45,19 @@ fn run_for(world: &mut World, duration: Micros) {
 }
 
 /// Sends an append to the node, and then runs the cluster for this long.
-fn append(world: &mut World, node: usize, duration: Micros) {
+fn append_and_run_for(world: &mut World, node: usize, duration: Micros) {
     world.inject_request(node, Change::Append(format!("at {}", world.now).into()).request(None));
     run_for(world, duration);
 }
 
 #[test]
-fn leader_keeps_its_term_while_replies_wait_for_a_slow_sync() {
+fn slow_syncs_do_not_depose_leader() {
     for seed in 0..4 {
         let (mut world, leader) = idle_cluster(seed);
         world.profile.sync_time = SLOW_SYNC;
         for _ in 0..200 {
             let pause = between(&mut world.rng, (MS, 60 * MS));
-            append(&mut world, leader, pause);
+            append_and_run_for(&mut world, leader, pause);
             assert_eq!(world.leader(), Some(leader), "seed {seed}, at {} µs", world.now);
         }
     }
@@ -71,29 +71,29 @@ fn busy_leader_steps_down_if_it_receives_nothing() {
     world.nodes.iter().for_each(|node| world.network.cut(node.id, world.nodes[leader].id));
     let deadline = world.now + ELECTION_TIMEOUT.0 + SLOW_SYNC.1;
     while world.now < deadline {
-        append(&mut world, leader, MS);
+        append_and_run_for(&mut world, leader, MS);
     }
     assert_ne!(world.leader(), Some(leader));
 }
 
 #[test]
 fn appends_that_arrive_during_a_group_commit_share_one_step() {
-    let delay = GROUP_COMMIT_DELAY.as_micros() as Micros;
+    let group_commit_delay = GROUP_COMMIT_DELAY.as_micros() as Micros;
     // Returns the number of entries in each step, for appends that arrive while no entry can be committed.
     let batch_sizes = |extra_clients| {
         let (mut world, leader) = idle_cluster(0);
         world.nodes[leader].replica_mut().unwrap().io.extra_clients = extra_clients;
-        append(&mut world, leader, 10 * delay);
+        append_and_run_for(&mut world, leader, 10 * group_commit_delay);
         world.network.cut_links_except(|_, _| false);
         world.trace = Trace::unbounded();
-        (0..7).for_each(|_| append(&mut world, leader, delay * 3 / 10));
-        run_for(&mut world, delay);
-        let lines = world.trace.events().filter_map(|event| match &event.fact {
+        (0..7).for_each(|_| append_and_run_for(&mut world, leader, group_commit_delay * 3 / 10));
+        run_for(&mut world, group_commit_delay);
+        let appends = world.trace.events().filter_map(|event| match &event.fact {
             EventKind::Append { span, .. } => Some((event.at, span.count())),
             _ => None,
         });
-        let lines: Vec<_> = lines.collect();
-        lines.chunk_by(|a, b| a.0 == b.0).map(|step| step.iter().map(|line| line.1).sum()).collect::<Vec<u64>>()
+        let appends: Vec<_> = appends.collect();
+        appends.chunk_by(|a, b| a.0 == b.0).map(|step| step.iter().map(|append| append.1).sum()).collect::<Vec<u64>>()
     };
     assert_eq!(batch_sizes(0), [1; 7]);
     assert_eq!(batch_sizes(GROUP_COMMIT_THRESHOLD), [1, 4, 2]);
@@ -104,17 +104,17 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
     let (mut world, leader) = idle_cluster(0);
     let follower = (leader + 1) % 3;
     world.nodes[follower].slow_disk_until = Micros::MAX;
-    append(&mut world, leader, MS);
+    append_and_run_for(&mut world, leader, MS);
     world.trace = Trace::unbounded();
-    append(&mut world, follower, MS);
-    (0..100).for_each(|_| append(&mut world, leader, 10 * MS));
+    append_and_run_for(&mut world, follower, MS);
+    (0..100).for_each(|_| append_and_run_for(&mut world, leader, 10 * MS));
 
-    let lines: Vec<_> = world.trace.events().filter(|event| event.node == world.nodes[follower].id).collect();
-    let redirect = lines
+    let events: Vec<_> = world.trace.events().filter(|event| event.node == world.nodes[follower].id).collect();
+    let redirect_position = events
         .iter()
         .position(|event| event.to_string().contains("redirected"))
         .expect("the follower logged no redirect");
-    let appends = lines[..redirect].iter().filter(|event| matches!(event.fact, EventKind::Append { .. }));
+    let appends = events[..redirect_position].iter().filter(|event| matches!(event.fact, EventKind::Append { .. }));
     // The lines of one step, and so of one sync, have the same time.
     assert_eq!(appends.map(|event| event.at).collect::<BTreeSet<_>>().len(), 2);
 }
@@ -122,22 +122,25 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
 #[test]
 fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
     let (mut world, leader) = idle_cluster(0);
-    let snapshot = |world: &World| world.disks[leader].snapshot().map(|file| (file.number, file.meta));
+    let current_snapshot = |world: &World| world.disks[leader].snapshot().map(|file| (file.number, file.meta));
     (world.profile.snapshot_time, world.profile.eager_snapshots) = ((0, 0), true);
-    append(&mut world, leader, 50 * MS);
+    append_and_run_for(&mut world, leader, 50 * MS);
     world.profile.eager_snapshots = false;
-    let (number, meta) = snapshot(&world).expect("the leader took no snapshot");
+    let (file_number, meta) = current_snapshot(&world).expect("the leader took no snapshot");
 
     // Every verification of a snapshot now fails, and the disk has no room for a new one. No entries are appended.
     world.profile.snapshot_failure_rate = 1000;
     world.nodes[leader].queue(Incoming::SnapshotUnreadable(meta));
     run_for(&mut world, 1000 * MS);
     assert!(
-        world.disks[leader].last_file_number() <= number + 4,
+        world.disks[leader].last_file_number() <= file_number + 4,
         "each attempt adds a log file, so retries must back off"
     );
-    assert_eq!(snapshot(&world), Some((number, meta)));
+    assert_eq!(current_snapshot(&world), Some((file_number, meta)));
     world.profile.snapshot_failure_rate = 0;
     run_for(&mut world, 1000 * MS);
-    assert!(snapshot(&world).is_some_and(|(new_number, _)| new_number > number), "no new snapshot");
+    assert!(
+        current_snapshot(&world).is_some_and(|(new_file_number, _)| new_file_number > file_number),
+        "no new snapshot"
+    );
 }

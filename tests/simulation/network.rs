@@ -68,8 +68,8 @@ impl Network {
 
     /// Lists the cut links, for example `1>2 2>1`.
     pub fn describe_cuts(&self) -> String {
-        let all = (0..self.size).flat_map(|a| (0..self.size).map(move |b| (a, b)));
-        let cut = all.filter(|(a, b)| self.cut[a * self.size + b]);
+        let all_links = (0..self.size).flat_map(|a| (0..self.size).map(move |b| (a, b)));
+        let cut = all_links.filter(|(a, b)| self.cut[a * self.size + b]);
         let names: Vec<String> = cut.map(|(a, b)| format!("{}>{}", a + 1, b + 1)).collect();
         names.join(" ")
     }
@@ -100,12 +100,12 @@ impl Network {
         let copies = if chance_per_mille(rng, profile.duplicate_rate) { 2 } else { 1 };
         self.in_flight[link] += copies;
         let (period, extra_delay) = &self.extra_delays[link];
-        let mut first = delay(profile, rng) + if period.contains(&now) { *extra_delay } else { 0 };
+        let mut first_delay = delay(profile, rng) + if period.contains(&now) { *extra_delay } else { 0 };
         if profile.in_order {
-            first = first.max(self.last_arrival[link].saturating_sub(now));
-            self.last_arrival[link] = now + first;
+            first_delay = first_delay.max(self.last_arrival[link].saturating_sub(now));
+            self.last_arrival[link] = now + first_delay;
         }
-        [Some(first), (copies == 2).then(|| delay(profile, rng))]
+        [Some(first_delay), (copies == 2).then(|| delay(profile, rng))]
     }
 }
 
@@ -120,13 +120,14 @@ pub fn delay(profile: &Profile, rng: &mut Random) -> Micros {
 /// Splits the nodes into two non-empty groups. Returns, for each node, whether it is in the first group.
 pub fn random_partition(size: usize, rng: &mut Random) -> Vec<bool> {
     let mut in_first_group: Vec<bool> = (0..size).map(|_| rng.below(2) == 0).collect();
-    let chosen = rng.below(size as u64) as usize;
+    let chosen_node = rng.below(size as u64) as usize;
     if in_first_group.iter().all(|flag| *flag == in_first_group[0]) {
-        in_first_group[chosen] = !in_first_group[chosen];
+        in_first_group[chosen_node] = !in_first_group[chosen_node];
     }
     // In a third of the cases, the first group is small: one node of three, or two nodes of a larger cluster.
     if size >= 3 && pick(rng, &[false, false, true]) {
-        in_first_group = (0..size).map(|node| node == chosen || node == (chosen + 1) % size && size > 3).collect();
+        in_first_group =
+            (0..size).map(|node| node == chosen_node || node == (chosen_node + 1) % size && size > 3).collect();
     }
     in_first_group
 }

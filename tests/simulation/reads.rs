@@ -35,7 +35,7 @@ use super::checker::{CheckResult, Checker, Failure, fail};
 use super::history::{self, Action, List, Operation, Verdict};
 
 /// The number of keys in use at the same time.
-const KEYS: u64 = 3;
+const KEY_SLOTS: u64 = 3;
 /// A key is replaced by a new one after this many operations, to keep its history short.
 const OPERATIONS_PER_KEY: u64 = 16;
 
@@ -68,10 +68,10 @@ impl PendingRead {
 
 impl ReadResult {
     /// Parses the lines of a reply. Simulated lists are short, so they always fit on one page of results.
-    pub fn parse(lines: &[Answer]) -> Result<ReadResult, Failure> {
+    pub fn parse(reply: &[Answer]) -> Result<ReadResult, Failure> {
         let (mut entries, mut values) = (Vec::new(), List::new());
-        for line in lines {
-            match line {
+        for answer in reply {
+            match answer {
                 Answer::Entry { id, text } => entries.push((*id, text.clone())),
                 Answer::Value(text) => values.push(text.clone()),
                 Answer::End { next, commit } if next > commit => return Ok(ReadResult::Log(entries)),
@@ -82,7 +82,7 @@ impl ReadResult {
                 _ => break,
             }
         }
-        fail("one answer", format!("unexpected reply to a read: {lines:?}"))
+        fail("one answer", format!("unexpected reply to a read: {reply:?}"))
     }
 }
 
@@ -91,14 +91,14 @@ pub struct Reads {
     /// The highest index of any acknowledged write, or of the prefix of any completed read.
     pub min_index: Index,
     /// The highest index of a string of the log key that any client has seen.
-    min_log_index: Index,
+    last_seen_log_key_index: Index,
     /// A logical clock that ticks at each invocation and reply.
     clock: u64,
     histories: BTreeMap<Arc<str>, Vec<Operation>>,
     /// For each write number, its key and its position in that key's history. `None` for a write to the log key.
     writes: HashMap<u64, Option<(Arc<str>, usize)>>,
     /// The number of operations in each key slot. It determines the slot's current key.
-    operation_counts: [u64; KEYS as usize],
+    operation_counts: [u64; KEY_SLOTS as usize],
 }
 
 impl Reads {
@@ -109,17 +109,17 @@ impl Reads {
 
     /// Returns a random key for the next operation.
     pub fn next_key(&mut self, rng: &mut Random) -> Arc<str> {
-        let slot = rng.below(KEYS);
+        let slot = rng.below(KEY_SLOTS);
         let count = &mut self.operation_counts[slot as usize];
         *count += 1;
-        format!("key {}", *count / OPERATIONS_PER_KEY * KEYS + slot).into()
+        format!("key {}", *count / OPERATIONS_PER_KEY * KEY_SLOTS + slot).into()
     }
 
     /// Records the invocation of the write with this number.
-    pub fn begin_write(&mut self, number: u64, command: &Command) {
+    pub fn begin_write(&mut self, write_number: u64, command: &Command) {
         let invoked_at = self.tick();
         let Some(write) = as_key_write(command) else {
-            self.writes.insert(number, None);
+            self.writes.insert(write_number, None);
             return;
         };
         let action = match write.kind {
@@ -127,41 +127,41 @@ impl Reads {
             WriteKind::Append => Action::Append(write.values.clone()),
         };
         let history = self.histories.entry(write.key.clone()).or_default();
-        self.writes.insert(number, Some((write.key.clone(), history.len())));
+        self.writes.insert(write_number, Some((write.key.clone(), history.len())));
         history.push(Operation { invoked_at, returned_at: None, action });
     }
 
     /// Records that the write with this number was acknowledged as entry `id`.
-    pub fn complete_write(&mut self, number: u64, id: EntryId) {
+    pub fn complete_write(&mut self, write_number: u64, id: EntryId) {
         let now = self.tick();
         self.min_index = self.min_index.max(id.index);
-        match self.writes.get(&number) {
+        match self.writes.get(&write_number) {
             Some(Some((key, position))) => {
                 let operation = self.histories.get_mut(key).and_then(|history| history.get_mut(*position));
                 operation.into_iter().for_each(|operation| operation.returned_at = operation.returned_at.or(Some(now)));
             }
-            _ => self.min_log_index = self.min_log_index.max(id.index),
+            _ => self.last_seen_log_key_index = self.last_seen_log_key_index.max(id.index),
         }
     }
 
     /// Chooses a key to read, and records the invocation.
     pub fn begin_read(&mut self, rng: &mut Random) -> PendingRead {
         let key = if rng.below(3) == 0 { LOG_KEY.into() } else { self.next_key(rng) };
-        PendingRead { key, from: self.min_log_index, min_index: self.min_index, invoked_at: self.tick() }
+        PendingRead { key, from: self.last_seen_log_key_index, min_index: self.min_index, invoked_at: self.tick() }
     }
 
     /// Records and checks the result of a read.
     pub fn complete_read(&mut self, read: PendingRead, result: ReadResult, checker: &Checker) -> CheckResult {
         let returned_at = self.tick();
-        let last_change = match &result {
+        let last_change_index = match &result {
             ReadResult::Log(strings) => {
                 if read.from > 0 && strings.first().is_none_or(|(id, _)| id.index != read.from) {
                     let details = format!("a read of the log from index {} returns {strings:?}", read.from);
                     return fail("linearizable", details);
                 }
-                let last = strings.last().map_or(0, |(id, _)| id.index);
-                self.min_log_index = self.min_log_index.max(last);
-                last
+                let last_index = strings.last().map_or(0, |(id, _)| id.index);
+                self.last_seen_log_key_index = self.last_seen_log_key_index.max(last_index);
+                last_index
             }
             ReadResult::List(list) => {
                 let action = Action::Read(list.as_ref().map(|(_, values)| values.clone()));
@@ -170,7 +170,7 @@ impl Reads {
                 list.as_ref().map_or(0, |(changed, _)| changed.index)
             }
         };
-        let prefix = checker.check_read(&read.key, read.from, read.min_index.max(last_change), &result)?;
+        let prefix = checker.check_read(&read.key, read.from, read.min_index.max(last_change_index), &result)?;
         self.min_index = self.min_index.max(prefix);
         Ok(())
     }
@@ -222,10 +222,10 @@ impl Versions {
         versions.push((entry.id.index, list));
     }
 
-    /// Returns true if `list` is the key's value after the entries up to the index `through`.
-    pub fn has_value_at(&self, key: &str, through: Index, list: Option<&(EntryId, List)>) -> bool {
+    /// Returns true if `list` is the key's value after the entries up to the index `last_index`.
+    pub fn has_value_at(&self, key: &str, last_index: Index, list: Option<&(EntryId, List)>) -> bool {
         let versions = self.keys.get(key).map_or(&[][..], Vec::as_slice);
-        let position = versions.partition_point(|(index, _)| *index <= through);
+        let position = versions.partition_point(|(index, _)| *index <= last_index);
         match (position.checked_sub(1).map(|position| &versions[position]), list) {
             (None, None) => true,
             (Some((index, values)), Some((changed, list))) => *index == changed.index && values == list,

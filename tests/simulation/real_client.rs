@@ -51,7 +51,7 @@ pub struct Connection {
     pub socket: Socket,
     sent_count: u64,
     read_count: u64,
-    unread: BTreeMap<u64, Vec<Answer>>,
+    unread_replies: BTreeMap<u64, Vec<Answer>>,
     /// If true, the network silently drops all traffic on this connection.
     pub is_broken: bool,
 }
@@ -71,7 +71,7 @@ pub enum ClientEvent {
     Answer {
         socket: Socket,
         number: u64,
-        lines: Vec<Answer>,
+        answers: Vec<Answer>,
     },
     /// A connection is closed, or a probe has timed out.
     Failed {
@@ -85,12 +85,12 @@ pub struct RealClient {
     pub route: Route<Connection>,
     /// True if the client's `--cluster` option lists all nodes.
     pub has_all_addresses: bool,
-    /// A long-running command (`long_lived.rs`). If it is set, `changes`, `ops` and `read` are unused.
+    /// A long-running command (`long_lived.rs`). If it is set, `changes`, `pending_writes` and `pending_read` are unused.
     pub program: Option<Program>,
     changes: Changes,
     /// The writes in `changes` that have no reply yet, in the form that the checker needs.
-    ops: VecDeque<Op>,
-    read: Option<(IdempotentRequest, PendingRead)>,
+    pending_writes: VecDeque<Op>,
+    pending_read: Option<(IdempotentRequest, PendingRead)>,
     /// The probes in progress by socket id, each with the status that it has received so far.
     probes: BTreeMap<u64, (Probe, Option<NodeStatus>)>,
     wakeup_id: u64,
@@ -106,7 +106,9 @@ pub struct RealClient {
 
 impl RealClient {
     pub fn is_waiting(&self) -> bool {
-        self.read.is_some() || !self.ops.is_empty() || self.program.as_ref().is_some_and(|program| program.is_waiting)
+        self.pending_read.is_some()
+            || !self.pending_writes.is_empty()
+            || self.program.as_ref().is_some_and(|program| program.is_waiting)
     }
 
     pub fn socket(&mut self) -> Option<Socket> {
@@ -146,13 +148,13 @@ fn next_action(route: &mut Route<Connection>, now: Micros, exchange: &mut impl E
 
 impl World {
     pub fn add_real_client(&mut self) {
-        let client = self.new_real_client();
+        let client = self.new_production_client();
         self.schedule(MS, SimEvent::RealClient(ClientEvent::Wake { client: self.real_clients.len(), wakeup_id: 0 }));
         self.real_clients.push(client);
     }
 
     /// Creates a client whose address list starts at a random node, and is sometimes incomplete.
-    fn new_real_client(&mut self) -> RealClient {
+    fn new_production_client(&mut self) -> RealClient {
         let mut addresses: Vec<String> =
             self.profile.cluster().members().map(|(_, address)| address.to_string()).collect();
         let size = addresses.len() as u64;
@@ -166,8 +168,8 @@ impl World {
             has_all_addresses: cluster.size() == size,
             program: None,
             changes: Changes::default(),
-            ops: VecDeque::new(),
-            read: None,
+            pending_writes: VecDeque::new(),
+            pending_read: None,
             probes: BTreeMap::new(),
             wakeup_id: 0,
             suspended_until: 0,
@@ -181,7 +183,7 @@ impl World {
     /// Replaces the client with a new one, as when a command exits and the user starts another.
     pub fn replace_real_client(&mut self, client_index: usize) {
         self.real_clients[client_index] =
-            RealClient { wakeup_id: self.real_clients[client_index].wakeup_id, ..self.new_real_client() };
+            RealClient { wakeup_id: self.real_clients[client_index].wakeup_id, ..self.new_production_client() };
     }
 
     /// Sends a request from an unrelated client, which ignores the reply.
@@ -213,8 +215,8 @@ impl World {
                 }
                 self.advance_client(client)
             }
-            ClientEvent::Request { socket, number, request } => self.on_real_client_request(socket, number, request),
-            ClientEvent::Answer { socket, number, lines } => self.on_real_client_reply(socket, number, lines),
+            ClientEvent::Request { socket, number, request } => self.on_client_request(socket, number, request),
+            ClientEvent::Answer { socket, number, answers } => self.on_client_reply(socket, number, answers),
             ClientEvent::Failed { socket, kind } => {
                 let client = &mut self.real_clients[socket.client];
                 if client.probes.contains_key(&socket.id) {
@@ -243,7 +245,7 @@ impl World {
         client.begin_request(self.now);
         if chance_per_mille(&mut self.rng, 300) {
             let read = self.workload.reads.begin_read(&mut self.rng);
-            client.read = Some((IdempotentRequest::page(read.request()), read));
+            client.pending_read = Some((IdempotentRequest::page(read.request()), read));
             return;
         }
         for _ in 0..if chance_per_mille(&mut self.rng, 300) { 8 } else { 1 } {
@@ -254,7 +256,7 @@ impl World {
                 Command::Append { text, .. } => Change::Append(text),
                 other => unreachable!("unexpected client command {other:?}"),
             });
-            client.ops.push_back(op);
+            client.pending_writes.push_back(op);
         }
     }
 
@@ -282,7 +284,7 @@ impl World {
                 client.route.disconnect(to_lab_time(now), NoAnswerKind::Silent.into());
                 client.last_reply_at = now;
             }
-            let action = match (&mut client.program, &mut client.read) {
+            let action = match (&mut client.program, &mut client.pending_read) {
                 (Some(program), _) => next_action(&mut client.route, now, program),
                 (_, Some((query, _))) => next_action(&mut client.route, now, query),
                 _ => next_action(&mut client.route, now, &mut client.changes),
@@ -351,7 +353,8 @@ impl World {
     ) -> CheckResult {
         let client = &mut self.real_clients[socket.client];
         let Some((probe, _)) = client.probes.remove(&socket.id) else { return Ok(()) };
-        let connection = Connection { socket, sent_count: 0, read_count: 0, unread: BTreeMap::new(), is_broken: false };
+        let connection =
+            Connection { socket, sent_count: 0, read_count: 0, unread_replies: BTreeMap::new(), is_broken: false };
         let probed = result.map(|(status, syncing)| Probed { connection, status, syncing });
         client.route.on_probe_result(to_lab_time(self.now), &probe, probed);
         self.advance_client(socket.client)
@@ -359,7 +362,7 @@ impl World {
 
     /// Handles a request as the node's connection thread does: passes it to the raft loop, or replies directly to a
     /// status request while the loop is busy.
-    fn on_real_client_request(&mut self, socket: Socket, number: u64, request: Request) -> CheckResult {
+    fn on_client_request(&mut self, socket: Socket, number: u64, request: Request) -> CheckResult {
         let (node, now) = (&mut self.nodes[socket.node], to_lab_time(self.now));
         if !node.is_up() || node.incarnation != socket.incarnation {
             self.schedule(
@@ -368,7 +371,7 @@ impl World {
             );
             return Ok(());
         }
-        let to = ReplyTo::RealClient(socket, number);
+        let reply_to = ReplyTo::RealClient(socket, number);
         let needs_raft_loop = match request {
             Request::Disk => false,
             Request::Status | Request::Session => node.paused_until <= self.now && node.is_idle(self.now),
@@ -376,7 +379,7 @@ impl World {
         };
         if needs_raft_loop {
             // Bypasses the inbox limit, because TCP does not drop requests.
-            node.queue(Incoming::Request { request, reply: to });
+            node.queue(Incoming::Request { request, reply: reply_to });
             return self.poll_node(socket.node);
         }
         let answer = match (&request, node.sync.status(now)) {
@@ -386,22 +389,26 @@ impl World {
             (_, status) => status.map(|status| Answer::Status(Box::new(status))),
         };
         match answer {
-            Some(answer) => self.send_reply(to, vec![answer]),
+            Some(answer) => self.send_reply(reply_to, vec![answer]),
             None => {
-                let after = node.paused_until.saturating_sub(self.now).max(from_lab_time(SYNC_PATIENCE));
-                self.schedule(after, SimEvent::RealClient(ClientEvent::Request { socket, number, request }));
+                let retry_delay = node.paused_until.saturating_sub(self.now).max(from_lab_time(SYNC_PATIENCE));
+                self.schedule(retry_delay, SimEvent::RealClient(ClientEvent::Request { socket, number, request }));
             }
         }
         Ok(())
     }
 
     /// Sends a reply, after encoding and decoding it with the real codec.
-    pub fn reply_to_real_client(&mut self, socket: Socket, number: u64, lines: Vec<Answer>) {
+    pub fn reply_to_real_client(&mut self, socket: Socket, number: u64, answers: Vec<Answer>) {
         let round_trip =
-            |line: &Answer| Answer::decode(&line.to_string()).unwrap_or_else(|error| panic!("{line}: {error}"));
+            |answer: &Answer| Answer::decode(&answer.to_string()).unwrap_or_else(|error| panic!("{answer}: {error}"));
         self.schedule(
             socket.delay,
-            SimEvent::RealClient(ClientEvent::Answer { socket, number, lines: lines.iter().map(round_trip).collect() }),
+            SimEvent::RealClient(ClientEvent::Answer {
+                socket,
+                number,
+                answers: answers.iter().map(round_trip).collect(),
+            }),
         );
     }
 
@@ -416,10 +423,10 @@ impl World {
         }
     }
 
-    fn on_real_client_reply(&mut self, socket: Socket, number: u64, mut lines: Vec<Answer>) -> CheckResult {
+    fn on_client_reply(&mut self, socket: Socket, number: u64, mut answers: Vec<Answer>) -> CheckResult {
         let client_index = socket.client;
         if let Some((probe, status)) = self.real_clients[client_index].probes.get_mut(&socket.id) {
-            return match (lines.pop(), status.take()) {
+            return match (answers.pop(), status.take()) {
                 (Some(Answer::Status(received)), _) if probe.asks_disk => {
                     *status = Some(*received);
                     self.schedule(
@@ -435,44 +442,44 @@ impl World {
                 (other, _) => fail("one answer", format!("unexpected reply to a probe: {other:?}")),
             };
         }
-        let is_open = |connection: &&mut Connection| connection.socket == socket && !connection.is_broken;
-        let Some(connection) = self.real_clients[client_index].route.connection().filter(is_open) else {
+        let is_current_connection = |connection: &&mut Connection| connection.socket == socket && !connection.is_broken;
+        let Some(connection) = self.real_clients[client_index].route.connection().filter(is_current_connection) else {
             return Ok(());
         };
-        connection.unread.insert(number, lines);
+        connection.unread_replies.insert(number, answers);
         while let Some(connection) = self.real_clients[client_index].route.connection()
-            && let Some(lines) = connection.unread.remove(&(connection.read_count + 1))
+            && let Some(answers) = connection.unread_replies.remove(&(connection.read_count + 1))
         {
             connection.read_count += 1;
-            lines.into_iter().try_for_each(|line| self.on_reply_line(client_index, line))?;
+            answers.into_iter().try_for_each(|answer| self.on_answer(client_index, answer))?;
         }
         self.advance_client(client_index)
     }
 
-    fn on_reply_line(&mut self, client_index: usize, line: Answer) -> CheckResult {
+    fn on_answer(&mut self, client_index: usize, answer: Answer) -> CheckResult {
         if self.trace.verbose {
-            self.note(format!("real client {client_index} receives {line}"));
+            self.note(format!("real client {client_index} receives {answer}"));
         }
         if self.real_clients[client_index].program.is_some() {
-            return self.on_program_reply(client_index, line);
+            return self.on_program_reply(client_index, answer);
         }
         let (client, now) = (&mut self.real_clients[client_index], to_lab_time(self.now));
         // After a refusal or the last acknowledgement, no write is outstanding at that leader any more.
-        client.writes_sent_to.take_if(|_| !matches!(line, Answer::Appended(_)) || client.ops.len() == 1);
+        client.writes_sent_to.take_if(|_| !matches!(answer, Answer::Appended(_)) || client.pending_writes.len() == 1);
         client.last_reply_at = self.now;
         let fail_refused = |error| fail("session answers", format!("client {client_index} is refused: {error}"));
-        if let Some((query, read)) = &mut client.read {
-            let Some(page) = client.route.received(now, line, query).or_else(fail_refused)? else { return Ok(()) };
+        if let Some((query, read)) = &mut client.pending_read {
+            let Some(page) = client.route.received(now, answer, query).or_else(fail_refused)? else { return Ok(()) };
             let result = ReadResult::parse(&[page.items, vec![page.end]].concat())?;
             self.workload.reads.complete_read(read.clone(), result, &self.checker)?;
-            client.read = None;
+            client.pending_read = None;
         } else {
-            let outcome = client.route.received(now, line, &mut client.changes);
+            let outcome = client.route.received(now, answer, &mut client.changes);
             match outcome
                 .or_else(|error| fail("session answers", format!("client {client_index} is refused: {error}")))?
             {
                 None | Some(Outcome::SessionOpened(_)) => return Ok(()),
-                Some(Outcome::Committed(committed)) => match (committed.id, client.ops.pop_front()) {
+                Some(Outcome::Committed(committed)) => match (committed.id, client.pending_writes.pop_front()) {
                     (Some(id), Some(op)) => self.workload.complete_write(op, id, &self.checker)?,
                     _ => {
                         return fail(
