@@ -1,7 +1,8 @@
-//! Fuzzes one node with messages that are well-formed, but that no correct peer would send.
+//! Fuzzes one node with well-formed messages that no correct peer would send.
 //!
-//! Both peers of node_1 send random messages with changing disk ids, while node_1 takes and receives snapshots and
-//! restarts. These tests call the algorithm directly, as a user of the library does.
+//! The node under test is node_1 of a three-node cluster. Its two peers send random messages, sometimes with a wrong
+//! disk id (the id of the sender's data directory). Meanwhile node_1 restarts, takes snapshots and receives snapshots.
+//! The tests call `Raft` directly, without a simulated cluster.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,7 +26,7 @@ fn entry_id(index: u64, term: Term) -> EntryId {
     EntryId::new(index, term)
 }
 
-/// Returns the handshake of a peer with this disk.
+/// Returns the handshake that `node` sends if its disk id is `disk`.
 fn hello(node: NodeId, disk: DiskId) -> Hello {
     Hello { node, size: 3, cluster: Some(ClusterId(1)), disk: Disk { id: disk, since: EntryId::ZERO } }
 }
@@ -42,7 +43,8 @@ struct TestNode {
     snapshot: Option<SnapshotMeta>,
     config: Config,
     completed_requests: BTreeSet<Token>,
-    /// If set, sync completions are collected here and delivered later, as by a separate disk thread.
+    /// If `Some`, the `Input::Persisted` notifications wait here until `finish_syncs`. This imitates a separate disk
+    /// thread.
     delayed_syncs: Option<Vec<Input>>,
 }
 
@@ -99,7 +101,7 @@ impl TestNode {
                 | Effect::Serve(token)
                 | Effect::Apply(Committed { token: Some(token), .. }) = effect
                 {
-                    assert!(self.completed_requests.insert(token), "request {token} has a second result");
+                    assert!(self.completed_requests.insert(token), "request {token} was completed twice");
                 }
                 match effect {
                     Effect::Install(meta) => {
@@ -112,7 +114,7 @@ impl TestNode {
                         let index = committed.entry.id.index;
                         assert!(
                             last_applied.replace(index).is_none_or(|previous| previous + 1 == index),
-                            "{index} is applied out of order"
+                            "entry {index} was applied out of order"
                         );
                     }
                     Effect::StoreChunk(chunk) => inputs.push(random_store_result(rng, &chunk)),
@@ -133,7 +135,7 @@ impl TestNode {
         self.step(rng, inputs);
     }
 
-    /// Takes a snapshot at a random committed index, if any committed entry is not in a snapshot yet.
+    /// Takes a snapshot at a random committed index. Does nothing if the current snapshot covers all committed entries.
     fn take_snapshot(&mut self, rng: &mut Random) {
         self.finish_syncs(rng);
         let (base, commit) = (self.raft.log().base().index, self.raft.commit_index());
@@ -147,7 +149,7 @@ impl TestNode {
         self.disk.compact(last, meta.sum);
         let older_snapshot = self.snapshot.replace(meta);
         self.step(rng, vec![Input::SnapshotMade { meta }]);
-        // The notification for an older snapshot may arrive late.
+        // Report the previous snapshot again, to imitate a late notification. The node must ignore it.
         self.step(rng, older_snapshot.map(|meta| Input::SnapshotMade { meta }).into_iter().collect());
         assert_eq!((self.raft.log().base(), self.raft.snapshot()), (last, Some(meta)));
     }
@@ -272,13 +274,14 @@ fn arbitrary_peer_messages_cause_no_panic() {
                 6..18 => node.finish_syncs(&mut rng),
                 _ => {}
             }
+            // Deliver one to three inputs, each with a unique request token.
             let inputs = (0..=rng.below(3)).map(|n| random_input(&mut rng, &node, 10 * step_number + n)).collect();
             node.step(&mut rng, inputs);
             steps_as_leader += u64::from(node.raft.role() == Role::Leader);
             snapshots_installed += u64::from(node.raft.log().base() > base);
         }
     }
-    // Check that the node has often been the leader, installed a snapshot, and taken one.
+    // The test is only meaningful if the node was often the leader, and often installed and took snapshots.
     let has_coverage =
         steps_as_leader > 2 * run_count && snapshots_installed > run_count && snapshots_taken > run_count / 5;
     assert!(
@@ -288,7 +291,8 @@ fn arbitrary_peer_messages_cause_no_panic() {
     );
 }
 
-/// The limit applies to the memory of uncommitted entries, not to their text: a thousand empty strings take 48 KiB.
+/// A leader keeps at most 64 MiB of uncommitted entries, measured by memory use rather than by text length. Each write
+/// here has only empty strings but uses 48 KiB, so the leader must refuse about a third of the 2,000 writes.
 #[test]
 fn leader_without_majority_limits_uncommitted_memory() {
     let mut rng = Random::from_seed(0);
@@ -299,12 +303,13 @@ fn leader_without_majority_limits_uncommitted_memory() {
     let refusals = node.step(&mut rng, puts);
     assert!(
         refusals.len() > 600 && refusals.iter().all(|refusal| *refusal == Refusal::Busy),
-        "{} refusals",
+        "expected more than 600 refusals, all of them `Busy`; got {} refusals",
         refusals.len()
     );
 }
 
-/// The raft loop blocks during a sync, but a user of the library may sync in another thread (thesis §10.2.1).
+/// A user of the library may sync in a separate thread (thesis §10.2.1). A follower can then acknowledge an entry
+/// before the leader has synced it. The leader must not count itself towards the majority until its own sync completes.
 #[test]
 fn leader_counts_its_own_copy_only_once_it_is_durable() {
     let mut rng = Random::from_seed(0);

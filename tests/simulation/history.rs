@@ -1,8 +1,8 @@
 //! A linearizability checker (Herlihy & Wing 1990) for the history of one key, whose value is a list of strings.
 //!
-//! It uses the search of Wing & Gong 1993 with the memoisation of Lowe 2017. Its only input is the clients' requests
-//! and replies with their times; it uses no terms, indexes or logs. It builds the orders that respect real time one
-//! operation at a time, and never visits the same set of operations with the same value twice. It is suitable only for
+//! The input is only the clients' requests and replies with their times; the checker uses no terms, indexes or logs. It
+//! searches for a valid sequential order of the operations (Wing & Gong 1993). Each step of the search *places* one
+//! more operation at the end of the order. Visited states are memoised (Lowe 2017). The search is fast enough only for
 //! short histories.
 
 use std::collections::HashSet;
@@ -15,7 +15,7 @@ const MAX_VISITED_STATES: usize = 200_000;
 
 pub type List = Vec<Arc<str>>;
 
-/// The values of a write, or the result of a read.
+/// The kind of an operation, with the strings that it wrote or read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Put(List),
@@ -37,11 +37,11 @@ pub struct Operation {
 pub enum Verdict {
     Linearizable,
     NotLinearizable,
-    /// There are too many orders to try.
+    /// The history is too long, or the search has reached its limit.
     Undecided,
 }
 
-/// Checks the history of a key that does not exist initially. No string may be written twice.
+/// Checks that `history` is linearizable. The key must be missing at the start, and all written strings must be unique.
 pub fn check(history: &[Operation]) -> Verdict {
     if history.len() > MAX_OPERATIONS {
         return Verdict::Undecided;
@@ -57,9 +57,10 @@ pub fn check(history: &[Operation]) -> Verdict {
     }
 }
 
-/// Estimates when an operation took effect, as a sort key. For a write, this is the reply time of the first read that
-/// returned its value, and the value's position in that list. Without such a read, it is the write's own reply time.
-/// The estimate affects only the speed of the search.
+/// Returns a sort key that estimates when `operation` took effect. The estimate affects only the speed of the search.
+///
+/// A read sorts by its invocation time. A write sorts by the earliest reply that contains its first string, and then by
+/// the position of the string in that reply. A write that no read has seen sorts by its own reply time.
 fn estimate_position(history: &[Operation], operation: &Operation) -> (u64, usize) {
     let (Action::Put(values) | Action::Append(values)) = &operation.action else { return (operation.invoked_at, 0) };
     let observations = history.iter().filter_map(|other| match &other.action {
@@ -72,7 +73,7 @@ fn estimate_position(history: &[Operation], operation: &Operation) -> (u64, usiz
     observations.min().unwrap_or((operation.returned_at.unwrap_or(u64::MAX), 0))
 }
 
-/// Returns the writes whose strings `read` returned, as a bit set.
+/// Returns the set of writes that have a string in the result of `read`. Bit `i` stands for `history[i]`.
 fn writes_seen_by(history: &[Operation], read: &Operation) -> u64 {
     let Action::Read(Some(list)) = &read.action else { return 0 };
     let is_seen_write = |operation: &Operation| match &operation.action {
@@ -87,8 +88,8 @@ fn writes_seen_by(history: &[Operation], read: &Operation) -> u64 {
 enum Value {
     Missing,
     List(List),
-    /// A list that no remaining read returns, even as a prefix. Treating all such lists as one value shrinks the
-    /// search.
+    /// Stands for any list that is not a prefix of an unplaced read's result. The contents of these lists no longer
+    /// matter, so merging them into one value reduces the number of states.
     Unobserved,
 }
 
@@ -103,9 +104,11 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Returns true if the remaining operations can be ordered after those in `placed`, which have produced `value`.
+    /// Returns true if the order can be completed. `placed` is the bit set of the operations that are already in the
+    /// order, and `value` is the key's value after them.
     fn can_linearize(&mut self, mut placed: u64, value: Value) -> bool {
-        // Placing a matching read at once is always safe: it changes nothing, and may allow more candidates.
+        // First place the candidate reads that return `value`. This needs no backtracking: a read does not change the
+        // value, and placing it can only add candidates.
         while let Some(i) = self.candidates(placed).find(|i| self.is_matching_read(*i, &value)) {
             placed |= 1 << i;
         }
@@ -138,9 +141,8 @@ impl Search<'_> {
         }
     }
 
-    /// Returns `None` if a remaining read can no longer match. Otherwise returns `value`, or `Unobserved` if no such
-    /// read depends on it. No string is written twice, so a read that contains a placed write must start with this
-    /// list.
+    /// Returns `None` if an unplaced read has become impossible, so that the search can backtrack. Otherwise returns
+    /// `value`, simplified to `Unobserved` if no unplaced read depends on it.
     fn prune_or_simplify(&self, placed: u64, value: Value) -> Option<Value> {
         let mut is_observed = false;
         for (i, operation) in self.history.iter().enumerate().filter(|(i, _)| placed & (1 << i) == 0) {
@@ -148,6 +150,8 @@ impl Search<'_> {
                 (Action::Read(None), Value::Missing) => is_observed = true,
                 (Action::Read(None), _) => return None,
                 (Action::Read(Some(read)), Value::List(list)) if read.starts_with(list) => is_observed = true,
+                // The read has seen a placed write, but its result does not start with the current list. Strings are
+                // unique, so no later write can produce that result.
                 (Action::Read(Some(_)), _) if self.seen_writes[i] & placed != 0 => return None,
                 _ => {}
             }
@@ -155,7 +159,8 @@ impl Search<'_> {
         Some(if is_observed || value == Value::Missing { value } else { Value::Unobserved })
     }
 
-    /// Returns the operations that may be placed next: those invoked before any unplaced operation returned.
+    /// Returns the operations that may be placed next. An operation qualifies if no unplaced operation returned before
+    /// it was invoked.
     fn candidates(&self, placed: u64) -> impl Iterator<Item = usize> {
         let is_unplaced = move |i: &usize| placed & (1 << i) == 0;
         let indexes = self.search_order.iter().copied();
@@ -174,8 +179,8 @@ mod tests {
         words.split_whitespace().map(Arc::from).collect()
     }
 
-    /// Checks a history of `(invoked_at, returned_at, operation)`. A return time of 0 means no reply. The operation is
-    /// `put`, `append` or `read` followed by its strings, or `missing` for a read that finds no key.
+    /// Checks a history of `(invoked_at, returned_at, text)` tuples. A return time of 0 means no reply. The text is
+    /// `put`, `append` or `read`, followed by the strings. The text `missing` is a read that finds no key.
     fn parse_and_check(history: &[(u64, u64, &str)]) -> Verdict {
         let operation = |(invoked_at, returned_at, text): &(u64, u64, &str)| {
             let (kind, words) = text.split_once(' ').unwrap_or((text, ""));
@@ -199,7 +204,7 @@ mod tests {
             // Concurrent writes may take effect in either order.
             &[(1, 9, "append a"), (2, 8, "append b"), (10, 11, "read b a")],
             &[(1, 9, "append a"), (2, 8, "put b"), (10, 11, "read b")],
-            // A read during a write may see it or not.
+            // A read that overlaps a write may return the old or the new value.
             &[(1, 9, "put a"), (2, 3, "missing"), (4, 5, "read a"), (6, 7, "read a")],
             // A write without a reply may take effect late, or never.
             &[(1, 0, "put a"), (2, 3, "missing"), (4, 5, "put b"), (6, 7, "read a")],

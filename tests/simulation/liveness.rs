@@ -1,19 +1,22 @@
 //! The liveness check at the end of a simulation run: the faults stop, and the cluster must make progress.
 //!
-//! First only a majority runs, and then all nodes. Each time, the cluster must elect a leader, reply to all waiting
-//! clients, replicate one more append to every running node, and serve one more read, all within a timeout.
+//! The check has three phases. In the first, only a majority of the nodes runs. In the second, all nodes run. In both
+//! phases, the cluster has a limited time to elect a leader, reply to all waiting clients, replicate a new append to
+//! every running node, and serve a new read.
 //!
-//! Finally, if pre-vote and check-quorum are enabled, some links are cut permanently. If any node can still reach a
-//! majority that could vote for it, the cluster must remain available (unlike in Cloudflare's outage of 2020).
+//! The third phase cuts some links permanently, and runs only if pre-vote and check-quorum are enabled. The cluster
+//! must remain available as long as some node can reach a majority that could vote for it. (Cloudflare's outage of 2020
+//! was a violation of this property.)
 //!
-//! A node that has lost its disk is untrusted until it is *readmitted*. A *foreign* disk belongs to another cluster.
+//! Nodes identify each other's disks by id. If a node loses its disk, its peers distrust the new disk until an operator
+//! *readmits* the node. A *foreign* disk belongs to another cluster.
 
 use super::checker::{CheckResult, fail};
 use super::disk::SimDisk;
 use super::profile::{ELECTION_TIMEOUT, Fault, Micros, pick};
 use super::world::{NodeTask, SimEvent, World};
 
-/// The time that a healthy cluster has to make progress. It allows for many elections, because votes may split.
+/// The time limit for a healthy cluster to make progress. It allows for many elections, because votes may split.
 pub const PROGRESS_TIMEOUT: Micros = 60 * ELECTION_TIMEOUT.1;
 
 impl World {
@@ -23,14 +26,15 @@ impl World {
         self.workload.stopped = true;
         while self.remove_one_foreign_disk() {}
         let trusted = self.trusted_nodes();
-        // Choose a random majority by shuffling.
+        // Choose a random majority: shuffle the trusted nodes, and keep as many as needed.
         let mut majority = trusted.clone();
         for i in (1..majority.len()).rev() {
             majority.swap(i, self.rng.below(i as u64 + 1) as usize);
         }
         majority.truncate(self.checker.majority());
         self.note(format!("the faults stop; running nodes: {:?}", majority.iter().map(|i| i + 1).collect::<Vec<_>>()));
-        // A majority can make progress alone if its members trust each other and can repair each other's logs.
+        // Skip the first phase if the majority may depend on the other nodes. That is the case if a disk is untrusted,
+        // or if a member has lost a committed entry that no other member has.
         if self.are_all_disks_trusted_by(&majority) && self.can_repair_each_other(&majority) {
             self.check_progress(&majority)?;
         }
@@ -47,7 +51,8 @@ impl World {
         self.checker.finish()
     }
 
-    /// Returns true if no disk is lost, and each of `running_nodes` trusts the current disks of all nodes.
+    /// Returns true if no node is waiting for readmission, and each of `running_nodes` trusts the current disks of all
+    /// nodes.
     fn are_all_disks_trusted_by(&self, running_nodes: &[usize]) -> bool {
         let disks = || running_nodes.iter().map(|i| &self.disks[*i]);
         let is_no_disk_lost = self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty();
@@ -59,8 +64,7 @@ impl World {
         (0..self.nodes.len()).filter(|i| !untrusted.contains(i)).collect()
     }
 
-    /// Runs only `running_nodes`, and waits until they have converged. If they are the whole cluster, any node with a lost
-    /// disk must also be readmitted and catch up.
+    /// Starts `running_nodes`, stops all other nodes, and waits until [`World::has_converged`] returns true.
     fn check_progress(&mut self, running_nodes: &[usize]) -> CheckResult {
         let is_whole_cluster = running_nodes.len() == self.nodes.len();
         for i in 0..self.nodes.len() {
@@ -72,7 +76,7 @@ impl World {
                 replica.raft.set_window(self.profile.window);
             }
             if node.must_stay_down && node.is_up() {
-                self.crash(i, "kept down");
+                self.crash(i, "stopped for the liveness check");
             } else if node.is_up() {
                 self.schedule_task(0, i, NodeTask::Wake);
             } else {
@@ -85,12 +89,13 @@ impl World {
         let deadline = self.now + PROGRESS_TIMEOUT;
         while !self.has_converged(running_nodes) {
             if self.now > deadline {
-                // A delayed readmission request has arrived in the meantime. Only the whole cluster can resolve it.
+                // A delayed readmission request may have arrived during this phase. Completing the readmission requires
+                // the whole cluster, so the timeout is then not a failure.
                 if !is_whole_cluster && !self.are_all_disks_trusted_by(running_nodes) {
                     return Ok(());
                 }
                 let details = format!(
-                    "after {} s without faults: {}",
+                    "no progress after {} s without faults: {}",
                     PROGRESS_TIMEOUT / 1_000_000,
                     self.describe_nodes(running_nodes)
                 );
@@ -101,8 +106,8 @@ impl World {
         Ok(())
     }
 
-    /// Cuts some links of a converged cluster permanently, and sometimes gives one node a foreign disk. Checks that the
-    /// clients still get replies if progress is possible.
+    /// Cuts some links permanently, and sometimes gives one node a foreign disk. Then checks that the clients still get
+    /// replies, unless the cuts make progress impossible.
     fn check_progress_with_cut_links(&mut self) -> CheckResult {
         if pick(&mut self.rng, &[true, false, false]) {
             self.toggle_foreign_disk();
@@ -127,7 +132,11 @@ impl World {
             if self.now > deadline {
                 return fail(
                     "progress in part",
-                    format!("links cut: {}; {}", self.network.describe_cuts(), self.describe_nodes(own_cluster_nodes)),
+                    format!(
+                        "no progress with the links {} cut: {}",
+                        self.network.describe_cuts(),
+                        self.describe_nodes(own_cluster_nodes)
+                    ),
                 );
             }
             self.step()?;
@@ -137,8 +146,9 @@ impl World {
 
     /// Returns true if some node can exchange messages with a majority that could vote for it.
     ///
-    /// Connectivity alone is not enough. The only node that reaches a majority may lack an entry that a recent leader
-    /// left on one of the voters. Raft then makes no progress (Omni-Paxos calls this the quorum-loss scenario).
+    /// Connectivity alone is not enough. Suppose that only one node reaches a majority, and that a voter in this
+    /// majority has a newer log. The voter refuses its vote, so Raft cannot elect any leader. The Omni-Paxos paper
+    /// calls this the quorum-loss scenario.
     fn is_progress_possible(&self, own_cluster_nodes: &[usize]) -> bool {
         let last_entry = |i: usize| self.nodes[i].raft().map(|raft| raft.log().last());
         let could_vote_for = |voter: usize, candidate: usize| {
@@ -149,7 +159,8 @@ impl World {
         own_cluster_nodes.iter().any(|i| vote_count(i) >= self.checker.majority())
     }
 
-    /// Returns true if there is a leader, no client is waiting, and all `running_nodes` have applied all committed entries.
+    /// Returns true if there is a leader, no client is waiting, and all `running_nodes` have applied all committed
+    /// entries. If the whole cluster is running, each node that lost its disk must also have been readmitted.
     fn has_converged(&self, running_nodes: &[usize]) -> bool {
         let commit_index = self.checker.committed.len() as u64;
         let is_caught_up = |i: &usize| {

@@ -1,4 +1,4 @@
-//! Tests of the raft loop's timing, in simulated clusters without random faults.
+//! Tests the timing of the raft loop (a node's main loop) in simulated clusters without random faults.
 
 use std::collections::BTreeSet;
 
@@ -11,10 +11,11 @@ use crate::node::limits::{GROUP_COMMIT_DELAY, GROUP_COMMIT_THRESHOLD};
 use crate::session::change::Change;
 use crate::text::random::Random;
 
-/// Equivalent to 3.1 to 3.5 s with the default timers, so two syncs take longer than the minimum election timeout.
+/// The minimum and maximum duration of a slow disk sync. Two slow syncs exceed the minimum election timeout of 60 ms.
+/// Simulated timers are 100 times shorter than the defaults, so this range represents 3.1–3.5 s.
 const SLOW_SYNC: (Micros, Micros) = (31 * MS, 35 * MS);
 
-/// Returns an idle cluster of three nodes, and its leader.
+/// Returns an idle cluster of three nodes, and the index of its leader.
 fn idle_cluster(seed: u64) -> (World, usize) {
     let mut rng = Random::from_seed(seed);
     let base = Profile::tcp_like(Profile::generate(&mut rng), &mut rng);
@@ -29,6 +30,7 @@ fn idle_cluster(seed: u64) -> (World, usize) {
     };
     let mut world = World::with_profile(rng, profile, None, true, Trace::unbounded());
     world.workload.stopped = true;
+    // This client sends no requests. `run_for` only uses its wake-up event as a timer.
     world.add_real_client();
     run_for(&mut world, 5 * ELECTION_TIMEOUT.1);
     let leader = world.leader().expect("no leader was elected");
@@ -44,7 +46,7 @@ fn run_for(world: &mut World, duration: Micros) {
     }
 }
 
-/// Sends an append to the node, and then runs the cluster for this long.
+/// Sends an append request to `node`, and then runs the cluster for `duration`.
 fn append_and_run_for(world: &mut World, node: usize, duration: Micros) {
     world.inject_request(node, Change::Append(format!("at {}", world.now).into()).request(None));
     run_for(world, duration);
@@ -58,7 +60,7 @@ fn slow_syncs_do_not_depose_leader() {
         for _ in 0..200 {
             let pause = between(&mut world.rng, (MS, 60 * MS));
             append_and_run_for(&mut world, leader, pause);
-            assert_eq!(world.leader(), Some(leader), "seed {seed}, at {} µs", world.now);
+            assert_eq!(world.leader(), Some(leader), "seed {seed}: the leader changed at {} µs", world.now);
         }
     }
 }
@@ -67,7 +69,7 @@ fn slow_syncs_do_not_depose_leader() {
 fn busy_leader_steps_down_if_it_receives_nothing() {
     let (mut world, leader) = idle_cluster(0);
     world.profile.sync_time = SLOW_SYNC;
-    // The followers still receive its messages, so they start no election.
+    // Cut only the links towards the leader. The followers still receive its messages, so they start no election.
     world.nodes.iter().for_each(|node| world.network.cut(node.id, world.nodes[leader].id));
     let deadline = world.now + ELECTION_TIMEOUT.0 + SLOW_SYNC.1;
     while world.now < deadline {
@@ -79,7 +81,9 @@ fn busy_leader_steps_down_if_it_receives_nothing() {
 #[test]
 fn appends_that_arrive_during_a_group_commit_share_one_step() {
     let group_commit_delay = GROUP_COMMIT_DELAY.as_micros() as Micros;
-    // Returns the number of entries in each step, for appends that arrive while no entry can be committed.
+    // Cuts off the leader so that it cannot commit, and sends it seven appends at intervals of 30% of the group commit
+    // delay. Returns the size of each batch that the leader writes. `extra_clients` is added to the leader's count of
+    // clients.
     let batch_sizes = |extra_clients| {
         let (mut world, leader) = idle_cluster(0);
         world.nodes[leader].replica_mut().unwrap().io.extra_clients = extra_clients;
@@ -93,9 +97,12 @@ fn appends_that_arrive_during_a_group_commit_share_one_step() {
             _ => None,
         });
         let appends: Vec<_> = appends.collect();
+        // The events of one batch share a timestamp, so group them by timestamp and add up their entry counts.
         appends.chunk_by(|a, b| a.0 == b.0).map(|step| step.iter().map(|append| append.1).sum()).collect::<Vec<u64>>()
     };
+    // With few clients, the leader does not use group commit.
     assert_eq!(batch_sizes(0), [1; 7]);
+    // With many clients, only the first append is written at once. Each later batch collects appends for one delay.
     assert_eq!(batch_sizes(GROUP_COMMIT_THRESHOLD), [1, 4, 2]);
 }
 
@@ -115,7 +122,8 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
         .position(|event| event.to_string().contains("redirected"))
         .expect("the follower logged no redirect");
     let appends = events[..redirect_position].iter().filter(|event| matches!(event.fact, EventKind::Append { .. }));
-    // The lines of one step, and so of one sync, have the same time.
+    // Count the syncs before the redirect. The events of one sync share a timestamp, so distinct timestamps count
+    // syncs.
     assert_eq!(appends.map(|event| event.at).collect::<BTreeSet<_>>().len(), 2);
 }
 
@@ -128,19 +136,21 @@ fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
     world.profile.eager_snapshots = false;
     let (file_number, meta) = current_snapshot(&world).expect("the leader took no snapshot");
 
-    // Every verification of a snapshot now fails, and the disk has no room for a new one. No entries are appended.
+    // Make every snapshot operation fail (1000 per mille). The leader then finds its snapshot corrupt, and cannot write
+    // a replacement, as on a full disk. The test appends no more entries, so only the repair can trigger a new
+    // snapshot.
     world.profile.snapshot_failure_rate = 1000;
     world.nodes[leader].queue(Incoming::SnapshotUnreadable(meta));
     run_for(&mut world, 1000 * MS);
     assert!(
         world.disks[leader].last_file_number() <= file_number + 4,
-        "each attempt adds a log file, so retries must back off"
+        "too many new log files: each snapshot attempt adds one, so the retries must back off"
     );
     assert_eq!(current_snapshot(&world), Some((file_number, meta)));
     world.profile.snapshot_failure_rate = 0;
     run_for(&mut world, 1000 * MS);
     assert!(
         current_snapshot(&world).is_some_and(|(new_file_number, _)| new_file_number > file_number),
-        "no new snapshot"
+        "the corrupt snapshot was not replaced"
     );
 }

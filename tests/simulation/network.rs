@@ -7,20 +7,22 @@ use crate::types::NodeId;
 
 use super::profile::{Micros, Profile, between, chance_per_mille, pick};
 
-/// The maximum number of messages in flight on one link. Further messages are dropped, as by a full send queue.
+/// The maximum number of messages in flight on one link. Further messages are dropped, to imitate a full send queue.
 const MAX_IN_FLIGHT: usize = 128;
 
-/// The state of all links. A link is one direction between two nodes, and the vectors are indexed by [`Network::link`].
+/// The state of all links. A link is one direction between two nodes. Each vector has one element per link, at the
+/// position that [`Network::link_index`] returns.
 #[derive(Debug)]
 pub struct Network {
     size: usize,
     cut: Vec<bool>,
+    /// The number of messages in flight on each link.
     pub in_flight: Vec<usize>,
     /// The arrival time of the latest message on each link.
     last_arrival: Vec<Micros>,
     /// Until this time, three in four messages are lost.
     pub heavy_loss_until: Micros,
-    /// For each link, a period and the extra delay of the messages that are sent during it.
+    /// For each link, a time range and an extra delay. The delay applies to messages that are sent within the range.
     extra_delays: Vec<(Range<Micros>, Micros)>,
 }
 
@@ -50,12 +52,14 @@ impl Network {
         self.cut[link] = true;
     }
 
-    /// Adds `extra_delay` to the messages that are sent on this link during `period`.
+    /// Adds `extra_delay` to the messages that are sent on one link during `period`. `from` and `to` are zero-based
+    /// node indexes.
     pub fn add_delay(&mut self, from: usize, to: usize, period: Range<Micros>, extra_delay: Micros) {
         self.extra_delays[from * self.size + to] = (period, extra_delay);
     }
 
-    /// Cuts both directions between two nodes unless `is_connected` holds for them, in either order.
+    /// Cuts the links between each pair of nodes `a` and `b`, unless `is_connected(a, b)` or `is_connected(b, a)` is
+    /// true. `a` and `b` are zero-based node indexes.
     pub fn cut_links_except(&mut self, is_connected: impl Fn(usize, usize) -> bool) {
         for a in 0..self.size {
             for b in 0..self.size {
@@ -66,7 +70,7 @@ impl Network {
         }
     }
 
-    /// Lists the cut links, for example `1>2 2>1`.
+    /// Lists the cut links. For example, `1>2` is the link from node_1 to node_2.
     pub fn describe_cuts(&self) -> String {
         let all_links = (0..self.size).flat_map(|a| (0..self.size).map(move |b| (a, b)));
         let cut = all_links.filter(|(a, b)| self.cut[a * self.size + b]);
@@ -80,7 +84,8 @@ impl Network {
         self.extra_delays.fill((0..0, 0));
     }
 
-    /// Returns the delay of each delivered copy of a message: none if it is lost, and two if it is duplicated.
+    /// Decides whether a message is lost, delivered or duplicated. Returns the delays of the original and of the
+    /// duplicate. A copy that is not delivered has `None`.
     pub fn delivery_delays(
         &mut self,
         (from, to): (NodeId, NodeId),
@@ -109,7 +114,7 @@ impl Network {
     }
 }
 
-/// Returns a random delay for one message.
+/// Returns a random delay for one message. Some messages are stragglers, which may take much longer.
 pub fn delay(profile: &Profile, rng: &mut Random) -> Micros {
     match chance_per_mille(rng, profile.straggler_rate) {
         true => between(rng, (profile.delay.0, profile.max_straggler_delay.max(profile.delay.1))),
@@ -124,7 +129,8 @@ pub fn random_partition(size: usize, rng: &mut Random) -> Vec<bool> {
     if in_first_group.iter().all(|flag| *flag == in_first_group[0]) {
         in_first_group[chosen_node] = !in_first_group[chosen_node];
     }
-    // In a third of the cases, the first group is small: one node of three, or two nodes of a larger cluster.
+    // In a third of the cases, use a small first group instead: one node in a cluster of three, or two nodes in a
+    // larger cluster.
     if size >= 3 && pick(rng, &[false, false, true]) {
         in_first_group =
             (0..size).map(|node| node == chosen_node || node == (chosen_node + 1) % size && size > 3).collect();

@@ -1,26 +1,30 @@
 //! Checks that the reads of simulated clients are linearizable (Herlihy & Wing 1990).
 //!
-//! Each key holds a list of strings. The *log key* (`LOG_KEY`) is append-only, and has its own read request.
+//! Each key holds a list of strings. One key is special: the *log key* (`LOG_KEY`) is append-only, and clients read it
+//! with `Request::Log`.
 //!
-//! All writes go through one replicated log, and each reply names an entry, so a whole run can be checked cheaply for
-//! all keys together. A read returns the state after some prefix of the committed log. Its reply narrows that prefix to
-//! an interval: from the entry that last changed the list to the entry before its next change. Say that operation A
-//! *precedes* B if A returned before B was invoked. A run is linearizable if and only if each read can be assigned a
-//! prefix in its interval such that:
+//! All writes go through one replicated log, and each reply contains an entry id. This makes it cheap to check a whole
+//! run for all keys together. A read returns the state after some prefix of the committed log. The reply limits that
+//! prefix to an *interval*: the prefix includes the entry that wrote the returned list, but not the key's next write.
+//!
+//! Operation A *precedes* B if A returned before B was invoked. A run is linearizable if and only if each read can be
+//! assigned a prefix in its interval such that:
 //!
 //! 1. A read's prefix contains every write that precedes the read.
 //! 2. A read's prefix is at least as long as that of every read that precedes it.
 //! 3. A write's entry comes after the prefix of every read that precedes the write.
 //! 4. A write's entry comes after that of every write that precedes it.
 //!
-//! *If:* sort the operations by prefix. For equal prefixes, put the write that ends the prefix first, and then the
-//! reads in order of invocation. Each read then sees exactly the writes before it, and by 1 to 4 the order respects
-//! real time. *Only if:* given a linearization, assign each read the writes before it as its prefix. Conditions 1 to 4
-//! then follow from the real-time order.
+//! The conditions are sufficient: sort the writes in log order, and insert each read after the last entry of its
+//! prefix. Sort reads with equal prefixes by invocation time. Each read then sees exactly the writes before it, and
+//! conditions 1 to 4 ensure that the order respects real time.
 //!
-//! Apart from the end of its interval, a read's prefix has only lower bounds, and a shorter prefix only weakens the
-//! conditions on later operations. So the check assigns each read the shortest possible prefix: if that fails, every
-//! choice fails. The lower bound is one number, [`Reads::min_index`], at the time the read is invoked.
+//! The conditions are necessary: take any linearization, and let each read's prefix be the writes before that read. A
+//! linearization respects real time, so conditions 1 to 4 hold.
+//!
+//! The checker assigns each read the shortest prefix that the conditions allow. A longer prefix would only make the
+//! conditions harder for later operations, so if the shortest prefix fails, every choice fails. Conditions 1 and 2 then
+//! reduce to one number: the prefix must reach the value that [`ReadChecker::min_index`] had when the read was invoked.
 //!
 //! `history.rs` checks each key again with an independent algorithm.
 
@@ -34,9 +38,9 @@ use crate::wire::client::{Answer, Request};
 use super::checker::{CheckResult, Checker, Failure, fail};
 use super::history::{self, Action, List, Operation, Verdict};
 
-/// The number of keys in use at the same time.
+/// The number of keys in use at the same time. Each slot holds one key.
 const KEY_SLOTS: u64 = 3;
-/// A key is replaced by a new one after this many operations, to keep its history short.
+/// The number of operations after which a slot gets a new key. This keeps each key's history short.
 const OPERATIONS_PER_KEY: u64 = 16;
 
 /// A read that has no reply yet.
@@ -45,13 +49,14 @@ pub struct PendingRead {
     pub key: Arc<str>,
     /// The first requested index, for a read of the log key.
     pub from: Index,
+    /// The value of [`ReadChecker::min_index`] when the read was invoked.
     min_index: Index,
     invoked_at: u64,
 }
 
 #[derive(Clone, Debug)]
 pub enum ReadResult {
-    /// The entry that last changed the list, and the list. `None` if the key does not exist.
+    /// The id of the entry that last changed the key, and the key's value. `None` if the key does not exist.
     List(Option<(EntryId, List)>),
     /// The strings of the log key, starting at [`PendingRead::from`].
     Log(Vec<(EntryId, Arc<str>)>),
@@ -67,7 +72,7 @@ impl PendingRead {
 }
 
 impl ReadResult {
-    /// Parses the lines of a reply. Simulated lists are short, so they always fit on one page of results.
+    /// Parses a complete reply. A reply with further pages is an error, because simulated lists always fit on one page.
     pub fn parse(reply: &[Answer]) -> Result<ReadResult, Failure> {
         let (mut entries, mut values) = (Vec::new(), List::new());
         for answer in reply {
@@ -88,16 +93,17 @@ impl ReadResult {
 
 #[derive(Default)]
 pub struct Reads {
-    /// The highest index of any acknowledged write, or of the prefix of any completed read.
+    /// The log index that every new read must include. It is raised by each acknowledged write and each completed read.
     pub min_index: Index,
-    /// The highest index of a string of the log key that any client has seen.
+    /// The highest log index that any client has seen in the log key. New reads of the log key start at this index.
     last_seen_log_key_index: Index,
     /// A logical clock that ticks at each invocation and reply.
     clock: u64,
     histories: BTreeMap<Arc<str>, Vec<Operation>>,
-    /// For each write number, its key and its position in that key's history. `None` for a write to the log key.
+    /// Maps the unique number of each write to its key and its position in `histories`. The value is `None` for a write
+    /// to the log key.
     writes: HashMap<u64, Option<(Arc<str>, usize)>>,
-    /// The number of operations in each key slot. It determines the slot's current key.
+    /// The number of operations so far in each key slot. `choose_key` derives the slot's current key from this count.
     operation_counts: [u64; KEY_SLOTS as usize],
 }
 
@@ -115,7 +121,7 @@ impl Reads {
         format!("key {}", *count / OPERATIONS_PER_KEY * KEY_SLOTS + slot).into()
     }
 
-    /// Records the invocation of the write with this number.
+    /// Records the invocation of a write.
     pub fn begin_write(&mut self, write_number: u64, command: &Command) {
         let invoked_at = self.tick();
         let Some(write) = as_key_write(command) else {
@@ -131,7 +137,7 @@ impl Reads {
         history.push(Operation { invoked_at, returned_at: None, action });
     }
 
-    /// Records that the write with this number was acknowledged as entry `id`.
+    /// Records that a write was acknowledged as entry `id`.
     pub fn complete_write(&mut self, write_number: u64, id: EntryId) {
         let now = self.tick();
         self.min_index = self.min_index.max(id.index);
@@ -155,6 +161,7 @@ impl Reads {
         let returned_at = self.tick();
         let last_change_index = match &result {
             ReadResult::Log(strings) => {
+                // A client has already seen a string at index `read.from`, so the result must start with that string.
                 if read.from > 0 && strings.first().is_none_or(|(id, _)| id.index != read.from) {
                     let details = format!("a read of the log from index {} returns {strings:?}", read.from);
                     return fail("linearizable", details);
@@ -195,7 +202,7 @@ impl Reads {
     }
 }
 
-/// Returns the command's write, unless it goes to the log key.
+/// Returns the write in `command`, or `None` if the command writes to the log key or is not a write.
 fn as_key_write(command: &Command) -> Option<&KeyWrite> {
     match command {
         Command::Write { write, .. } if &*write.key != LOG_KEY => Some(write),
@@ -203,7 +210,7 @@ fn as_key_write(command: &Command) -> Option<&KeyWrite> {
     }
 }
 
-/// Every value that each key has had according to the committed log, with the index of the write.
+/// The successive values of each key according to the committed log. Each value has the log index of its write.
 #[derive(Default)]
 pub struct Versions {
     keys: HashMap<Arc<str>, Vec<(Index, List)>>,
@@ -222,7 +229,8 @@ impl Versions {
         versions.push((entry.id.index, list));
     }
 
-    /// Returns true if `list` is the key's value after the entries up to the index `last_index`.
+    /// Returns true if `key` has the value `list` once the log is applied up to `last_index`. `list` has the same form
+    /// as in [`ReadResult::List`].
     pub fn has_value_at(&self, key: &str, last_index: Index, list: Option<&(EntryId, List)>) -> bool {
         let versions = self.keys.get(key).map_or(&[][..], Vec::as_slice);
         let position = versions.partition_point(|(index, _)| *index <= last_index);

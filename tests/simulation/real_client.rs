@@ -1,8 +1,11 @@
 //! Runs the production client logic against a simulated cluster.
 //!
-//! The `session` module chooses the node, the timeouts and the retries; only its connections and its clock are
-//! simulated. It finds the leader with *probes*, which are status requests on new connections, and uses *lab time*,
-//! which is 100 times the simulated time. The tests and their checks are in `slow.rs` and `long_lived.rs`.
+//! The production code in the `session` module chooses the node, the timeouts and the retries. Only the connections and
+//! the clock are simulated. The client finds the leader with *probes*, which are status requests on new connections.
+//! The tests and their checks are in `slow.rs` and `long_lived.rs`.
+//!
+//! The simulated timers are 100 times shorter than the production defaults, but the client's timeouts are hard-coded.
+//! So the client's clock shows *production time*, which is the simulated time multiplied by 100.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -31,34 +34,36 @@ use super::world::{ReplyTo, SimEvent, World};
 
 /// The default of `client --timeout`.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
-/// With [`Mutant::ResendsAfterSilence`], the client disconnects if it receives no reply for this long.
+/// The reply timeout of the deliberate bug [`Mutant::ResendsAfterSilence`]. When it expires, the client disconnects.
 const MUTANT_RESEND_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Identifies a connection by its two ends.
+/// Identifies a connection between a client and a node. `client` and `node` are indexes into the vectors of `World`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Socket {
     id: u64,
     client: usize,
     pub node: usize,
-    /// The number of the node's process that accepted the connection. It changes with each crash.
+    /// Identifies the node's process that accepted the connection. A node's incarnation increases with each crash.
     pub incarnation: u64,
     /// The one-way delay. It is constant, so messages stay in order.
     delay: Micros,
 }
 
-/// The client's end of a connection. Replies are numbered like their requests, and are read in that order.
+/// The client's end of a connection. Each request has a sequence number, and its reply has the same number. The client
+/// reads the replies in that order.
 pub struct Connection {
     pub socket: Socket,
     sent_count: u64,
     read_count: u64,
+    /// The replies that have arrived early, by sequence number. A reply consists of one or more `Answer` lines.
     unread_replies: BTreeMap<u64, Vec<Answer>>,
     /// If true, the network silently drops all traffic on this connection.
     pub is_broken: bool,
 }
 
-/// A scheduled event for a real client or one of its connections.
+/// A scheduled event for a production client or one of its connections.
 pub enum ClientEvent {
-    /// Wakes the client, unless a later wake-up has replaced this one.
+    /// Wakes the client. The event is ignored if `wakeup_id` is no longer the client's current id.
     Wake {
         client: usize,
         wakeup_id: u64,
@@ -80,25 +85,31 @@ pub enum ClientEvent {
     },
 }
 
-/// A user who runs one `client` command after another. Each command sends a few reads and writes.
+/// The production client, as run by a user who starts one `client` command after another. Each command sends a few
+/// reads and writes.
 pub struct RealClient {
+    /// The production code that chooses a node and decides when to retry.
     pub route: Route<Connection>,
     /// True if the client's `--cluster` option lists all nodes.
     pub has_all_addresses: bool,
-    /// A long-running command (`long_lived.rs`). If it is set, `changes`, `pending_writes` and `pending_read` are unused.
+    /// The long-running command that this client runs, if any (`long_lived.rs`). If it is set, `changes`,
+    /// `pending_writes` and `pending_read` are unused.
     pub program: Option<Program>,
+    /// The production code's queue of unacknowledged writes.
     changes: Changes,
-    /// The writes in `changes` that have no reply yet, in the form that the checker needs.
+    /// The same writes as in `changes`, in the form that the checker needs.
     pending_writes: VecDeque<Op>,
     pending_read: Option<(IdempotentRequest, PendingRead)>,
-    /// The probes in progress by socket id, each with the status that it has received so far.
+    /// The probes in progress, by socket id. A probe may ask for the node's status and then for its disk state. The
+    /// status is kept here until the second reply arrives.
     probes: BTreeMap<u64, (Probe, Option<NodeStatus>)>,
     wakeup_id: u64,
     pub suspended_until: Micros,
     last_reply_at: Micros,
-    /// The connection and the term in which the unacknowledged writes were sent to a leader.
+    /// The connection on which the unacknowledged writes were sent to a leader, and that leader's term.
     pub writes_sent_to: Option<(Socket, Term)>,
-    /// When the client was last connected to the current leader, or began its request.
+    /// The last time at which the client was connected to the current leader. Each new request resets it to the current
+    /// time.
     pub last_at_leader: Micros,
     /// True if a connection has broken during the current request.
     pub was_broken: bool,
@@ -125,7 +136,7 @@ impl RealClient {
 /// The action that the simulation must perform for one step of [`Route`].
 enum Action {
     Probe(Probe),
-    /// Sends the requests, and waits for at most this long.
+    /// Sends the given requests, if any, and then waits for at most the given duration.
     Wait(Vec<ClientEvent>, Duration),
     GiveUp,
 }
@@ -153,7 +164,7 @@ impl World {
         self.real_clients.push(client);
     }
 
-    /// Creates a client whose address list starts at a random node, and is sometimes incomplete.
+    /// Creates a client. Its list of node addresses starts at a random node, and sometimes omits nodes.
     fn new_production_client(&mut self) -> RealClient {
         let mut addresses: Vec<String> =
             self.profile.cluster().members().map(|(_, address)| address.to_string()).collect();
@@ -186,7 +197,7 @@ impl World {
             RealClient { wakeup_id: self.real_clients[client_index].wakeup_id, ..self.new_production_client() };
     }
 
-    /// Sends a request from an unrelated client, which ignores the reply.
+    /// Sends a one-off request to `node`. No client has a connection with socket id 0, so the reply is discarded.
     pub fn inject_request(&mut self, node: usize, request: Request) {
         let socket = Socket { id: 0, client: 0, node, incarnation: self.nodes[node].incarnation, delay: 0 };
         self.schedule(0, SimEvent::RealClient(ClientEvent::Request { socket, number: 0, request }));
@@ -199,10 +210,12 @@ impl World {
             ClientEvent::Answer { socket, .. } | ClientEvent::Failed { socket, .. } => Some(socket.client),
         };
         if let Some(client) = client_index.map(|client_index| &mut self.real_clients[client_index]) {
+            // A suspended client handles no events, so postpone this event until the suspension ends.
             if let Some(remaining) = client.suspended_until.checked_sub(self.now).filter(|remaining| *remaining > 0) {
                 self.schedule(remaining, SimEvent::RealClient(event));
                 return Ok(());
             }
+            // `tick` lets the route detect a suspension, and exclude it from the timeout.
             if self.mutant != Some(Mutant::SuspendedTimeCounts) {
                 client.route.tick(to_lab_time(self.now));
             }
@@ -249,7 +262,7 @@ impl World {
             return;
         }
         for _ in 0..if chance_per_mille(&mut self.rng, 300) { 8 } else { 1 } {
-            // The prefix distinguishes these strings from those of the workload.
+            // Start each written string with "caller N", so that it differs from the strings that `workload.rs` writes.
             let op = self.workload.new_op(&format!("caller {client_index}"), None, &mut self.rng);
             client.changes.push(match op.command.clone() {
                 Command::Write { write, .. } => Change::Write(write),
@@ -299,7 +312,7 @@ impl World {
                 }
                 Action::GiveUp if client.program.is_some() => self.on_program_timeout(client_index)?,
                 Action::GiveUp => {
-                    self.note(format!("real client {client_index} gives up"));
+                    self.note(format!("production client {client_index} gives up"));
                     self.replace_real_client(client_index);
                     self.schedule_client_wakeup(client_index, MS);
                 }
@@ -312,7 +325,7 @@ impl World {
         for event in requests {
             let ClientEvent::Request { socket, request, .. } = &event else { continue };
             if self.trace.verbose {
-                self.note(format!("real client {client_index} sends to node_{}: {request:?}", socket.node + 1));
+                self.note(format!("production client {client_index} sends to node_{}: {request:?}", socket.node + 1));
             }
             if request.is_change() && self.real_clients[client_index].program.is_none() {
                 self.check_sent_once(client_index, *socket)?;
@@ -324,8 +337,10 @@ impl World {
 
     fn send_probe(&mut self, client_index: usize, probe: Probe) {
         let cluster = self.profile.cluster();
-        let node =
-            cluster.members().position(|(_, address)| address == probe.address).expect("a probe must go to a member");
+        let node = cluster
+            .members()
+            .position(|(_, address)| address == probe.address)
+            .expect("a probe must go to a node of the cluster");
         let delay = between(&mut self.rng, self.profile.real_client_delay);
         self.socket_count += 1;
         let socket = Socket {
@@ -360,8 +375,8 @@ impl World {
         self.advance_client(socket.client)
     }
 
-    /// Handles a request as the node's connection thread does: passes it to the raft loop, or replies directly to a
-    /// status request while the loop is busy.
+    /// Imitates the node's connection thread. Most requests go to the raft loop. The thread itself answers disk
+    /// requests. It also answers status and session requests while the loop is blocked in a long sync.
     fn on_client_request(&mut self, socket: Socket, number: u64, request: Request) -> CheckResult {
         let (node, now) = (&mut self.nodes[socket.node], to_lab_time(self.now));
         if !node.is_up() || node.incarnation != socket.incarnation {
@@ -378,7 +393,7 @@ impl World {
             _ => true,
         };
         if needs_raft_loop {
-            // Bypasses the inbox limit, because TCP does not drop requests.
+            // Use `queue` rather than `deliver`, which drops items if the inbox is full. TCP does not drop requests.
             node.queue(Incoming::Request { request, reply: reply_to });
             return self.poll_node(socket.node);
         }
@@ -391,6 +406,7 @@ impl World {
         match answer {
             Some(answer) => self.send_reply(reply_to, vec![answer]),
             None => {
+                // The node is paused, or its loop has been busy only briefly. Deliver the request again later.
                 let retry_delay = node.paused_until.saturating_sub(self.now).max(from_lab_time(SYNC_PATIENCE));
                 self.schedule(retry_delay, SimEvent::RealClient(ClientEvent::Request { socket, number, request }));
             }
@@ -398,7 +414,7 @@ impl World {
         Ok(())
     }
 
-    /// Sends a reply, after encoding and decoding it with the real codec.
+    /// Sends a reply. Encodes and decodes it first, to exercise the production codec.
     pub fn reply_to_real_client(&mut self, socket: Socket, number: u64, answers: Vec<Answer>) {
         let round_trip =
             |answer: &Answer| Answer::decode(&answer.to_string()).unwrap_or_else(|error| panic!("{answer}: {error}"));
@@ -412,7 +428,7 @@ impl World {
         );
     }
 
-    /// Closes the real clients' connections to a node whose process has ended.
+    /// Closes the production clients' connections to a node whose process has ended.
     pub fn close_client_connections(&mut self, node: usize) {
         let sockets: Vec<Socket> = self.real_clients.iter_mut().filter_map(RealClient::socket).collect();
         for socket in sockets.into_iter().filter(|socket| socket.node == node) {
@@ -458,13 +474,14 @@ impl World {
 
     fn on_answer(&mut self, client_index: usize, answer: Answer) -> CheckResult {
         if self.trace.verbose {
-            self.note(format!("real client {client_index} receives {answer}"));
+            self.note(format!("production client {client_index} receives {answer}"));
         }
         if self.real_clients[client_index].program.is_some() {
             return self.on_program_reply(client_index, answer);
         }
         let (client, now) = (&mut self.real_clients[client_index], to_lab_time(self.now));
-        // After a refusal or the last acknowledgement, no write is outstanding at that leader any more.
+        // Clear `writes_sent_to` if the leader has no write outstanding any more. That is the case after the last
+        // acknowledgement, and after any reply that is not an acknowledgement.
         client.writes_sent_to.take_if(|_| !matches!(answer, Answer::Appended(_)) || client.pending_writes.len() == 1);
         client.last_reply_at = self.now;
         let fail_refused = |error| fail("session answers", format!("client {client_index} is refused: {error}"));
