@@ -98,7 +98,7 @@ fn appends_that_arrive_during_a_group_commit_share_one_step() {
         });
         let appends: Vec<_> = appends.collect();
         // The events of one batch share a timestamp, so group them by timestamp and add up their entry counts.
-        appends.chunk_by(|a, b| a.0 == b.0).map(|step| step.iter().map(|append| append.1).sum()).collect::<Vec<u64>>()
+        appends.chunk_by(|a, b| a.0 == b.0).map(|batch| batch.iter().map(|append| append.1).sum()).collect::<Vec<u64>>()
     };
     // With few clients, the leader does not use group commit.
     assert_eq!(batch_sizes(0), [1; 7]);

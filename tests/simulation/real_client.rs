@@ -70,12 +70,12 @@ pub enum ClientEvent {
     },
     Request {
         socket: Socket,
-        number: u64,
+        sequence_number: u64,
         request: Request,
     },
     Answer {
         socket: Socket,
-        number: u64,
+        sequence_number: u64,
         answers: Vec<Answer>,
     },
     /// A connection is closed, or a probe has timed out.
@@ -149,7 +149,7 @@ fn next_action(route: &mut Route<Connection>, now: Micros, exchange: &mut impl E
         Step::Exchange { connection, requests, limit } => {
             let send = |request| {
                 connection.sent_count += 1;
-                ClientEvent::Request { socket: connection.socket, number: connection.sent_count, request }
+                ClientEvent::Request { socket: connection.socket, sequence_number: connection.sent_count, request }
             };
             Action::Wait(requests.into_iter().map(send).collect(), limit)
         }
@@ -200,7 +200,7 @@ impl World {
     /// Sends a one-off request to `node`. No client has a connection with socket id 0, so the reply is discarded.
     pub fn inject_request(&mut self, node: usize, request: Request) {
         let socket = Socket { id: 0, client: 0, node, incarnation: self.nodes[node].incarnation, delay: 0 };
-        self.schedule(0, SimEvent::RealClient(ClientEvent::Request { socket, number: 0, request }));
+        self.schedule(0, SimEvent::RealClient(ClientEvent::Request { socket, sequence_number: 0, request }));
     }
 
     pub fn on_client_event(&mut self, event: ClientEvent) -> CheckResult {
@@ -228,8 +228,12 @@ impl World {
                 }
                 self.advance_client(client)
             }
-            ClientEvent::Request { socket, number, request } => self.on_client_request(socket, number, request),
-            ClientEvent::Answer { socket, number, answers } => self.on_client_reply(socket, number, answers),
+            ClientEvent::Request { socket, sequence_number, request } => {
+                self.on_client_request(socket, sequence_number, request)
+            }
+            ClientEvent::Answer { socket, sequence_number, answers } => {
+                self.on_client_reply(socket, sequence_number, answers)
+            }
             ClientEvent::Failed { socket, kind } => {
                 let client = &mut self.real_clients[socket.client];
                 if client.probes.contains_key(&socket.id) {
@@ -352,7 +356,7 @@ impl World {
         };
         self.schedule(
             delay,
-            SimEvent::RealClient(ClientEvent::Request { socket, number: 0, request: Request::Status }),
+            SimEvent::RealClient(ClientEvent::Request { socket, sequence_number: 0, request: Request::Status }),
         );
         self.schedule(
             from_lab_time(probe.timeout()),
@@ -377,7 +381,7 @@ impl World {
 
     /// Imitates the node's connection thread. Most requests go to the raft loop. The thread itself answers disk
     /// requests. It also answers status and session requests while the loop is blocked in a long sync.
-    fn on_client_request(&mut self, socket: Socket, number: u64, request: Request) -> CheckResult {
+    fn on_client_request(&mut self, socket: Socket, sequence_number: u64, request: Request) -> CheckResult {
         let (node, now) = (&mut self.nodes[socket.node], to_lab_time(self.now));
         if !node.is_up() || node.incarnation != socket.incarnation {
             self.schedule(
@@ -386,7 +390,7 @@ impl World {
             );
             return Ok(());
         }
-        let reply_to = ReplyTo::RealClient(socket, number);
+        let reply_to = ReplyTo::RealClient(socket, sequence_number);
         let needs_raft_loop = match request {
             Request::Disk => false,
             Request::Status | Request::Session => node.paused_until <= self.now && node.is_idle(self.now),
@@ -408,21 +412,24 @@ impl World {
             None => {
                 // The node is paused, or its loop has been busy only briefly. Deliver the request again later.
                 let retry_delay = node.paused_until.saturating_sub(self.now).max(from_lab_time(SYNC_PATIENCE));
-                self.schedule(retry_delay, SimEvent::RealClient(ClientEvent::Request { socket, number, request }));
+                self.schedule(
+                    retry_delay,
+                    SimEvent::RealClient(ClientEvent::Request { socket, sequence_number, request }),
+                );
             }
         }
         Ok(())
     }
 
     /// Sends a reply. Encodes and decodes it first, to exercise the production codec.
-    pub fn reply_to_real_client(&mut self, socket: Socket, number: u64, answers: Vec<Answer>) {
+    pub fn reply_to_real_client(&mut self, socket: Socket, sequence_number: u64, answers: Vec<Answer>) {
         let round_trip =
             |answer: &Answer| Answer::decode(&answer.to_string()).unwrap_or_else(|error| panic!("{answer}: {error}"));
         self.schedule(
             socket.delay,
             SimEvent::RealClient(ClientEvent::Answer {
                 socket,
-                number,
+                sequence_number,
                 answers: answers.iter().map(round_trip).collect(),
             }),
         );
@@ -439,7 +446,7 @@ impl World {
         }
     }
 
-    fn on_client_reply(&mut self, socket: Socket, number: u64, mut answers: Vec<Answer>) -> CheckResult {
+    fn on_client_reply(&mut self, socket: Socket, sequence_number: u64, mut answers: Vec<Answer>) -> CheckResult {
         let client_index = socket.client;
         if let Some((probe, status)) = self.real_clients[client_index].probes.get_mut(&socket.id) {
             return match (answers.pop(), status.take()) {
@@ -447,7 +454,7 @@ impl World {
                     *status = Some(*received);
                     self.schedule(
                         socket.delay,
-                        SimEvent::RealClient(ClientEvent::Request { socket, number, request: Request::Disk }),
+                        SimEvent::RealClient(ClientEvent::Request { socket, sequence_number, request: Request::Disk }),
                     );
                     Ok(())
                 }
@@ -462,7 +469,7 @@ impl World {
         let Some(connection) = self.real_clients[client_index].route.connection().filter(is_current_connection) else {
             return Ok(());
         };
-        connection.unread_replies.insert(number, answers);
+        connection.unread_replies.insert(sequence_number, answers);
         while let Some(connection) = self.real_clients[client_index].route.connection()
             && let Some(answers) = connection.unread_replies.remove(&(connection.read_count + 1))
         {
