@@ -19,40 +19,40 @@ impl World {
         while let Some(operation) =
             self.nodes[node_index].replica_mut().and_then(|replica| replica.io.operations.pop_front())
         {
-            let has_effect = !matches!(operation, Operation::EndOfStep | Operation::SyncStatus(_));
-            if has_effect && chance_per_mille(&mut self.rng, self.profile.mid_iteration_crash_rate) {
+            let is_io_call = !matches!(operation, Operation::EndOfStep | Operation::SyncStatus(_));
+            if is_io_call && chance_per_mille(&mut self.rng, self.profile.mid_iteration_crash_rate) {
                 self.crash(node_index, "killed between two operations");
                 return Ok(());
             }
-            self.perform(node_index, operation)?;
+            self.perform_operation(node_index, operation)?;
             if self.nodes[node_index].is_blocked {
                 return Ok(());
             }
         }
-        self.check_memory(node_index)
+        self.check_in_memory_state(node_index)
     }
 
-    fn perform(&mut self, node_index: usize, operation: Operation) -> CheckResult {
+    fn perform_operation(&mut self, node_index: usize, operation: Operation) -> CheckResult {
         let (node, disk) = (&mut self.nodes[node_index], &mut self.disks[node_index]);
         match operation {
             Operation::Send(to, message, target_disk) => self.send_message(node_index, to, &message, target_disk)?,
             // The checker tracks only one cluster, so the clients must not get results from another.
-            Operation::Reply(_, lines) if disk.is_foreign && !lines.iter().all(is_refusal) => {}
-            Operation::Reply(to, lines) => self.send_reply(to, lines),
+            Operation::Reply(_, reply_lines) if disk.is_foreign && !reply_lines.iter().all(is_refusal) => {}
+            Operation::Reply(to, reply_lines) => self.send_reply(to, reply_lines),
             Operation::Print(_) if disk.is_foreign => {}
-            Operation::Print(event) => self.print(node_index, event)?,
+            Operation::Print(event) => self.check_and_trace_event(node_index, event)?,
             Operation::SyncStatus(Some(status)) => node.sync.begin(to_lab_time(self.now), *status),
             Operation::SyncStatus(None) => _ = node.sync.end(to_lab_time(self.now)),
             Operation::EndOfStep | Operation::Wait(0) => {}
-            Operation::Write(records, _) => self.write(node_index, &records)?,
-            Operation::Rotate(opening) => disk.rotate(opening)?,
-            Operation::Wait(time) => {
+            Operation::Write(records, _) => self.check_and_write(node_index, &records)?,
+            Operation::Rotate(initial_records) => disk.rotate(initial_records)?,
+            Operation::Wait(duration) => {
                 node.is_blocked = true;
-                self.schedule_task(time, node_index, NodeTask::EndSync);
+                self.schedule_task(duration, node_index, NodeTask::EndSync);
             }
             Operation::Sync => disk.sync()?,
-            Operation::SaveCommit(end) => self.save_commit(node_index, end)?,
-            Operation::SaveCommitFailed(end) => disk.failed_commit = Some(end),
+            Operation::SaveCommit(commit_position) => self.save_commit(node_index, commit_position)?,
+            Operation::SaveCommitFailed(commit_position) => disk.failed_commit = Some(commit_position),
             Operation::Rename(snapshot) => disk.rename(snapshot),
             Operation::SyncDirectory => disk.sync_directory(&mut self.rng)?,
             Operation::WriteSnapshot(snapshot) => self.start_writing_snapshot(node_index, snapshot)?,
@@ -64,7 +64,7 @@ impl World {
         Ok(())
     }
 
-    fn write(&mut self, node_index: usize, records: &[Record]) -> CheckResult {
+    fn check_and_write(&mut self, node_index: usize, records: &[Record]) -> CheckResult {
         for record in records.iter().filter(|_| self.disks[node_index].is_checked()) {
             if let (Record::Identity(identity), Some(raft)) = (record, self.nodes[node_index].raft()) {
                 self.checker.on_identity_write(raft, identity, &self.disks)?;
@@ -74,19 +74,19 @@ impl World {
         Ok(())
     }
 
-    fn save_commit(&mut self, node_index: usize, end: LogEnd) -> CheckResult {
+    fn save_commit(&mut self, node_index: usize, commit_position: LogEnd) -> CheckResult {
         let disk = &mut self.disks[node_index];
-        (disk.committed, disk.damaged_committed, disk.failed_commit) = (Some(end), None, None);
+        (disk.committed, disk.damaged_committed, disk.failed_commit) = (Some(commit_position), None, None);
         if disk.is_copy {
-            self.saved_commit_terms.insert((end.last.term, node_index));
+            self.saved_commit_terms.insert((commit_position.last.term, node_index));
         }
         match self.nodes[node_index].raft().filter(|_| disk.is_checked()) {
-            Some(raft) => self.checker.check_saved_commit(raft, end.last, &self.disks),
+            Some(raft) => self.checker.check_saved_commit(raft, commit_position.last, &self.disks),
             None => Ok(()),
         }
     }
 
-    fn print(&mut self, node_index: usize, event: Event) -> CheckResult {
+    fn check_and_trace_event(&mut self, node_index: usize, event: Event) -> CheckResult {
         let (node, is_copy, mut result) = (&mut self.nodes[node_index], self.disks[node_index].is_copy, Ok(()));
         match (&event.fact, node.replica()) {
             // A node prints an entry's COMMIT line before it applies the entry and replies to the client.
@@ -109,21 +109,22 @@ impl World {
     }
 
     /// Checks the node's in-memory state after a replay, when that state is no longer ahead of the simulated time.
-    fn check_memory(&mut self, node_index: usize) -> CheckResult {
+    fn check_in_memory_state(&mut self, node_index: usize) -> CheckResult {
         let (node, disk) = (&mut self.nodes[node_index], &self.disks[node_index]);
         let Some(Replica { raft, store, io, .. }) = node.process.as_ref().map(|process| &process.replica) else {
             return Ok(());
         };
-        let previous = std::mem::replace(&mut node.applied, store.last_applied());
+        let previously_applied = std::mem::replace(&mut node.applied, store.last_applied());
         if !disk.is_checked() || !self.checker.white_box {
             return Ok(());
         }
-        let committed = self.checker.committed.len() as u64;
-        if !(previous..=committed).contains(&node.applied) {
-            let details = format!("{} has applied {}, expected {previous} to {committed}", node.id, node.applied);
+        let committed_count = self.checker.committed.len() as u64;
+        if !(previously_applied..=committed_count).contains(&node.applied) {
+            let details =
+                format!("{} has applied {}, expected {previously_applied} to {committed_count}", node.id, node.applied);
             return fail("applies in order", details);
         }
-        if node.applied == committed && !std::mem::replace(&mut node.is_store_checked, true) {
+        if node.applied == committed_count && !std::mem::replace(&mut node.is_store_checked, true) {
             self.checker.check_store(node.id, store)?;
         }
         self.checker.check_identity(node.id, node.applied, raft.identity())?;

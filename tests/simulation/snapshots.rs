@@ -17,7 +17,7 @@ pub struct SnapshotThreads {
     /// The snapshot that is being received from the leader, and its chunks so far.
     receiving: Option<(SnapshotMeta, String)>,
     /// When the thread that stores chunks will have finished its queued work.
-    thread_free_at: Micros,
+    storing_busy_until: Micros,
 }
 
 impl World {
@@ -25,15 +25,15 @@ impl World {
         if self.disks[node_index].is_checked() {
             self.checker.check_snapshot(self.nodes[node_index].id, snapshot.meta)?;
         }
-        let after = between(&mut self.rng, self.profile.snapshot_time);
-        self.schedule_task(after, node_index, NodeTask::FinishSnapshot(snapshot));
+        let delay = between(&mut self.rng, self.profile.snapshot_time);
+        self.schedule_task(delay, node_index, NodeTask::FinishSnapshot(snapshot));
         Ok(())
     }
 
     /// Reports to the raft loop that the snapshot is written, or that the disk was full.
     pub fn finish_snapshot(&mut self, node_index: usize, snapshot: Snapshot) -> CheckResult {
-        let is_full = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
-        let result = if is_full { Err(disk_error("snapshot", true)) } else { Ok(snapshot) };
+        let is_disk_full = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
+        let result = if is_disk_full { Err(disk_error("snapshot", true)) } else { Ok(snapshot) };
         self.nodes[node_index].queue(SnapshotResult::Written(result).into());
         self.poll_node(node_index)
     }
@@ -47,8 +47,8 @@ impl World {
     /// Queues a chunk for the sender thread. Some chunks are dropped, as with a lost connection or a full queue.
     pub fn schedule_send_chunk(&mut self, node_index: usize, chunk: SendChunk) {
         if !chance_per_mille(&mut self.rng, self.profile.chunk_loss_rate) {
-            let after = between(&mut self.rng, (0, self.profile.chunk_delay));
-            self.schedule_task(after, node_index, NodeTask::SendChunk(chunk));
+            let delay = between(&mut self.rng, (0, self.profile.chunk_delay));
+            self.schedule_task(delay, node_index, NodeTask::SendChunk(chunk));
         }
     }
 
@@ -56,9 +56,9 @@ impl World {
     pub fn schedule_store_chunk(&mut self, node_index: usize, chunk: StoreChunk) {
         let duration = between(&mut self.rng, (0, self.profile.chunk_delay));
         let snapshot_threads = &mut self.nodes[node_index].snapshot_threads;
-        snapshot_threads.thread_free_at = snapshot_threads.thread_free_at.max(self.now) + duration;
-        let after = snapshot_threads.thread_free_at - self.now;
-        self.schedule_task(after, node_index, NodeTask::StoreChunk(chunk));
+        snapshot_threads.storing_busy_until = snapshot_threads.storing_busy_until.max(self.now) + duration;
+        let delay = snapshot_threads.storing_busy_until - self.now;
+        self.schedule_task(delay, node_index, NodeTask::StoreChunk(chunk));
     }
 
     /// Reads a chunk from the snapshot file and sends it, unless the snapshot has been replaced.
@@ -86,8 +86,8 @@ impl World {
         if offset == 0 {
             node.snapshot_threads.receiving = Some((meta, String::new()));
         }
-        let broken_input = |reason: &str| Incoming::Input(Input::SnapshotBroken { meta, why: reason.to_owned() });
-        let item = match node.snapshot_threads.receiving.take() {
+        let snapshot_broken = |reason: &str| Incoming::Input(Input::SnapshotBroken { meta, why: reason.to_owned() });
+        let result = match node.snapshot_threads.receiving.take() {
             Some((expected_meta, mut text)) if expected_meta == meta && text.len() as u64 == offset => {
                 text.push_str(&data);
                 let stored_bytes = text.len() as u64;
@@ -95,13 +95,13 @@ impl World {
                     node.snapshot_threads.receiving = Some((meta, text));
                     Incoming::Input(Input::ChunkStored { meta, through: stored_bytes })
                 } else if chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate) {
-                    broken_input("simulated")
+                    snapshot_broken("simulated")
                 } else {
                     if self.disks[node_index].is_checked() {
                         self.checker.check_snapshot(node.id, meta)?;
                     }
                     match snapshot::read(&mut text.as_bytes()) {
-                        Ok((read_meta, store)) if read_meta == meta => {
+                        Ok((parsed_meta, store)) if parsed_meta == meta => {
                             SnapshotResult::Received(meta, Ok(ReceivedSnapshot { meta, text, store })).into()
                         }
                         other => {
@@ -110,9 +110,9 @@ impl World {
                     }
                 }
             }
-            _ => broken_input("a piece that does not follow"),
+            _ => snapshot_broken("a piece that does not follow"),
         };
-        node.queue(item);
+        node.queue(result);
         self.poll_node(node_index)
     }
 }

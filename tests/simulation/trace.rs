@@ -60,7 +60,7 @@ impl Trace {
         self.lines.push_back(line);
     }
 
-    pub fn last_lines(&self) -> String {
+    pub fn format_lines(&self) -> String {
         let mut text = String::new();
         for line in &self.lines {
             // Writing to a String cannot fail.

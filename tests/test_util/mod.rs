@@ -27,7 +27,7 @@ pub fn cpu_time() -> Duration {
 #[track_caller]
 pub fn assert_linear_time(measure: impl Fn(usize) -> Duration) {
     let best_time = |size| (0..3).map(|_| measure(size)).min().unwrap_or_default();
-    let (short, long) = (best_time(1), best_time(8));
-    println!("{short:?}, and {long:?} for eight times the input");
-    assert!(long < 32 * short);
+    let (small_input_time, large_input_time) = (best_time(1), best_time(8));
+    println!("{small_input_time:?}, and {large_input_time:?} for eight times the input");
+    assert!(large_input_time < 32 * small_input_time);
 }

@@ -16,11 +16,11 @@ use super::runner;
 
 /// The maximum number of lines to falsify per field and kind of node. With a higher limit, `client verify` misses a few
 /// changes: a REPLICATED line that names the other follower, and a higher term in a node's last HEARTBEAT line.
-const MAX_TRIES_PER_ROW: usize = 8;
+const MAX_TRIES_PER_CATEGORY: usize = 8;
 
 /// A script that covers an election, a follower that is down for 12 s, a leader crash, a snapshot that a follower
 /// installs and later restarts from, and a log line for a range of entries.
-const MAIN_STORY: &str = "cluster 3
+const MAIN_SCRIPT: &str = "cluster 3
     run 9s
     append 2 \"a\"
     run 3s
@@ -59,7 +59,7 @@ const MAIN_STORY: &str = "cluster 3
     run 15s";
 
 /// A script in which the next leader overwrites the entries of a partitioned leader.
-const TRUNCATION_STORY: &str = "cluster 3
+const TRUNCATION_SCRIPT: &str = "cluster 3
     run 9s
     append 2 \"a\"
     run 3s
@@ -91,27 +91,28 @@ const UNDETECTABLE: [(&str, &str); 9] = [
 /// connections, so a PEER line is added for both ends of each connection whenever a node starts.
 fn violated_properties(events: &[Event]) -> Vec<Property> {
     let mut markers: BTreeMap<NodeId, Marker> = BTreeMap::new();
-    let mut disks: BTreeMap<NodeId, (Event, DiskId)> = BTreeMap::new();
+    let mut last_event_and_disk: BTreeMap<NodeId, (Event, DiskId)> = BTreeMap::new();
     let mut text = String::new();
-    let mut print = |line: &Event| {
-        let marker = markers.entry(line.node).or_default();
-        if matches!(line.fact, EventKind::Start { .. }) {
+    let mut write_line = |event: &Event| {
+        let marker = markers.entry(event.node).or_default();
+        if matches!(event.fact, EventKind::Start { .. }) {
             *marker = Marker::default();
         }
-        let _ = writeln!(text, "{line} {}", marker.next(&line.to_string()));
+        let _ = writeln!(text, "{event} {}", marker.next(&event.to_string()));
     };
     for event in events {
-        print(event);
+        write_line(event);
         let start_disk = if let EventKind::Start { disk: Some(disk), .. } = event.fact { Some(disk) } else { None };
-        let disk = start_disk.unwrap_or_else(|| disks[&event.node].1);
-        disks.insert(event.node, (event.clone(), disk));
-        for (other, other_disk) in disks.values().filter(|(other, _)| start_disk.is_some() && other.node != event.node)
+        let disk = start_disk.unwrap_or_else(|| last_event_and_disk[&event.node].1);
+        last_event_and_disk.insert(event.node, (event.clone(), disk));
+        for (peer_event, peer_disk) in
+            last_event_and_disk.values().filter(|(peer_event, _)| start_disk.is_some() && peer_event.node != event.node)
         {
-            for (line, peer, disk) in [(event, other.node, *other_disk), (other, event.node, disk)] {
+            for (template, peer, disk) in [(event, peer_event.node, *peer_disk), (peer_event, event.node, disk)] {
                 let reason = "simulated".to_owned().into();
-                print(&Event {
+                write_line(&Event {
                     fact: EventKind::Peer { peer, state: PeerState::Connected, why: reason, disk: Some(disk) },
-                    ..line.clone()
+                    ..template.clone()
                 });
             }
         }
@@ -125,7 +126,7 @@ fn violated_properties(events: &[Event]) -> Vec<Property> {
 }
 
 /// Classifies the node that logged the event at `index`.
-fn node_kind(events: &[Event], index: usize) -> &'static str {
+fn node_label(events: &[Event], index: usize) -> &'static str {
     let earlier_events = || events[..index].iter().filter(|event| event.node == events[index].node);
     match events[index].role {
         Role::Leader => "leader",
@@ -144,7 +145,7 @@ fn node_kind(events: &[Event], index: usize) -> &'static str {
 
 /// Returns copies of the event with one field changed, each with the name of the change.
 fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
-    let with_fact = |fact: EventKind| Event { fact, ..event.clone() };
+    let with_kind = |fact: EventKind| Event { fact, ..event.clone() };
     let other_nodes = |node: NodeId| (1..=3).map(NodeId).filter(move |other| *other != node);
     let next_id = |id: EntryId| EntryId::new(id.index + 1, id.term);
     let mut variants = vec![("term + 1", Event { term: event.term + 1, ..event.clone() })];
@@ -154,7 +155,7 @@ fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
     match event.fact.clone() {
         EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk } if last.index > snapshot.index => {
             let start = |snapshot, last, sum| {
-                with_fact(EventKind::Start { size, settings: settings.clone(), new_disk, snapshot, last, sum, disk })
+                with_kind(EventKind::Start { size, settings: settings.clone(), new_disk, snapshot, last, sum, disk })
             };
             variants.push(("last", start(snapshot, EntryId::new(last.index - 1, last.term), sum)));
             variants.push(("sum", start(snapshot, last, !sum)));
@@ -162,57 +163,59 @@ fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
         }
         EventKind::Granted { pre: false, to, term } => {
             variants.extend(
-                other_nodes(to).map(|to| ("granted to", with_fact(EventKind::Granted { pre: false, to, term }))),
+                other_nodes(to).map(|to| ("granted to", with_kind(EventKind::Granted { pre: false, to, term }))),
             );
         }
         EventKind::Received { pre: false, from, votes, size } => {
-            let line = |from| ("received from", with_fact(EventKind::Received { pre: false, from, votes, size }));
-            variants.extend(other_nodes(from).map(line));
+            let received_from =
+                |from| ("received from", with_kind(EventKind::Received { pre: false, from, votes, size }));
+            variants.extend(other_nodes(from).map(received_from));
         }
         EventKind::HeartbeatSent { to } => {
-            variants.push(("sent to", with_fact(EventKind::HeartbeatSent { to: to[1..].to_vec() })))
+            variants.push(("sent to", with_kind(EventKind::HeartbeatSent { to: to[1..].to_vec() })))
         }
         EventKind::HeartbeatReceived { from } => {
             variants.extend(
-                other_nodes(from).map(|from| ("received from", with_fact(EventKind::HeartbeatReceived { from }))),
+                other_nodes(from).map(|from| ("received from", with_kind(EventKind::HeartbeatReceived { from }))),
             );
         }
         EventKind::Append { span, source } => {
             variants.extend(
                 falsified_spans(&span)
                     .into_iter()
-                    .map(|(name, span)| (name, with_fact(EventKind::Append { span, source }))),
+                    .map(|(name, span)| (name, with_kind(EventKind::Append { span, source }))),
             );
             if let Source::Leader(leader) = source {
-                let line = |leader| with_fact(EventKind::Append { span: span.clone(), source: Source::Leader(leader) });
-                variants.extend(other_nodes(leader).map(|leader| ("from", line(leader))));
+                let appended_from =
+                    |leader| with_kind(EventKind::Append { span: span.clone(), source: Source::Leader(leader) });
+                variants.extend(other_nodes(leader).map(|leader| ("from", appended_from(leader))));
             }
         }
         EventKind::Replicated { first, last, on, copies, size } => {
-            let line = |first, last, on| with_fact(EventKind::Replicated { first, last, on, copies, size });
-            variants.extend(other_nodes(on).map(|on| ("on", line(first, last, on))));
-            variants.push(("entry", line(next_id(first), next_id(last), on)));
+            let replicated = |first, last, on| with_kind(EventKind::Replicated { first, last, on, copies, size });
+            variants.extend(other_nodes(on).map(|on| ("on", replicated(first, last, on))));
+            variants.push(("entry", replicated(next_id(first), next_id(last), on)));
         }
         EventKind::Commit { span } => {
             variants.extend(
-                falsified_spans(&span).into_iter().map(|(name, span)| (name, with_fact(EventKind::Commit { span }))),
+                falsified_spans(&span).into_iter().map(|(name, span)| (name, with_kind(EventKind::Commit { span }))),
             );
         }
         EventKind::Truncate { first, last, why: reason } => {
             variants.push((
                 "first",
-                with_fact(EventKind::Truncate { first: next_id(first), last: next_id(last), why: reason.clone() }),
+                with_kind(EventKind::Truncate { first: next_id(first), last: next_id(last), why: reason.clone() }),
             ));
-            variants.push(("last", with_fact(EventKind::Truncate { first, last: next_id(last), why: reason })));
+            variants.push(("last", with_kind(EventKind::Truncate { first, last: next_id(last), why: reason })));
         }
         EventKind::Compacted { last, sum, bytes, entries } => {
-            variants.push(("sum", with_fact(EventKind::Compacted { last, sum: !sum, bytes, entries })));
+            variants.push(("sum", with_kind(EventKind::Compacted { last, sum: !sum, bytes, entries })));
         }
         EventKind::Installed { last, sum, bytes, from } => {
-            let line = |last, sum, from| with_fact(EventKind::Installed { last, sum, bytes, from });
-            variants.push(("sum", line(last, !sum, from)));
-            variants.extend(other_nodes(from).map(|from| ("from", line(last, sum, from))));
-            variants.push(("index", line(next_id(last), sum, from)));
+            let installed = |last, sum, from| with_kind(EventKind::Installed { last, sum, bytes, from });
+            variants.push(("sum", installed(last, !sum, from)));
+            variants.extend(other_nodes(from).map(|from| ("from", installed(last, sum, from))));
+            variants.push(("index", installed(next_id(last), sum, from)));
         }
         _ => {}
     }
@@ -223,7 +226,7 @@ fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
 /// change.
 fn falsified_spans(span: &Span) -> Vec<(&'static str, Span)> {
     let mut spans = Vec::new();
-    let text = || EntryText::Text("falsified".into());
+    let falsified_text = || EntryText::Text("falsified".into());
     let with_ids = |first: EntryId, last: EntryId| Span { first, last, ..span.clone() };
     let shift_index = |id: EntryId, offset: u64| EntryId::new(id.index + offset, id.term);
     spans.push(("index", with_ids(shift_index(span.first, 1), shift_index(span.last, 1))));
@@ -232,10 +235,10 @@ fn falsified_spans(span: &Span) -> Vec<(&'static str, Span)> {
         spans.push(("entry's term", with_ids(in_previous_term(span.first), in_previous_term(span.last))));
     }
     if span.first == span.last {
-        spans.push(("text", Span { opening: text(), closing: text(), ..span.clone() }));
+        spans.push(("text", Span { opening: falsified_text(), closing: falsified_text(), ..span.clone() }));
     } else {
-        spans.push(("first of range", Span { opening: text(), ..span.clone() }));
-        spans.push(("last of range", Span { closing: text(), ..span.clone() }));
+        spans.push(("first of range", Span { opening: falsified_text(), ..span.clone() }));
+        spans.push(("last of range", Span { closing: falsified_text(), ..span.clone() }));
     }
     if let Some(sum) = span.sum {
         spans.push(("sum", Span { sum: Some(!sum), ..span.clone() }));
@@ -246,24 +249,27 @@ fn falsified_spans(span: &Span) -> Vec<(&'static str, Span)> {
 #[test]
 #[ignore = "long"]
 fn verify_detects_falsified_log_lines() {
-    let (mut table, mut failures) = (BTreeMap::new(), String::new());
+    let (mut counts_by_category, mut failures) = (BTreeMap::new(), String::new());
     let errors = error_texts();
-    for story in [MAIN_STORY, TRUNCATION_STORY] {
-        check_falsified_lines(&runner::run_story(story), &errors, &mut table, &mut failures);
+    for script in [MAIN_SCRIPT, TRUNCATION_SCRIPT] {
+        check_falsified_lines(&runner::run_script(script), &errors, &mut counts_by_category, &mut failures);
     }
-    for (row, [detected, missed]) in &table {
-        println!("{row:<54} {detected:>3} detected, {missed:>2} missed");
+    for (category, [detected, missed]) in &counts_by_category {
+        println!("{category:<54} {detected:>3} detected, {missed:>2} missed");
     }
     assert!(failures.is_empty(), "these changes were not detected:\n{failures}");
-    for kind in ["leader", "follower", "restarted", "installed a snapshot"] {
-        assert!(table.keys().any(|row: &String| row.ends_with(kind)), "no line comes from a node of kind {kind:?}");
+    for label in ["leader", "follower", "restarted", "installed a snapshot"] {
+        assert!(
+            counts_by_category.keys().any(|category: &String| category.ends_with(label)),
+            "no line comes from a node of kind {label:?}"
+        );
     }
     // Each listed change must have been missed at least once.
-    for (listed, _) in UNDETECTABLE {
-        let prefix = format!("{listed:<36} ");
+    for (undetectable_change, _) in UNDETECTABLE {
+        let prefix = format!("{undetectable_change:<36} ");
         assert!(
-            table.iter().any(|(row, [_, missed])| row.starts_with(&prefix) && *missed > 0),
-            "{listed} is always detected: remove it from UNDETECTABLE"
+            counts_by_category.iter().any(|(category, [_, missed])| category.starts_with(&prefix) && *missed > 0),
+            "{undetectable_change} is always detected: remove it from UNDETECTABLE"
         );
     }
 }
@@ -290,36 +296,44 @@ fn last_entry(event: &Event) -> Option<EntryId> {
     }
 }
 
-/// Falsifies each field of each line, one at a time. Counts the `[detected, missed]` changes in `table`, and adds
+/// Falsifies each field of each line, one at a time. Counts the `[detected, missed]` changes in `counts_by_category`, and adds
 /// unexpected misses to `failures`. Also checks that inserting ERROR lines does not change the verdict.
 fn check_falsified_lines(
-    story: &[Event],
+    events: &[Event],
     errors: &[String],
-    table: &mut BTreeMap<String, [usize; 2]>,
+    counts_by_category: &mut BTreeMap<String, [usize; 2]>,
     failures: &mut String,
 ) {
-    assert_eq!(violated_properties(story), []);
-    for index in 0..story.len() {
-        for (field, event) in falsified_variants(&story[index]) {
+    assert_eq!(violated_properties(events), []);
+    for index in 0..events.len() {
+        for (field, falsified_event) in falsified_variants(&events[index]) {
             let is_logged_once = field == "text"
-                && story.iter().filter(|other| last_entry(other) == last_entry(&story[index])).count() == 1;
-            let name = format!("{} {field}{}", event.fact.topic(), if is_logged_once { " logged once" } else { "" });
-            let row = format!("{name:<36} {}", node_kind(story, index));
-            let tried: usize = table.get(&row).map_or(0, |counts| counts.iter().sum());
-            if tried >= MAX_TRIES_PER_ROW {
+                && events.iter().filter(|other| last_entry(other) == last_entry(&events[index])).count() == 1;
+            let change_name =
+                format!("{} {field}{}", falsified_event.fact.topic(), if is_logged_once { " logged once" } else { "" });
+            let category = format!("{change_name:<36} {}", node_label(events, index));
+            let tried: usize = counts_by_category.get(&category).map_or(0, |counts| counts.iter().sum());
+            if tried >= MAX_TRIES_PER_CATEGORY {
                 continue;
             }
-            let mut lines = story.to_vec();
-            lines[index] = event.clone();
-            let violations = violated_properties(&lines);
-            table.entry(row).or_default()[usize::from(violations.is_empty())] += 1;
-            if violations.is_empty() && !UNDETECTABLE.iter().any(|(listed, _)| *listed == name) {
-                let _ = writeln!(failures, "{name}\n  {}\n  {event}", story[index]);
+            let mut falsified_events = events.to_vec();
+            falsified_events[index] = falsified_event.clone();
+            let violations = violated_properties(&falsified_events);
+            counts_by_category.entry(category).or_default()[usize::from(violations.is_empty())] += 1;
+            if violations.is_empty()
+                && !UNDETECTABLE.iter().any(|(undetectable_change, _)| *undetectable_change == change_name)
+            {
+                let _ = writeln!(failures, "{change_name}\n  {}\n  {falsified_event}", events[index]);
             }
             if tried == 0 {
-                let error = |text: &String| Event { fact: EventKind::Error { text: text.clone() }, ..event.clone() };
-                lines.splice(index + 1..index + 1, errors.iter().map(error));
-                assert_eq!(violated_properties(&lines), violations, "{event}, with all ERROR lines after it");
+                let error_event =
+                    |text: &String| Event { fact: EventKind::Error { text: text.clone() }, ..falsified_event.clone() };
+                falsified_events.splice(index + 1..index + 1, errors.iter().map(error_event));
+                assert_eq!(
+                    violated_properties(&falsified_events),
+                    violations,
+                    "{falsified_event}, with all ERROR lines after it"
+                );
             }
         }
     }

@@ -12,14 +12,15 @@ use crate::types::{Entry, EntryId, LOG_KEY, NodeId, Record, Role};
 
 /// Keeps only the first and the last of more than 20 consecutive lines with the same node, term, role and topic.
 fn collapse_repeated_lines(lines: &[String], indent: &str) -> Vec<String> {
-    let runs = lines.chunk_by(|line, next| line.split_whitespace().take(4).eq(next.split_whitespace().take(4)));
-    runs.flat_map(|run| match run {
-        [first, between @ .., last] if run.len() > 20 => {
-            vec![first.clone(), format!("{indent}({} more such lines)", between.len()), last.clone()]
-        }
-        _ => run.to_vec(),
-    })
-    .collect()
+    let groups = lines.chunk_by(|line, next| line.split_whitespace().take(4).eq(next.split_whitespace().take(4)));
+    groups
+        .flat_map(|group| match group {
+            [first, omitted @ .., last] if group.len() > 20 => {
+                vec![first.clone(), format!("{indent}({} more such lines)", omitted.len()), last.clone()]
+            }
+            _ => group.to_vec(),
+        })
+        .collect()
 }
 
 impl Interpreter {
@@ -29,15 +30,15 @@ impl Interpreter {
         indent: &str,
         action: impl FnOnce(&mut VirtualCluster) -> Result<(), String>,
     ) -> Result<(), String> {
-        let before = self.nodes_waiting_for_disk();
+        let waiting_before = self.nodes_waiting_for_disk();
         action(&mut self.cluster)?;
-        let after = self.nodes_waiting_for_disk();
-        for (id, old_count) in &before {
-            if after.iter().any(|(other_id, new_count)| other_id == id && new_count > old_count) {
+        let waiting_after = self.nodes_waiting_for_disk();
+        for (id, old_count) in &waiting_before {
+            if waiting_after.iter().any(|(other_id, new_count)| other_id == id && new_count > old_count) {
                 self.output.push(format!("{indent}({id} waits for its disk; it takes this later)"));
             }
         }
-        let start = self.output.len();
+        let first_new_line = self.output.len();
         for item in std::mem::take(&mut self.cluster.trace) {
             match item {
                 TraceItem::Logged(event, line) => {
@@ -50,9 +51,10 @@ impl Interpreter {
                 TraceItem::Client { .. } | TraceItem::Move => {}
             }
         }
-        let lines = self.output.split_off(start);
+        let lines = self.output.split_off(first_new_line);
         self.output.extend(collapse_repeated_lines(&lines, indent));
-        for (id, _) in after.iter().filter(|(id, _)| !before.iter().any(|(other_id, _)| other_id == id)) {
+        for (id, _) in waiting_after.iter().filter(|(id, _)| !waiting_before.iter().any(|(other_id, _)| other_id == id))
+        {
             let batch = self.cluster.nodes[id].pending_sync.as_ref().and_then(|unsynced| unsynced.batch());
             let records: Vec<String> = batch.iter().flat_map(|batch| &batch.records).map(format_record).collect();
             self.output.push(format!("{indent}{id} writes, and waits for its disk: {}", records.join(", ")));
@@ -136,7 +138,7 @@ impl Interpreter {
         }
     }
 
-    pub fn show_count(&mut self, links: &[Direction]) {
+    pub fn show_message_count(&mut self, links: &[Direction]) {
         let messages: Vec<&Envelope> =
             self.cluster.in_flight.iter().filter(|envelope| links.contains(&envelope.link)).collect();
         let bytes: usize = messages.iter().map(|envelope| envelope.line.len()).sum();
@@ -144,7 +146,7 @@ impl Interpreter {
     }
 
     /// Shows the appended strings, which the state machine stores under `LOG_KEY`.
-    pub fn show_list(&mut self, id: NodeId) {
+    pub fn show_appended_strings(&mut self, id: NodeId) {
         let list = format_list(&self.cluster.node(id).store, LOG_KEY);
         self.output.push(format!("{id} lists: {list}"));
     }
@@ -191,8 +193,8 @@ fn format_entries(entries: &[Entry]) -> Vec<String> {
     if entries.len() <= 12 {
         return entries.iter().map(format_entry).collect();
     }
-    let terms = entries.chunk_by(|a, b| a.id.term == b.id.term);
-    terms.map(|chunk| format!("{}..{}", chunk[0].id, chunk[chunk.len() - 1].id)).collect()
+    let entries_by_term = entries.chunk_by(|a, b| a.id.term == b.id.term);
+    entries_by_term.map(|chunk| format!("{}..{}", chunk[0].id, chunk[chunk.len() - 1].id)).collect()
 }
 
 fn format_entry(entry: &Entry) -> String {

@@ -11,25 +11,25 @@ use crate::text::random::Random;
 use crate::verify::logs::{LogReader, Verdict, check_properties};
 
 /// Space-separated edge-case words to insert into commands. The leading space makes the first word empty.
-const ODD_WORDS: &str = " 0 1 2 3 9 10 -1 node_2 18446744073709551616 * 1->1 1->2.0 2->*.9 -> | \" \"\\u{0}\" \
+const EDGE_CASE_WORDS: &str = " 0 1 2 3 9 10 -1 node_2 18446744073709551616 * 1->1 1->2.0 2->*.9 -> | \" \"\\u{0}\" \
                          \"\\q\" 1ms 3600s 3601s bug=0 ü🦀\u{202e}";
 
 /// Returns a command for a three-node cluster. Most commands are valid, but one in 30 gets an extra word.
 fn random_command(rng: &mut Random) -> String {
     let mut random_node = || 1 + rng.below(3);
-    let (a, b) = (random_node(), random_node());
-    let b = if a == b { 1 + a % 3 } else { b };
+    let (node, peer) = (random_node(), random_node());
+    let peer = if node == peer { 1 + node % 3 } else { peer };
     let mut line = match rng.below(24) {
-        0..=4 => format!("timer {a}"),
+        0..=4 => format!("timer {node}"),
         5..=8 => "deliver".to_string(),
-        9..=12 => format!("deliver {a}->{b}"),
-        13 => format!("deliver *->{b}"),
-        14 => format!("drop {a}->{b}"),
-        15 => format!("duplicate {a}->{b}"),
-        16 | 17 => format!("append {a} \"{}\"", rng.below(100)),
-        18 => format!("crash {a}"),
-        19 => format!("restart {a}"),
-        20 => format!("cut {a}->{b}"),
+        9..=12 => format!("deliver {node}->{peer}"),
+        13 => format!("deliver *->{peer}"),
+        14 => format!("drop {node}->{peer}"),
+        15 => format!("duplicate {node}->{peer}"),
+        16 | 17 => format!("append {node} \"{}\"", rng.below(100)),
+        18 => format!("crash {node}"),
+        19 => format!("restart {node}"),
+        20 => format!("cut {node}->{peer}"),
         21 => "heal".to_string(),
         22 => format!("run {}s", rng.below(20)),
         _ => COMMANDS[rng.below(COMMANDS.len() as u64) as usize].usage.to_string(),
@@ -37,7 +37,7 @@ fn random_command(rng: &mut Random) -> String {
     if rng.below(30) == 0 {
         let mut words: Vec<&str> = line.split(' ').collect();
         let index = rng.below(words.len() as u64 + 1) as usize;
-        words.insert(index, ODD_WORDS.split(' ').nth(rng.below(24) as usize).unwrap_or_default());
+        words.insert(index, EDGE_CASE_WORDS.split(' ').nth(rng.below(24) as usize).unwrap_or_default());
         line = words.join(" ");
     }
     line
@@ -45,7 +45,7 @@ fn random_command(rng: &mut Random) -> String {
 
 #[test]
 fn random_stories_do_not_panic_or_violate_safety() {
-    let (mut rejected, mut elections) = (0, 0);
+    let (mut rejected_count, mut election_count) = (0, 0);
     for seed in 0..case_count(100) {
         // Identifies the seed if the test fails.
         println!("seed {seed}");
@@ -58,14 +58,14 @@ fn random_stories_do_not_panic_or_violate_safety() {
         // `story` stops at the first invalid line. This second run continues after errors.
         let mut cluster = VirtualCluster::default();
         let mut strings = Vec::new();
-        let mut play = |line: &String| {
+        let mut execute_line = |line: &String| {
             let instruction = Instruction::read(line, Members(cluster.nodes.len() as u64), &strings)?;
             strings.extend(instruction.strings());
             cluster.execute_instruction(&instruction)
         };
-        let error_count = lines.iter().filter(|line| play(line).is_err()).count();
+        let error_count = lines.iter().filter(|line| execute_line(line).is_err()).count();
         assert_eq!(error_count > 0, story_error.is_some(), "{text}\n{story_error:?}");
-        rejected += error_count;
+        rejected_count += error_count;
         let mut markers = BTreeMap::new();
         let log: String = cluster
             .trace
@@ -77,10 +77,10 @@ fn random_stories_do_not_panic_or_violate_safety() {
         for (property, verdict) in &check_properties(&reader.finish()).verdicts {
             assert!(!matches!(verdict, Verdict::Broken(_)), "{property:?} is violated by\n{text}\n{log}");
         }
-        elections += log.matches("candidate -> leader").count();
+        election_count += log.matches("candidate -> leader").count();
     }
     assert!(
-        rejected > 100 && elections > 50,
-        "too little coverage: {rejected} rejected commands, {elections} elections"
+        rejected_count > 100 && election_count > 50,
+        "too little coverage: {rejected_count} rejected commands, {election_count} elections"
     );
 }

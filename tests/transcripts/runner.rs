@@ -9,7 +9,7 @@ use crate::event::Event;
 
 /// A part of a transcript: a comment or an empty line, or a command with its expected output.
 enum Part {
-    Text(String),
+    CommentOrBlank(String),
     Command { line: String, line_number: usize, expected: Vec<String> },
 }
 
@@ -17,7 +17,7 @@ fn parse(text: &str) -> Vec<Part> {
     let mut parts = Vec::new();
     for (index, line) in text.lines().enumerate() {
         match (line, parts.last_mut()) {
-            (line, _) if line.is_empty() || line.starts_with('#') => parts.push(Part::Text(line.to_string())),
+            (line, _) if line.is_empty() || line.starts_with('#') => parts.push(Part::CommentOrBlank(line.to_string())),
             (line, _) if line.starts_with("> ") => {
                 parts.push(Part::Command { line: line[2..].to_string(), line_number: index + 1, expected: Vec::new() });
             }
@@ -30,37 +30,37 @@ fn parse(text: &str) -> Vec<Part> {
 
 /// Runs the transcript. Returns a diff of the expected and the actual output, or an empty string if they match. With
 /// `UPDATE_TRANSCRIPTS=1`, writes the actual output to the file instead.
-pub fn check(path: &Path) -> String {
+pub fn run_and_diff(path: &Path) -> String {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let mut interpreter = Interpreter::default();
-    let (mut actual_text, mut expected_text) = (Vec::new(), Vec::new());
+    let (mut actual_lines, mut expected_lines) = (Vec::new(), Vec::new());
     for part in parse(&text) {
         match part {
-            Part::Text(line) => {
-                actual_text.push(line.clone());
-                expected_text.push(line);
+            Part::CommentOrBlank(line) => {
+                actual_lines.push(line.clone());
+                expected_lines.push(line);
             }
             Part::Command { line, line_number, expected } => {
-                actual_text.push(format!("> {line}"));
-                expected_text.push(format!("> {line}"));
+                actual_lines.push(format!("> {line}"));
+                expected_lines.push(format!("> {line}"));
                 let output = interpreter.run(&line);
-                actual_text
+                actual_lines
                     .extend(output.unwrap_or_else(|error| panic!("{}:{line_number}: {line}: {error}", path.display())));
-                expected_text.extend(expected);
+                expected_lines.extend(expected);
             }
         }
     }
     if std::env::var_os("UPDATE_TRANSCRIPTS").is_some_and(|value| value == "1") {
-        fs::write(path, actual_text.join("\n") + "\n").unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    } else if actual_text != expected_text {
-        let difference = format_diff(&expected_text, &actual_text);
+        fs::write(path, actual_lines.join("\n") + "\n").unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    } else if actual_lines != expected_lines {
+        let difference = format_diff(&expected_lines, &actual_lines);
         return format!("\n{} has different output (- expected, + actual):\n\n{difference}", path.display());
     }
     String::new()
 }
 
 /// Runs the commands, one per line, and returns the events that the nodes logged.
-pub fn run_story(commands: &str) -> Vec<Event> {
+pub fn run_script(commands: &str) -> Vec<Event> {
     let mut interpreter = Interpreter::default();
     for line in commands.lines().map(str::trim) {
         interpreter.run(line).unwrap_or_else(|error| panic!("{line}: {error}"));
@@ -69,14 +69,15 @@ pub fn run_story(commands: &str) -> Vec<Event> {
 }
 
 /// Formats the changed lines. The context starts at the preceding command, and ends three lines after the change.
-fn format_diff(old: &[String], new: &[String]) -> String {
-    let common_prefix = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let rest = (&old[common_prefix..], &new[common_prefix..]);
-    let common_suffix = rest.0.iter().rev().zip(rest.1.iter().rev()).take_while(|(a, b)| a == b).count();
-    let command_start = new[..common_prefix].iter().rposition(|line| line.starts_with("> ")).unwrap_or(0);
-    let mut lines: Vec<String> = new[command_start..common_prefix].iter().map(|line| format!("  {line}")).collect();
-    lines.extend(old[common_prefix..old.len() - common_suffix].iter().map(|line| format!("- {line}")));
-    lines.extend(new[common_prefix..new.len() - common_suffix].iter().map(|line| format!("+ {line}")));
-    lines.extend(new[new.len() - common_suffix..].iter().take(3).map(|line| format!("  {line}")));
+fn format_diff(expected: &[String], actual: &[String]) -> String {
+    let common_prefix = expected.iter().zip(actual).take_while(|(a, b)| a == b).count();
+    let after_prefix = (&expected[common_prefix..], &actual[common_prefix..]);
+    let common_suffix =
+        after_prefix.0.iter().rev().zip(after_prefix.1.iter().rev()).take_while(|(a, b)| a == b).count();
+    let command_start = actual[..common_prefix].iter().rposition(|line| line.starts_with("> ")).unwrap_or(0);
+    let mut lines: Vec<String> = actual[command_start..common_prefix].iter().map(|line| format!("  {line}")).collect();
+    lines.extend(expected[common_prefix..expected.len() - common_suffix].iter().map(|line| format!("- {line}")));
+    lines.extend(actual[common_prefix..actual.len() - common_suffix].iter().map(|line| format!("+ {line}")));
+    lines.extend(actual[actual.len() - common_suffix..].iter().take(3).map(|line| format!("  {line}")));
     lines.join("\n") + "\n"
 }
