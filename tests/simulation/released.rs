@@ -1,8 +1,8 @@
-//! Formats log lines as the release at commit cbf6e5b printed them.
+//! Formats log lines as an old release (commit cbf6e5b) printed them, for tests of backward compatibility.
 
 use raft_lab::event::{Event, EventKind};
 
-/// Formats the event without disk ids, and without the line number and checksum that later versions append.
+/// Formats the event as one log line. The old format has no disk ids, and no line number or checksum at the end.
 pub fn format_as_old_release(event: &Event) -> String {
     let mut event = event.clone();
     if let EventKind::Start { disk, .. } | EventKind::Peer { disk, .. } = &mut event.fact {

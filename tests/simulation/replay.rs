@@ -1,7 +1,10 @@
-//! Performs the raft loop's I/O operations, which `io.rs` has recorded, in simulated time, and checks each of them.
+//! Replays the recorded I/O operations of a node in simulated time, and checks each operation.
 //!
-//! The checker tracks the history of one cluster. It skips *foreign* disks, which belong to another cluster, and
-//! *copies*, which were restored from a backup.
+//! An iteration of a node's main loop first runs to its end at once, while `io.rs` records its I/O. The node's
+//! in-memory state is therefore ahead of the simulated time until the replay has finished.
+//!
+//! The checker tracks the history of one cluster, so it skips two kinds of disk. A *foreign* disk belongs to another
+//! cluster. A *copy* was restored from a backup.
 
 use super::checker::{CheckResult, fail};
 use super::io::Operation;
@@ -14,7 +17,7 @@ use crate::node::raft_loop::replica::Replica;
 use crate::types::Record;
 
 impl World {
-    /// Performs the node's operations in order, until one blocks or the node crashes.
+    /// Performs the node's recorded operations in order, until an operation blocks or the node crashes.
     pub fn replay(&mut self, node_index: usize) -> CheckResult {
         while let Some(operation) =
             self.nodes[node_index].replica_mut().and_then(|replica| replica.io.operations.pop_front())
@@ -36,7 +39,7 @@ impl World {
         let (node, disk) = (&mut self.nodes[node_index], &mut self.disks[node_index]);
         match operation {
             Operation::Send(to, message, target_disk) => self.send_message(node_index, to, &message, target_disk)?,
-            // The checker tracks only one cluster, so the clients must not get results from another.
+            // Drop results that come from another cluster's data, because the checker cannot validate them.
             Operation::Reply(_, reply_lines) if disk.is_foreign && !reply_lines.iter().all(is_refusal) => {}
             Operation::Reply(to, reply_lines) => self.send_reply(to, reply_lines),
             Operation::Print(_) if disk.is_foreign => {}
@@ -74,6 +77,7 @@ impl World {
         Ok(())
     }
 
+    /// Simulates a successful write of the `committed` file, in which a node saves its last committed entry.
     fn save_commit(&mut self, node_index: usize, commit_position: LogEnd) -> CheckResult {
         let disk = &mut self.disks[node_index];
         (disk.committed, disk.damaged_committed, disk.failed_commit) = (Some(commit_position), None, None);
@@ -89,7 +93,8 @@ impl World {
     fn check_and_trace_event(&mut self, node_index: usize, event: Event) -> CheckResult {
         let (node, is_copy, mut result) = (&mut self.nodes[node_index], self.disks[node_index].is_copy, Ok(()));
         match (&event.fact, node.replica()) {
-            // A node prints an entry's COMMIT line before it applies the entry and replies to the client.
+            // Advance `node.applied` when the COMMIT line is replayed, because the store is ahead of the simulated
+            // time. A node prints that line just before it applies the entries and replies to the clients.
             (EventKind::Commit { span }, Some(Replica { raft, store, .. })) => {
                 if !is_copy {
                     result = self.checker.check_logged_commit(raft, span, &self.disks);
@@ -108,7 +113,7 @@ impl World {
         result
     }
 
-    /// Checks the node's in-memory state after a replay, when that state is no longer ahead of the simulated time.
+    /// Checks the node's in-memory state. Call this only after a replay, when the simulated time has caught up.
     fn check_in_memory_state(&mut self, node_index: usize) -> CheckResult {
         let (node, disk) = (&mut self.nodes[node_index], &self.disks[node_index]);
         let Some(Replica { raft, store, io, .. }) = node.process.as_ref().map(|process| &process.replica) else {
@@ -124,10 +129,12 @@ impl World {
                 format!("{} has applied {}, expected {previously_applied} to {committed_count}", node.id, node.applied);
             return fail("applies in order", details);
         }
+        // Compare the store with the checker's only once per loaded snapshot, when the node has fully caught up.
         if node.applied == committed_count && !std::mem::replace(&mut node.is_store_checked, true) {
             self.checker.check_store(node.id, store)?;
         }
         self.checker.check_identity(node.id, node.applied, raft.identity())?;
+        // The handshake that the node sends to its peers must match the identity on its disk.
         match io.hello == Some(disk.hello()) {
             true => Ok(()),
             false => fail("identity follows the log", format!("{:?} differs from {:?}", io.hello, disk.hello())),

@@ -1,4 +1,4 @@
-//! The background threads of a simulated node. They write and verify snapshots, and send and store their chunks.
+//! Simulates a node's background threads, which write and verify snapshots, and send and store snapshot chunks.
 
 use super::checker::{CheckResult, fail};
 use super::disk::Snapshot;
@@ -14,7 +14,7 @@ use crate::types::message::{Body, Message, SendChunk, StoreChunk};
 /// The state of a node's snapshot threads. It is lost in a crash.
 #[derive(Default)]
 pub struct SnapshotThreads {
-    /// The snapshot that is being received from the leader, and its chunks so far.
+    /// The snapshot that is being received from the leader: its metadata, and the text received so far.
     receiving: Option<(SnapshotMeta, String)>,
     /// When the thread that stores chunks will have finished its queued work.
     storing_busy_until: Micros,
@@ -30,7 +30,7 @@ impl World {
         Ok(())
     }
 
-    /// Reports to the raft loop that the snapshot is written, or that the disk was full.
+    /// Reports the result of writing a snapshot to the node's main loop. The write randomly fails with a full disk.
     pub fn finish_snapshot(&mut self, node_index: usize, snapshot: Snapshot) -> CheckResult {
         let is_disk_full = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
         let result = if is_disk_full { Err(disk_error("snapshot", true)) } else { Ok(snapshot) };
@@ -38,13 +38,14 @@ impl World {
         self.poll_node(node_index)
     }
 
+    /// Simulates the node's check of its snapshot file. The check randomly reports corruption.
     pub fn verify_snapshot(&mut self, node_index: usize) {
         let is_corrupt = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
         self.nodes[node_index]
             .queue(SnapshotResult::Verified(if is_corrupt { Err("simulated".into()) } else { Ok(()) }).into());
     }
 
-    /// Queues a chunk for the sender thread. Some chunks are dropped, as with a lost connection or a full queue.
+    /// Schedules the sending of a chunk, or randomly drops it to imitate a lost connection or a full queue.
     pub fn schedule_send_chunk(&mut self, node_index: usize, chunk: SendChunk) {
         if !chance_per_mille(&mut self.rng, self.profile.chunk_loss_rate) {
             let delay = between(&mut self.rng, (0, self.profile.chunk_delay));
@@ -52,7 +53,7 @@ impl World {
         }
     }
 
-    /// Queues a received chunk for the thread that stores chunks in order.
+    /// Schedules the storing of a received chunk. One thread stores all chunks, so each waits for the previous chunk.
     pub fn schedule_store_chunk(&mut self, node_index: usize, chunk: StoreChunk) {
         let duration = between(&mut self.rng, (0, self.profile.chunk_delay));
         let snapshot_threads = &mut self.nodes[node_index].snapshot_threads;
@@ -117,5 +118,5 @@ impl World {
     }
 }
 
-/// The ranges from which a profile picks the time to write a snapshot.
+/// The possible `(min, max)` ranges for the time that writing a snapshot takes. Each run uses one range.
 pub const SNAPSHOT_TIMES: [(Micros, Micros); 3] = [(0, 0), (MS, 5 * MS), (20 * MS, 300 * MS)];

@@ -7,7 +7,7 @@ use crate::event::Event;
 
 use super::profile::Micros;
 
-/// The number of lines in a failure report.
+/// The number of lines that a trace keeps by default. A failure report shows these lines.
 const DEFAULT_CAPACITY: usize = 60;
 
 enum Line {
@@ -17,7 +17,7 @@ enum Line {
 
 /// A ring buffer of the most recent lines.
 pub struct Trace {
-    /// If true, every line is also printed to standard output, and the trace includes client requests and replies.
+    /// If true, each line is also printed to standard output, and the simulator adds notes on requests and replies.
     pub verbose: bool,
     capacity: usize,
     lines: VecDeque<Line>,

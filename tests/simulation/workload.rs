@@ -1,9 +1,9 @@
-//! Synthetic clients that use everything the protocol allows: sessions with pipelining and arbitrary retries, requests
-//! without a session, appends to the log, writes to other keys, and reads.
+//! The workload: synthetic clients that send random requests to a simulated cluster.
 //!
-//! They model third-party programs; `real_client.rs` runs the production client. Every written string is unique. The
-//! clients record only what a user could observe: requests, replies and their times. `reads.rs` explains how these are
-//! checked.
+//! These clients model third-party programs, so they use every feature of the protocol: sessions, pipelining, arbitrary
+//! retries, writes without a session, and reads. They append to the log and write to other keys. Every written string
+//! is unique. The clients record only what a user could observe: requests, replies and their times. `reads.rs` explains
+//! how this history is checked.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::network::delay;
 use super::profile::{Micros, Profile, chance_per_mille, pick};
 use super::reads::{PendingRead, ReadResult, Reads};
 
-/// A request that arrives at `node` after the delay `network_delay`.
+/// A request that a client has sent to the node with index `node`. The token matches the reply to the request.
 pub struct OutgoingRequest {
     pub network_delay: Micros,
     pub node: usize,
@@ -28,6 +28,7 @@ pub struct OutgoingRequest {
 
 /// A write that has no reply yet.
 pub struct Op {
+    /// Identifies the write. The writes of all clients are numbered consecutively.
     number: u64,
     pub command: Command,
     /// The highest index that any client had observed when this write was invoked. For linearizability, the write must
@@ -52,19 +53,20 @@ struct Client {
     is_sessionless: bool,
     session: Option<ClientId>,
     next_seq: u64,
-    /// The node that this client assumes to be the leader.
+    /// The index of the node that this client assumes to be the leader.
     target_node: usize,
     pending_writes: VecDeque<Op>,
-    /// The start of the timeout for the oldest outstanding write.
+    /// When the client started to wait for its oldest pending write. The timeout is measured from this time.
     waiting_since: Micros,
-    /// The arrival time of the latest write. A client's writes arrive in order, as on one connection.
+    /// When the client's most recent write arrives at its node. Later writes must not arrive earlier, as with TCP.
     last_arrival_at: Micros,
 }
 
 enum RequestKind {
-    /// The write with this number.
+    /// Contains the write's `number`.
     Write(u64),
     Read(PendingRead),
+    /// An operator's request that the cluster accept a node again after the node has lost its disk.
     Readmit,
 }
 
@@ -75,15 +77,17 @@ pub struct Workload {
     pipeline_depth: usize,
     /// If true, the clients start no new operations.
     pub stopped: bool,
-    /// The send time of the final read, which must succeed before the run ends. `Some(0)` if it must be (re)sent.
+    /// When the final read was last sent. The final read must succeed before the run ends. The value is `Some(0)` while
+    /// the read waits to be sent or resent, and `None` if no final read is pending.
     final_read_sent_at: Option<Micros>,
-    /// The client and the kind of each outstanding request.
+    /// The client index and the kind of each request that has no reply yet.
     outstanding_requests: BTreeMap<Token, (usize, RequestKind)>,
     next_token: Token,
     write_count: u64,
     /// The entry of each acknowledged write, by write number.
     acknowledged: BTreeMap<u64, EntryId>,
-    /// The writes that were acknowledged since a restore from backups. The checker cannot check these itself.
+    /// The writes that were acknowledged since the cluster was restored from backups, or `None` before a restore. The
+    /// checker has no history of a restored cluster, so `copies.rs` checks these writes instead.
     pub acked_after_restore: Option<Vec<(EntryId, Command)>>,
     pub reads: Reads,
     now: Micros,
@@ -103,8 +107,8 @@ impl Workload {
         }
     }
 
-    /// Returns the workload for a cluster that was restored from backups. Its strings differ from all earlier ones. It
-    /// uses no sessions, because a session id refers to a log index that a backup may not contain.
+    /// Returns the workload for a cluster that was restored from backups. The write numbers continue, so the strings
+    /// stay unique. No client uses a session, because a session id contains a log index that a backup may lack.
     pub fn after_restore(&self, profile: &Profile) -> Workload {
         let (write_count, next_token) = (self.write_count, self.next_token);
         let mut workload =
@@ -139,7 +143,7 @@ impl Workload {
         self.clients[client_index].pending_writes.push_back(write);
     }
 
-    /// Creates a random write, and records its invocation. `text_prefix` is the prefix of its strings.
+    /// Creates a random write, and records its invocation. Each written string starts with `text_prefix`.
     pub fn new_op(&mut self, text_prefix: &str, session: Option<Session>, rng: &mut Random) -> Op {
         self.write_count += 1;
         let number = self.write_count;
@@ -163,8 +167,8 @@ impl Workload {
         Command::Write { session, write: Arc::new(KeyWrite { kind, key, values, plain: false }) }
     }
 
-    /// Wakes a client: it handles its timeout, starts new operations, and returns the requests to send. `last_applied` is a
-    /// node's last applied index, which becomes part of the id of a new session.
+    /// Wakes a client, which handles a timeout and starts new operations. Returns the requests to send. `last_applied`
+    /// is the last applied index of any node. The client needs it to create a session id.
     pub fn wake(
         &mut self,
         client_index: usize,
@@ -176,7 +180,8 @@ impl Workload {
         self.now = now;
         let node_count = self.node_count as u64;
         let client = &mut self.clients[client_index];
-        // A refused write does not time out: it is resent anyway, and the refusal may have named the leader.
+        // Apply the timeout only if the oldest write is in flight. A refused write is resent anyway, and the refusal
+        // may have named the leader. A timeout would then replace that leader with a random node.
         let is_waiting = client.pending_writes.front().is_some_and(|write| !write.needs_sending);
         if is_waiting && now > client.waiting_since + profile.client_timeout {
             client.waiting_since = now;
@@ -192,6 +197,7 @@ impl Workload {
         let mut requests = self.send_pending_writes(client_index, now, profile, rng);
         let is_final_read_due =
             client_index == 0 && self.final_read_sent_at.is_some_and(|sent_at| now > sent_at + profile.client_timeout);
+        // Record the new send time. If the previous attempt timed out, retry at a random node.
         if is_final_read_due && self.final_read_sent_at.replace(now) > Some(0) {
             self.clients[client_index].target_node = rng.below(node_count) as usize;
         }
@@ -215,7 +221,8 @@ impl Workload {
         }
         for _ in 0..=rng.below(self.pipeline_depth as u64) {
             let client = &mut self.clients[client_index];
-            // The store keeps only a session's most recent results, so the client must not run far ahead.
+            // Limit the client to `pipeline_depth` sequence numbers, starting at its oldest pending write. The store
+            // caches only a session's most recent results, and a retry must still find its result there.
             let oldest_seq = client.pending_writes.front().and_then(Op::seq).unwrap_or(client.next_seq);
             if let Some(id) = client.session
                 && client.next_seq < oldest_seq + self.pipeline_depth as u64
@@ -255,8 +262,8 @@ impl Workload {
         requests
     }
 
-    /// Starts a read, and returns its request unless the network loses it. Only the final read is retried. Half of the
-    /// reads go to a random node, which may be a deposed leader.
+    /// Starts a read. Returns its request, or `None` if the network loses the request. Half of the reads go to a random
+    /// node, to test reads at a deposed leader. A lost read is not retried, except for the final read.
     fn start_read(&mut self, client_index: usize, profile: &Profile, rng: &mut Random) -> Option<OutgoingRequest> {
         let read = self.reads.begin_read(rng);
         let request = read.request();
@@ -269,7 +276,7 @@ impl Workload {
         (!chance_per_mille(rng, profile.loss_rate)).then_some(outgoing)
     }
 
-    /// Returns a token for an operator's request to readmit a node that has lost its disk.
+    /// Registers an operator's request to readmit a node that has lost its disk, and returns the request's token.
     pub fn new_readmit_token(&mut self) -> Token {
         let token = self.next_token;
         self.next_token += 1;
@@ -291,13 +298,14 @@ impl Workload {
                 let client = &mut self.clients[client_index];
                 self.final_read_sent_at = self.final_read_sent_at.map(|_| 0);
                 match refusal {
-                    // While writes are outstanding, only their replies change the target.
+                    // Keep the target node while writes are pending. Only the replies to those writes may change it.
                     _ if !client.pending_writes.is_empty() => {}
                     Answer::Redirect { leader, .. } => client.target_node = leader.0 as usize - 1,
                     _ => client.target_node = (client.target_node + 1) % self.node_count,
                 }
                 Ok(())
             }
+            // Skip the check of reads after a restore, because the checker has no history of the restored cluster.
             (RequestKind::Read(_), _) if self.acked_after_restore.is_some() => Ok(()),
             (RequestKind::Read(read), _) => {
                 self.final_read_sent_at = None;
@@ -308,15 +316,16 @@ impl Workload {
         }
     }
 
-    /// Handles the store's result for a write.
+    /// Handles a reply to a write that comes from the store, which is the replicated state machine.
     fn on_result(&mut self, client_index: usize, number: u64, answer: &Answer, checker: &Checker) -> CheckResult {
         match answer {
             Answer::Appended(id) => self.on_acknowledgement(client_index, number, *id, checker),
+            // An earlier write of the session has not been applied, so resend all pending writes in order.
             Answer::Error { code: ErrorCode::SessionGap { .. }, .. } => {
                 self.retry_pending_writes(client_index, None);
                 Ok(())
             }
-            // The reply to a duplicate of a request that was acknowledged long ago.
+            // Ignore a late duplicate of an acknowledged write. The store no longer caches its result.
             Answer::Error { code: ErrorCode::SessionForgotten, .. } if self.acknowledged.contains_key(&number) => {
                 Ok(())
             }
@@ -330,13 +339,14 @@ impl Workload {
         if client.is_sessionless
             && matches!(refusal, Answer::Unknown { .. } | Answer::Error { code: ErrorCode::Unconfirmed, .. })
         {
-            // The write may still be committed, so without a session the client must not resend it.
+            // Abandon the write. It may still be committed, and without a session a retry could apply it twice.
             client.pending_writes.retain(|write| write.number != number);
             return;
         }
         let target_node = match refusal {
             Answer::Redirect { leader, .. } => leader.0 as usize - 1,
-            // Move to the next node only once for all writes that were refused together.
+            // Move to the next node only when the oldest pending write is refused. Otherwise several writes that were
+            // refused together would each advance the target.
             _ if client.pending_writes.front().is_some_and(|write| write.number == number) => {
                 (client.target_node + 1) % node_count
             }
@@ -347,8 +357,9 @@ impl Workload {
         }
     }
 
-    /// Marks all outstanding writes for resending. This is safe, because the store applies each sequence number only
-    /// once. A client without a session has only one write, which has just been refused.
+    /// Marks all pending writes for resending, and optionally changes the target node. With a session, resending is
+    /// safe because the store applies each sequence number only once. Without a session, it is safe because the
+    /// client's only pending write has just been refused.
     fn retry_pending_writes(&mut self, client_index: usize, target_node: Option<usize>) {
         let client = &mut self.clients[client_index];
         client.target_node = target_node.unwrap_or(client.target_node);
@@ -393,7 +404,7 @@ impl Workload {
     }
 }
 
-/// Returns true if the reply is a refusal or an unknown outcome from Raft, rather than a result from the store.
+/// Returns true if the reply has no result from the store: the request was refused, or its outcome is unknown.
 pub fn is_refusal(answer: &Answer) -> bool {
     use ErrorCode::{Busy, CannotReadmit, NoLeader, NotRefused, Unconfirmed};
     match answer {

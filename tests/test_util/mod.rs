@@ -1,29 +1,31 @@
-//! Helpers for the unit tests in `src`: they scale the number of random cases, and measure CPU time.
+//! Helpers for the unit tests in `src`, to scale the number of random cases and to measure CPU time.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
-/// Returns the number of random cases to run: `base_count`, multiplied by the environment variable `CASES` if it is
-/// set.
+/// Returns the number of random cases to run: `base_count` times the environment variable `CASES` (default 1).
 pub fn case_count(base_count: u64) -> u64 {
     let factor = env::var("CASES").map_or(Ok(1), |factor| factor.parse());
     base_count * factor.unwrap_or_else(|error| panic!("CASES must be a whole number: {error}"))
 }
 
-/// Returns the CPU time of this thread, which does not depend on the machine's load. Falls back to wall-clock time on
-/// systems that do not report it.
+/// Returns the CPU time of the current thread. Unlike wall-clock time, it does not depend on the machine's load. Falls
+/// back to wall-clock time on systems that do not report CPU time.
 pub fn cpu_time() -> Duration {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-    // Linux updates the counter when a thread yields, and otherwise only every few milliseconds.
+    // Yield to get an up-to-date value. Otherwise Linux updates the thread's CPU time only every few milliseconds.
     thread::yield_now();
     let schedstat = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let cpu_nanos = schedstat.split(' ').next().and_then(|nanoseconds| nanoseconds.parse().ok());
     cpu_nanos.map_or_else(|| START.elapsed(), Duration::from_nanos)
 }
 
-/// Asserts that eight times the input takes less than 32 times as long. Linear growth gives a factor of 8, and
-/// quadratic growth 64. `measure` returns the time for a given relative input size, and the best of three runs is used.
+/// Asserts that the running time grows about linearly with the input size. `measure` takes a scale factor for the
+/// input, and returns the running time.
+///
+/// An input that is 8 times larger must take less than 32 times as long. Linear growth gives a factor of 8, and
+/// quadratic growth gives 64. Each size is measured three times, and the shortest time counts.
 #[track_caller]
 pub fn assert_linear_time(measure: impl Fn(usize) -> Duration) {
     let best_time = |size| (0..3).map(|_| measure(size)).min().unwrap_or_default();

@@ -1,6 +1,6 @@
-//! Checks that `client verify` detects the log output of a buggy node. The test takes the output of a correct run,
-//! falsifies one field of one line, and verifies the result. Each change must be detected, unless `UNDETECTABLE` lists
-//! it.
+//! Tests that `client verify` detects incorrect log output. That command checks Raft's safety properties from the
+//! nodes' log lines. The test takes the output of a correct run, falsifies one field of one line, and expects a
+//! violation. `UNDETECTABLE` lists the exceptions.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -14,12 +14,15 @@ use crate::verify::property::Property;
 
 use super::runner;
 
-/// The maximum number of lines to falsify per field and kind of node. With a higher limit, `client verify` misses a few
-/// changes: a REPLICATED line that names the other follower, and a higher term in a node's last HEARTBEAT line.
+/// The maximum number of lines to falsify per category. A category is a change together with a `node_label`, such as
+/// "COMMIT index" on a leader.
+///
+/// With a higher limit, the test would reach two changes that `client verify` misses: a REPLICATED line that names the
+/// wrong follower, and a higher term in a node's last HEARTBEAT line.
 const MAX_TRIES_PER_CATEGORY: usize = 8;
 
-/// A script that covers an election, a follower that is down for 12 s, a leader crash, a snapshot that a follower
-/// installs and later restarts from, and a log line for a range of entries.
+/// A script for a simulated cluster. It covers an election, a follower that is down for 12 s, a leader crash, and a log
+/// line for a range of entries. A follower also installs a snapshot, and later restarts from it.
 const MAIN_SCRIPT: &str = "cluster 3
     run 9s
     append 2 \"a\"
@@ -74,21 +77,24 @@ const TRUNCATION_SCRIPT: &str = "cluster 3
     append 1 \"e\"
     run 30s";
 
-/// The changes that may contradict no other line, each with the reason.
+/// The changes that `client verify` may miss, because the falsified line can be consistent with all other lines. Each
+/// pair is the name of a change and the reason.
 const UNDETECTABLE: [(&str, &str); 9] = [
     ("APPEND text logged once", "the entry was never replicated, and was later overwritten"),
     ("START snapshot", "the node may have taken a snapshot and crashed before logging it"),
-    ("START term + 1", "the next line has that term"),
+    ("START term + 1", "the node's next line has the higher term anyway"),
     ("STATE term - 1", "the next line has the correct term"),
     ("TERM term - 1", "the next line has the correct term"),
-    ("VOTE term + 1", "the next line has that term"),
+    ("VOTE term + 1", "the node's next line has the higher term anyway"),
     ("VOTE granted to", "the candidate won without this vote, and did not count it"),
-    ("VOTE received from", "the other node voted for the same candidate"),
+    ("VOTE received from", "the falsely named voter also voted for this candidate"),
     ("TRUNCATE last", "no other line shows how many entries were removed"),
 ];
 
-/// Formats the events as log output, verifies it, and returns the violated properties. These nodes do not log their
-/// connections, so a PEER line is added for both ends of each connection whenever a node starts.
+/// Formats the events as log output, verifies the output, and returns the violated properties.
+///
+/// The simulated nodes do not log their connections, but production nodes do. So whenever a node starts, this function
+/// adds a PEER line for both ends of each of the node's connections.
 fn violated_properties(events: &[Event]) -> Vec<Property> {
     let mut markers: BTreeMap<NodeId, Marker> = BTreeMap::new();
     let mut last_event_and_disk: BTreeMap<NodeId, (Event, DiskId)> = BTreeMap::new();
@@ -125,7 +131,7 @@ fn violated_properties(events: &[Event]) -> Vec<Property> {
     verdicts.filter(|(_, verdict)| matches!(verdict, Verdict::Broken(_))).map(|(property, _)| property).collect()
 }
 
-/// Classifies the node that logged the event at `index`.
+/// Describes the node that logged `events[index]`: its role or, for a follower, how it got its state.
 fn node_label(events: &[Event], index: usize) -> &'static str {
     let earlier_events = || events[..index].iter().filter(|event| event.node == events[index].node);
     match events[index].role {
@@ -143,7 +149,7 @@ fn node_label(events: &[Event], index: usize) -> &'static str {
     }
 }
 
-/// Returns copies of the event with one field changed, each with the name of the change.
+/// Returns falsified copies of the event as `(name of the change, copy)`. Each copy differs in one field.
 fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
     let with_kind = |fact: EventKind| Event { fact, ..event.clone() };
     let other_nodes = |node: NodeId| (1..=3).map(NodeId).filter(move |other| *other != node);
@@ -222,8 +228,7 @@ fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
     variants
 }
 
-/// Returns copies of the entry range of an APPEND or COMMIT line with one field changed, each with the name of the
-/// change.
+/// Returns falsified copies of the entry range in an APPEND or COMMIT line, as `(name of the change, copy)`.
 fn falsified_spans(span: &Span) -> Vec<(&'static str, Span)> {
     let mut spans = Vec::new();
     let falsified_text = || EntryText::Text("falsified".into());
@@ -234,6 +239,7 @@ fn falsified_spans(span: &Span) -> Vec<(&'static str, Span)> {
         let in_previous_term = |id: EntryId| EntryId::new(id.index, id.term - 1);
         spans.push(("entry's term", with_ids(in_previous_term(span.first), in_previous_term(span.last))));
     }
+    // `opening` and `closing` are the texts of the first and the last entry.
     if span.first == span.last {
         spans.push(("text", Span { opening: falsified_text(), closing: falsified_text(), ..span.clone() }));
     } else {
@@ -264,7 +270,7 @@ fn verify_detects_falsified_log_lines() {
             "no line comes from a node of kind {label:?}"
         );
     }
-    // Each listed change must have been missed at least once.
+    // Keep `UNDETECTABLE` minimal: each change in it must have been missed at least once.
     for (undetectable_change, _) in UNDETECTABLE {
         let prefix = format!("{undetectable_change:<36} ");
         assert!(
@@ -274,7 +280,8 @@ fn verify_detects_falsified_log_lines() {
     }
 }
 
-/// Returns the text of every ERROR line in the `.txt` test scripts of this directory, and the error for a split brain.
+/// Returns sample error messages: the text of every ERROR line in the files of this directory, and the message that a
+/// leader logs when another node leads the same term.
 fn error_texts() -> Vec<String> {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/transcripts");
     let mut errors = vec!["node_3 claims to be the leader of t2, but that is this node".to_owned()];
@@ -296,8 +303,9 @@ fn last_entry(event: &Event) -> Option<EntryId> {
     }
 }
 
-/// Falsifies each field of each line, one at a time. Counts the `[detected, missed]` changes in `counts_by_category`, and adds
-/// unexpected misses to `failures`. Also checks that inserting ERROR lines does not change the verdict.
+/// Falsifies each field of each event, one at a time, and verifies the result. Counts the `[detected, missed]` changes
+/// per category, and adds unexpected misses to `failures`. For the first change in each category, also checks that
+/// inserting `errors` as ERROR lines does not change the verdict.
 fn check_falsified_lines(
     events: &[Event],
     errors: &[String],
@@ -307,6 +315,7 @@ fn check_falsified_lines(
     assert_eq!(violated_properties(events), []);
     for index in 0..events.len() {
         for (field, falsified_event) in falsified_variants(&events[index]) {
+            // A wrong text can be detected only if another line logs the same entry, so name the other case separately.
             let is_logged_once = field == "text"
                 && events.iter().filter(|other| last_entry(other) == last_entry(&events[index])).count() == 1;
             let change_name =

@@ -1,5 +1,5 @@
-//! Formats the output of a transcript, which is a test script for a simulated cluster: log lines, replies to clients,
-//! and the state of the nodes.
+//! Formats the output of transcript commands: log lines, replies to clients, and the state of the nodes. A transcript
+//! is a test script for a simulated cluster.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use crate::play::clients::format_list;
 use crate::play::state::{Envelope, TraceItem, VirtualCluster};
 use crate::types::{Entry, EntryId, LOG_KEY, NodeId, Record, Role};
 
-/// Keeps only the first and the last of more than 20 consecutive lines with the same node, term, role and topic.
+/// Collapses each group of more than 20 consecutive similar lines to its first and last line. Lines are similar if
+/// their first four words match: node, term, role and topic.
 fn collapse_repeated_lines(lines: &[String], indent: &str) -> Vec<String> {
     let groups = lines.chunk_by(|line, next| line.split_whitespace().take(4).eq(next.split_whitespace().take(4)));
     groups
@@ -33,6 +34,7 @@ impl Interpreter {
         let waiting_before = self.nodes_waiting_for_disk();
         action(&mut self.cluster)?;
         let waiting_after = self.nodes_waiting_for_disk();
+        // Report each node that was already waiting for its disk, and has now queued another input.
         for (id, old_count) in &waiting_before {
             if waiting_after.iter().any(|(other_id, new_count)| other_id == id && new_count > old_count) {
                 self.output.push(format!("{indent}({id} waits for its disk; it takes this later)"));
@@ -53,6 +55,7 @@ impl Interpreter {
         }
         let lines = self.output.split_off(first_new_line);
         self.output.extend(collapse_repeated_lines(&lines, indent));
+        // Report each node that has started to wait for its disk, with the records that it is writing.
         for (id, _) in waiting_after.iter().filter(|(id, _)| !waiting_before.iter().any(|(other_id, _)| other_id == id))
         {
             let batch = self.cluster.nodes[id].pending_sync.as_ref().and_then(|unsynced| unsynced.batch());
@@ -151,7 +154,7 @@ impl Interpreter {
         self.output.push(format!("{id} lists: {list}"));
     }
 
-    /// Shows all other keys and their lists.
+    /// Shows each key except `LOG_KEY`, with the list of strings that is stored under it.
     pub fn show_keys(&mut self, id: NodeId) {
         let store = &self.cluster.node(id).store;
         let keys: Vec<String> =
@@ -161,8 +164,8 @@ impl Interpreter {
     }
 }
 
-/// Converts a log line of the form `TIME NODE TERM ROLE TOPIC text`: removes the time, and the padding of the next four
-/// columns.
+/// Removes the time from a log line of the form `TIME NODE TERM ROLE TOPIC text`, and reduces the padding between the
+/// columns to single spaces.
 fn strip_time_and_padding(line: &str) -> String {
     let (mut words, mut rest) = (Vec::new(), line);
     for _ in 0..5 {
@@ -188,7 +191,7 @@ fn format_record(record: &Record) -> String {
     }
 }
 
-/// Formats every entry of a short log, or the range of entry ids in each term of a long log.
+/// Formats a short log entry by entry. For a long log, shows only the first and the last entry id of each term.
 fn format_entries(entries: &[Entry]) -> Vec<String> {
     if entries.len() <= 12 {
         return entries.iter().map(format_entry).collect();

@@ -1,5 +1,5 @@
-//! Fuzzes `client play` with random stories, which are scripts of commands such as `crash 1`. No command may panic, and
-//! no story may violate a safety property of Raft.
+//! Fuzzes `client play`, which runs a story on a simulated cluster. A story is a script of commands such as `crash 1`.
+//! No random story may cause a panic or violate a safety property of Raft.
 
 use std::collections::BTreeMap;
 use std::iter::once;
@@ -10,7 +10,7 @@ use crate::test_util::case_count;
 use crate::text::random::Random;
 use crate::verify::logs::{LogReader, Verdict, check_properties};
 
-/// Space-separated edge-case words to insert into commands. The leading space makes the first word empty.
+/// The 24 space-separated words that may be inserted into a command. The leading space makes the first word empty.
 const EDGE_CASE_WORDS: &str = " 0 1 2 3 9 10 -1 node_2 18446744073709551616 * 1->1 1->2.0 2->*.9 -> | \" \"\\u{0}\" \
                          \"\\q\" 1ms 3600s 3601s bug=0 ü🦀\u{202e}";
 
@@ -47,15 +47,17 @@ fn random_command(rng: &mut Random) -> String {
 fn random_stories_do_not_panic_or_violate_safety() {
     let (mut rejected_count, mut election_count) = (0, 0);
     for seed in 0..case_count(100) {
-        // Identifies the seed if the test fails.
+        // Print the seed first, so that the test output identifies it after a failure.
         println!("seed {seed}");
         let mut rng = Random::from_seed(seed);
+        // The command `lab N` starts a cluster of N nodes.
         let first_line = ["lab 3", "lab 3 pre-vote=off", "lab 5", "lab 1"][rng.below(4) as usize].to_string();
         let lines: Vec<String> = once(first_line).chain((0..rng.below(60)).map(|_| random_command(&mut rng))).collect();
         let text = lines.join("\n");
         let story_error = story(&text).wrong;
 
-        // `story` stops at the first invalid line. This second run continues after errors.
+        // `story` stops at the first invalid line. Run the lines again and skip the invalid ones, so that the later
+        // commands are tested too.
         let mut cluster = VirtualCluster::default();
         let mut strings = Vec::new();
         let mut execute_line = |line: &String| {

@@ -1,5 +1,5 @@
-//! Runs a transcript, which is a text file of commands (`> timeout 1`) and their expected output, and compares or
-//! rewrites that output.
+//! Runs a transcript, and compares its actual output with the expected output. A transcript is a text file of commands
+//! (`> timeout 1`), each followed by its expected output.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::path::Path;
 use super::commands::Interpreter;
 use crate::event::Event;
 
-/// A part of a transcript: a comment or an empty line, or a command with its expected output.
+/// One element of a parsed transcript.
 enum Part {
     CommentOrBlank(String),
     Command { line: String, line_number: usize, expected: Vec<String> },
