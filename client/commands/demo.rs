@@ -93,7 +93,7 @@ fn print_next_steps(options: &Options) -> Result<(), Failure> {
     print_line(format_args!("The demo is finished, and the cluster keeps running. The leader is {leader}."))?;
     // Print the URL only if Compose's `web` service is reachable. Compose sets `HTTP_PORTS` to that service's range of
     // host ports, and the URL uses the first port.
-    let host_ports = env::var("HTTP_PORTS").ok().filter(|_| container::in_container());
+    let host_ports = env::var("HTTP_PORTS").ok().filter(|_| container::in_project_container());
     if let Some(host_ports) = host_ports.filter(|_| Connection::open("web:8080", PROBE_TIMEOUT).is_ok()) {
         print_line(format_args!(
             "The web page: http://localhost:{}/",

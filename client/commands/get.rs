@@ -7,7 +7,7 @@ use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES};
 use raft_lab::wire::client::Answer;
 
 use crate::commands::log;
-use crate::net::pages::{Page, PageReader, UNLIMITED_BYTES, local_read_help};
+use crate::net::pages::{PageReader, ResponsePage, UNLIMITED_BYTES, local_read_help};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_stderr};
 
@@ -39,7 +39,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     if key == LOG_KEY {
         // This key holds the replicated log, which may be long. Print it chunk by chunk instead of reading it all
         // first.
-        return log::print_from(&mut page_reader, 1, Page::print_strings);
+        return log::print_from(&mut page_reader, 1, ResponsePage::print_strings);
     }
     let key: Arc<str> = key.as_str().into();
     let list = page_reader.read_list(&key, UNLIMITED_BYTES)?;

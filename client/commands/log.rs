@@ -10,7 +10,7 @@ use raft_lab::session::log_reader::{LogReader, ReadOutcome};
 use raft_lab::types::{EntryId, Index, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
 
-use crate::net::pages::{Page, PageReader, local_read_help};
+use crate::net::pages::{PageReader, ResponsePage, local_read_help};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_stderr};
 
@@ -46,9 +46,9 @@ pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let from = arguments.number("--from", 1, MAX_NUMBER)?.unwrap_or(1);
     let mut page_reader = PageReader::new(options, arguments)?;
     if !arguments.has("--follow") {
-        return print_from(&mut page_reader, from, Page::print);
+        return print_from(&mut page_reader, from, ResponsePage::print);
     }
-    page_reader.enable_following(!arguments.has("--timeout"));
+    page_reader.enable_follow_mode(!arguments.has("--timeout"));
     follow(&mut page_reader, from)
 }
 
@@ -56,9 +56,9 @@ pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 pub fn print_from(
     page_reader: &mut PageReader,
     from: Index,
-    print_page: fn(&Page) -> Result<(), Failure>,
+    print_page: fn(&ResponsePage) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let mut log_reader = LogReader::new(from, page_reader.is_local);
+    let mut log_reader = LogReader::new(from, page_reader.reads_local_copy);
     // The commit index that came with the first page. Stop at this index, because the log of a busy cluster keeps
     // growing and the loop would otherwise never end.
     let mut end_index = None;
@@ -83,11 +83,11 @@ pub fn print_from(
 /// Prints new strings until Ctrl-C. When reading a local copy, warns if the node lags or has no contact with a
 /// majority.
 fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
-    let mut log_reader = LogReader::new(from, page_reader.is_local);
+    let mut log_reader = LogReader::new(from, page_reader.reads_local_copy);
     let (mut next_stale_check_at, mut last_warning) = (Instant::now() + STALE_CHECK_INTERVAL, String::new());
     loop {
         let started_at = Instant::now();
-        let is_stale_check_due = page_reader.is_local && started_at >= next_stale_check_at;
+        let is_stale_check_due = page_reader.reads_local_copy && started_at >= next_stale_check_at;
         if is_stale_check_due {
             page_reader.prefer_newest_copy();
         }
@@ -124,9 +124,12 @@ fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
 }
 
 /// Reads the next page. Returns `Ok(Err(id))` if the node's local copy does not contain `id`, the last printed entry.
-fn next_page(page_reader: &mut PageReader, log_reader: &mut LogReader) -> Result<Result<Page, EntryId>, Failure> {
+fn next_page(
+    page_reader: &mut PageReader,
+    log_reader: &mut LogReader,
+) -> Result<Result<ResponsePage, EntryId>, Failure> {
     match page_reader.run(log_reader)? {
-        ReadOutcome::Page(page) => Ok(Ok(page_reader.report_source(page))),
+        ReadOutcome::Page(page) => Ok(Ok(page_reader.convert_and_report_source(page))),
         ReadOutcome::Behind(id) => Ok(Err(id)),
         ReadOutcome::Replaced(id) => Err(Failure::Failed(format!(
             "this is a different log: entry {id}, the last one printed, is gone or has changed. The cluster's data was \

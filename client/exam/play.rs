@@ -89,12 +89,12 @@ fn play_and_print(mut player: StudentPlayer, story: &str) -> Result<(), Failure>
         return Err(Failure::Failed("the story is empty; it must start with `lab 3`".to_string()));
     }
     player.run_story(story);
-    player.run.lines.iter().try_for_each(|(_, line)| print(&format!("{}\n", line.text())))?;
+    player.results.trace.iter().try_for_each(|(_, line)| print(&format!("{}\n", line.text())))?;
     player.in_flight_lines().try_for_each(|message| print(&format!("under way  {message}\n")))?;
-    for (Violation { message, rule, .. }, _) in player.run.violations() {
+    for (Violation { message, rule, .. }, _) in player.results.violations() {
         print(&format!("✗ {message}\n  {rule}\n"))?;
     }
-    let claim_errors = player.run.failed_claims.iter().map(|(_, error)| error);
-    let errors: Vec<String> = claim_errors.chain(&player.run.error).cloned().collect();
+    let claim_errors = player.results.failed_claims.iter().map(|(_, error)| error);
+    let errors: Vec<String> = claim_errors.chain(&player.results.error).cloned().collect();
     if errors.is_empty() { Ok(()) } else { Err(Failure::Failed(errors.join("\n"))) }
 }

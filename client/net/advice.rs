@@ -13,21 +13,21 @@ use crate::terminal::options::{Audience, Options};
 
 /// The nodes that have not replied, grouped by the likely cause. The cause is a guess: a node that is disconnected from
 /// the network can appear in either group.
-pub struct Unreachable {
+pub struct UnreachableNodes {
     /// The nodes that refused the connection or whose names do not resolve, which suggests that they are stopped.
     pub stopped: Vec<NodeId>,
     /// The nodes whose requests timed out, which suggests that they are paused.
     timed_out: Vec<NodeId>,
 }
 
-impl Unreachable {
-    pub fn new(failures: impl IntoIterator<Item = (NodeId, NoAnswerKind)>) -> Unreachable {
+impl UnreachableNodes {
+    pub fn new(failures: impl IntoIterator<Item = (NodeId, NoAnswerKind)>) -> UnreachableNodes {
         let (mut stopped, mut timed_out) = (Vec::new(), Vec::new());
         for (node, kind) in failures {
             stopped.extend(kind.is_stopped().then_some(node));
             timed_out.extend((kind == NoAnswerKind::Silent).then_some(node));
         }
-        Unreachable { stopped, timed_out }
+        UnreachableNodes { stopped, timed_out }
     }
 
     /// Returns instructions for unpausing the nodes that timed out, or `None` if there are none.
@@ -46,9 +46,9 @@ impl Unreachable {
         join_sentences([start_hint, self.unpause_hint(runner)])
     }
 
-    /// Like [`Unreachable::recovery_hint`], but for a cluster in which a node has lost data. If `statuses` suggest that
-    /// the user has restored a backup, the hint includes a caveat. Starting a node with an older copy of the data can
-    /// then be harmful (see `client/docs/data.md`).
+    /// Like [`UnreachableNodes::recovery_hint`], but for a cluster in which a node has lost data. If `statuses` suggest
+    /// that the user has restored a backup, the hint includes a caveat. Starting a node with an older copy of the data
+    /// can then be harmful (see `client/docs/data.md`).
     pub fn hint_after_data_loss(&self, runner: Runner, statuses: &[&NodeStatus]) -> Option<String> {
         let may_have_restored_backup =
             statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
@@ -89,7 +89,7 @@ pub fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
 }
 
 /// Returns the `help:` line for a cluster without a working leader. `statuses` come from the nodes that have replied.
-pub fn majority_help(options: &Options, unreachable: &Unreachable, statuses: &[&NodeStatus]) -> String {
+pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses: &[&NodeStatus]) -> String {
     let (runner, size, stopped) = (options.runner(), options.cluster.size() as usize, &unreachable.stopped);
     let general_help = "help: a majority of the nodes must be running and connected";
     // The number of stopped nodes that must be started to get a majority.
@@ -141,11 +141,12 @@ mod tests {
     fn help_suggests_unpause_after_timeout() {
         let cluster = Cluster::of_size(3).unwrap();
         let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
-        let unreachable = Unreachable::new([(NodeId(2), NoAnswerKind::Silent), (NodeId(3), NoAnswerKind::NoSuchName)]);
+        let unreachable =
+            UnreachableNodes::new([(NodeId(2), NoAnswerKind::Silent), (NodeId(3), NoAnswerKind::NoSuchName)]);
         let help = majority_help(&options, &unreachable, &[]);
         assert!(help.contains("start node_3`. If node_2 is paused, run `docker container unpause node_2`"), "{help}");
         assert!(!help.contains("heal"), "{help}");
-        let help = majority_help(&options, &Unreachable::new([(NodeId(2), NoAnswerKind::Silent)]), &[]);
+        let help = majority_help(&options, &UnreachableNodes::new([(NodeId(2), NoAnswerKind::Silent)]), &[]);
         assert!(help.contains("unpause node_2") && help.contains("heal"), "{help}");
     }
 
@@ -156,7 +157,7 @@ mod tests {
             let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
             majority_help(
                 &options,
-                &Unreachable::new(stopped.iter().map(|node| (NodeId(*node), NoAnswerKind::Refused))),
+                &UnreachableNodes::new(stopped.iter().map(|node| (NodeId(*node), NoAnswerKind::Refused))),
                 &[],
             )
         };

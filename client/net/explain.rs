@@ -9,7 +9,7 @@ use raft_lab::session::route::Route;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::{NodeId, majority};
 
-use crate::net::advice::{Unreachable, majority_help, nodes_with_verb, status_help};
+use crate::net::advice::{UnreachableNodes, majority_help, nodes_with_verb, status_help};
 use crate::terminal::options::{Audience, Options};
 
 const NODE_NOT_FOUND: &str = "not found at any address of the cluster";
@@ -76,7 +76,7 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
     let start_hint = |node| options.runner().start_hint(&[node]);
     let failures = unreachable_nodes(route, &options.cluster);
     let failures = || failures.iter().filter_map(|(node, _, kind)| Some(((*node)?, *kind)));
-    let unreachable = Unreachable::new(failures());
+    let unreachable = UnreachableNodes::new(failures());
     let statuses: Vec<_> = route.endpoints().all.iter().filter_map(Endpoint::status).collect();
     let no_majority_help = || majority_help(options, &unreachable, &statuses);
     let size = options.cluster.size() as usize;
@@ -85,7 +85,7 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
         false => status_help(options),
     };
     let unpause_hint =
-        |node| Unreachable::new(failures().filter(|(other, _)| *other == node)).unpause_hint(options.runner());
+        |node| UnreachableNodes::new(failures().filter(|(other, _)| *other == node)).unpause_hint(options.runner());
     let (outcome, help) = match route.whom {
         Target::Anybody if has_unready_node(route) => ("no node was ready".to_string(), majority_or_status_help()),
         Target::One(node) if has_unready_node(route) => (format!("{node} was not ready"), majority_or_status_help()),

@@ -35,7 +35,7 @@ pub(crate) use local_read_help;
 pub struct PageReader {
     connection: ClusterConnection,
     /// If set, reads are served from a node's local copy instead of by the leader.
-    pub is_local: bool,
+    pub reads_local_copy: bool,
     /// The node that was last named on standard error as the source of the local reads.
     reported_node: Option<NodeId>,
     /// Set for `log --follow`, which reads until Ctrl-C and may switch between nodes.
@@ -43,7 +43,7 @@ pub struct PageReader {
 }
 
 /// One page of a response.
-pub struct Page {
+pub struct ResponsePage {
     /// The strings or keys, in order.
     pub items: Vec<Answer>,
     /// The last line of the page: an end marker or an error.
@@ -56,15 +56,15 @@ pub struct Page {
 /// larger than the capacity of the nodes' key/value store.
 pub const UNLIMITED_BYTES: usize = 128 * 1024 * 1024;
 
-impl From<question::Page> for Page {
-    fn from(question::Page { items, end }: question::Page) -> Page {
+impl From<question::Page> for ResponsePage {
+    fn from(question::Page { items, end }: question::Page) -> ResponsePage {
         let size_bytes = items.iter().filter_map(item_text).map(|text| text.len() + 16).sum();
-        Page { items, end, size_bytes }
+        ResponsePage { items, end, size_bytes }
     }
 }
 
-impl Page {
-    pub fn fetch(connection: &mut Connection, request: &Request, timeout: Duration) -> Result<Page, NoAnswer> {
+impl ResponsePage {
+    pub fn fetch(connection: &mut Connection, request: &Request, timeout: Duration) -> Result<ResponsePage, NoAnswer> {
         connection.send([request])?;
         let mut items = Vec::new();
         loop {
@@ -99,7 +99,7 @@ impl Page {
     }
 
     /// Appends the next page to this one.
-    fn extend(&mut self, next_page: Page) {
+    fn extend(&mut self, next_page: ResponsePage) {
         self.items.extend(next_page.items);
         self.end = next_page.end;
         self.size_bytes += next_page.size_bytes;
@@ -122,12 +122,12 @@ impl PageReader {
         let mut connection = ClusterConnection::new(options, target);
         // If an HTTP client requested the local read, do not retry, so that it gets the error immediately.
         connection.route.retries = !(is_local && is_http);
-        PageReader { connection, is_local, reported_node: None, is_follow_mode: false }
+        PageReader { connection, reads_local_copy: is_local, reported_node: None, is_follow_mode: false }
     }
 
     /// Prepares for `log --follow`: allows each page to come from a different node. `retries_forever` disables the
     /// timeout.
-    pub fn enable_following(&mut self, retries_forever: bool) {
+    pub fn enable_follow_mode(&mut self, retries_forever: bool) {
         (self.is_follow_mode, self.connection.retries_forever) = (true, retries_forever);
     }
 
@@ -163,16 +163,16 @@ impl PageReader {
     }
 
     /// Returns the cached status of the connected node, which may be as old as the connection.
-    pub fn status(&self) -> Option<&NodeStatus> {
+    pub fn cached_status(&self) -> Option<&NodeStatus> {
         self.connection.route.status()
     }
 
     /// Reads one page, retrying until it succeeds or times out.
-    pub fn read_page(&mut self, request: &Request) -> Result<Page, Failure> {
+    pub fn read_page(&mut self, request: &Request) -> Result<ResponsePage, Failure> {
         let new_request =
             if self.connection.route.retries { IdempotentRequest::page } else { IdempotentRequest::page_or_not_ready };
         let page = self.run(&mut new_request(request.clone()))?;
-        Ok(self.report_source(page))
+        Ok(self.convert_and_report_source(page))
     }
 
     /// Runs one request/response exchange, and returns its outcome.
@@ -182,16 +182,16 @@ impl PageReader {
         self.connection.restart_timeout();
         // If any node was allowed, pin further requests to the node that has just replied. Otherwise the next page
         // could come from an older copy.
-        if let (Target::Anybody, Some(status), false) = (self.target(), self.status(), self.is_follow_mode) {
+        if let (Target::Anybody, Some(status), false) = (self.target(), self.cached_status(), self.is_follow_mode) {
             self.connection.route.whom = Target::One(status.node);
         }
         Ok(outcome)
     }
 
-    /// Converts a raw page to a [`Page`]. For a local read, also prints the source node and its lag to standard error.
-    /// They are printed again only when a different node returns items.
-    pub fn report_source(&mut self, page: question::Page) -> Page {
-        let should_report = self.is_local && self.connection.options.audience == Audience::Terminal;
+    /// Converts a raw page to a [`ResponsePage`]. For a local read, also prints the source node and its lag to standard
+    /// error. They are printed again only when a different node returns items.
+    pub fn convert_and_report_source(&mut self, page: question::Page) -> ResponsePage {
+        let should_report = self.reads_local_copy && self.connection.options.audience == Audience::Terminal;
         if let Some(status) = self.connection.route.status().filter(|_| should_report)
             && self.reported_node.is_none_or(|node| node != status.node && !page.items.is_empty())
         {
@@ -208,7 +208,7 @@ impl PageReader {
 
     /// Reads all pages of a key's list and joins them, stopping early once they exceed `max_bytes`. Starts over if the
     /// list changes between two pages. Returns `None` if the list keeps changing until the timeout.
-    pub fn read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
+    pub fn read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<ResponsePage>, Failure> {
         let deadline = Instant::now() + self.connection.options.timeout;
         loop {
             let list = self.try_read_list(key, max_bytes)?;
@@ -222,8 +222,8 @@ impl PageReader {
     ///
     /// The list under `LOG_KEY` may grow during the read, because it is append-only and its earlier pages stay valid.
     /// Reading stops at the length that the first page reported.
-    fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<Page>, Failure> {
-        let local = self.is_local;
+    fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<ResponsePage>, Failure> {
+        let local = self.reads_local_copy;
         let request_at = |from| Request::Get { key: key.clone(), from, local };
         let mut list = self.read_page(&request_at(1))?;
         // `changed` is the id of the last entry that modified the list.
@@ -245,8 +245,8 @@ impl PageReader {
 
     /// Reads all keys, stopping early once they exceed `max_bytes`. The result is valid even if keys are added between
     /// two pages. Keys are never removed, so no key that existed at the start is missed.
-    pub fn read_keys(&mut self, max_bytes: usize) -> Result<Page, Failure> {
-        let local = self.is_local;
+    pub fn read_keys(&mut self, max_bytes: usize) -> Result<ResponsePage, Failure> {
+        let local = self.reads_local_copy;
         let mut keys = self.read_page(&Request::Keys { from: None, local })?;
         while let Answer::EndOfKeys { next: Some(from), .. } = &keys.end
             && keys.size_bytes <= max_bytes
@@ -263,7 +263,9 @@ impl PageReader {
 
     fn add_stale_hint(&self, failure: Failure) -> Failure {
         match failure {
-            Failure::Failed(message) if !self.is_local && self.connection.options.audience == Audience::Terminal => {
+            Failure::Failed(message)
+                if !self.reads_local_copy && self.connection.options.audience == Audience::Terminal =>
+            {
                 Failure::Failed(format!("{message}. With --stale, one node that is ready is enough"))
             }
             other => other,

@@ -74,9 +74,9 @@ impl Process {
         // Construct `process` now, so that its `Drop` kills the child if a later step fails.
         let process = Process { node, child, state: State::Running };
         let (pid, stderr_sender) = (process.pid(), sender.clone());
-        let stderr_thread = start_thread("errors", move || forward(node, stderr, &stderr_sender))?;
+        let stderr_thread = start_thread("errors", move || forward_lines(node, stderr, &stderr_sender))?;
         start_thread("output", move || {
-            forward(node, stdout, &sender);
+            forward_lines(node, stdout, &sender);
             // Forward all of standard error before reporting the exit.
             let _ = stderr_thread.join();
             let _ = sender.send(FeedItem::Exited(node, pid).into());
@@ -137,7 +137,7 @@ impl Drop for Process {
 }
 
 /// Sends each line of `stream`, a node's output stream, to `sender`. Returns at the end of the stream.
-fn forward<T: From<FeedItem>>(node: NodeId, stream: Option<impl Read>, sender: &SyncSender<T>) {
+fn forward_lines<T: From<FeedItem>>(node: NodeId, stream: Option<impl Read>, sender: &SyncSender<T>) {
     let Some(stream) = stream else { return };
     let mut stream = BufReader::with_capacity(64 * 1024, stream);
     let mut line = Vec::new();

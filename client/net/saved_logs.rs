@@ -65,7 +65,7 @@ pub fn no_lines_error(logs: &Logs) -> String {
 
 /// Summarises logs that contain several runs of the cluster, for example as `2 runs, the second from run.log:153`.
 /// Returns `None` if there is only one run.
-pub fn describe_runs(logs: &Logs) -> Option<String> {
+pub fn describe_multiple_runs(logs: &Logs) -> Option<String> {
     let mut run_starts = BTreeMap::new();
     for line in &logs.lines {
         let start = run_starts.entry(line.run).or_insert(line.place);

@@ -246,7 +246,7 @@ pub fn find_leader_status<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>
 ///
 /// Without a leader, picks the status that reports the most replaced disks. The other lists may be incomplete, because
 /// a node detects a peer's new disk only while it is connected to that peer. Ties go to the most up-to-date log.
-pub fn authoritative_trust_status<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus> {
+pub fn best_source_of_untrusted_list<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus> {
     let is_new_disk = |(_, reason): &&(NodeId, String)| reason == Distrust::OtherDisk.name();
     let rank = |status: &&NodeStatus| (status.untrusted.iter().flatten().filter(is_new_disk).count(), status.last);
     find_leader_status(statuses.iter().copied()).or_else(|| statuses.iter().copied().max_by_key(rank))
@@ -254,7 +254,7 @@ pub fn authoritative_trust_status<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a
 
 /// Returns the nodes whose votes and acknowledgements do not count, because they have lost their disks.
 pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
-    let Some(source) = authoritative_trust_status(statuses) else { return Vec::new() };
+    let Some(source) = best_source_of_untrusted_list(statuses) else { return Vec::new() };
     // A node's votes count again once its readmission entry is committed, but its state stays `BeingReadmitted` until
     // it learns of the commit. So ignore its votes only while the log has uncommitted entries.
     let has_uncommitted = source.commit < source.last.index;
@@ -279,7 +279,7 @@ pub fn discover_cluster(
     timeout: Duration,
     wait_for_startup: bool,
 ) -> Result<Cluster, Failure> {
-    let is_container = container::in_container();
+    let is_container = container::in_project_container();
     let cluster_of_size = |size| Cluster::of_size(size).map_err(Failure::Usage);
     let guessed_cluster = match &configured {
         Some(configured) if is_container => return Ok(configured.clone()),
@@ -312,7 +312,7 @@ pub fn loopback_cluster(first_port: u16, size: u64) -> Result<Cluster, Failure> 
 /// Returns true if `cluster` uses the default local ports, so that other clients can find it without `--cluster`.
 /// Always returns false in a container, where discovery does not try these ports.
 pub fn is_discoverable(cluster: &Cluster) -> bool {
-    !container::in_container()
+    !container::in_project_container()
         && loopback_cluster(FIRST_LOCAL_PORT, cluster.size()).is_ok_and(|addresses| addresses == *cluster)
 }
 

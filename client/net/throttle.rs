@@ -33,7 +33,7 @@ impl Throttle {
     /// The lines are grouped by [`group_key`]. Every group keeps the same fraction of its lines, preferring the newest.
     /// It always keeps at least one, so that the output shows the current state of every node. Lines from different
     /// nodes need not be sorted by time.
-    pub fn apply<T>(&mut self, lines: &mut Vec<T>, text_of: impl Fn(&T) -> &str) -> usize {
+    pub fn skip_excess<T>(&mut self, lines: &mut Vec<T>, text_of: impl Fn(&T) -> &str) -> usize {
         let now = Instant::now();
         self.tokens = BURST_LINES.min(self.tokens + (now - self.refilled_at).as_secs_f64() * LINES_PER_SECOND);
         self.refilled_at = now;
@@ -118,16 +118,16 @@ mod tests {
         let mut lines = all_lines.clone();
         // The bucket has tokens for about a third of the lines. It keeps 9,998 of the 30,000 COMMIT lines, and skips
         // the older APPEND line and the older REPLICATED line for node_2.
-        assert_eq!(Throttle::default().apply(&mut lines, String::as_str), 20_004);
+        assert_eq!(Throttle::default().skip_excess(&mut lines, String::as_str), 20_004);
         assert!(lines.starts_with(&all_lines[2..7]) && all_lines.ends_with(&lines[5..]));
-        assert_eq!(Throttle::default().apply(&mut lines[..5000].to_vec(), String::as_str), 0);
+        assert_eq!(Throttle::default().skip_excess(&mut lines[..5000].to_vec(), String::as_str), 0);
     }
 
     #[test]
     fn throttle_keeps_equal_share_per_node() {
         let [first, second] = [1, 2].map(|node| commits(node, 10_000));
         let mut lines = [&first[..], &second].concat();
-        Throttle::default().apply(&mut lines, String::as_str);
+        Throttle::default().skip_excess(&mut lines, String::as_str);
         assert!(lines == [&first[5000..], &second[5000..]].concat());
     }
 }

@@ -52,7 +52,7 @@ impl ResumeToken {
     }
 
     /// Returns a lower bound on the log index of the interrupted command's first change.
-    pub fn first_index(self) -> Index {
+    pub fn min_log_index(self) -> Index {
         // `born` is an index that was already committed when the session was opened. It gives no bound for the changes
         // of earlier sessions.
         if self.earlier_changes == 0 { self.session.born + 1 } else { 1 }

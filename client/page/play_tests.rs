@@ -133,7 +133,7 @@ fn each_level_has_lesson_that_is_hidden_until_solved() {
     for (name, text) in LEVELS {
         assert!(level::lesson(name).is_some(), "{name}");
         assert!(
-            VirtualNodes.play(text).to_string().contains(r#""lesson":null"#),
+            BuiltInPlayer.play(text).to_string().contains(r#""lesson":null"#),
             "{name} shows its lesson before it is solved"
         );
     }
@@ -169,7 +169,7 @@ fn saved_wrong_logs_are_up_to_date() {
 
 #[test]
 fn invalid_story_returns_output_up_to_error() {
-    let response = VirtualNodes.play("lab 3\ntimer 9").to_string();
+    let response = BuiltInPlayer.play("lab 3\ntimer 9").to_string();
     assert!(response.ends_with(r#""wrong":"line 2, \"timer 9\": expected a node, 1 to 3, got \"9\""}"#), "{response}");
     assert!(response.contains(r#""kind":"start""#), "{response}");
 }
@@ -190,7 +190,7 @@ fn claim_quotes_earlier_log_lines_exactly() {
             r#""node_2 logged no matching line; closest line: "#,
         ),
     ] {
-        let response = VirtualNodes.play(&format!("{story}{claim}")).to_string();
+        let response = BuiltInPlayer.play(&format!("{story}{claim}")).to_string();
         let (before_claim, claim_json) = response.split_once(r#""kind":"claim""#).unwrap();
         assert!(claim_json.contains(&format!(r#""holds":{holds},"#)), "{claim_json}");
         let (lines, rest) = claim_json.split_once(r#""lines":"#).unwrap().1.split_once(r#","why":"#).unwrap();

@@ -26,7 +26,7 @@ fn percent_encoding_is_decoded_or_rejected() {
 
 #[test]
 fn paths_are_routed_or_rejected() {
-    let route_or_status = |path: &str| route(path).map_err(|response| response.status);
+    let route_or_status = |path: &str| parse_route(path).map_err(|response| response.status);
     assert_eq!(route_or_status("/keys/a%2Fb"), Ok(Route::Key("a/b".to_string())));
     assert_eq!(route_or_status("/keys"), Ok(Route::Keys));
     assert_eq!(route_or_status("/admin/status/explain"), Ok(Route::Explain));

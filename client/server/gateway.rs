@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use super::nodes::{Nodes, RaftNodes};
+use super::nodes::{BuiltinNodes, NodeControl};
 use super::pool::{Pool, WriterPool};
 use super::restart::Restarter;
 use crate::net::pages::PageReader;
-use crate::page::play::{Player, VirtualNodes};
+use crate::page::play::{BuiltInPlayer, Player};
 use crate::page::tape::Tape;
 use crate::terminal::options::Options;
 
@@ -21,19 +21,19 @@ pub enum Source {
     /// Saved log files, for `client web --replay`. `size` is the number of nodes.
     Replay { size: u64 },
     /// No cluster is running. The page only simulates *stories*, which are scripts of commands (`client play`).
-    Stories,
+    StoriesOnly,
 }
 
 pub struct Gateway {
     pub options: Options,
     /// The names that a request's `Host` header may contain, besides localhost.
-    pub hosts: Vec<String>,
+    pub allowed_hosts: Vec<String>,
     /// The buffer of log lines that the page shows.
     pub tape: Arc<Tape>,
     pub source: Source,
     pub restarter: Restarter,
     /// Executes the actions of the page's buttons.
-    pub nodes: Box<dyn Nodes>,
+    pub nodes: Box<dyn NodeControl>,
     /// Runs stories. The mutex allows only one story at a time, so that concurrent requests use at most one CPU core.
     pub player: Mutex<Box<dyn Player>>,
     /// Idle client sessions for writes.
@@ -50,13 +50,13 @@ impl Gateway {
     /// Creates the default state. It assumes a live cluster of this project's Raft nodes, started by another process.
     pub fn new(options: Options, hosts: Vec<String>, tape: Arc<Tape>) -> Gateway {
         Gateway {
-            nodes: RaftNodes::new(&options.cluster),
+            nodes: BuiltinNodes::new(&options.cluster),
             options,
-            hosts,
+            allowed_hosts: hosts,
             tape,
             source: Source::Live,
             restarter: Restarter::Manual,
-            player: Mutex::new(Box::new(VirtualNodes)),
+            player: Mutex::new(Box::new(BuiltInPlayer)),
             writers: Pool::default(),
             readers: Pool::default(),
             append_queue: Mutex::default(),

@@ -3,12 +3,12 @@
 use raft_lab::types::NodeId;
 
 /// A callback that starts a node, and returns a message for the user.
-pub type StartNode = Box<dyn Fn(NodeId) -> Result<String, String> + Send + Sync>;
+pub type StartNodeFn = Box<dyn Fn(NodeId) -> Result<String, String> + Send + Sync>;
 
 /// The way in which a stopped node is restarted.
 pub enum Restarter {
     /// This process started the nodes, and restarts them with this callback.
-    Supervisor(StartNode),
+    Supervisor(StartNodeFn),
     /// The user must restart the node's Docker container.
     Docker,
     /// Another program started the nodes, so the user must restart the node there.

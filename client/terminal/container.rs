@@ -18,7 +18,7 @@ const MOUNT_HINT: &str = "To mount the current directory: docker compose run --r
 const USER_HINT: &str = "On Linux the container must run as your user: add -u \"$(id -u)\" after run --rm";
 
 /// Returns true inside this project's Docker images. `Dockerfile` and `client/exam/Dockerfile` set `RAFT_LAB_IMAGE`.
-pub fn in_container() -> bool {
+pub fn in_project_container() -> bool {
     env::var_os("RAFT_LAB_IMAGE").is_some()
 }
 
@@ -77,10 +77,10 @@ pub fn explain_file_error(error: &io::Error) -> String {
 /// Like [`explain_file_error`], but with a custom hint for mounting the files.
 pub fn explain_file_error_with_hint(error: &io::Error, mount_hint: &str) -> String {
     match error.kind() {
-        ErrorKind::NotFound if in_container() => {
+        ErrorKind::NotFound if in_project_container() => {
             format!("{error}. This is a container, so it sees only mounted files. {mount_hint}")
         }
-        ErrorKind::PermissionDenied if in_container() => format!("{error}. {USER_HINT}"),
+        ErrorKind::PermissionDenied if in_project_container() => format!("{error}. {USER_HINT}"),
         _ => error.to_string(),
     }
 }

@@ -136,7 +136,7 @@ impl OutputWriter {
 
     /// Prepends a byte order mark if the contents are not plain ASCII. Excel needs it to recognise a file as UTF-8.
     #[cfg_attr(not(feature = "exam"), allow(dead_code))]
-    pub fn add_bom(&mut self) -> Result<(), Failure> {
+    pub fn add_bom_unless_ascii(&mut self) -> Result<(), Failure> {
         let result = match &mut self.destination {
             Destination::Existing { new_contents, .. } if !new_contents.is_ascii() => {
                 new_contents.insert(0, BOM);

@@ -83,7 +83,7 @@ type Handler = fn(&Options, &Arguments) -> Result<(), Failure>;
 pub struct Arguments {
     pub positional: Vec<String>,
     /// The number of positional arguments before the separator `--`, if it was given.
-    pub options_end: Option<usize>,
+    pub separator_index: Option<usize>,
     flags: BTreeMap<&'static str, String>,
 }
 
@@ -259,7 +259,7 @@ fn parse_command_line<'a>(
     let mut rest = args.into_iter();
     while let Some(argument) = rest.next() {
         if argument == "--" {
-            command_line.arguments.options_end = Some(command_line.arguments.positional.len());
+            command_line.arguments.separator_index = Some(command_line.arguments.positional.len());
             command_line.arguments.positional.extend(rest.by_ref());
         } else if argument == "--help" || argument == "-h" {
             command_line.help = true;

@@ -51,7 +51,7 @@ impl Failure {
     }
 }
 
-/// The maximum number of characters that [`print`] includes in its error message.
+/// The maximum number of characters that [`print()`] includes in its error message.
 const MAX_EXCERPT_CHARS: usize = 1000;
 
 /// Writes `text` to standard output and flushes it. Unlike `println!`, it does not panic on a broken pipe. For any
@@ -68,7 +68,7 @@ pub fn print(text: &str) -> Result<(), Failure> {
     })
 }
 
-/// Like [`print`], but appends a newline.
+/// Like [`print()`], but appends a newline.
 pub fn print_line(line: impl Display) -> Result<(), Failure> {
     print(&format!("{line}\n"))
 }
@@ -127,7 +127,7 @@ pub fn combine_exit_codes(codes: &[u8]) -> Result<(), Failure> {
 }
 
 /// Prints the failure, if any, and returns the exit code of the program.
-pub fn exit_code(result: Result<(), Failure>) -> ExitCode {
+pub fn report_result(result: Result<(), Failure>) -> ExitCode {
     let Err(failure) = result else { return ExitCode::SUCCESS };
     print_stderr(failure.error_line());
     match failure {

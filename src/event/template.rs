@@ -17,7 +17,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::text::{Tokens, hex, is_hidden, number, plain, unplain};
-use crate::types::field::{checksum, node_id, real_id};
+use crate::types::field::{checksum, node_id, parse_entry_id};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role};
 
 /// A value that can appear in a template. Its parser must recognize where the value ends.
@@ -171,8 +171,8 @@ template_fields! {
     // The only `u32` in templates is the checksum of the replicated log.
     u32: "{:08x}" |text| checksum(consume_word(text));
     NodeId: "{}" |text| node_id(consume_word(text));
-    // `real_id` requires an index and a term of at least 1.
-    EntryId: "{}" |text| real_id(consume_word(text));
+    // `parse_entry_id` requires an index and a term of at least 1.
+    EntryId: "{}" |text| parse_entry_id(consume_word(text));
     DiskId: "{}" |text| hex(consume_word(text), 16).map(DiskId);
     Role: "{}" |text| consume_one_of(text, &Role::ALL, Role::name);
 }

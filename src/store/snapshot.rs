@@ -43,7 +43,7 @@ use super::restore::Restore;
 use super::{SessionState, Store};
 use crate::text::checksum::crc32;
 use crate::text::{TextError, Tokens, push_quoted, quote};
-use crate::types::field::{push_id, read_real_id, real_id};
+use crate::types::field::{parse_entry_id, push_id, read_real_id};
 use crate::types::{ClientId, Disk, EntryId, Identity, MAX_KEY_BYTES, MAX_TEXT_BYTES, NodeId, SnapshotMeta};
 use crate::wire::MAX_LINE_BYTES;
 use crate::wire::entry::read_key;
@@ -338,7 +338,7 @@ fn read_session(tokens: &mut Tokens) -> Result<(ClientId, SessionState), TextErr
     let (mut answers, mut rejected) = (VecDeque::new(), BTreeSet::new());
     while !tokens.is_empty() {
         let word = tokens.word("an answer")?;
-        let id = real_id(word.strip_prefix("full=").unwrap_or(word));
+        let id = parse_entry_id(word.strip_prefix("full=").unwrap_or(word));
         let id = id.ok_or_else(|| tokens.expected("an answer", "INDEX@TERM or full=INDEX@TERM", word))?;
         if word.starts_with("full=") {
             rejected.insert(id.index);

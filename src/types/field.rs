@@ -39,13 +39,13 @@ pub fn any_id(text: &str) -> Option<EntryId> {
 }
 
 /// Parses the id of an entry that can exist in a log: `index@term`, both at least 1.
-pub fn real_id(text: &str) -> Option<EntryId> {
+pub fn parse_entry_id(text: &str) -> Option<EntryId> {
     any_id(text).filter(|id| id.index > 0 && id.term > 0)
 }
 
-/// Reads the next token with [`real_id`].
+/// Reads the next token with [`parse_entry_id`].
 pub fn read_real_id(tokens: &mut Tokens) -> Result<EntryId, TextError> {
-    tokens.read_word("the entry", "INDEX@TERM, both at least 1", real_id)
+    tokens.read_word("the entry", "INDEX@TERM, both at least 1", parse_entry_id)
 }
 
 /// Parses a client's session id: a log index from before the session began (`born`), a hyphen, and a nonce of 16
@@ -77,3 +77,7 @@ pub fn named_node(text: &str) -> Option<NodeId> {
 pub fn checksum(digits: &str) -> Option<u32> {
     hex(digits, 8).and_then(|sum| u32::try_from(sum).ok())
 }
+
+// The name in earlier releases.
+#[doc(hidden)]
+pub use parse_entry_id as real_id;

@@ -40,7 +40,7 @@ pub use super::status::NodeStatus;
 use super::status::STATUS;
 use crate::settings::cluster::check_address;
 use crate::text::{Field, FieldCodec, Fields, TextError, Tokens, line_codec, one_of, plain, shorten, unplain};
-use crate::types::field::{push_id, read_real_id, real_id};
+use crate::types::field::{parse_entry_id, push_id, read_real_id};
 use crate::types::{ClientId, Command, EntryId, Index, KeyWrite, NodeId, Session, WriteKind};
 
 /// The maximum number of strings in one page of `log`.
@@ -377,7 +377,7 @@ impl Answer {
         // Prefix error messages with the first word.
         tokens.set_context(first);
         // A log entry's line starts with its id, such as `2@1`, instead of a keyword.
-        let kind = if real_id(first).is_some() { "" } else { tokens.word("an answer")? };
+        let kind = if parse_entry_id(first).is_some() { "" } else { tokens.word("an answer")? };
         tokens.allow_any_field_order();
         Answer::take_fields(kind, &mut tokens)
     }

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 /// The Compose project name, which separates the tests' volumes from those of a developer's own cluster.
 pub const PROJECT: &str = "raft-lab-test";
-pub const NODES: [&str; 3] = ["node_1", "node_2", "node_3"];
+pub const THREE_NODES: [&str; 3] = ["node_1", "node_2", "node_3"];
 pub const FIVE_NODES: [&str; 5] = ["node_1", "node_2", "node_3", "node_4", "node_5"];
 /// The host port of node 1's HTTP API. The other nodes use the following ports. The tests in `tests/nodes` may run at
 /// the same time, but use only lower ports.
@@ -24,7 +24,7 @@ pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 static CLUSTER_LOCK: Mutex<()> = Mutex::new(());
 
 /// A fresh Compose cluster. Dropping it removes the containers and their volumes.
-pub struct Lab {
+pub struct ComposeCluster {
     _guard: MutexGuard<'static, ()>,
 }
 
@@ -67,13 +67,13 @@ pub fn compose(arguments: &[&str]) -> Command {
 
 /// Returns a Compose command for `size` nodes with short timers.
 pub fn compose_with_size(size: usize, arguments: &[&str]) -> Command {
-    let mut command = compose_with_real_timers(size, arguments);
+    let mut command = compose_with_default_timers(size, arguments);
     command.env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
     command
 }
 
 /// Returns a Compose command with the default timers. Set `COMPOSE=docker-compose` to use Compose 1.
-pub fn compose_with_real_timers(size: usize, arguments: &[&str]) -> Command {
+pub fn compose_with_default_timers(size: usize, arguments: &[&str]) -> Command {
     let compose_words = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
     let mut compose_words = compose_words.split(' ');
     let mut command = Command::new(compose_words.next().unwrap_or_default());
@@ -119,9 +119,9 @@ pub fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T 
     }
 }
 
-impl Lab {
+impl ComposeCluster {
     /// Waits until no other test uses the containers, and then starts them with `up_command`.
-    pub fn start(mut up_command: Command) -> Lab {
+    pub fn start(mut up_command: Command) -> ComposeCluster {
         let guard = CLUSTER_LOCK.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         // Container names are fixed, so fail early if another Compose project is using one of them.
         let format = "{{.Names}} {{.Label \"com.docker.compose.project\"}}";
@@ -135,7 +135,7 @@ impl Lab {
         }
         run_ok(&mut compose_with_size(5, &["down", "-v"]));
         build_image();
-        let cluster = Lab { _guard: guard };
+        let cluster = ComposeCluster { _guard: guard };
         run_ok(&mut up_command);
         cluster
     }
@@ -216,7 +216,7 @@ impl Lab {
     }
 }
 
-impl Drop for Lab {
+impl Drop for ComposeCluster {
     fn drop(&mut self) {
         if thread::panicking() {
             let logs = capture_output(&mut compose(&["logs", "--no-color", "--tail=40"]));

@@ -18,19 +18,19 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use lab::{FIVE_NODES, HTTP_BASE_PORT, Lab, NODES, PROJECT, WAIT_TIMEOUT};
+use lab::{ComposeCluster, FIVE_NODES, HTTP_BASE_PORT, PROJECT, THREE_NODES, WAIT_TIMEOUT};
 use lab::{
-    build_image, capture_output, compose, compose_with_real_timers, compose_with_size, docker, run_in_shell, run_ok,
+    build_image, capture_output, compose, compose_with_default_timers, compose_with_size, docker, run_in_shell, run_ok,
     wait_for,
 };
 
 fn other_nodes(node: &str) -> Vec<&'static str> {
-    NODES.into_iter().filter(|other| *other != node).collect()
+    THREE_NODES.into_iter().filter(|other| *other != node).collect()
 }
 
 /// Starts a cluster with short timers, and runs the checks on it in order.
-fn run_on_fresh_cluster(nodes: &'static [&'static str], checks: &[fn(&Lab)]) {
-    let cluster = Lab::start(compose_with_size(nodes.len(), &["up", "-d"]));
+fn run_on_fresh_cluster(nodes: &'static [&'static str], checks: &[fn(&ComposeCluster)]) {
+    let cluster = ComposeCluster::start(compose_with_size(nodes.len(), &["up", "-d"]));
     assert_eq!(cluster.wait_for_demo_exit(), "0");
     for check in checks {
         cluster.wait_until_settled(nodes);
@@ -45,7 +45,7 @@ fn run_on_fresh_cluster(nodes: &'static [&'static str], checks: &[fn(&Lab)]) {
 fn required_scenarios_pass_with_default_timers() {
     let mut up_command = readme::compose("up --build");
     up_command.arg("-d");
-    let cluster = Lab::start(up_command);
+    let cluster = ComposeCluster::start(up_command);
     assert_eq!(cluster.wait_for_demo_exit(), "0");
     check_typical_run(&cluster);
     for container in ["node_1", "lab", "web"] {
@@ -54,7 +54,7 @@ fn required_scenarios_pass_with_default_timers() {
     }
     // Attach `docker compose up` to the running cluster, and capture its output until the cluster is removed.
     let output_path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("up.txt");
-    let mut attached_up = compose_with_real_timers(3, &["up", "--no-color"]);
+    let mut attached_up = compose_with_default_timers(3, &["up", "--no-color"]);
     let mut attached_up = attached_up.stdout(fs::File::create(&output_path).unwrap()).spawn().unwrap();
     let count_lines = |parts: &[&str]| {
         let text = fs::read_to_string(&output_path).unwrap_or_default();
@@ -65,7 +65,7 @@ fn required_scenarios_pass_with_default_timers() {
     });
     for check in [check_dead_leader, check_dead_leader, check_dead_follower] {
         check(&cluster);
-        let leader = cluster.wait_until_settled(&NODES);
+        let leader = cluster.wait_until_settled(&THREE_NODES);
         let heartbeat = format!("received from leader {}", leader.node);
         for node in other_nodes(&leader.node) {
             let heartbeat_parts = [&*format!(" {node} t{} ", leader.term), &heartbeat];
@@ -86,7 +86,7 @@ fn required_scenarios_pass_with_default_timers() {
     );
     assert_log_verifies(&run_ok(&mut readme::compose("logs")), &["typical run", "dead leader", "dead follower"]);
     // Stop all nodes, and kill the relay process in the `lab` container. The container must still accept commands.
-    docker(&[&["container", "stop"], &NODES[..]].concat());
+    docker(&[&["container", "stop"], &THREE_NODES[..]].concat());
     let kill_client_script =
         "for p in /proc/[0-9]*; do if [ $(cat $p/comm) = client ]; then kill ${p#/proc/}; fi; done; sleep 1";
     docker(&["exec", "lab", "bash", "-c", kill_client_script]);
@@ -115,7 +115,7 @@ fn assert_log_verifies(log_output: &str, scenarios: &[&str]) {
 #[ignore = "needs Docker"]
 fn three_node_cluster_works() {
     run_on_fresh_cluster(
-        &NODES,
+        &THREE_NODES,
         &[
             image_is_set_up_correctly,
             nodes_respond_after_compose_up_wait,
@@ -126,7 +126,7 @@ fn three_node_cluster_works() {
             port_conflict_affects_only_web_service,
             log_survives_compose_down_unless_volumes_are_removed,
             readme_scenarios_pass,
-            readme::first_steps_work_without_pre_vote,
+            readme::basic_commands_work_without_pre_vote,
         ],
     );
 }
@@ -228,7 +228,7 @@ fn missing_file_error_suggests_working_mount_flags() {
 
 /// Checks Ctrl-C for `client cluster`, which runs all nodes in one container. The client is PID 1 there, so the kernel
 /// discards SIGINT unless the client handles it.
-fn ctrl_c_stops_single_container_cluster(_: &Lab) {
+fn ctrl_c_stops_single_container_cluster(_: &ComposeCluster) {
     let command = "docker run --rm -it --name raft-lab-test-cluster raft-lab client cluster";
     // `script` provides the terminal that `docker run -it` needs.
     let mut terminal = Command::new("script");
@@ -253,12 +253,12 @@ fn ctrl_c_stops_single_container_cluster(_: &Lab) {
     );
 }
 
-fn check_typical_run(cluster: &Lab) {
+fn check_typical_run(cluster: &ComposeCluster) {
     let demo_output = docker(&["logs", "client"]);
     assert!(demo_output.contains("is the leader of term") && demo_output.contains("\"SET 5\""), "{demo_output}");
     let first_reply = demo_output.lines().find(|line| line.starts_with("ok ")).unwrap_or_default();
     assert!(first_reply.starts_with("ok 2@"), "{demo_output}");
-    let leader = cluster.wait_until_settled(&NODES);
+    let leader = cluster.wait_until_settled(&THREE_NODES);
     let closing_text = format!("The leader is {0}.\nThe web page: http://localhost:{HTTP_BASE_PORT}/\n", leader.node);
     assert!(
         demo_output.contains(&closing_text) && demo_output.ends_with(&format!("container stop {}`.\n", leader.node)),
@@ -275,17 +275,17 @@ fn check_typical_run(cluster: &Lab) {
     assert!(logs.contains("election timeout 6-10 s, heartbeat every 2 s"), "{logs}");
     assert!(cluster.run_client(&["demo", "--at-start"]).contains(&closing_text));
     // The nodes keep running in the same term after the demo has exited.
-    let reply = run_ok(&mut compose_with_real_timers(3, &["run", "--rm", "-T", "client", "append", "hello"]));
+    let reply = run_ok(&mut compose_with_default_timers(3, &["run", "--rm", "-T", "client", "append", "hello"]));
     assert!(reply.starts_with("ok ") && reply.ends_with(" \"hello\"\n"), "{reply}");
-    cluster.assert_replicated(&NODES, &["SET 5", "hello"]);
-    assert_eq!(cluster.wait_until_settled(&NODES).term, leader.term);
+    cluster.assert_replicated(&THREE_NODES, &["SET 5", "hello"]);
+    assert_eq!(cluster.wait_until_settled(&THREE_NODES).term, leader.term);
     let table = docker(&["exec", "node_1", "client", "status"]);
     assert_eq!(table.lines().filter(|row| row.starts_with("node_")).count(), 3, "{table}");
 }
 
 /// Runs `compose up --wait` twice: first with the `lab` container removed, and then with all services running. Starting
 /// `web` must also start the `lab` container, because `web` depends on it.
-fn nodes_respond_after_compose_up_wait(cluster: &Lab) {
+fn nodes_respond_after_compose_up_wait(cluster: &ComposeCluster) {
     docker(&["rm", "-f", "lab"]);
     for _ in 0..2 {
         run_ok(&mut compose(&["up", "-d", "--wait", "node_1", "node_2", "node_3", "web"]));
@@ -293,8 +293,8 @@ fn nodes_respond_after_compose_up_wait(cluster: &Lab) {
     }
 }
 
-fn check_dead_leader(cluster: &Lab) {
-    let old_leader = cluster.wait_until_settled(&NODES);
+fn check_dead_leader(cluster: &ComposeCluster) {
+    let old_leader = cluster.wait_until_settled(&THREE_NODES);
     cluster.stop_node(&old_leader.node);
     let running_nodes = other_nodes(&old_leader.node);
     // Docker no longer resolves the stopped node's host name. The append must succeed despite the failing lookups.
@@ -307,18 +307,22 @@ fn check_dead_leader(cluster: &Lab) {
         "{old_leader:?} then {new_leader:?}"
     );
     docker(&["container", "start", &old_leader.node]);
-    cluster.assert_replicated(&NODES, &["SET 5", &text]);
-    assert_eq!(cluster.wait_until_settled(&NODES).node, new_leader.node, "the old leader must rejoin as a follower");
+    cluster.assert_replicated(&THREE_NODES, &["SET 5", &text]);
+    assert_eq!(
+        cluster.wait_until_settled(&THREE_NODES).node,
+        new_leader.node,
+        "the old leader must rejoin as a follower"
+    );
 }
 
-fn check_dead_follower(cluster: &Lab) {
-    let leader = cluster.wait_until_settled(&NODES);
+fn check_dead_follower(cluster: &ComposeCluster) {
+    let leader = cluster.wait_until_settled(&THREE_NODES);
     let follower = other_nodes(&leader.node)[0];
     cluster.stop_node(follower);
     assert!(cluster.run_client(&["append", "without it"]).starts_with("ok "));
     docker(&["container", "start", follower]);
-    cluster.assert_replicated(&NODES, &["without it"]);
-    let leader_after = cluster.wait_until_settled(&NODES);
+    cluster.assert_replicated(&THREE_NODES, &["without it"]);
+    let leader_after = cluster.wait_until_settled(&THREE_NODES);
     assert_eq!(
         (&leader_after.node, &leader_after.term),
         (&leader.node, &leader.term),
@@ -326,7 +330,7 @@ fn check_dead_follower(cluster: &Lab) {
     );
 }
 
-fn cluster_recovers_when_node_addresses_change(cluster: &Lab) {
+fn cluster_recovers_when_node_addresses_change(cluster: &ComposeCluster) {
     cluster.stop_node("node_1");
     cluster.stop_node("node_2");
     // The remaining node cannot commit, so the client must fail and give the reason.
@@ -341,21 +345,21 @@ fn cluster_recovers_when_node_addresses_change(cluster: &Lab) {
     docker(&["container", "start", "node_2"]);
     docker(&["container", "start", "node_1"]);
     assert!(cluster.run_client(&["append", "together"]).starts_with("ok "));
-    cluster.assert_replicated(&NODES, &["together"]);
+    cluster.assert_replicated(&THREE_NODES, &["together"]);
 }
 
-fn log_survives_compose_down_unless_volumes_are_removed(cluster: &Lab) {
+fn log_survives_compose_down_unless_volumes_are_removed(cluster: &ComposeCluster) {
     cluster.run_client(&["append", "kept"]);
     run_ok(&mut compose(&["down"]));
     run_ok(&mut compose(&["up", "-d", "node_1", "node_2", "node_3"]));
-    cluster.assert_replicated(&NODES, &["SET 5", "kept"]);
+    cluster.assert_replicated(&THREE_NODES, &["SET 5", "kept"]);
     run_ok(&mut compose(&["down", "-v"]));
     run_ok(&mut compose(&["up", "-d", "node_1", "node_2", "node_3"]));
-    cluster.wait_until_settled(&NODES);
+    cluster.wait_until_settled(&THREE_NODES);
     assert_eq!(cluster.replicated_log("node_1"), "");
 }
 
-fn cluster_tolerates_two_stopped_nodes(cluster: &Lab) {
+fn cluster_tolerates_two_stopped_nodes(cluster: &ComposeCluster) {
     let old_leader = cluster.wait_until_settled(&FIVE_NODES);
     let follower = FIVE_NODES.into_iter().find(|node| *node != old_leader.node).unwrap_or_default();
     cluster.stop_node(&old_leader.node);
@@ -375,7 +379,7 @@ fn cluster_tolerates_two_stopped_nodes(cluster: &Lab) {
     });
 }
 
-fn http_api_works_and_is_published_on_localhost_only(cluster: &Lab) {
+fn http_api_works_and_is_published_on_localhost_only(cluster: &ComposeCluster) {
     let put_body = "{\"type\": \"PUT\", \"value\": [\"cat\", \"dog\"]}";
     let headers = format!("Content-Type: application/json\r\nContent-Length: {}\r\n", put_body.len());
     let (code, _) = http_request(HTTP_BASE_PORT + 2, "POST /keys/a", &headers, put_body);
@@ -418,7 +422,7 @@ fn http_request(port: u16, method_and_path: &str, headers: &str, body: &str) -> 
 
 /// Checks a new user's first steps: the printed URLs work, the demo is safe to repeat, and the client learns the
 /// cluster size from the nodes.
-fn fresh_five_node_cluster_is_usable(cluster: &Lab) {
+fn fresh_five_node_cluster_is_usable(cluster: &ComposeCluster) {
     let config = run_ok(&mut compose(&["config"]));
     assert_eq!(config.matches("context:").count(), 1, "exactly one service must build the image:\n{config}");
     let urls = docker(&["logs", "web"]) + &docker(&["logs", "web_five"]);
@@ -454,7 +458,7 @@ fn fresh_five_node_cluster_is_usable(cluster: &Lab) {
 
 /// Runs the partition example of client/docs/http.md. The HTTP server can reach both sides of the partition, and
 /// normally forwards a write to the majority. The query `?only=node` restricts a write to the node that owns the port.
-fn http_write_succeeds_only_in_majority_partition(cluster: &Lab) {
+fn http_write_succeeds_only_in_majority_partition(cluster: &ComposeCluster) {
     let leader = cluster.wait_until_settled(&FIVE_NODES).node;
     let node_number = |node: &str| node["node_".len()..].parse::<u16>().unwrap_or_default();
     let (old_leader, follower) = (node_number(&leader), node_number(&leader) % 5 + 1);
@@ -486,7 +490,7 @@ fn http_write_succeeds_only_in_majority_partition(cluster: &Lab) {
 
 /// Docker cannot start `web` if one of its ports is in use. The nodes must still run, and setting `HTTP_PORTS` must fix
 /// the problem.
-fn port_conflict_affects_only_web_service(cluster: &Lab) {
+fn port_conflict_affects_only_web_service(cluster: &ComposeCluster) {
     docker(&["rm", "-f", "web", "lab"]);
     let port_blocker = TcpListener::bind(("127.0.0.1", HTTP_BASE_PORT + 1)).unwrap_or_else(|error| panic!("{error}"));
     let up = capture_output(&mut compose(&["up", "-d"]));
@@ -509,24 +513,24 @@ fn port_conflict_affects_only_web_service(cluster: &Lab) {
 
 /// Runs two recovery procedures of client/docs/data.md on node 3. The first deletes only the node's `committed` file.
 /// The second deletes all its files. The other nodes then distrust node 3 until `client readmit` approves its new disk.
-fn documented_data_recovery_procedures_work(cluster: &Lab) {
+fn documented_data_recovery_procedures_work(cluster: &ComposeCluster) {
     for heading in ["## A missing entry\n", "### A disk that forgets\n"] {
         let (_, section) =
             include_str!("../../client/docs/data.md").split_once(heading).expect("a heading of client/docs/data.md");
         let (_, commands) =
             section.split_once("```\ndocker container stop node_3\n").expect("the section stops node_3");
-        cluster.assert_replicated(&NODES, &["SET 5"]);
+        cluster.assert_replicated(&THREE_NODES, &["SET 5"]);
         cluster.stop_node("node_3");
         run_ok(Command::new("sh").arg("-ec").args(commands.split_inclusive("docker container start node_3\n").next()));
     }
     let reply = cluster.run_client(&["readmit", "node_3"]);
     assert!(reply.ends_with(" node_3 is trusted again, with its new disk\n"), "{reply}");
-    cluster.assert_replicated(&NODES, &["SET 5"]);
+    cluster.assert_replicated(&THREE_NODES, &["SET 5"]);
 }
 
 /// Runs the README's `client scenario` command, with extra flags for the test cluster's short timers. Then checks the
 /// documented commands that save and read the resulting log output.
-fn readme_scenarios_pass(_: &Lab) {
+fn readme_scenarios_pass(_: &ComposeCluster) {
     run_ok(&mut compose(&["up", "-d", "lab"]));
     let command = readme::command("four-runs");
     let timers = "--election-timeout-ms 1500-3000 --heartbeat-interval-ms 500";
@@ -553,10 +557,10 @@ fn readme_scenarios_pass(_: &Lab) {
     assert!(result.status.success(), "{result:?}");
 }
 
-fn image_is_set_up_correctly(_: &Lab) {
+fn image_is_set_up_correctly(_: &ComposeCluster) {
     wait_for("all nodes are healthy", || {
         let health = |node| docker(&["inspect", "-f", "{{.State.Health.Status}}", node]);
-        NODES.iter().all(|node| health(node).trim() == "healthy").then_some(())
+        THREE_NODES.iter().all(|node| health(node).trim() == "healthy").then_some(())
     });
     assert_eq!(docker(&["exec", "node_1", "id", "-un"]).trim(), "raft");
     assert_eq!(docker(&["exec", "node_1", "stat", "-c", "%U", "/data", "/data/wal.1"]), "raft\nraft\n");

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::lab::{Lab, NODES, compose_with_real_timers, docker, is_compose_1, run_ok, wait_for};
+use crate::lab::{ComposeCluster, THREE_NODES, compose_with_default_timers, docker, is_compose_1, run_ok, wait_for};
 
 const README: &str = include_str!("../../README.md");
 /// The number of lines at the top of the README that are visible without scrolling.
@@ -24,7 +24,7 @@ pub fn command(part: &str) -> &'static str {
 pub fn compose(part: &str) -> Command {
     let (variables, arguments) = command(part).split_once("docker compose ").expect("a Compose command");
     let mut compose =
-        compose_with_real_timers(3, &Vec::from_iter(arguments.split(' ').take_while(|word| *word != ">")));
+        compose_with_default_timers(3, &Vec::from_iter(arguments.split(' ').take_while(|word| *word != ">")));
     // Disable BuildKit. The tests have already built the image with the classic builder, so `--build` can then reuse
     // the cached layers.
     compose.env("DOCKER_BUILDKIT", "0").envs(variables.split(' ').filter_map(|variable| variable.split_once('=')));
@@ -48,15 +48,15 @@ fn first_screen_fits_in_80_columns() {
 }
 
 /// Runs the README's basic commands on a cluster with pre-vote off, and then removes the containers.
-pub fn first_steps_work_without_pre_vote(cluster: &Lab) {
+pub fn basic_commands_work_without_pre_vote(cluster: &ComposeCluster) {
     let mut compose_up = compose("PRE_VOTE=off");
     run_ok(compose_up.arg("-d").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500"));
     assert!(run_readme_command("client append").starts_with("ok "));
-    cluster.wait_until_settled(&NODES);
+    cluster.wait_until_settled(&THREE_NODES);
     run_readme_command("container stop");
     run_readme_command("container start");
     assert!(run_readme_command("client log").contains(" \"hello\"\n"));
-    cluster.wait_until_settled(&NODES);
+    cluster.wait_until_settled(&THREE_NODES);
     assert!(run_readme_command("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
     // Compose 2 stops showing the output of a restarted node, so the client's container (`lab`) must relay it.
     if !is_compose_1() {

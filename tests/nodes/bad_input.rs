@@ -6,7 +6,7 @@ use std::io::{ErrorKind, Read};
 use std::net::Shutdown;
 use std::time::Duration;
 
-use crate::common::{Connection, LabCluster, TEST_TIMEOUT, while_sending_slowly};
+use crate::common::{Connection, TEST_TIMEOUT, TestCluster, while_sending_slowly};
 
 /// A valid peer handshake. The tests send it to pose as node 3.
 const VALID_HELLO: &str = "hello node_3 of 3 disk=0000000000000003";
@@ -54,7 +54,7 @@ fn expand_last_line(lines: &[&str]) -> Vec<Vec<u8>> {
 }
 
 /// Opens a connection and completes the peer handshake.
-fn connect_as_peer(cluster: &LabCluster, node: usize) -> Connection {
+fn connect_as_peer(cluster: &TestCluster, node: usize) -> Connection {
     let mut connection = cluster.connect_or_fail(node);
     let sent = connection.send(VALID_HELLO);
     let reply = connection.read_line().unwrap_or_default();
@@ -65,7 +65,7 @@ fn connect_as_peer(cluster: &LabCluster, node: usize) -> Connection {
 /// Sends `input`, waits for the node to close the connection, and returns the reply lines. Asserts that the node's term
 /// and log are unchanged. If `half_close` is true, shuts down the write half of the connection after sending.
 fn send_bad_input(
-    cluster: &LabCluster,
+    cluster: &TestCluster,
     node: usize,
     mut connection: Connection,
     input: &[u8],
@@ -100,7 +100,7 @@ fn send_bad_input(
 
 #[test]
 fn leader_and_follower_reject_bad_lines() {
-    let cluster = LabCluster::start_two_of_three();
+    let cluster = TestCluster::start_two_of_three();
     for node in [1, 2] {
         let hello_with_own_id = format!("hello node_{node} of 3 disk=0000000000000003\n");
         assert_eq!(
@@ -139,7 +139,7 @@ fn leader_and_follower_reject_bad_lines() {
 #[test]
 #[ignore = "long"]
 fn node_closes_connection_if_line_never_ends() {
-    let cluster = LabCluster::start_two_of_three();
+    let cluster = TestCluster::start_two_of_three();
     std::thread::scope(|scope| {
         for prefix in ["append \"", "hello node_"] {
             let mut connection = cluster.connect_or_fail(1);

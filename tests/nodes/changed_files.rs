@@ -4,12 +4,12 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use crate::common::{LabCluster, SLOW_TIMERS, TempDir, copy_dir};
+use crate::common::{SLOW_TIMERS, TempDir, TestCluster, copy_dir};
 use crate::disk::wait_for_error_exit;
 
 /// Asserts that the node exits with an error that names `change`, such as "overwritten", and logs the error once.
 #[track_caller]
-fn assert_exits_with_change_error(cluster: &mut LabCluster, node: usize, change: &str) {
+fn assert_exits_with_change_error(cluster: &mut TestCluster, node: usize, change: &str) {
     let (error, expected) =
         (wait_for_error_exit(cluster, node), format!("the file was {change} while the node was running"));
     assert!(error.contains(&expected), "{error}");
@@ -20,7 +20,7 @@ fn assert_exits_with_change_error(cluster: &mut LabCluster, node: usize, change:
 fn idle_node_exits_if_its_directory_is_deleted() {
     // Start only node 1, with a very long election timeout. It must then notice the deletion even though no peer,
     // client or Raft timer wakes it.
-    let mut cluster = LabCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "500000-600000")]);
+    let mut cluster = TestCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "500000-600000")]);
     cluster.start_node(1);
     cluster.wait_for_log_lines(1, " offline", 2);
     fs::remove_dir_all(cluster.data_dir(1)).unwrap();
@@ -30,7 +30,7 @@ fn idle_node_exits_if_its_directory_is_deleted() {
 
 #[test]
 fn node_recovers_after_its_directory_is_moved_back() {
-    let mut cluster = LabCluster::start(1);
+    let mut cluster = TestCluster::start(1);
     cluster.append("kept");
     // Use the path of the non-existent node 9 as a temporary location.
     let (log_before, moved_dir) = (cluster.wait_for_equal_logs(), cluster.data_dir(9));
@@ -43,7 +43,7 @@ fn node_recovers_after_its_directory_is_moved_back() {
 
 #[test]
 fn node_exits_if_backup_overwrites_its_files() {
-    let (mut cluster, backup) = (LabCluster::start(1), TempDir::new());
+    let (mut cluster, backup) = (TestCluster::start(1), TempDir::new());
     cluster.append("old");
     copy_dir(&cluster.data_dir(1), backup.path());
     cluster.append("new");
@@ -59,12 +59,12 @@ fn set_link(link: &Path, target: &Path) {
 
 #[test]
 fn inaccessible_directory_only_postpones_snapshots() {
-    let mut cluster = LabCluster::new_stopped(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("SNAPSHOT_LOG_BYTES", "2000")]);
+    let mut cluster = TestCluster::new_stopped(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("SNAPSHOT_LOG_BYTES", "2000")]);
     let (link, target) = (cluster.data_dir(1), TempDir::new());
     set_link(&link, target.path());
     (1..=3).for_each(|node| cluster.start_node(node));
     cluster.start_first_election();
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
 
     // Point the link at itself. Unlike a change of permissions, this makes every access fail even for root.
     set_link(&link, &link);

@@ -13,7 +13,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::retrying_client::RetryingClient;
-use crate::common::{LabCluster, copy_dir};
+use crate::common::{TestCluster, copy_dir};
 use raft_lab::text::random::Random;
 use raft_lab::types::EntryId;
 
@@ -31,7 +31,7 @@ fn env_number(variable: &str) -> Option<u64> {
 #[ignore = "long"]
 fn writes_survive_random_kills_exactly_once() {
     // The nodes take a snapshot after about ten entries.
-    let mut cluster = LabCluster::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000")]);
+    let mut cluster = TestCluster::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000")]);
     let log = run_chaos(&mut cluster, 30, kill_and_restart_nodes);
     for node in 1..=3 {
         let status = cluster.wait_until("the log is compacted", || {
@@ -51,7 +51,7 @@ fn writes_survive_random_kills_exactly_once() {
 #[test]
 #[ignore = "long"]
 fn writes_survive_random_faults_exactly_once() {
-    let mut cluster = LabCluster::start(3);
+    let mut cluster = TestCluster::start(3);
     let mut injector = FaultInjector::new();
     run_chaos(&mut cluster, 20, |cluster, rng| injector.run_round(cluster, rng));
     cluster.assert_no_violations();
@@ -66,16 +66,16 @@ fn writes_survive_random_faults_exactly_once() {
 #[test]
 #[ignore = "long"]
 fn writes_survive_disk_replacement_exactly_once() {
-    let mut other_cluster = LabCluster::start(3);
+    let mut other_cluster = TestCluster::start(3);
     (0..5).for_each(|number| _ = other_cluster.append(&format!("of the other cluster {number}")));
     other_cluster.wait_for_equal_logs();
     (1..=3).for_each(|node| other_cluster.kill(node));
-    run_chaos(&mut LabCluster::start(3), 15, |cluster, rng| {
+    run_chaos(&mut TestCluster::start(3), 15, |cluster, rng| {
         let node = 1 + rng.below(3) as usize;
         restart_dead_nodes(cluster, |_| true);
         match rng.below(3) {
             0 => {
-                cluster.wait_until_all_trusted();
+                cluster.wait_until_all_disks_trusted();
                 cluster.kill(node);
                 fs::remove_dir_all(cluster.data_dir(node)).unwrap_or_else(|error| panic!("{error}"));
                 cluster.start_node(node);
@@ -87,7 +87,7 @@ fn writes_survive_disk_replacement_exactly_once() {
     });
 }
 
-fn restart_dead_nodes(cluster: &mut LabCluster, mut should_restart: impl FnMut(usize) -> bool) {
+fn restart_dead_nodes(cluster: &mut TestCluster, mut should_restart: impl FnMut(usize) -> bool) {
     for node in 1..=cluster.size() {
         if !cluster.is_running(node) && should_restart(node) {
             cluster.start_node(node);
@@ -96,7 +96,7 @@ fn restart_dead_nodes(cluster: &mut LabCluster, mut should_restart: impl FnMut(u
 }
 
 /// Runs the node on a copy of `foreign_dir` for a random time, and then restarts it on its own directory.
-fn run_briefly_on_foreign_disk(cluster: &mut LabCluster, node: usize, foreign_dir: &Path, rng: &mut Random) {
+fn run_briefly_on_foreign_disk(cluster: &mut TestCluster, node: usize, foreign_dir: &Path, rng: &mut Random) {
     cluster.kill(node);
     let (data_dir, saved_dir) = (cluster.data_dir(node), cluster.data_dir(node).with_extension("kept"));
     fs::rename(&data_dir, &saved_dir).unwrap_or_else(|error| panic!("{error}"));
@@ -113,9 +113,9 @@ fn run_briefly_on_foreign_disk(cluster: &mut LabCluster, node: usize, foreign_di
 /// Calls `inject_faults` repeatedly while clients write. Then heals the cluster, checks that the log consists of
 /// exactly the acknowledged strings, and returns the log.
 fn run_chaos(
-    cluster: &mut LabCluster,
+    cluster: &mut TestCluster,
     default_seconds: u64,
-    mut inject_faults: impl FnMut(&mut LabCluster, &mut Random),
+    mut inject_faults: impl FnMut(&mut TestCluster, &mut Random),
 ) -> Vec<String> {
     let seconds = env_number("CHAOS_SECONDS").unwrap_or(default_seconds);
     let seed = env_number("CHAOS_SEED").unwrap_or_else(|| Random::from_os().next_u64());
@@ -206,7 +206,7 @@ impl FaultInjector {
     }
 
     /// Injects up to three faults after a random delay. After another delay, restarts or heals some of the nodes.
-    fn run_round(&mut self, cluster: &mut LabCluster, rng: &mut Random) {
+    fn run_round(&mut self, cluster: &mut TestCluster, rng: &mut Random) {
         thread::sleep(rng.duration(Duration::from_millis(50), Duration::from_millis(1000)));
         for _ in 0..=rng.below(3) {
             let node = 1 + rng.below(3) as usize;
@@ -252,21 +252,21 @@ impl FaultInjector {
 }
 
 /// Injects a fault. Returns false if the node is unreachable, for example because it has crashed or is restarting.
-fn try_inject(cluster: &LabCluster, node: usize, fault: &str) -> bool {
+fn try_inject(cluster: &TestCluster, node: usize, fault: &str) -> bool {
     let reply = cluster.inject_fault(node, fault).unwrap_or_default();
     assert!(reply.is_empty() || reply == "ok fault", "node {node}: {fault}: {reply}");
     !reply.is_empty()
 }
 
 /// Reaps the node's process if it has exited. Asserts that the exit code is 137, which only a `crash` fault produces.
-fn reap_if_exited(cluster: &mut LabCluster, node: usize) {
+fn reap_if_exited(cluster: &mut TestCluster, node: usize) {
     if let Some(status) = cluster.exit_status(node) {
         assert_eq!(status.code(), Some(137), "node {node} exited unexpectedly: {:?}", cluster.stderr_lines(node));
     }
 }
 
 /// Restarts dead nodes, and clears the faults on all nodes.
-fn heal_all(cluster: &mut LabCluster) {
+fn heal_all(cluster: &mut TestCluster) {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
     for node in 1..=3 {
         while !try_inject(cluster, node, "heal") {
@@ -281,7 +281,7 @@ fn heal_all(cluster: &mut LabCluster) {
 }
 
 /// Kills one, two or all three nodes after a random delay, and then restarts some of the dead nodes.
-fn kill_and_restart_nodes(cluster: &mut LabCluster, rng: &mut Random) {
+fn kill_and_restart_nodes(cluster: &mut TestCluster, rng: &mut Random) {
     thread::sleep(rng.duration(Duration::from_millis(50), Duration::from_millis(1500)));
     (1..=3).for_each(|node| reap_if_exited(cluster, node));
     // Kill one node with a probability of 70%, two with 20%, and all three with 10%.

@@ -147,7 +147,7 @@ fn client_reports_unknown_outcome_if_session_expires_after_send() {
 fn timeout_error_states_whether_append_may_still_commit() {
     let output = run_client(
         &[&unused_address(), &unused_address(), &unused_address()],
-        &["--timeout", REFUSAL_TIMEOUT, "append", "x", "y"],
+        &["--timeout", CLOSED_PORT_TIMEOUT, "append", "x", "y"],
     );
     let expected_parts =
         ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
@@ -292,8 +292,11 @@ fn log_command_with_node_flag_reads_local_copy() {
          -- it is at least 4 entries behind: index 7 is committed\n";
     assert_eq!(utf8(&output.stderr), expected_stderr);
     let dead_node_output =
-        run_client(&[&unused_address(), &node.address], &["--timeout", REFUSAL_TIMEOUT, "log", "--node", "1"]);
-    assert_gave_up(&dead_node_output, &[&format!("did not answer within {REFUSAL_TIMEOUT} s"), "connection refused"]);
+        run_client(&[&unused_address(), &node.address], &["--timeout", CLOSED_PORT_TIMEOUT, "log", "--node", "1"]);
+    assert_gave_up(
+        &dead_node_output,
+        &[&format!("did not answer within {CLOSED_PORT_TIMEOUT} s"), "connection refused"],
+    );
 }
 
 #[test]

@@ -16,7 +16,7 @@ mod stories;
 mod versions;
 
 /// The expected output of `node --version`. Only the version number may change between releases.
-const NODE_VERSION: &str = concat!("node (raft-lab) ", env!("CARGO_PKG_VERSION"), "\n");
+const NODE_VERSION_OUTPUT: &str = concat!("node (raft-lab) ", env!("CARGO_PKG_VERSION"), "\n");
 
 /// Returns true if `text` matches `pattern`. The text may have extra words at its end. In a pattern, `#` matches a
 /// number, and `*` matches one or more characters up to the next space.

@@ -4,13 +4,13 @@
 use std::fs;
 use std::process::Stdio;
 
-use crate::common::{LabCluster, TempDir, client_harness, copy_dir, free_port};
+use crate::common::{TempDir, TestCluster, client_harness, copy_dir, free_port};
 use crate::missing_entry::{commit_on_all_nodes, kill_all};
 
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
 /// Kills all nodes, and replaces their data directories with the copies in `backup`.
-fn kill_all_and_restore(cluster: &mut LabCluster, backup: &TempDir) {
+fn kill_all_and_restore(cluster: &mut TestCluster, backup: &TempDir) {
     for node in cluster.running_nodes() {
         cluster.kill(node);
     }
@@ -25,8 +25,9 @@ fn kill_all_and_restore(cluster: &mut LabCluster, backup: &TempDir) {
 /// 1. Nodes 1 and 2 elect a leader before node_3 starts. node_3 must report that its log conflicts.
 /// 2. node_3 starts first, as `client/docs/data.md` advises. All entries must be recovered.
 fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
-    let mut cluster = LabCluster::start_with(3, &[&TIMERS[..], &[("SNAPSHOT_LOG_BYTES", snapshot_log_bytes)]].concat());
-    cluster.wait_until_all_trusted();
+    let mut cluster =
+        TestCluster::start_with(3, &[&TIMERS[..], &[("SNAPSHOT_LOG_BYTES", snapshot_log_bytes)]].concat());
+    cluster.wait_until_all_disks_trusted();
     let backup = TempDir::new();
     let back_up = |node: usize| copy_dir(&cluster.data_dir(node), &backup.path().join(node.to_string()));
     cluster.append("old");
@@ -85,9 +86,9 @@ fn restore_from_newest_copy_works_with_snapshot() {
 /// After the restore, node_1 and node_3 cannot elect a leader until the file is deleted.
 #[test]
 fn restore_works_after_deleting_mismatched_committed_file() {
-    let (mut cluster, backup) = (LabCluster::start_with(3, &TIMERS), TempDir::new());
+    let (mut cluster, backup) = (TestCluster::start_with(3, &TIMERS), TempDir::new());
     let back_up = |node: usize| copy_dir(&cluster.data_dir(node), &backup.path().join(node.to_string()));
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     commit_on_all_nodes(&cluster, "old");
     (1..=2).for_each(back_up);
     commit_on_all_nodes(&cluster, "only in the newest copy");
@@ -118,7 +119,7 @@ fn restore_works_after_deleting_mismatched_committed_file() {
 /// that this works.
 #[test]
 fn node_reports_removing_files_of_older_backup() {
-    let mut cluster = LabCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "1000")]);
+    let mut cluster = TestCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "1000")]);
     cluster.append("good");
     let (backed_up_log, backup) = (cluster.wait_for_equal_logs(), TempDir::new());
     cluster.kill(1);
@@ -146,8 +147,8 @@ fn node_reports_removing_files_of_older_backup() {
 /// must still detect the duplicate, because each process keeps replacing the other's connection.
 #[test]
 fn leader_reports_two_processes_with_copied_directory() {
-    let cluster = LabCluster::start_with(3, &TIMERS);
-    cluster.wait_until_all_trusted();
+    let cluster = TestCluster::start_with(3, &TIMERS);
+    cluster.wait_until_all_disks_trusted();
     let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
     let copy = TempDir::new();

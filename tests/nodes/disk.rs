@@ -11,9 +11,9 @@ use std::process::Stdio;
 #[cfg(target_os = "linux")]
 use std::{process::Command, time::Instant};
 
-use crate::common::{LabCluster, binary_path, clean_command, free_port};
 #[cfg(target_os = "linux")]
 use crate::common::{TEST_TIMEOUT, retrying_client::RetryingClient, with_resource_limit};
+use crate::common::{TestCluster, binary_path, clean_command, free_port};
 use raft_lab::event::EventKind;
 
 /// The election timeout is long enough to avoid unplanned elections.
@@ -21,7 +21,7 @@ const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1500-2500"), 
 /// Makes a node take a snapshot after about ten entries.
 const FREQUENT_SNAPSHOTS: (&str, &str) = ("SNAPSHOT_LOG_BYTES", "1000");
 
-fn wal_path(cluster: &LabCluster, node: usize) -> PathBuf {
+fn wal_path(cluster: &TestCluster, node: usize) -> PathBuf {
     cluster.data_dir(node).join("wal.1")
 }
 
@@ -46,7 +46,7 @@ fn offset_of(bytes: &[u8], part: &str) -> usize {
 }
 
 /// Waits until the node exits, asserts exit code 1, and returns its last line on standard error.
-pub fn wait_for_error_exit(cluster: &mut LabCluster, node: usize) -> String {
+pub fn wait_for_error_exit(cluster: &mut TestCluster, node: usize) -> String {
     let status = cluster.wait_for_exit(node);
     let Some(line) = cluster.stderr_lines(node).pop() else { cluster.fail("the node exited without an error message") };
     assert_eq!(status.code(), Some(1), "{line}");
@@ -61,7 +61,7 @@ fn assert_contains_all(line: &str, parts: &[&str]) {
 /// Returns a command that starts node 1 with a file size limit, given in blocks of 512 bytes. This imitates a full
 /// disk: `SIGXFSZ` is ignored, so a write that crosses the limit writes some bytes and then fails.
 #[cfg(target_os = "linux")] // the macOS shell uses a larger block size
-fn command_with_file_size_limit(cluster: &LabCluster, blocks: u32) -> Command {
+fn command_with_file_size_limit(cluster: &TestCluster, blocks: u32) -> Command {
     with_resource_limit(&cluster.node_command(1), &format!("trap '' XFSZ; ulimit -f {blocks}"))
 }
 
@@ -74,8 +74,8 @@ fn append_until_errors(
     blocks: u32,
     string_bytes: usize,
     error_count: usize,
-) -> (LabCluster, usize) {
-    let mut cluster = LabCluster::new_stopped(3, &[&STABLE_TIMERS, settings].concat());
+) -> (TestCluster, usize) {
+    let mut cluster = TestCluster::new_stopped(3, &[&STABLE_TIMERS, settings].concat());
     let command = command_with_file_size_limit(&cluster, blocks);
     cluster.start_node_with(1, command);
     [2, 3].into_iter().for_each(|node| cluster.start_node(node));
@@ -112,7 +112,7 @@ fn node_exits_on_full_disk_without_losing_data() {
 /// still have every entry that they had acknowledged.
 #[test]
 fn torn_tail_is_truncated_but_corruption_prevents_start() {
-    let mut cluster = LabCluster::start_with(3, &STABLE_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
     (1..=10).for_each(|number| _ = cluster.append(&format!("SET {number}")));
     cluster.wait_for_equal_logs();
     (1..=3).for_each(|node| cluster.kill(node));
@@ -158,7 +158,7 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
 /// Covers mistakes that a user can make when starting a node by hand. A failed start must not change any data.
 #[test]
 fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
-    let mut cluster = LabCluster::start_with(3, &STABLE_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
     cluster.append("SET 5");
     let log_before = cluster.wait_for_equal_logs();
     let (free_address, busy_address) = (format!("127.0.0.1:{}", free_port()), cluster.address(2).to_string());
@@ -210,7 +210,7 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
 
 #[test]
 fn node_exits_if_stdout_is_closed() {
-    let cluster = LabCluster::new_stopped(1, &[]);
+    let cluster = TestCluster::new_stopped(1, &[]);
     let mut child = cluster.node_command(1).spawn().unwrap_or_else(|error| panic!("cannot run the node: {error}"));
     let _stdin = child.stdin.take();
     drop(child.stdout.take());
@@ -221,7 +221,7 @@ fn node_exits_if_stdout_is_closed() {
 }
 
 /// Finds the node's highest-numbered file whose name starts with `prefix`. Returns its number and path.
-fn newest_file(cluster: &LabCluster, node: usize, prefix: &str) -> Option<(u64, PathBuf)> {
+fn newest_file(cluster: &TestCluster, node: usize, prefix: &str) -> Option<(u64, PathBuf)> {
     let files = fs::read_dir(cluster.data_dir(node)).ok()?;
     let numbered = files.filter_map(|file| {
         let path = file.ok()?.path();
@@ -246,7 +246,7 @@ fn leader_rewrites_corrupt_snapshot_of_several_chunks() {
 /// snapshot that a lagging follower needs. The leader must rewrite the snapshot from memory, and log the error only
 /// once.
 fn check_corrupt_snapshot_is_rewritten(string_bytes: usize) {
-    let mut cluster = LabCluster::start_with(3, &[FREQUENT_SNAPSHOTS, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let mut cluster = TestCluster::start_with(3, &[FREQUENT_SNAPSHOTS, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     let leader = cluster.wait_for_leader();
     let [lagging, other_follower] = cluster.other_nodes(leader)[..] else { panic!() };
     cluster.append("SET 0");
@@ -316,7 +316,7 @@ fn failed_snapshot_is_retried_only_after_log_grows() {
 #[test]
 #[cfg(target_os = "linux")] // ulimit -f
 fn follower_discards_received_snapshot_while_disk_is_full() {
-    let mut cluster = LabCluster::start_with(3, &[FREQUENT_SNAPSHOTS, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let mut cluster = TestCluster::start_with(3, &[FREQUENT_SNAPSHOTS, STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     cluster.append("before");
     cluster.wait_for_equal_logs();
     cluster.kill(1);

@@ -24,7 +24,7 @@ use crate::common::prerequisites::require_program;
 use crate::common::sample::{sample_unless_full, test_seed};
 use crate::common::{TempDir, binary_path};
 
-const CORRECT_NODE: &str = include_str!("exam/good.py");
+const REFERENCE_NODE: &str = include_str!("exam/good.py");
 const VARIANT_DEFINITIONS: &str = include_str!("exam/changes.txt");
 
 /// The number of exams that run at the same time.
@@ -41,8 +41,8 @@ struct Variant {
 }
 
 /// Returns the unchanged reference node under the given name.
-fn correct_variant(name: &'static str) -> Variant {
-    Variant { expected: "ok", checks: Vec::new(), name, code: CORRECT_NODE.to_string() }
+fn reference_node_named(name: &'static str) -> Variant {
+    Variant { expected: "ok", checks: Vec::new(), name, code: REFERENCE_NODE.to_string() }
 }
 
 /// Returns all variants defined in `exam/changes.txt`.
@@ -57,7 +57,7 @@ fn variants() -> Vec<Variant> {
         let explicit_verdict = checks.split_once(' ').filter(|(expected, _)| ["ok", "-"].contains(expected));
         let (expected, checks) = explicit_verdict.unwrap_or(("FAIL", checks));
         let changes = changes.split("\n\n").filter(|change| !change.trim().is_empty());
-        let code = changes.fold(CORRECT_NODE.to_string(), |code, change| apply_change(&code, change, name));
+        let code = changes.fold(REFERENCE_NODE.to_string(), |code, change| apply_change(&code, change, name));
         Variant { expected, checks: checks.split(' ').collect(), name, code }
     });
     variants.collect()
@@ -255,8 +255,8 @@ fn decode_story_link(link: &str) -> String {
 fn correct_node_passes_all_checks() {
     // The node must also pass with the much shorter timeouts of the Raft paper.
     let fast_node =
-        Variant { code: CORRECT_NODE.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..correct_variant("paper") };
-    let verdicts = run_exam([&correct_variant("good"), &fast_node], &[], "");
+        Variant { code: REFERENCE_NODE.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..reference_node_named("paper") };
+    let verdicts = run_exam([&reference_node_named("good"), &fast_node], &[], "");
     assert_eq!(verdicts.checks_with("ok").len(), 2 * verdicts.checks.len(), "{}", verdicts.report);
     for text in ["In a container its output is buffered", "the lab's 6 to 10 s; heartbeats 0."] {
         assert!(verdicts.report.contains(text), "{}", verdicts.report);

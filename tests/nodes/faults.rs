@@ -5,17 +5,17 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::{LabCluster, SLOW_TIMERS, copy_program, replace_program};
+use crate::common::{SLOW_TIMERS, TestCluster, copy_program, replace_program};
 
 /// Injects a fault, and asserts that the node accepts it.
 #[track_caller]
-fn inject(cluster: &LabCluster, node: usize, fault: &str) {
+fn inject(cluster: &TestCluster, node: usize, fault: &str) {
     let reply = cluster.inject_fault(node, fault).unwrap_or_else(|error| panic!("{fault}: {error}"));
     assert_eq!(reply, "ok fault", "{fault}");
 }
 
 /// Returns the index of the node's last log line that contains `part`.
-fn last_line_index(cluster: &LabCluster, node: usize, part: &str) -> usize {
+fn last_line_index(cluster: &TestCluster, node: usize, part: &str) -> usize {
     cluster
         .log_lines(node)
         .iter()
@@ -25,7 +25,7 @@ fn last_line_index(cluster: &LabCluster, node: usize, part: &str) -> usize {
 
 #[test]
 fn delay_preserves_order_and_affects_only_one_peer() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let [delayed_follower, normal_follower] = cluster.other_nodes(leader)[..] else { panic!() };
     inject(&cluster, leader, &format!("delay {delayed_follower} 700ms"));
@@ -62,7 +62,7 @@ fn delay_preserves_order_and_affects_only_one_peer() {
 
 #[test]
 fn one_way_cut_and_loss_drop_messages() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let [follower_a, follower_b] = cluster.other_nodes(leader)[..] else { panic!() };
     // Drop the followers' acknowledgements. The followers receive the entry, but the leader must not count it as
@@ -104,7 +104,7 @@ fn one_way_cut_and_loss_drop_messages() {
 /// The timers are off for most of the test, so that no heartbeat or election interferes.
 #[test]
 fn held_messages_arrive_only_when_released() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     cluster.append("before");
     cluster.wait_for_equal_logs();
@@ -173,7 +173,7 @@ fn held_messages_arrive_only_when_released() {
 /// it is released.
 #[test]
 fn held_vote_survives_reconnection_of_candidate() {
-    let cluster = LabCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
+    let cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
     let leader = cluster.wait_for_leader();
     let [candidate, voter] = cluster.other_nodes(leader)[..] else { panic!() };
     (1..=3).for_each(|node| inject(&cluster, node, "timer off"));
@@ -203,7 +203,7 @@ fn held_vote_survives_reconnection_of_candidate() {
 /// The node must log a fault, and reply to the fault command, before the fault takes effect.
 #[test]
 fn fault_is_logged_before_its_effect() {
-    let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let follower = cluster.other_nodes(cluster.wait_for_leader())[0];
     cluster.append("heard");
     cluster.wait_for_equal_logs();
@@ -224,7 +224,7 @@ fn fault_is_logged_before_its_effect() {
 
 #[test]
 fn paused_node_does_nothing_until_pause_ends() {
-    let cluster = LabCluster::start(3);
+    let cluster = TestCluster::start(3);
     let paused_leader = cluster.wait_for_leader();
     cluster.append("before");
     let started_at = Instant::now();
@@ -256,7 +256,7 @@ fn paused_node_does_nothing_until_pause_ends() {
 /// test also deletes the node's binary, because the restart must work after a new build has replaced that file.
 #[test]
 fn timed_crash_keeps_data_and_clears_other_faults() {
-    let mut cluster = LabCluster::new_stopped(3, &[]);
+    let mut cluster = TestCluster::new_stopped(3, &[]);
     let binary = cluster.data_dir(1).with_file_name("program").with_extension(std::env::consts::EXE_EXTENSION);
     copy_program("node", &binary);
     for node in 1..=3 {

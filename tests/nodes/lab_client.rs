@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 
 use crate::common::prerequisites::{PYTHON, require_program};
-use crate::common::{Connection, LabCluster, SLOW_TIMERS};
+use crate::common::{Connection, SLOW_TIMERS, TestCluster};
 
 // The `*_CALL` constants are the exact requests that Python 3.11 sends to `http://127.0.0.1:1234`.
 const IS_LEADER_CALL: &str = "\
@@ -52,7 +52,7 @@ pub fn read_rpc_response(connection: &mut Connection) -> String {
 }
 
 /// Sends a request on a new connection, and returns the response in the format of [`read_rpc_response`].
-fn send_request(cluster: &LabCluster, node: usize, request: &str) -> String {
+fn send_request(cluster: &TestCluster, node: usize, request: &str) -> String {
     let mut connection = cluster.connect_or_fail(node);
     connection.send_bytes(request.as_bytes()).unwrap_or_else(|error| cluster.fail(&error.to_string()));
     read_rpc_response(&mut connection)
@@ -71,14 +71,14 @@ fn append_call_xml(text: &str) -> String {
 }
 
 /// Waits until all nodes have the same log, and returns its strings without their entry ids.
-fn wait_for_log_strings(cluster: &LabCluster) -> Vec<String> {
+fn wait_for_log_strings(cluster: &TestCluster) -> Vec<String> {
     let lines = cluster.wait_for_equal_logs();
     lines.iter().filter_map(|line| Some(line.split_once(' ')?.1.to_string())).collect()
 }
 
 #[test]
 fn xml_rpc_calls_return_true_only_on_leader() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     for node in 1..=3 {
         let expected = if node == leader { "200 1" } else { "200 0" };
@@ -107,7 +107,7 @@ fn xml_rpc_calls_return_true_only_on_leader() {
 
 #[test]
 fn xml_rpc_append_returns_false_without_majority() {
-    let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     (1..=3).filter(|node| *node != leader).for_each(|node| cluster.kill(node));
     assert_eq!(send_request(&cluster, leader, SET_5_CALL), "200 0");
@@ -118,7 +118,7 @@ fn xml_rpc_append_returns_false_without_majority() {
 
 #[test]
 fn invalid_xml_rpc_requests_are_rejected_without_effect() {
-    let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(1, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let xml_headers = "Host: localhost\r\nContent-Type: text/xml";
     let call_with_length = |bytes: usize| append_call_xml(&"x".repeat(bytes));
@@ -200,7 +200,7 @@ assert leaders == 1, leaders
 print("all as it should be")
 "#;
     require_program(PYTHON);
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let ports = (1..=3).map(|node| cluster.address(node).port().to_string());
     let output = Command::new(PYTHON).args(["-c", SCRIPT]).args(ports).output();

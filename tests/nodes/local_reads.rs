@@ -6,27 +6,27 @@ use std::fs;
 use std::process::Output;
 
 use crate::common::web::WebServer;
-use crate::common::{LabCluster, TempDir, client_harness, copy_dir};
+use crate::common::{TempDir, TestCluster, client_harness, copy_dir};
 use crate::missing_entry::{commit_on_all_nodes, kill_all};
 use raft_lab::event::EventKind;
 
-fn run_client_on(cluster: &LabCluster, arguments: &[&str]) -> Output {
+fn run_client_on(cluster: &TestCluster, arguments: &[&str]) -> Output {
     client_harness::run_client(&[&cluster.peer_list()], arguments)
 }
 
 /// Starts a cluster, appends some strings, and sets the key "a". Returns the cluster and the output that `client log`
 /// should print.
-fn start_with_data(settings: &[(&str, &str)]) -> (LabCluster, String) {
-    let cluster = LabCluster::start_with(3, settings);
+fn start_with_data(settings: &[(&str, &str)]) -> (TestCluster, String) {
+    let cluster = TestCluster::start_with(3, settings);
     (1..=20).for_each(|number| _ = cluster.append(&format!("string {number}")));
     assert!(run_client_on(&cluster, &["put", "a", "cat"]).status.success());
     commit_on_all_nodes(&cluster, "last");
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     let log = cluster.wait_for_equal_logs().join("\n") + "\n";
     (cluster, log)
 }
 
-fn wait_for_not_ready_error(cluster: &LabCluster, node: usize, reason: &str) {
+fn wait_for_not_ready_error(cluster: &TestCluster, node: usize, reason: &str) {
     let expected = format!("error no-leader not ready: {reason}");
     for request in ["log local", "get \"a\" local", "keys local"] {
         cluster
@@ -149,8 +149,10 @@ fn local_read_needs_leader_if_committed_file_is_invalid() {
         assert!(response.error().starts_with(&format!("node_1 is not ready: {reason}; ")), "{}", response.error());
     }
     for target_flags in [&["--stale"][..], &["--node", "1"]] {
-        let output =
-            run_client_on(&cluster, &[&["--timeout", client_harness::REFUSAL_TIMEOUT, "log"], target_flags].concat());
+        let output = run_client_on(
+            &cluster,
+            &[&["--timeout", client_harness::CLOSED_PORT_TIMEOUT, "log"], target_flags].concat(),
+        );
         client_harness::assert_gave_up(
             &output,
             &[
@@ -170,7 +172,7 @@ fn local_read_needs_leader_if_committed_file_is_invalid() {
 #[test]
 fn stale_read_skips_untrusted_node() {
     let (mut cluster, log) = start_with_data(&[]);
-    let assert_node_1_is_skipped = |cluster: &LabCluster, peers_up: usize, log: &str| {
+    let assert_node_1_is_skipped = |cluster: &TestCluster, peers_up: usize, log: &str| {
         // Wait until node_1 has connected to its peers. Each new connection clears that peer's earlier rejection of
         // node_1's disk, so node_1 could briefly serve reads again.
         let connected_peers = || Some(cluster.status(1)?.peers.iter().filter(|(_, up)| *up).count());
@@ -200,7 +202,7 @@ fn stale_read_skips_untrusted_node() {
 #[test]
 fn stale_read_skips_node_of_another_cluster() {
     let (mut cluster, log) = start_with_data(&[]);
-    let mut other_cluster = LabCluster::start(3);
+    let mut other_cluster = TestCluster::start(3);
     commit_on_all_nodes(&other_cluster, "foreign");
     kill_all(&mut other_cluster);
     cluster.kill(1);

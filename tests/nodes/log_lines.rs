@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use raft_lab::event::{Event, EventKind, Reason};
 
-use crate::common::{LabCluster, VERY_SLOW_TIMERS};
+use crate::common::{TestCluster, VERY_SLOW_TIMERS};
 
 /// Sends the same append three times to each follower. A follower logs the first redirect at once, and later logs one
 /// summary line for the other two.
-fn append_via_followers(cluster: &LabCluster, text: &str) {
+fn append_via_followers(cluster: &TestCluster, text: &str) {
     for follower in cluster.running_nodes().into_iter().filter(|node| cluster.leader() != Some(*node)) {
         (0..3).for_each(|_| drop(cluster.request(follower, &format!("append {text:?}"))));
     }
 }
 
 /// Triggers the node's election timeout until it becomes leader.
-fn make_leader(cluster: &LabCluster, node: usize) {
+fn make_leader(cluster: &TestCluster, node: usize) {
     cluster.wait_until("the node is elected", || {
         let is_leader = cluster.leader() == Some(node);
         if !is_leader {
@@ -30,7 +30,7 @@ fn make_leader(cluster: &LabCluster, node: usize) {
 /// split vote. `assert_no_violations` then checks each log line against the node's role.
 #[test]
 fn log_lines_match_node_role_in_required_scenarios() {
-    let mut cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
     let old_leader = cluster.wait_for_leader();
     let [new_leader, follower] = cluster.other_nodes(old_leader)[..] else { panic!() };
     cluster.append("typical run");
@@ -67,7 +67,7 @@ fn log_lines_match_node_role_in_required_scenarios() {
 
 #[test]
 fn voter_logs_remaining_time_of_its_election_timer() {
-    let mut cluster = LabCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
+    let mut cluster = TestCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
     (1..=3).for_each(|node| cluster.start_node(node));
     cluster.start_first_election();
     let leader = cluster.wait_for_leader();
@@ -101,7 +101,7 @@ fn voter_logs_remaining_time_of_its_election_timer() {
 
 #[test]
 fn logged_time_since_last_heartbeat_matches_timestamps() {
-    let mut cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     cluster.append("x");
     cluster.wait_for_equal_logs();
@@ -133,7 +133,7 @@ fn logged_time_since_last_heartbeat_matches_timestamps() {
 
 #[test]
 fn frequent_reads_do_not_flood_log_output() {
-    let cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let mut client = cluster.connect_or_fail(leader);
     for _ in 0..200 {
@@ -146,11 +146,11 @@ fn frequent_reads_do_not_flood_log_output() {
 
 #[test]
 fn retried_append_is_logged_once_with_both_entry_ids() {
-    let mut cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     cluster.wait_for_equal_logs();
     let session = cluster.request(leader, "session").unwrap()[0].rsplit(' ').next().unwrap().to_string();
-    let append = |cluster: &LabCluster, seq| {
+    let append = |cluster: &TestCluster, seq| {
         cluster.request(leader, &format!("append {session} {seq} \"x\"")).unwrap().remove(0)
     };
     let first_reply = append(&cluster, 1);

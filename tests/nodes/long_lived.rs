@@ -16,7 +16,7 @@ use crate::common::client_harness::{
     run_client, utf8,
 };
 use crate::common::web::WebServer;
-use crate::common::{LabCluster, SLOW_TIMERS, TempDir, copy_dir};
+use crate::common::{SLOW_TIMERS, TempDir, TestCluster, copy_dir};
 
 /// A client process that runs in the background. `output` collects both its standard output and its standard error.
 struct BackgroundClient {
@@ -26,7 +26,7 @@ struct BackgroundClient {
 }
 
 impl BackgroundClient {
-    fn start(cluster: &LabCluster, arguments: &[&str]) -> BackgroundClient {
+    fn start(cluster: &TestCluster, arguments: &[&str]) -> BackgroundClient {
         let mut command = client_command(&[&cluster.peer_list()], arguments);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let output = Arc::new(Mutex::new(String::new()));
@@ -43,7 +43,7 @@ impl BackgroundClient {
         self.output.lock().unwrap().clone()
     }
 
-    fn wait_for_output(&self, cluster: &LabCluster, part: &str) {
+    fn wait_for_output(&self, cluster: &TestCluster, part: &str) {
         cluster.wait_until(&format!("the client prints {part:?}"), || self.output().contains(part).then_some(()));
     }
 
@@ -53,7 +53,7 @@ impl BackgroundClient {
 
     /// Closes standard input, waits for the process to exit, and checks its exit code. Returns its output.
     #[track_caller]
-    fn finish_with_exit_code(mut self, cluster: &LabCluster, code: i32) -> String {
+    fn finish_with_exit_code(mut self, cluster: &TestCluster, code: i32) -> String {
         drop(self.child.stdin.take());
         let status = cluster.wait_until("the client exits", || self.child.try_wait().unwrap());
         self.readers.drain(..).for_each(|reader| reader.join().unwrap());
@@ -69,7 +69,7 @@ impl Drop for BackgroundClient {
 }
 
 /// Copies the data directory of a single-node cluster. The node is stopped during the copy.
-fn take_backup(cluster: &mut LabCluster) -> TempDir {
+fn take_backup(cluster: &mut TestCluster) -> TempDir {
     let backup = TempDir::new();
     cluster.kill(1);
     copy_dir(&cluster.data_dir(1), &backup.path().join("data"));
@@ -78,7 +78,7 @@ fn take_backup(cluster: &mut LabCluster) -> TempDir {
 }
 
 /// Restarts a single-node cluster from `backup`. If `backup` is `None`, the node starts as a new, empty cluster.
-fn restart_from_backup(cluster: &mut LabCluster, backup: Option<&TempDir>) {
+fn restart_from_backup(cluster: &mut TestCluster, backup: Option<&TempDir>) {
     cluster.kill(1);
     fs::remove_dir_all(cluster.data_dir(1)).unwrap();
     backup.inspect(|backup| copy_dir(&backup.path().join("data"), &cluster.data_dir(1)));
@@ -88,7 +88,7 @@ fn restart_from_backup(cluster: &mut LabCluster, backup: Option<&TempDir>) {
 
 /// Evicts all existing sessions, by filling the node's session table with new ones. Each `put` opens a session with a
 /// new id, which consists of a committed log index and a unique number.
-fn evict_all_sessions(cluster: &LabCluster) {
+fn evict_all_sessions(cluster: &TestCluster) {
     let (applied_index, mut connection) = (cluster.status(1).unwrap().applied, cluster.connect_or_fail(1));
     let puts: Vec<String> = (1..=MAX_SESSIONS).map(|n| format!("put {applied_index}-{n:016x} 1 \"crowd\"")).collect();
     connection.send(&puts.join("\n")).unwrap();
@@ -101,7 +101,7 @@ fn numbered_lines(prefix: &str, count: usize) -> String {
 
 #[test]
 fn resume_appends_no_duplicates_if_session_expires() {
-    let cluster = LabCluster::start(1);
+    let cluster = TestCluster::start(1);
     let mut first_run = BackgroundClient::start(&cluster, &["append", "-"]);
     first_run.write_stdin(&numbered_lines("line", 100));
     let output = first_run.finish_with_exit_code(&cluster, 0);
@@ -123,7 +123,7 @@ fn append_survives_session_eviction_but_not_data_loss() {
         // Without an eviction, the session has a gap in its sequence numbers. After an eviction, the client has a
         // newer session, which the empty cluster treats as expired.
         for (has_backup, is_evicted) in [(true, false), (false, false), (false, true)] {
-            let mut cluster = LabCluster::start(1);
+            let mut cluster = TestCluster::start(1);
             let mut append_client = BackgroundClient::start(&cluster, arguments);
             append_client.write_stdin("one\n");
             append_client.wait_for_output(&cluster, "\"one\"");
@@ -152,7 +152,7 @@ fn append_survives_session_eviction_but_not_data_loss() {
 #[test]
 fn http_service_opens_new_session_after_data_loss() {
     for has_backup in [true, false] {
-        let mut cluster = LabCluster::start(1);
+        let mut cluster = TestCluster::start(1);
         let web = WebServer::start(&cluster, &[]);
         let append =
             |value| web.post(1, "/keys/a", &format!(r#"{{"type": "APPEND", "value": "{value}"}}"#)).expect_status(204);
@@ -168,10 +168,10 @@ fn http_service_opens_new_session_after_data_loss() {
 
 #[test]
 fn log_follow_fails_only_if_printed_entries_are_lost() {
-    let mut cluster = LabCluster::start(1);
+    let mut cluster = TestCluster::start(1);
     cluster.append("kept");
     let backup = take_backup(&mut cluster);
-    let start_follow_clients = |cluster: &LabCluster, last_string: &str| {
+    let start_follow_clients = |cluster: &TestCluster, last_string: &str| {
         [&["log", "--follow"][..], &["log", "--follow", "--stale"]].map(|arguments| {
             let process = BackgroundClient::start(cluster, arguments);
             process.wait_for_output(cluster, last_string);
@@ -199,14 +199,14 @@ fn log_follow_fails_only_if_printed_entries_are_lost() {
     assert!(output.contains("this is a different log") && !output.contains("\"new"), "{output}");
 }
 
-fn assert_client_succeeds(cluster: &LabCluster, arguments: &[&str]) {
+fn assert_client_succeeds(cluster: &TestCluster, arguments: &[&str]) {
     let output = run_client(&[&cluster.peer_list()], arguments);
     assert!(output.status.success(), "{output:?}");
 }
 
 #[test]
 fn log_follow_switches_to_node_with_newer_entries() {
-    let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.append("first");
     cluster.wait_for_equal_logs();
     let stale_client = BackgroundClient::start(&cluster, &["log", "--follow", "--stale"]);
@@ -233,7 +233,7 @@ fn log_follow_switches_to_node_with_newer_entries() {
 #[test]
 #[ignore = "long"]
 fn log_follow_times_out_only_with_explicit_timeout() {
-    let mut cluster = LabCluster::new_stopped(1, &[]);
+    let mut cluster = TestCluster::new_stopped(1, &[]);
     let follow_client = BackgroundClient::start(&cluster, &["log", "--follow"]);
     assert_gave_up(&run_client(&[&cluster.peer_list()], &["log", "--follow", "--timeout", "32"]), &["within 32 s"]);
     cluster.start_node(1);
@@ -247,7 +247,7 @@ fn log_follow_times_out_only_with_explicit_timeout() {
 fn client_retries_after_suspension_beyond_timeout() {
     use crate::common::send_signal;
 
-    let mut cluster = LabCluster::new_stopped(1, &[]);
+    let mut cluster = TestCluster::new_stopped(1, &[]);
     let append_client = BackgroundClient::start(&cluster, &["--timeout", "4", "append", "x"]);
     append_client.wait_for_output(&cluster, "no leader yet");
     send_signal("STOP", &[append_client.child.id()]);
@@ -260,7 +260,7 @@ fn client_retries_after_suspension_beyond_timeout() {
 
 #[test]
 fn timeout_excludes_time_blocked_on_stdout() {
-    let cluster = LabCluster::start(1);
+    let cluster = TestCluster::start(1);
     let dir = TempDir::new();
     let input = dir.path().join("input");
     fs::write(&input, numbered_lines(&"x".repeat(10_000), 150)).unwrap();

@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    Connection, LabCluster, TEST_TIMEOUT, VERY_SLOW_TIMERS, client_harness, copy_program, proc_status_value,
+    Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness, copy_program, proc_status_value,
     replace_program, with_resource_limit,
 };
 use crate::lab_client::{SET_5_CALL, read_rpc_response};
@@ -29,7 +29,7 @@ fn send_request(connection: &mut Connection, line: &str) -> String {
 #[test]
 #[ignore = "needs prlimit"]
 fn unfinished_long_lines_use_bounded_memory() {
-    let mut cluster = LabCluster::new_stopped(1, &RELAXED_TIMERS);
+    let mut cluster = TestCluster::new_stopped(1, &RELAXED_TIMERS);
     start_with_file_limit(&mut cluster, 1, "hard");
     cluster.wait_for_leader();
     let initial_kib = proc_status_value(&cluster, 1, "VmRSS");
@@ -71,7 +71,7 @@ const LOW_FILE_LIMIT: &str = "200";
 #[ignore = "needs prlimit"]
 fn full_node_evicts_idle_clients_but_not_active_ones() {
     require_open_files(550);
-    let mut cluster = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
+    let mut cluster = TestCluster::new_stopped(3, &VERY_SLOW_TIMERS);
     start_with_file_limit(&mut cluster, 1, LOW_FILE_LIMIT);
     cluster.wait_until("node 1 reports its status", || cluster.status(1));
     // Connect about three times as many clients as the node allows. The node must serve each new client, and evict the
@@ -129,7 +129,7 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
 #[ignore = "needs prlimit"]
 fn pending_xml_rpc_call_is_not_evicted() {
     require_open_files(300);
-    let mut cluster = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
+    let mut cluster = TestCluster::new_stopped(3, &VERY_SLOW_TIMERS);
     (1..=3).for_each(|node| start_with_file_limit(&mut cluster, node, LOW_FILE_LIMIT));
     cluster.start_first_election();
     let leader = cluster.wait_for_leader();
@@ -160,7 +160,7 @@ fn leader_stays_responsive_with_many_list_readers() {
     let env_number = |name, default| std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default);
     let (reader_count, string_count) = (env_number("READERS", 400), env_number("STRINGS", 63_000));
     require_open_files(reader_count);
-    let cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let append_request = format!("append-to \"log\"{}", format!(" \"{}\"", "x".repeat(84)).repeat(700));
     let mut writer = cluster.connect_or_fail(leader);
@@ -248,7 +248,7 @@ fn require_open_files(connection_count: usize) {
 }
 
 /// Starts a node with a limit on open files. `limit` is a number, or "hard" for the hard limit.
-fn start_with_file_limit(cluster: &mut LabCluster, node: usize, limit: &str) {
+fn start_with_file_limit(cluster: &mut TestCluster, node: usize, limit: &str) {
     let limit = if limit == "hard" { "$(ulimit -Hn)" } else { limit };
     let command = with_resource_limit(&cluster.node_command(node), &format!("ulimit -n {limit}"));
     cluster.start_node_with(node, command);
@@ -266,7 +266,7 @@ fn node_reports_reaching_thread_limit() {
         }
         command
     };
-    let mut cluster = LabCluster::new_stopped(3, &RELAXED_TIMERS);
+    let mut cluster = TestCluster::new_stopped(3, &RELAXED_TIMERS);
     let (command, data_dir) = (cluster.node_command(1), cluster.data_dir(1));
     // Copy the binary, because the unprivileged user may have no access to the build directory.
     let binary_copy = data_dir.with_file_name("node");
@@ -288,7 +288,7 @@ fn node_reports_reaching_thread_limit() {
 
 fn check_idle_connections_use_little_memory(connection_count: usize) {
     let mut cluster =
-        LabCluster::new_stopped(1, &[("ELECTION_TIMEOUT_MS", "2000-3000"), ("HEARTBEAT_INTERVAL_MS", "200")]);
+        TestCluster::new_stopped(1, &[("ELECTION_TIMEOUT_MS", "2000-3000"), ("HEARTBEAT_INTERVAL_MS", "200")]);
     start_with_file_limit(&mut cluster, 1, "hard");
     cluster.wait_for_leader();
     cluster.append("before");
@@ -366,7 +366,7 @@ fn ten_thousand_idle_connections_use_little_memory() {
 #[test]
 #[ignore = "long"]
 fn node_disconnects_client_that_never_reads() {
-    let cluster = LabCluster::start_two_of_three();
+    let cluster = TestCluster::start_two_of_three();
     let leader = cluster.wait_for_leader();
     for number in 0..12 {
         cluster.append(&format!("{number} {}", "x".repeat(60_000)));

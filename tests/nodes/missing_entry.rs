@@ -6,7 +6,7 @@
 
 use std::fs;
 
-use crate::common::{LabCluster, client_harness};
+use crate::common::{TestCluster, client_harness};
 use raft_lab::event::EventKind;
 use raft_lab::types::EntryId;
 use raft_lab::verify::property::Property;
@@ -20,12 +20,12 @@ enum Damage {
     RemovedLine,
 }
 
-fn read_committed_file(cluster: &LabCluster, node: usize) -> String {
+fn read_committed_file(cluster: &TestCluster, node: usize) -> String {
     fs::read_to_string(cluster.data_dir(node).join("committed")).unwrap_or_default()
 }
 
 /// Appends a string, and waits until every running node has saved the id of its last entry in its `committed` file.
-pub fn commit_on_all_nodes(cluster: &LabCluster, text: &str) {
+pub fn commit_on_all_nodes(cluster: &TestCluster, text: &str) {
     cluster.append(text);
     cluster.wait_for_equal_logs();
     let has_saved_last_id =
@@ -35,12 +35,12 @@ pub fn commit_on_all_nodes(cluster: &LabCluster, text: &str) {
     });
 }
 
-pub fn kill_all(cluster: &mut LabCluster) {
+pub fn kill_all(cluster: &mut TestCluster) {
     (1..=cluster.size()).for_each(|node| cluster.kill(node));
 }
 
 /// Returns the entry id in the node's `committed` file.
-fn saved_commit_id(cluster: &LabCluster, node: usize) -> EntryId {
+fn saved_commit_id(cluster: &TestCluster, node: usize) -> EntryId {
     let line = read_committed_file(cluster, node);
     let (index, term) =
         line.split(' ').next().and_then(|id| id.split_once('@')).expect("the file starts with an entry id");
@@ -49,7 +49,7 @@ fn saved_commit_id(cluster: &LabCluster, node: usize) -> EntryId {
 
 /// Damages the line of the node's log file that contains "precious". Also removes any later lines, so that the damage
 /// is always at the end of the file. (An extra election on a busy machine can add later lines.)
-fn damage_precious_entry(cluster: &LabCluster, node: usize, kind: Damage) {
+fn damage_precious_entry(cluster: &TestCluster, node: usize, kind: Damage) {
     let path = cluster.data_dir(node).join("wal.1");
     let mut log = fs::read_to_string(&path).unwrap();
     let offset = log.find("precious").expect("the log contains the string");
@@ -67,13 +67,13 @@ fn contains_precious(log: &[String]) -> bool {
     log.iter().any(|line| line.ends_with("\"precious\""))
 }
 
-fn reports_missing_entry(cluster: &LabCluster, node: usize) -> bool {
+fn reports_missing_entry(cluster: &TestCluster, node: usize) -> bool {
     cluster.wait_until("the node reports its status", || cluster.status(node)).has_missing_entry()
 }
 
 #[test]
 fn status_suggests_starting_stopped_node_with_lost_entry() {
-    let mut cluster = LabCluster::start(3);
+    let mut cluster = TestCluster::start(3);
     commit_on_all_nodes(&cluster, "precious");
     kill_all(&mut cluster);
     for node in [1, 2] {
@@ -92,16 +92,16 @@ fn status_suggests_starting_stopped_node_with_lost_entry() {
 ///
 /// The damaged and lagging nodes restart first. They form a majority, but none of them has the entry, so they must not
 /// elect a leader until the other nodes have restarted.
-fn check_committed_entry_survives(cluster: &mut LabCluster, damaged: usize, lagging: &[usize], kind: Damage) {
+fn check_committed_entry_survives(cluster: &mut TestCluster, damaged: usize, lagging: &[usize], kind: Damage) {
     commit_on_all_nodes(cluster, "first");
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     lagging.iter().for_each(|node| cluster.kill(*node));
     commit_on_all_nodes(cluster, "precious");
     kill_all(cluster);
     let entry = saved_commit_id(cluster, damaged);
     damage_precious_entry(cluster, damaged, kind);
 
-    let count_pre_votes = |cluster: &LabCluster| {
+    let count_pre_votes = |cluster: &TestCluster| {
         let lines = cluster.log_lines_with(lagging[0], &format!(" to node_{damaged}"));
         lines.iter().filter(|line| line.contains("pre-vote")).count()
     };
@@ -136,7 +136,7 @@ fn check_committed_entry_survives(cluster: &mut LabCluster, damaged: usize, lagg
     cluster.append("after");
     assert!(contains_precious(&cluster.wait_for_equal_logs()), "{}", cluster.recent_output());
     cluster.wait_for_log_lines(damaged, &format!("recovered committed entry {entry}"), 1);
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     let violated: Vec<Property> = cluster.violations().iter().map(|violation| violation.property).collect();
     assert!(violated.contains(&Property::KeptOnDisk), "the checker must report the data loss: {violated:?}");
     assert!(!violated.contains(&Property::LeaderCompleteness), "{}", cluster.recent_output());
@@ -144,17 +144,17 @@ fn check_committed_entry_survives(cluster: &mut LabCluster, damaged: usize, lagg
 
 #[test]
 fn committed_entry_survives_flipped_bit() {
-    check_committed_entry_survives(&mut LabCluster::start(3), 1, &[2], Damage::FlippedBit);
+    check_committed_entry_survives(&mut TestCluster::start(3), 1, &[2], Damage::FlippedBit);
 }
 
 #[test]
 fn committed_entry_survives_truncated_log_without_pre_vote() {
-    check_committed_entry_survives(&mut LabCluster::start_with(3, &NO_PRE_VOTE), 3, &[1], Damage::RemovedLine);
+    check_committed_entry_survives(&mut TestCluster::start_with(3, &NO_PRE_VOTE), 3, &[1], Damage::RemovedLine);
 }
 
 #[test]
 fn committed_entry_survives_in_five_node_cluster() {
-    check_committed_entry_survives(&mut LabCluster::start(5), 2, &[4, 5], Damage::FlippedBit);
+    check_committed_entry_survives(&mut TestCluster::start(5), 2, &[4, 5], Damage::FlippedBit);
 }
 
 /// A node that has lost its disk rejoins the cluster through the `readmit` command. From then on, it skips the
@@ -162,8 +162,8 @@ fn committed_entry_survives_in_five_node_cluster() {
 /// missing entry.
 #[test]
 fn readmitted_node_waits_for_missing_entry() {
-    let mut cluster = LabCluster::start(3);
-    cluster.wait_until_all_trusted();
+    let mut cluster = TestCluster::start(3);
+    cluster.wait_until_all_disks_trusted();
     cluster.kill(3);
     fs::remove_dir_all(cluster.data_dir(3)).unwrap();
     cluster.start_node(3);
@@ -173,7 +173,7 @@ fn readmitted_node_waits_for_missing_entry() {
 
 #[test]
 fn single_node_reports_lost_entry_and_continues() {
-    let mut cluster = LabCluster::start(1);
+    let mut cluster = TestCluster::start(1);
     ["first", "precious"].into_iter().for_each(|text| commit_on_all_nodes(&cluster, text));
     cluster.kill(1);
     let entry = saved_commit_id(&cluster, 1);
@@ -187,8 +187,8 @@ fn single_node_reports_lost_entry_and_continues() {
 
 #[test]
 fn deleting_committed_file_abandons_missing_entry() {
-    let mut cluster = LabCluster::start(3);
-    cluster.wait_until_all_trusted();
+    let mut cluster = TestCluster::start(3);
+    cluster.wait_until_all_disks_trusted();
     cluster.kill(2);
     commit_on_all_nodes(&cluster, "precious");
     kill_all(&mut cluster);
@@ -197,7 +197,7 @@ fn deleting_committed_file_abandons_missing_entry() {
     assert!(reports_missing_entry(&cluster, 1));
     let output = client_harness::run_client(
         &[&cluster.peer_list()],
-        &["--timeout", client_harness::REFUSAL_TIMEOUT, "append", "x"],
+        &["--timeout", client_harness::CLOSED_PORT_TIMEOUT, "append", "x"],
     );
     client_harness::assert_gave_up(&output, &["help: node_1 is missing a committed entry", "`start 3`"]);
     cluster.kill(1);
@@ -212,9 +212,9 @@ fn deleting_committed_file_abandons_missing_entry() {
 /// for the last one.
 #[test]
 fn node_keeps_waiting_after_restart_during_catch_up() {
-    let mut cluster = LabCluster::start(3);
+    let mut cluster = TestCluster::start(3);
     commit_on_all_nodes(&cluster, "first");
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     kill_all(&mut cluster);
     let wal_path = cluster.data_dir(1).join("wal.1");
     let (old_wal, old_last_id) = (fs::read(&wal_path).unwrap(), saved_commit_id(&cluster, 1));
@@ -257,11 +257,11 @@ fn node_keeps_waiting_after_restart_during_catch_up() {
 /// Restarts a cluster from an inconsistent backup, as `cp -r` would make of running nodes. Each node in `nodes_ahead`
 /// gets a `committed` file that is newer than all logs, so the file refers to an entry that no node has.
 fn check_recovery_from_inconsistent_backup(size: usize, settings: &[(&str, &str)], nodes_ahead: &[usize]) {
-    let mut cluster = LabCluster::start_with(size, settings);
+    let mut cluster = TestCluster::start_with(size, settings);
     commit_on_all_nodes(&cluster, "first");
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     let backup_last_id = saved_commit_id(&cluster, 1);
-    let read_file = |cluster: &LabCluster, node, name| {
+    let read_file = |cluster: &TestCluster, node, name| {
         (cluster.data_dir(node).join(name), fs::read(cluster.data_dir(node).join(name)).unwrap())
     };
     let mut backup_files: Vec<_> =
@@ -284,7 +284,7 @@ fn check_recovery_from_inconsistent_backup(size: usize, settings: &[(&str, &str)
     for (node, entry) in nodes_ahead.iter().zip(missing_ids) {
         cluster.wait_for_log_lines(*node, &format!("committed entry {entry} is lost"), 1);
     }
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
 }
 
 #[test]
@@ -302,7 +302,7 @@ fn cluster_recovers_if_all_committed_files_are_ahead_of_logs() {
 /// nodes must stop waiting, although no peer's log ends before that entry id.
 #[test]
 fn cluster_recovers_if_all_committed_checksums_mismatch() {
-    let mut cluster = LabCluster::start(3);
+    let mut cluster = TestCluster::start(3);
     commit_on_all_nodes(&cluster, "precious");
     kill_all(&mut cluster);
     for node in 1..=3 {
@@ -317,9 +317,9 @@ fn cluster_recovers_if_all_committed_checksums_mismatch() {
 
 #[test]
 fn node_with_new_disk_discards_committed_file() {
-    let mut cluster = LabCluster::start(3);
+    let mut cluster = TestCluster::start(3);
     commit_on_all_nodes(&cluster, "precious");
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     cluster.kill(3);
     let entry = saved_commit_id(&cluster, 3);
     fs::write(cluster.data_dir(3).join("wal.1"), "").unwrap();
@@ -337,9 +337,9 @@ fn node_with_new_disk_discards_committed_file() {
 
 #[test]
 fn node_ignores_corrupt_committed_file() {
-    let mut cluster = LabCluster::start(3);
+    let mut cluster = TestCluster::start(3);
     commit_on_all_nodes(&cluster, "precious");
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     kill_all(&mut cluster);
     fs::write(cluster.data_dir(1).join("committed"), format!("9{}", &read_committed_file(&cluster, 1)[1..])).unwrap();
     [1, 2].into_iter().for_each(|node| cluster.start_node(node));
@@ -350,7 +350,7 @@ fn node_ignores_corrupt_committed_file() {
 
 #[test]
 fn unwritable_committed_file_is_reported_once_and_retried() {
-    let mut cluster = LabCluster::new_stopped(1, &[]);
+    let mut cluster = TestCluster::new_stopped(1, &[]);
     let path = cluster.data_dir(1).join("committed");
     fs::create_dir_all(&path).unwrap();
     cluster.start_node(1);

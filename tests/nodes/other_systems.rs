@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 use crate::common::terminal::Terminal;
 use crate::common::{
-    LabCluster, SLOW_TIMERS, TEST_TIMEOUT, TempDir, VERY_SLOW_TIMERS, build_preload_library, clean_command, free_ports,
-    replace_program,
+    SLOW_TIMERS, TEST_TIMEOUT, TempDir, TestCluster, VERY_SLOW_TIMERS, build_preload_library, clean_command,
+    free_ports, replace_program,
 };
 
 struct ImitatedSystem {
@@ -47,8 +47,8 @@ impl ImitatedSystem {
         self.preload_into(clean_command(env!("CARGO_BIN_EXE_client")))
     }
 
-    fn start_cluster(&self) -> LabCluster {
-        let mut cluster = LabCluster::new_stopped(3, &SLOW_TIMERS);
+    fn start_cluster(&self) -> TestCluster {
+        let mut cluster = TestCluster::new_stopped(3, &SLOW_TIMERS);
         for node in 1..=3 {
             cluster.start_node_with(
                 node,
@@ -60,7 +60,7 @@ impl ImitatedSystem {
     }
 
     /// Runs a client command that must succeed, and returns its output.
-    fn run_client(&self, cluster: &LabCluster, arguments: &[&str]) -> String {
+    fn run_client(&self, cluster: &TestCluster, arguments: &[&str]) -> String {
         let output = self.client().env("CLUSTER", cluster.peer_list()).args(arguments).output().unwrap();
         assert!(output.status.success(), "{output:?}\n{}", cluster.recent_output());
         String::from_utf8(output.stdout).unwrap()
@@ -140,7 +140,7 @@ fn windows_stopped_node_is_reported_as_connection_refused() {
 
 #[test]
 fn ipv6_only_host_name_is_reported() {
-    let (system, mut cluster) = (ImitatedSystem::new("ipv6-only"), LabCluster::new_stopped(1, &SLOW_TIMERS));
+    let (system, mut cluster) = (ImitatedSystem::new("ipv6-only"), TestCluster::new_stopped(1, &SLOW_TIMERS));
     let port = cluster.address(1).port();
     let output = system.client().env("CLUSTER", format!("node.invalid:{port}")).arg("status").output().unwrap();
     assert!(String::from_utf8_lossy(&output.stdout).contains("--listen a node listens on 0.0.0.0"), "{output:?}");
@@ -156,7 +156,7 @@ fn ipv6_only_host_name_is_reported() {
 #[test]
 fn windows_client_names_stopped_nodes_while_another_is_not_ready() {
     let windows = ImitatedSystem::new("windows,slow-refusal");
-    let mut cluster = LabCluster::new_stopped(3, &SLOW_TIMERS);
+    let mut cluster = TestCluster::new_stopped(3, &SLOW_TIMERS);
     cluster.start_node(1);
     let output =
         windows.client().env("CLUSTER", cluster.peer_list()).args(["--timeout=4", "log", "--stale"]).output().unwrap();
@@ -167,7 +167,7 @@ fn windows_client_names_stopped_nodes_while_another_is_not_ready() {
 /// reconnect and stop their election timers. The test uses `VERY_SLOW_TIMERS`, so that no election starts before then.
 #[test]
 fn windows_live_scenario_detects_crashed_nodes() {
-    let cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
     cluster.wait_for_leader();
     let timers = ["--election-timeout-ms", VERY_SLOW_TIMERS[0].1, "--heartbeat-interval-ms", VERY_SLOW_TIMERS[1].1];
     ImitatedSystem::new("windows,slow-refusal")

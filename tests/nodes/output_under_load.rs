@@ -20,13 +20,13 @@ use crate::common::proxy::Proxy;
 #[cfg(unix)]
 use crate::common::terminal::Terminal;
 use crate::common::web::WebServer;
-use crate::common::{Connection, LabCluster, TEST_TIMEOUT, VERY_SLOW_TIMERS, client_harness};
+use crate::common::{Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness};
 
 const NO_SNAPSHOTS_SLOW_TIMERS: [(&str, &str); 3] =
     [("SNAPSHOT_LOG_BYTES", "1073741824"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]];
 
 /// Appends the string `item<number>` for each number, as fast as the leader accepts them.
-pub fn append_items(cluster: &LabCluster, numbers: Range<usize>) {
+pub fn append_items(cluster: &TestCluster, numbers: Range<usize>) {
     let mut connection = cluster.connect_or_fail(cluster.wait_for_leader());
     for batch in numbers.collect::<Vec<_>>().chunks(500) {
         let lines: Vec<_> = batch.iter().map(|number| format!("append \"item{number}\"")).collect();
@@ -50,7 +50,7 @@ fn read_lines_lazily(pipe: impl Read + Send + 'static) -> impl Iterator<Item = S
 struct WatchProcess(Child);
 
 impl WatchProcess {
-    fn start(cluster: &LabCluster, output: Stdio) -> WatchProcess {
+    fn start(cluster: &TestCluster, output: Stdio) -> WatchProcess {
         WatchProcess(
             client_harness::client_command(&[&cluster.peer_list()], &["watch"])
                 .stdout(output)
@@ -93,7 +93,7 @@ fn items_with_own_line(events: &[Event]) -> [Vec<usize>; 2] {
 #[test]
 fn every_node_logs_append_and_commit_of_each_entry() {
     const ITEM_COUNT: usize = 2000;
-    let mut cluster = LabCluster::start_with(3, &NO_SNAPSHOTS_SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &NO_SNAPSHOTS_SLOW_TIMERS);
     let lagging = cluster.other_nodes(cluster.wait_for_leader())[0];
     cluster.kill(lagging);
     append_items(&cluster, 0..ITEM_COUNT);
@@ -112,15 +112,15 @@ fn every_node_logs_append_and_commit_of_each_entry() {
 #[ignore = "long"]
 fn follower_logs_each_entry_of_huge_commit() {
     const ITEM_COUNT: usize = 140_000;
-    let mut cluster = LabCluster::new_stopped(3, &NO_SNAPSHOTS_SLOW_TIMERS);
-    let start_without_output = |cluster: &mut LabCluster, node| {
+    let mut cluster = TestCluster::new_stopped(3, &NO_SNAPSHOTS_SLOW_TIMERS);
+    let start_without_output = |cluster: &mut TestCluster, node| {
         let mut command = cluster.node_command(node);
         command.stdout(Stdio::null());
         cluster.start_node_with(node, command);
     };
     (1..=3).for_each(|node| start_without_output(&mut cluster, node));
     cluster.start_first_election();
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     let leader = cluster.wait_for_leader();
     let [lagging, other_follower] = cluster.other_nodes(leader)[..] else { panic!() };
     cluster.kill(lagging);
@@ -145,7 +145,7 @@ fn follower_logs_each_entry_of_huge_commit() {
 #[test]
 fn followers_commit_last_entry_of_burst_without_heartbeat() {
     let cluster =
-        LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "500000-600000"), ("HEARTBEAT_INTERVAL_MS", "200000")]);
+        TestCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "500000-600000"), ("HEARTBEAT_INTERVAL_MS", "200000")]);
     let leader = cluster.wait_for_leader();
     let mut connection = cluster.connect_or_fail(leader);
     for burst in 0..10 {
@@ -174,7 +174,7 @@ fn followers_commit_last_entry_of_burst_without_heartbeat() {
 #[ignore = "long"]
 fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
     const ITEM_COUNT: usize = 100_000;
-    let mut cluster = LabCluster::new_stopped(1, &NO_SNAPSHOTS_SLOW_TIMERS);
+    let mut cluster = TestCluster::new_stopped(1, &NO_SNAPSHOTS_SLOW_TIMERS);
     let (reader, writer) = io::pipe()?;
     let mut command = cluster.node_command(1);
     command.stdout(writer);
@@ -213,7 +213,7 @@ fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
 #[test]
 #[ignore = "long"]
 fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
-    let mut cluster = LabCluster::new_stopped(3, &NO_SNAPSHOTS_SLOW_TIMERS);
+    let mut cluster = TestCluster::new_stopped(3, &NO_SNAPSHOTS_SLOW_TIMERS);
     let (_unread_end, pipe) = io::pipe()?;
     for node in 1..=3 {
         let mut command = cluster.node_command(node);
@@ -258,7 +258,7 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
 #[ignore = "long, needs python3"]
 fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Result<()> {
     const ITEM_COUNT: usize = 10_000;
-    let cluster = LabCluster::start_with(3, &[("COLOR", "always"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]]);
+    let cluster = TestCluster::start_with(3, &[("COLOR", "always"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]]);
     let web = WebServer::start(&cluster, &[]);
     let mut event_stream = Connection::open(web.address(1))?;
     event_stream.send_bytes(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
@@ -313,7 +313,7 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
 /// --restarted` fills that gap: it prints a node's output only from the node's next restart on.
 #[test]
 fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
-    let mut cluster = LabCluster::start(1);
+    let mut cluster = TestCluster::start(1);
     let proxy = Proxy::start(cluster.address(1));
     let mut command = client_harness::client_command(&[&proxy.address()], &["watch", "--restarted"]);
     let mut watch = WatchProcess(command.stdout(Stdio::piped()).spawn()?);

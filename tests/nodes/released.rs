@@ -13,7 +13,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use crate::common::{LabCluster, copy_dir};
+use crate::common::{TestCluster, copy_dir};
 
 fn releases_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
@@ -25,8 +25,8 @@ fn subdirs(path: &Path) -> Vec<PathBuf> {
 }
 
 /// Starts three nodes on copies of the fixture's data directories.
-fn start_from_fixture(fixture: &Path) -> LabCluster {
-    let mut cluster = LabCluster::new_stopped(3, &[]);
+fn start_from_fixture(fixture: &Path) -> TestCluster {
+    let mut cluster = TestCluster::new_stopped(3, &[]);
     for node in 1..=3 {
         copy_dir(&fixture.join(format!("node_{node}")), &cluster.data_dir(node));
         cluster.start_node(node);
@@ -37,7 +37,7 @@ fn start_from_fixture(fixture: &Path) -> LabCluster {
 
 /// Returns one line for each key in the node's store, with the key and its values. Omits the key "log", whose values
 /// `log.txt` already covers.
-fn key_value_lines(cluster: &LabCluster, node: usize) -> Vec<String> {
+fn key_value_lines(cluster: &TestCluster, node: usize) -> Vec<String> {
     let send_request =
         |line: &str| cluster.request(node, line).unwrap_or_else(|error| cluster.fail(&format!("{line}: {error}")));
     let keys = send_request("keys local").into_iter().filter_map(|line| {
@@ -59,7 +59,7 @@ fn read_lines(fixture: &Path, name: &str) -> Vec<String> {
 }
 
 /// Asserts that all nodes have the fixture's data, and that their logs end with `added_lines`.
-fn assert_has_fixture_data(cluster: &LabCluster, fixture: &Path, added_lines: &[String]) {
+fn assert_has_fixture_data(cluster: &TestCluster, fixture: &Path, added_lines: &[String]) {
     let log = cluster.wait_for_equal_logs();
     assert!(log == [read_lines(fixture, "log.txt"), added_lines.to_vec()].concat(), "{}: {log:#?}", fixture.display());
     for node in 1..=3 {
@@ -88,16 +88,16 @@ fn check_fixture_opens_without_loss(fixture: &Path) {
         (cluster.request(leader, &request_and_reply[0]).ok()? == request_and_reply[1..]).then_some(())
     });
     assert_has_fixture_data(&cluster, fixture, &added_lines);
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     cluster.assert_no_violations();
 }
 
 /// Writes sample data to a new cluster, kills all nodes, and saves their data as a fixture. If `lose_disk` is true,
 /// node 3 loses its disk before the save, and rejoins the cluster with the `readmit` command.
 fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
-    let mut cluster = LabCluster::start_with(3, settings);
+    let mut cluster = TestCluster::start_with(3, settings);
     let session = cluster.request(cluster.wait_for_leader(), "session").unwrap().remove(0).split_off("session ".len());
-    let send_write = |cluster: &LabCluster, request: &str| {
+    let send_write = |cluster: &TestCluster, request: &str| {
         cluster.wait_until(request, || {
             let reply = cluster.request(cluster.leader()?, request).ok()?.pop()?;
             reply.starts_with("ok ").then_some(reply)
@@ -169,7 +169,7 @@ fn data_of_every_release_opens_without_loss() {
 #[test]
 fn disk_lost_during_upgrade_is_detected() {
     let fixture = releases_dir().join("98df1f8/plain");
-    let mut cluster = LabCluster::new_stopped(3, &[]);
+    let mut cluster = TestCluster::new_stopped(3, &[]);
     for node in 1..=2 {
         copy_dir(&fixture.join(format!("node_{node}")), &cluster.data_dir(node));
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 #[cfg(target_os = "linux")]
 use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt};
 
-use crate::common::LabCluster;
+use crate::common::TestCluster;
 #[cfg(target_os = "linux")]
 use crate::common::proc_status_value;
 use raft_lab::event::{Event, EventKind};
@@ -16,11 +16,11 @@ use raft_lab::wire::client::NodeStatus;
 /// The election timeout is long enough to avoid unplanned elections.
 const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "2000-4000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 
-fn status(cluster: &LabCluster, node: usize) -> NodeStatus {
+fn status(cluster: &TestCluster, node: usize) -> NodeStatus {
     cluster.status(node).unwrap_or_else(|| cluster.fail(&format!("node {node} did not report its status")))
 }
 
-fn statuses(cluster: &LabCluster) -> Vec<NodeStatus> {
+fn statuses(cluster: &TestCluster) -> Vec<NodeStatus> {
     (1..=cluster.size()).map(|node| status(cluster, node)).collect()
 }
 
@@ -86,12 +86,12 @@ fn concurrent_appends_share_syncs_and_messages() {
 /// times the last size. The test allows 12/7, which is about 1.7.
 #[test]
 fn snapshot_write_amplification_is_bounded() {
-    let cluster = LabCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "20000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let cluster = TestCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "20000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     cluster.wait_for_leader();
     for number in 0..300 {
         cluster.append(&format!("{number} {}", "x".repeat(1000)));
     }
-    let snapshot_sizes = |cluster: &LabCluster| -> Vec<u64> {
+    let snapshot_sizes = |cluster: &TestCluster| -> Vec<u64> {
         let events = cluster.events(1).into_iter();
         let bytes = events.map(|event| if let EventKind::Compacted { bytes, .. } = event.fact { bytes } else { 0 });
         bytes.filter(|bytes| *bytes > 0).collect()
@@ -109,7 +109,7 @@ fn snapshot_write_amplification_is_bounded() {
 #[test]
 fn smallest_snapshot_threshold_does_not_snapshot_every_entry() {
     const STRING_COUNT: usize = 24;
-    let cluster = LabCluster::start_with(5, &[("SNAPSHOT_LOG_BYTES", "256"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let cluster = TestCluster::start_with(5, &[("SNAPSHOT_LOG_BYTES", "256"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     let leader = cluster.wait_for_leader();
     (0..STRING_COUNT).for_each(|number| _ = cluster.append(&number.to_string()));
     cluster.wait_for_equal_logs();
@@ -119,7 +119,7 @@ fn smallest_snapshot_threshold_does_not_snapshot_every_entry() {
 
 /// Returns the highest memory usage and the highest disk usage of any node, in KiB.
 #[cfg(target_os = "linux")]
-fn max_memory_and_disk(cluster: &LabCluster) -> (u64, u64) {
+fn max_memory_and_disk(cluster: &TestCluster) -> (u64, u64) {
     // Count the allocated 512-byte blocks, as `du` does. The file length would overstate the usage, because the node
     // extends its log file in advance. Skip any file that is deleted while the directory is being read.
     let disk_kib = |node| {
@@ -140,7 +140,7 @@ fn max_memory_and_disk(cluster: &LabCluster) -> (u64, u64) {
 #[cfg(target_os = "linux")] // memory use is read from /proc
 fn overwriting_keys_uses_bounded_memory_and_disk() {
     const BATCH_SIZE: usize = 500;
-    let cluster = LabCluster::start_with(3, &STABLE_TIMERS);
+    let cluster = TestCluster::start_with(3, &STABLE_TIMERS);
     let mut connection = cluster.connect(cluster.wait_for_leader()).unwrap_or_else(|error| panic!("{error}"));
     let mut samples = Vec::new();
     for round in 1..=600 {
@@ -182,7 +182,7 @@ fn overwriting_keys_uses_bounded_memory_and_disk() {
 fn long_strings_are_not_duplicated_in_memory() {
     const STRING_COUNT: usize = 16_000;
     let mut cluster =
-        LabCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "30000000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+        TestCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "30000000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     let mut connection = cluster.connect_or_fail(cluster.wait_for_leader());
     let text = "x".repeat(6_000);
     for _ in 0..STRING_COUNT / 50 {
@@ -190,14 +190,14 @@ fn long_strings_are_not_duplicated_in_memory() {
         (0..50).for_each(|_| assert!(connection.read_line().is_ok_and(|line| line.starts_with("ok "))));
     }
     let string_bytes = (STRING_COUNT * text.len()) as u64;
-    let assert_peak_memory = |cluster: &LabCluster, extra_kib: u64| {
+    let assert_peak_memory = |cluster: &TestCluster, extra_kib: u64| {
         let peak = proc_status_value(cluster, 1, "VmHWM");
         println!("{} KiB of strings, at most {peak} KiB resident", string_bytes / 1024);
         // The limit is 1.3 times the size of the strings, plus 8 MiB and `extra_kib`.
         assert!(peak * 10 <= string_bytes / 1024 * 13 + 80 * 1024 + extra_kib * 10, "{}", cluster.recent_output());
     };
     assert_peak_memory(&cluster, 0);
-    let file_names = |cluster: &LabCluster| {
+    let file_names = |cluster: &TestCluster| {
         let dir_entries = fs::read_dir(cluster.data_dir(1)).unwrap_or_else(|error| panic!("{error}"));
         dir_entries.filter_map(|file| file.ok()?.file_name().into_string().ok()).collect::<BTreeSet<_>>()
     };
@@ -222,7 +222,7 @@ fn long_strings_are_not_duplicated_in_memory() {
 #[test]
 fn idle_cluster_sends_only_heartbeats_and_replies() {
     const HEARTBEATS: usize = 20;
-    let cluster = LabCluster::start_with(3, &STABLE_TIMERS);
+    let cluster = TestCluster::start_with(3, &STABLE_TIMERS);
     cluster.append("only");
     // Repeat the measurement if an election interrupts it. An election can happen if a busy machine stalls a process
     // for seconds.
@@ -232,8 +232,9 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
         let election_count = cluster.leaders_by_term().len();
         let is_sent = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
         let is_received = |event: &Event| matches!(event.fact, EventKind::HeartbeatReceived { .. });
-        let logged_heartbeats =
-            |cluster: &LabCluster, node| cluster.count_events(node, if node == leader { is_sent } else { is_received });
+        let logged_heartbeats = |cluster: &TestCluster, node| {
+            cluster.count_events(node, if node == leader { is_sent } else { is_received })
+        };
 
         // Count the logged heartbeats just before the first status and just after the second. That interval covers
         // every message counted between the two statuses. The assertions allow one extra heartbeat, because a node
@@ -273,14 +274,14 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
 #[test]
 fn restarting_follower_costs_leader_few_messages_and_no_syncs() {
     const RESTARTS: u64 = 8;
-    let mut cluster = LabCluster::start_with(3, &STABLE_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
     let leader = cluster.wait_for_leader();
     cluster.append("only");
     cluster.wait_for_equal_logs();
     let follower = leader % 3 + 1;
     let syncs_before = status(&cluster, leader).syncs;
     for _ in 0..RESTARTS {
-        let heartbeats = |cluster: &LabCluster| {
+        let heartbeats = |cluster: &TestCluster| {
             cluster.count_events(follower, |event| matches!(event.fact, EventKind::HeartbeatReceived { .. }))
         };
         let before = heartbeats(&cluster);

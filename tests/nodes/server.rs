@@ -9,19 +9,19 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::client_harness::REFUSAL_TIMEOUT;
+use crate::common::client_harness::CLOSED_PORT_TIMEOUT;
 use crate::common::prerequisites::require_program;
 use crate::common::web::json::Json;
 use crate::common::web::{WebServer, json_member, web_command};
 use crate::common::{
-    LabCluster, SLOW_TIMERS, TEST_TIMEOUT, binary_path, clean_command, free_ports, while_sending_slowly,
+    SLOW_TIMERS, TEST_TIMEOUT, TestCluster, binary_path, clean_command, free_ports, while_sending_slowly,
 };
 
 #[test]
 #[ignore = "needs curl"]
 fn example_requests_from_assignment_succeed_with_curl() {
     require_program("curl");
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &["--timeout", "20"]);
     let curl = |arguments: &[&str]| {
@@ -74,7 +74,7 @@ fn example_requests_from_assignment_succeed_with_curl() {
 #[test]
 #[ignore = "long"]
 fn slow_request_head_times_out_with_408() {
-    let cluster = LabCluster::new_stopped(1, &[]);
+    let cluster = TestCluster::new_stopped(1, &[]);
     let web = WebServer::start(&cluster, &[]);
     thread::scope(|scope| {
         scope.spawn(|| assert_eq!(web.send_raw(1, b"GET /keys HTTP/1.1\r\nHost: ").get(9..12), Some("408")));
@@ -94,7 +94,7 @@ fn slow_request_head_times_out_with_408() {
 /// so on.
 #[test]
 fn each_port_serves_its_node_and_validates_requests() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let addresses = [3, 2, 1].map(|node| cluster.address(node).to_string()).join(",");
     let web = WebServer::start_for_cluster(&addresses, 3, &["--host", "Lab.example,other"]);
@@ -175,7 +175,7 @@ fn each_port_serves_its_node_and_validates_requests() {
 #[test]
 fn http_writes_survive_leader_crash_exactly_once() {
     const WRITES: usize = 40;
-    let mut cluster = LabCluster::start(3);
+    let mut cluster = TestCluster::start(3);
     let leader = cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &["--timeout", "25"]);
     thread::scope(|scope| {
@@ -205,7 +205,7 @@ fn http_writes_survive_leader_crash_exactly_once() {
     }
 }
 
-fn any_node_has_value(cluster: &LabCluster, key: usize) -> bool {
+fn any_node_has_value(cluster: &TestCluster, key: usize) -> bool {
     cluster.running_nodes().iter().any(|node| {
         cluster.request(*node, &format!("get \"{key}\" local")).is_ok_and(|lines| lines[0].starts_with("value"))
     })
@@ -213,7 +213,7 @@ fn any_node_has_value(cluster: &LabCluster, key: usize) -> bool {
 
 #[test]
 fn error_503_states_whether_write_may_still_commit() {
-    let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &["--timeout", "1"]);
     let followers = cluster.other_nodes(leader);
@@ -251,7 +251,7 @@ fn error_503_states_whether_write_may_still_commit() {
         "expected the time since the node stepped down: {}",
         read_response.head
     );
-    let web = if cfg!(windows) { WebServer::start(&cluster, &["--timeout", REFUSAL_TIMEOUT]) } else { web };
+    let web = if cfg!(windows) { WebServer::start(&cluster, &["--timeout", CLOSED_PORT_TIMEOUT]) } else { web };
     let response = web.get(followers[1], "/keys/a").expect_status(503);
     assert_eq!(json_member(&response.json(), "node"), Some(Json::string(format!("node_{}", followers[1]))));
     assert_eq!(response.header("Retry-After").as_deref(), Some("1"));
@@ -262,7 +262,7 @@ fn error_503_states_whether_write_may_still_commit() {
 /// 8100 and so on.
 #[test]
 fn web_server_uses_next_free_ports_if_default_is_taken() {
-    let cluster = LabCluster::new_stopped(3, &[]);
+    let cluster = TestCluster::new_stopped(3, &[]);
     // Occupy one of the default ports. Ignore an error, which means that another program already occupies the port.
     let _occupied_port = TcpListener::bind(("127.0.0.1", 8081));
     let mut child = clean_command(binary_path("client"))
@@ -289,7 +289,7 @@ fn web_server_uses_next_free_ports_if_default_is_taken() {
 
 #[test]
 fn web_server_validates_ports_and_flags_before_printing_urls() {
-    let cluster = LabCluster::new_stopped(3, &[]);
+    let cluster = TestCluster::new_stopped(3, &[]);
     let base_port = free_ports(3);
     let _occupied_port = TcpListener::bind(("127.0.0.1", base_port + 2)).unwrap();
     for (arguments, exit_code, expected_error) in [
@@ -308,7 +308,7 @@ fn web_server_validates_ports_and_flags_before_printing_urls() {
 
 #[test]
 fn web_server_needs_only_one_port_for_replay() {
-    let cluster = LabCluster::new_stopped(3, &[]);
+    let cluster = TestCluster::new_stopped(3, &[]);
     let base_port = free_ports(3);
     let _occupied_port = TcpListener::bind(("127.0.0.1", base_port + 2)).unwrap();
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
@@ -318,14 +318,14 @@ fn web_server_needs_only_one_port_for_replay() {
 
 #[test]
 fn web_server_rejects_base_port_that_is_too_high() {
-    let cluster = LabCluster::new_stopped(3, &[]);
+    let cluster = TestCluster::new_stopped(3, &[]);
     let output = web_command(&cluster, 65_534, &[]).stdin(Stdio::null()).output().unwrap();
     assert_eq!(output.status.code(), Some(2), "base port 65534 must be rejected: node 3 would get port 65536");
 }
 
 #[test]
 fn web_server_exits_when_stdin_closes() {
-    let cluster = LabCluster::new_stopped(3, &[]);
+    let cluster = TestCluster::new_stopped(3, &[]);
     let mut child =
         web_command(&cluster, free_ports(3), &[]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut first_bytes = [0; 9];
@@ -340,7 +340,7 @@ fn web_server_exits_when_stdin_closes() {
 
 #[test]
 fn body_may_start_with_byte_order_mark() {
-    let cluster = LabCluster::start(1);
+    let cluster = TestCluster::start(1);
     let web = WebServer::start(&cluster, &[]);
     let body = "\u{feff}{\"type\": \"APPEND\", \"value\": \"Jürgen 🦀\"}\r\n";
     let utf16 = |to_bytes: fn(u16) -> [u8; 2]| body.encode_utf16().flat_map(to_bytes).collect::<Vec<u8>>();
@@ -363,7 +363,7 @@ fn body_may_start_with_byte_order_mark() {
 /// the test sets `PRE_VOTE=off`, which disables check-quorum too.
 #[test]
 fn leader_without_replies_from_majority_reports_no_quorum() {
-    let cluster = LabCluster::start_with(3, &[("PRE_VOTE", "off"), ("ELECTION_TIMEOUT_MS", "1200-2000")]);
+    let cluster = TestCluster::start_with(3, &[("PRE_VOTE", "off"), ("ELECTION_TIMEOUT_MS", "1200-2000")]);
     let (leader, web) = (cluster.wait_for_leader(), WebServer::start(&cluster, &[]));
     assert_eq!(cluster.request(leader, "timers").unwrap(), ["timers election-timeout-ms=1200-2000"]);
     for follower in cluster.other_nodes(leader) {

@@ -5,7 +5,7 @@ use std::process::{Output, Stdio};
 use raft_lab::event::mark::Mark;
 use raft_lab::event::paint::RESET;
 
-use crate::common::{LabCluster, binary_path, clean_command};
+use crate::common::{TestCluster, binary_path, clean_command};
 
 /// Runs `node` with `args` and an empty standard input. The node gets its settings only from `args` and `environment`,
 /// and inherits none from the test.
@@ -147,7 +147,7 @@ fn version_flag_prints_version() {
 /// test checks that the flag works.
 #[test]
 fn node_exits_when_stdin_closes() {
-    let mut cluster = LabCluster::start(1);
+    let mut cluster = TestCluster::start(1);
     cluster.append("it runs");
     assert_eq!(cluster.stop(1).code(), Some(0));
 }
@@ -157,7 +157,7 @@ fn node_exits_when_stdin_closes() {
 #[test]
 fn disabling_marks_affects_only_standard_output() -> std::io::Result<()> {
     for color in ["never", "always"] {
-        let cluster = LabCluster::start_with(1, &[("MARKS", "off"), ("COLOR", color)]);
+        let cluster = TestCluster::start_with(1, &[("MARKS", "off"), ("COLOR", color)]);
         cluster.append("looks like #17zena");
         cluster.wait_for_log_lines(1, "looks like", 2);
         let mut watcher = cluster.connect_or_fail(1);

@@ -9,7 +9,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use crate::common::{LabCluster, TEST_TIMEOUT};
+use crate::common::{TEST_TIMEOUT, TestCluster};
 use raft_lab::event::EventKind;
 use raft_lab::types::{NodeId, Role};
 use raft_lab::verify::logs::LogReader;
@@ -52,7 +52,7 @@ fn forward(mut from: TcpStream, mut to: TcpStream, chunk_size: impl Fn() -> usiz
 }
 
 /// Returns the log lines in which the node became a pre-candidate or stepped down as leader.
-fn election_lines(cluster: &LabCluster, node: usize) -> Vec<String> {
+fn election_lines(cluster: &TestCluster, node: usize) -> Vec<String> {
     cluster
         .log_lines(node)
         .into_iter()
@@ -63,7 +63,7 @@ fn election_lines(cluster: &LabCluster, node: usize) -> Vec<String> {
 #[test]
 #[ignore = "long"]
 fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
-    let mut cluster = LabCluster::new_stopped(3, &[]);
+    let mut cluster = TestCluster::new_stopped(3, &[]);
     let rate = Arc::new(AtomicU64::new(u64::MAX));
     let proxy = start_slow_proxy(cluster.address(3), &rate)?;
     for node in [1, 2] {
@@ -112,7 +112,7 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
 
 #[test]
 fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
-    let mut cluster = LabCluster::new_stopped(3, &[]);
+    let mut cluster = TestCluster::new_stopped(3, &[]);
     // All three nodes write to one pipe, as they would to a shared terminal.
     let (reader, writer) = io::pipe()?;
     for node in 1..=3 {

@@ -8,14 +8,14 @@ use std::thread;
 
 use crate::common::client_harness::{assert_gave_up, assert_success, client_command, run_client, utf8};
 use crate::common::web::WebServer;
-use crate::common::{LabCluster, TempDir, build_preload_library, replace_program};
+use crate::common::{TempDir, TestCluster, build_preload_library, replace_program};
 
 /// The election timeout is long enough to avoid elections even if a sync takes seconds.
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "20000-25000"), ("HEARTBEAT_INTERVAL_MS", "1000")];
 
 /// Three nodes whose disks the test can slow down.
 pub struct SlowDiskCluster {
-    pub nodes: LabCluster,
+    pub nodes: TestCluster,
     dir: TempDir,
     pub leader: usize,
 }
@@ -25,7 +25,7 @@ impl SlowDiskCluster {
         let dir = TempDir::new();
         let library = dir.path().join("preload.so");
         build_preload_library("slow_disk", &library);
-        let mut nodes = LabCluster::new_stopped(3, &TIMERS);
+        let mut nodes = TestCluster::new_stopped(3, &TIMERS);
         for node in 1..=3 {
             // Ignore `$PROGRAMS`, which can select another `node` binary. That binary may be linked statically, and
             // `LD_PRELOAD` would then have no effect.
@@ -151,7 +151,7 @@ fn long_sync_is_reported_as_slow_disk_not_as_node_failure() {
 #[test]
 #[ignore = "long"]
 fn paused_leader_receives_each_string_once() {
-    let cluster = LabCluster::start_with(1, &[]);
+    let cluster = TestCluster::start_with(1, &[]);
     let mut command = client_command(&[&cluster.peer_list()], &["append", "-"]);
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let mut input = process.stdin.take().unwrap();

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use crate::common::client_harness::{client_command, run_client, unused_address, utf8};
 use crate::common::web::WebServer;
-use crate::common::{LabCluster, TEST_TIMEOUT};
+use crate::common::{TEST_TIMEOUT, TestCluster};
 
 const CHUNKS_PER_SECOND: usize = 10;
 
 /// Starts a proxy for node 1, and returns its address. The proxy stalls each new connection for `delay`, to imitate a
 /// slow DNS lookup. It then forwards at most `bytes_per_second` in each direction.
-fn start_slow_proxy(cluster: &LabCluster, delay: Duration, bytes_per_second: usize) -> String {
+fn start_slow_proxy(cluster: &TestCluster, delay: Duration, bytes_per_second: usize) -> String {
     let (listener, node_address) = (TcpListener::bind("127.0.0.1:0").unwrap(), cluster.address(1));
     let address = listener.local_addr().unwrap().to_string();
     let forward = move |mut from: TcpStream, mut to: TcpStream| {
@@ -42,7 +42,7 @@ fn start_slow_proxy(cluster: &LabCluster, delay: Duration, bytes_per_second: usi
 #[test]
 #[ignore = "long"]
 fn commands_work_if_connecting_takes_four_seconds() {
-    let cluster = LabCluster::start(1);
+    let cluster = TestCluster::start(1);
     cluster.append("first");
     let proxy = start_slow_proxy(&cluster, Duration::from_secs(4), 10_000_000);
     // The unused address refuses connections at once. The client must not give up then, but wait for the proxy.
@@ -82,7 +82,7 @@ fn commands_work_if_connecting_takes_four_seconds() {
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
 fn long_strings_transfer_over_low_bandwidth_link() {
-    let (cluster, string) = (LabCluster::start(1), "x".repeat(60_000));
+    let (cluster, string) = (TestCluster::start(1), "x".repeat(60_000));
     let proxy = start_slow_proxy(&cluster, Duration::ZERO, 12_000);
     let expected_log: String = (0..3).map(|_| format!("{} \"{string}\"\n", cluster.append(&string))).collect();
     thread::scope(|scope| {
@@ -103,7 +103,7 @@ fn long_strings_transfer_over_low_bandwidth_link() {
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
 fn long_requests_between_short_ones_are_rarely_resent() {
-    let (cluster, string) = (LabCluster::start(1), "x".repeat(60_000));
+    let (cluster, string) = (TestCluster::start(1), "x".repeat(60_000));
     let (proxy, index_before) = (start_slow_proxy(&cluster, Duration::ZERO, 15_000), cluster.append("first").index);
     let output = run_client(&[&proxy], &["append", &string, "a", &string, "b", &string, "c", &string]);
     assert!(output.status.success(), "{}", utf8(&output.stderr));

@@ -5,7 +5,7 @@
 use std::fs;
 use std::process::Stdio;
 
-use crate::common::{LabCluster, TempDir, client_harness, free_port};
+use crate::common::{TempDir, TestCluster, client_harness, free_port};
 
 /// Long timers, which make unplanned elections unlikely. Such an election would change the term and the leader.
 const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
@@ -14,9 +14,9 @@ const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), (
 /// one node id.
 #[test]
 fn leader_reports_two_processes_with_same_node_id() {
-    let cluster = LabCluster::start_with(3, &STABLE_TIMERS);
+    let cluster = TestCluster::start_with(3, &STABLE_TIMERS);
     cluster.append("a");
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
     let term_and_leader = || cluster.status(leader).map(|status| (status.term, status.leader));
@@ -34,16 +34,16 @@ fn leader_reports_two_processes_with_same_node_id() {
     assert_eq!(error_lines[0].matches(" at 127.0.0.1:").count(), 2, "expected both addresses in: {}", error_lines[0]);
     assert!(error_lines.len() <= 4, "the error was logged {} times\n{}", error_lines.len(), cluster.recent_output());
     assert_eq!(term_and_leader(), before, "{}", cluster.recent_output());
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
 }
 
 /// `readmit` needs a majority of trusted nodes, so it fails if two of three disks are lost. The error messages must
 /// advise the user to restore an old data directory.
 #[test]
 fn recovery_from_two_lost_disks_needs_one_old_disk() {
-    let mut cluster = LabCluster::start_with(3, &STABLE_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
     cluster.append("a");
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     let survivor = cluster.wait_for_leader();
     let wiped = cluster.other_nodes(survivor);
     for node in &wiped {
@@ -76,17 +76,17 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
     cluster.readmit(wiped[1]);
     cluster.append("b");
     assert_eq!(cluster.wait_for_equal_logs().len(), 2);
-    cluster.wait_until_all_trusted();
+    cluster.wait_until_all_disks_trusted();
     cluster.assert_no_violations();
 }
 
 #[test]
 #[cfg(unix)] // signals
 fn failed_append_lists_paused_and_untrusted_nodes() {
-    let mut cluster = LabCluster::start_with(3, &STABLE_TIMERS);
-    cluster.wait_until_all_trusted();
+    let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
+    cluster.wait_until_all_disks_trusted();
     let try_append =
-        |cluster: &LabCluster| client_harness::run_client(&[&cluster.peer_list()], &["--timeout=2", "append", "x"]);
+        |cluster: &TestCluster| client_harness::run_client(&[&cluster.peer_list()], &["--timeout=2", "append", "x"]);
     [2, 3].into_iter().for_each(|node| cluster.pause(node));
     client_harness::assert_gave_up(&try_append(&cluster), &["If node_2 and node_3 are paused, "]);
 

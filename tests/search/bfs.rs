@@ -27,7 +27,7 @@ pub struct Bounds {
     pub appends: usize,
     pub reads: usize,
     /// The highest term in which a node may start an election.
-    pub terms: Term,
+    pub highest_term: Term,
     /// The search gives up after it has visited this number of distinct states.
     pub states: usize,
 }
@@ -40,7 +40,7 @@ impl Default for Bounds {
             crashes: unlimited,
             appends: unlimited,
             reads: unlimited,
-            terms: Term::MAX,
+            highest_term: Term::MAX,
             states: 20_000_000,
         }
     }
@@ -180,7 +180,7 @@ impl SearchState {
                 .map(NodeId)
                 .collect::<Vec<_>>();
             let mut goal_hasher = counter_hasher;
-            goal_hasher.add((goal_progress.0 as u64) << 32 | permutation.node_set(matched_nodes.iter()));
+            goal_hasher.add((goal_progress.0 as u64) << 32 | permutation.encode_node_set(matched_nodes.iter()));
             let node_hashes = cluster.nodes.values().map(|node| node.hashes(&search.permutations)[index]);
             node_hashes.fold(
                 history.state_hash(&cluster.nodes, permutation).wrapping_add(goal_hasher.finish()),
@@ -213,7 +213,7 @@ impl SearchState {
                 continue;
             };
             let is_leader = raft.role() == Role::Leader;
-            if is_leader || raft.current_term() < bounds.terms {
+            if is_leader || raft.current_term() < bounds.highest_term {
                 moves.push(Move::Timer(*id));
             }
             if self.crashes < bounds.crashes {

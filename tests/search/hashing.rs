@@ -45,7 +45,7 @@ impl Permutation {
     }
 
     /// Encodes the nodes as a bit set.
-    pub fn node_set<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> u64 {
+    pub fn encode_node_set<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> u64 {
         nodes.fold(0, |bits, id| bits | 1 << self.encode_node(*id))
     }
 
@@ -58,7 +58,7 @@ impl Permutation {
 
     /// Encodes a cluster id together with the set of nodes that have a registered disk.
     pub fn encode_identity(&self, Identity { cluster, disks }: &Identity) -> u64 {
-        self.encode_cluster(*cluster) << 32 | self.node_set(disks.keys())
+        self.encode_cluster(*cluster) << 32 | self.encode_node_set(disks.keys())
     }
 
     /// Encodes an entry. Bits 16 to 18 distinguish the kinds of command. The search appends the text `SET n` at node n,
@@ -71,7 +71,9 @@ impl Permutation {
             },
             // A no-op that registers the cluster id and the nodes' disks.
             Command::Names(registration) => {
-                1 << 18 | self.encode_cluster(registration.cluster) << 8 | self.node_set(registration.disks.keys())
+                1 << 18
+                    | self.encode_cluster(registration.cluster) << 8
+                    | self.encode_node_set(registration.disks.keys())
             }
             Command::Noop => 0,
             other => unreachable!("the search never appends {other:?}"),

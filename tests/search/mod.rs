@@ -48,7 +48,7 @@ fn no_short_story_violates_safety() {
 #[test]
 #[ignore = "long"]
 fn no_story_of_two_terms_violates_safety() {
-    let bounds = Bounds { crashes: 0, appends: 0, reads: 0, terms: 2, ..Bounds::default() };
+    let bounds = Bounds { crashes: 0, appends: 0, reads: 0, highest_term: 2, ..Bounds::default() };
     let result = search("lab 3 pre-vote=off", bounds).unwrap();
     assert_eq!((result.complete, result.story), (true, None));
 }

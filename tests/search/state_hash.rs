@@ -71,18 +71,20 @@ impl Raft {
         self.log.range(1, self.log.last().index).for_each(|entry| hasher.add(permutation.encode_entry(entry)));
         hasher.add(1 << 63 | self.commit_index);
         let connected = self.links.iter().filter(|(_, link)| **link == PeerState::Connected);
-        hasher
-            .add(permutation.node_set(connected.map(|(peer, _)| peer)) << 8 | permutation.node_set(self.links.keys()));
+        hasher.add(
+            permutation.encode_node_set(connected.map(|(peer, _)| peer)) << 8
+                | permutation.encode_node_set(self.links.keys()),
+        );
         let (trust, peers) = (&self.trust, self.peers());
-        let trusted = permutation.node_set(peers.iter().filter(|peer| trust.trusted_disk_of(**peer).is_some()));
+        let trusted = permutation.encode_node_set(peers.iter().filter(|peer| trust.trusted_disk_of(**peer).is_some()));
         let ever_trusted =
-            permutation.node_set(peers.iter().filter(|peer| trust.last_trusted_disk_of(**peer).is_some()));
+            permutation.encode_node_set(peers.iter().filter(|peer| trust.last_trusted_disk_of(**peer).is_some()));
         hasher.add(permutation.encode_identity(trust.identity()) << 16 | trusted << 8 | ever_trusted);
         match &self.state {
             State::Follower { leader } => hasher.add(1 << 60 | permutation.encode_optional_node(*leader)),
             State::PreCandidate(tally) | State::Candidate(tally) => {
                 let encode_voters = |granted| {
-                    permutation.node_set(
+                    permutation.encode_node_set(
                         tally.ballots.iter().filter(move |(_, vote)| **vote == granted).map(|ballot| ballot.0),
                     )
                 };

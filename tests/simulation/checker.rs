@@ -25,7 +25,7 @@ use super::disk::SimDisk;
 use super::disk_tracker::{DiskTracker, SnapshotChecker};
 use super::io::Operation;
 use super::profile::Profile;
-use super::reads::{ReadResult, Versions};
+use super::reads::{KeyVersions, ReadResult};
 
 /// The name of a failed check, and a description of the violation.
 #[derive(Clone, Debug)]
@@ -52,14 +52,14 @@ pub struct Checker {
     /// The leader of each term and its disk. A leader is recorded when it sends its first AppendEntries.
     pub leaders: BTreeMap<Term, (NodeId, DiskId)>,
     /// All entries that any node has committed, in log order.
-    pub committed: Vec<Entry>,
+    pub committed_log: Vec<Entry>,
     /// The result of applying each committed entry to `store`.
     apply_results: Vec<Applied>,
     /// The reference state machine, which has applied all committed entries.
     store: Store,
     /// Every string that was written to `store`, and the entry that wrote it.
     written_strings: HashMap<Arc<str>, EntryId>,
-    list_versions: Versions,
+    list_versions: KeyVersions,
     pub disk_tracker: DiskTracker,
     /// The disk corruption that the simulator has injected. Errors and violations that result from it are expected.
     pub injected_damage: Vec<Damage>,
@@ -118,7 +118,7 @@ impl Checker {
 
     /// Checks a node's snapshot against the committed log.
     pub fn check_snapshot(&mut self, node: NodeId, meta: SnapshotMeta) -> CheckResult {
-        if self.white_box { self.snapshot_checker.check(node, meta, &self.committed) } else { Ok(()) }
+        if self.white_box { self.snapshot_checker.check(node, meta, &self.committed_log) } else { Ok(()) }
     }
 
     /// Checks the state machine of a node that has applied all committed entries.
@@ -302,7 +302,7 @@ impl Checker {
         if !disk.is_valid_prev(prev) || !entries.iter().all(|entry| entry_at(entry.id.index) == Some(entry)) {
             return fail("sends its own log", format!("{node} sends entries after {prev} that it does not have"));
         }
-        let known_commit_index = self.committed.len() as Index;
+        let known_commit_index = self.committed_log.len() as Index;
         if commit > known_commit_index {
             let new_entries: Option<Vec<Entry>> =
                 (known_commit_index + 1..=commit).map(|index| entry_at(index).cloned()).collect();
@@ -343,7 +343,7 @@ impl Checker {
     /// saved their commit in its `committed` file, or have tried to and failed.
     pub fn check_logged_commit(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
-        let SimDisk { durable, committed: saved, failed_commit: unsaved, .. } = &disks[node.0 as usize - 1];
+        let SimDisk { durable, saved_commit: saved, unsaved_commit: unsaved, .. } = &disks[node.0 as usize - 1];
         for entry in raft.log().range(span.first.index.max(raft.log().base().index + 1), span.last.index) {
             self.record_commit(node, entry, disks)?;
             if self.white_box && durable.entry(entry.id.index) != Some(entry) {
@@ -362,7 +362,7 @@ impl Checker {
     /// Checks a write of the `committed` file. The saved entry, `last`, must already be in the durable log.
     pub fn check_saved_commit(&mut self, raft: &Raft, last: EntryId, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
-        let mut new_entries = raft.log().range(self.committed.len() as Index + 1, last.index);
+        let mut new_entries = raft.log().range(self.committed_log.len() as Index + 1, last.index);
         new_entries.try_for_each(|entry| self.record_commit(node, entry, disks))?;
         if self.white_box && !disks[node.0 as usize - 1].durable.has(last) {
             return fail("saved commit is durable", format!("{node} saves {last} as committed, but it is not durable"));
@@ -374,7 +374,7 @@ impl Checker {
     /// entries are committed. The checker cannot wait for the COMMIT log line, because the node may crash before
     /// printing it.
     pub fn on_identity_write(&mut self, raft: &Raft, identity: &Identity, disks: &[SimDisk]) -> CheckResult {
-        for entry in raft.log().range(self.committed.len() as Index + 1, raft.commit_index()) {
+        for entry in raft.log().range(self.committed_log.len() as Index + 1, raft.commit_index()) {
             let known_identity = self.store.identity();
             if identity.cluster.is_some() && known_identity.merged(identity) != *known_identity {
                 self.record_commit(raft.hello().node, entry, disks)?;
@@ -387,7 +387,7 @@ impl Checker {
     /// a majority of the trusted disks.
     fn record_commit(&mut self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> CheckResult {
         let position = entry.id.index as usize - 1;
-        if let Some(committed_entry) = self.committed.get(position) {
+        if let Some(committed_entry) = self.committed_log.get(position) {
             return match committed_entry == entry || !self.white_box {
                 true => Ok(()),
                 false => {
@@ -403,7 +403,7 @@ impl Checker {
                 return fail("commit by majority", details);
             }
         }
-        self.committed.push(entry.clone());
+        self.committed_log.push(entry.clone());
         if let Command::Readmit { node, disk } = entry.command {
             self.disk_tracker.record_readmission(node, disk, entry.id.term);
         }
@@ -425,9 +425,9 @@ impl Checker {
 
     /// Checks an "ok" reply to a client's write. The entry `id` from the reply must be committed, must contain
     /// `command`, and must have been applied successfully.
-    pub fn check_acknowledged(&self, id: EntryId, command: &Command) -> CheckResult {
+    pub fn check_acknowledged_write(&self, id: EntryId, command: &Command) -> CheckResult {
         let position = id.index as usize - 1;
-        let entry = self.committed.get(position).filter(|entry| entry.id == id);
+        let entry = self.committed_log.get(position).filter(|entry| entry.id == id);
         let is_same_command = entry.is_some_and(|entry| without_session(&entry.command) == without_session(command));
         match is_same_command && self.apply_results[position] == Applied::Ok(id) {
             true => Ok(()),

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::profile::{LAB_SCALE, Micros, Profile, between};
+use super::profile::{Micros, Profile, TIME_SCALE, between};
 use crate::text::random::Random;
 
 #[derive(Clone, Copy)]
@@ -22,18 +22,18 @@ impl Clock {
         Clock {
             offset_ticks: rng.below(1_000_000),
             sim_micros_per_1000_ticks,
-            node_micros_per_tick: if profile.lab_timers { LAB_SCALE } else { 1 },
+            node_micros_per_tick: if profile.uses_production_time { TIME_SCALE } else { 1 },
         }
     }
 
     /// Converts a number of ticks to the duration that the node measures.
-    pub fn duration(&self, ticks: Micros) -> Duration {
+    pub fn ticks_to_duration(&self, ticks: Micros) -> Duration {
         Duration::from_micros(ticks * self.node_micros_per_tick)
     }
 
     /// Returns this clock's reading at the simulated time `now`.
     pub fn read(&self, now: Micros) -> Duration {
-        self.duration(self.offset_ticks + now * 1000 / self.sim_micros_per_1000_ticks)
+        self.ticks_to_duration(self.offset_ticks + now * 1000 / self.sim_micros_per_1000_ticks)
     }
 
     /// Returns the first simulated time at which this clock shows at least `reading`.

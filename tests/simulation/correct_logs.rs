@@ -43,9 +43,9 @@ pub enum Expected {
     /// No line is lost, so every property must be verified.
     Verified,
     /// Lines are missing or altered. Some properties may remain unverified, but none may be violated.
-    NoFail,
+    NoViolation,
 }
-use Expected::{NoFail, Verified};
+use Expected::{NoViolation, Verified};
 
 /// Turns the lines of a run into the contents of one or more files, as a user's tools might.
 type Transformation = fn(&[&str], &mut Random) -> Vec<String>;
@@ -93,46 +93,46 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
         let text = shift_clock_after_start(lines, 1, rng).concat();
         sort_lines(&text.lines().collect::<Vec<_>>(), 1)
     }),
-    ("wrong code page", NoFail, |lines, _| {
+    ("wrong code page", NoViolation, |lines, _| {
         map_lines(lines, |line| line.bytes().map(|byte| if byte < 128 { char::from(byte) } else { '╨' }).collect())
     }),
-    ("secrets masked", NoFail, |lines, _| map_lines(lines, |line| line.replace('5', "***"))),
-    ("long lines truncated", NoFail, |lines, rng| {
+    ("secrets masked", NoViolation, |lines, _| map_lines(lines, |line| line.replace('5', "***"))),
+    ("long lines truncated", NoViolation, |lines, rng| {
         let width = 60 + rng.below(110) as usize;
         vec![lines.iter().map(|line| line.chars().take(width).collect::<String>() + "\n").collect()]
     }),
-    ("without marks", NoFail, |lines, _| map_lines(lines, |line| Mark::strip(line).to_owned())),
-    ("consecutive lines lost", NoFail, |lines, rng| {
+    ("without marks", NoViolation, |lines, _| map_lines(lines, |line| Mark::strip(line).to_owned())),
+    ("consecutive lines lost", NoViolation, |lines, rng| {
         let first_index = rng.below(lines.len() as u64) as usize;
         let end = (first_index + 1 + rng.below(10) as usize).min(lines.len());
         vec![join_lines(&[&lines[..first_index], &lines[end..]].concat())]
     }),
-    ("consecutive lines of one node lost", NoFail, |lines, rng| {
+    ("consecutive lines of one node lost", NoViolation, |lines, rng| {
         drop_node_lines(lines, rng.below(lines.len() as u64) as usize, 1 + rng.below(20) as usize)
     }),
-    ("first lines of a process lost", NoFail, |lines, rng| {
+    ("first lines of a process lost", NoViolation, |lines, rng| {
         let start = random_start_line(lines, rng);
         drop_node_lines(lines, start, 1 + rng.below(20) as usize)
     }),
-    ("random lines lost", NoFail, |lines, rng| {
+    ("random lines lost", NoViolation, |lines, rng| {
         let loss_one_in = 2 + rng.below(100);
         filter_lines(lines, |_| rng.below(loss_one_in) > 0)
     }),
-    ("one file per process, one file lost", NoFail, |lines, rng| split_by_process(lines, rng).split_off(1)),
-    ("head", NoFail, |lines, rng| vec![join_lines(&lines[..rng.below(lines.len() as u64) as usize])]),
-    ("tail", NoFail, |lines, rng| vec![join_lines(&lines[rng.below(lines.len() as u64) as usize..])]),
-    ("grep", NoFail, |lines, rng| {
+    ("one file per process, one file lost", NoViolation, |lines, rng| split_by_process(lines, rng).split_off(1)),
+    ("head", NoViolation, |lines, rng| vec![join_lines(&lines[..rng.below(lines.len() as u64) as usize])]),
+    ("tail", NoViolation, |lines, rng| vec![join_lines(&lines[rng.below(lines.len() as u64) as usize..])]),
+    ("grep", NoViolation, |lines, rng| {
         let word = random_keyword(rng);
         filter_lines(lines, |line| line.contains(word))
     }),
-    ("grep -v", NoFail, |lines, rng| {
+    ("grep -v", NoViolation, |lines, rng| {
         let words = [(); 2].map(|()| random_keyword(rng));
         filter_lines(lines, |line| !words.iter().any(|word| line.contains(&format!(" {word} "))))
     }),
-    ("all START lines lost, shuffled", NoFail, |lines, rng| {
+    ("all START lines lost, shuffled", NoViolation, |lines, rng| {
         filter_lines(&shuffled(lines.to_vec(), rng), |line| !line.contains(" START "))
     }),
-    ("random lines truncated or split", NoFail, |lines, rng| {
+    ("random lines truncated or split", NoViolation, |lines, rng| {
         let mut text = join_lines(lines);
         for _ in 0..10 {
             let mut offset = rng.below(text.len() as u64) as usize;
@@ -267,7 +267,8 @@ pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, S
         let result = check_properties(logs);
         // A truncated last line (`CutOff`) is normal for a killed process, so it does not count as a lost line.
         let is_complete = logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. }));
-        let is_expected = result.holds() && (expected == NoFail || (is_complete && result.inconclusive().count() == 0));
+        let is_expected =
+            result.holds() && (expected == NoViolation || (is_complete && result.inconclusive().count() == 0));
         let unverified_or_violated =
             result.verdicts.iter().filter(|(_, verdict)| !matches!(verdict, Verdict::Holds(_)));
         let unverified_or_violated: Vec<_> = unverified_or_violated.collect();
@@ -298,10 +299,10 @@ fn check_transformation(
     let lines = run_indexes.iter().flat_map(|run_index| node_lines(RUNS[*run_index])).collect::<Vec<_>>();
     let label = format!("runs {run_indexes:?}, {label}");
     let runs = assert_verifies(&transform(&lines, rng), expected, &label);
-    assert!(runs.len() == run_indexes.len() || expected == NoFail, "{label}: found {} runs", runs.len());
+    assert!(runs.len() == run_indexes.len() || expected == NoViolation, "{label}: found {} runs", runs.len());
     let parsed_line_count: usize = runs.iter().map(|logs| logs.lines.len()).sum();
     assert!(
-        parsed_line_count == lines.len() || expected == NoFail,
+        parsed_line_count == lines.len() || expected == NoViolation,
         "{label}: parsed {parsed_line_count} of {} lines",
         lines.len()
     );
@@ -345,7 +346,7 @@ fn missing_line_is_reported_with_its_line_number() {
         let next = lines[line_index + 1..].iter().find(|next| node_name(next) == node_name(line));
         let has_later_line = next.is_some_and(|next| !next.contains(" START "));
         let text = join_lines(&[&lines[..line_index], &lines[line_index + 1..]].concat());
-        let runs = assert_verifies(&[text], NoFail, line);
+        let runs = assert_verifies(&[text], NoViolation, line);
         let holes: Vec<(u64, u64)> = runs[0]
             .holes
             .iter()
@@ -380,7 +381,7 @@ fn transformed_output_of_old_release_shows_no_violation() {
     let lines = node_lines(OLD_RELEASE_OUTPUT);
     let mut rng = Random::from_seed(3);
     for (label, _, transform) in TRANSFORMATIONS.iter().filter(|(label, ..)| !label.contains("clock")) {
-        assert_verifies(&transform(&lines, &mut rng), NoFail, &format!("old release, {label}"));
+        assert_verifies(&transform(&lines, &mut rng), NoViolation, &format!("old release, {label}"));
     }
 }
 

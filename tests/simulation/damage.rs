@@ -65,17 +65,17 @@ impl Damage {
 
 impl SimDisk {
     /// Reads the `committed` file at startup, with the production parser.
-    pub fn read_committed(&mut self, log: &Persistent, mutant: Option<Mutant>) -> Option<LogEnd> {
-        self.failed_commit = None;
+    pub fn read_committed_file(&mut self, log: &Persistent, mutant: Option<Mutant>) -> Option<LogEnd> {
+        self.unsaved_commit = None;
         let mut bytes =
-            self.damaged_committed.clone().or(self.committed.map(|saved| committed::encode(saved).into()))?;
+            self.damaged_committed_file.clone().or(self.saved_commit.map(|saved| committed::encode(saved).into()))?;
         match mutant {
             Some(Mutant::IgnoresCommittedFile) if self.missing_entry().is_some() => return None,
             Some(Mutant::IgnoresCommittedCrc) => bytes.truncate(bytes.iter().position(|byte| *byte == b'\n')? + 1),
             _ => {}
         }
-        self.committed = committed::decode(&bytes, log).0;
-        self.committed
+        self.saved_commit = committed::decode(&bytes, log).0;
+        self.saved_commit
     }
 }
 
@@ -84,7 +84,8 @@ impl World {
     /// lost a committed entry, because the file is the only record of that loss.
     pub fn damage_committed_file(&mut self) {
         let node_index = self.random_node();
-        let Some(saved) = self.disks[node_index].committed.filter(|_| self.disks[node_index].missing_entry().is_none())
+        let Some(saved) =
+            self.disks[node_index].saved_commit.filter(|_| self.disks[node_index].missing_entry().is_none())
         else {
             return;
         };
@@ -95,7 +96,7 @@ impl World {
             false => bytes[offset] ^= 1 << self.rng.below(8),
         }
         self.crash(node_index, "its `committed` file is damaged");
-        self.disks[node_index].damaged_committed = Some(bytes);
+        self.disks[node_index].damaged_committed_file = Some(bytes);
     }
 
     /// Damages the last batch of a random node, provided that the cluster can repair it. In half of the cases, also
@@ -144,7 +145,7 @@ pub fn run(seed: u64, options: RunOptions) -> Outcome {
     // more slot than all the original faults together.
     let weight = profile.faults.len() + 1;
     profile.faults.extend(vec![Fault::DamageLastBatch; weight]);
-    profile.faults.extend(vec![Fault::DamageCommitted; weight.div_ceil(3)]);
+    profile.faults.extend(vec![Fault::DamageCommittedFile; weight.div_ceil(3)]);
     profile.transient_error_rate = pick(&mut rng, &[0, 0, 100, 700]);
     run_with_liveness_check(
         seed,

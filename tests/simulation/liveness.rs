@@ -21,8 +21,8 @@ pub const PROGRESS_TIMEOUT: Micros = 60 * ELECTION_TIMEOUT.1;
 
 impl World {
     /// Stops the faults, checks liveness, and runs the final safety checks.
-    pub fn finish(&mut self) -> CheckResult {
-        self.profile.heal();
+    pub fn run_final_checks(&mut self) -> CheckResult {
+        self.profile.disable_faults();
         self.workload.stopped = true;
         while self.remove_one_foreign_disk() {}
         let trusted = self.trusted_nodes();
@@ -162,7 +162,7 @@ impl World {
     /// Returns true if there is a leader, no client is waiting, and all `running_nodes` have applied all committed
     /// entries. If the whole cluster is running, each node that lost its disk must also have been readmitted.
     fn has_converged(&self, running_nodes: &[usize]) -> bool {
-        let commit_index = self.checker.committed.len() as u64;
+        let commit_index = self.checker.committed_log.len() as u64;
         let is_caught_up = |i: &usize| {
             let node = &self.nodes[*i];
             node.is_up() && node.applied == commit_index && node.store().last_applied() == commit_index
@@ -176,7 +176,7 @@ impl World {
     }
 
     fn describe_nodes(&self, running_nodes: &[usize]) -> String {
-        let mut parts = vec![format!("{} entries are committed", self.checker.committed.len())];
+        let mut parts = vec![format!("{} entries are committed", self.checker.committed_log.len())];
         parts.extend(running_nodes.iter().map(|i| match self.nodes[*i].raft() {
             Some(raft) => {
                 let (id, role, term, last) = (self.nodes[*i].id, raft.role(), raft.current_term(), raft.log().last());

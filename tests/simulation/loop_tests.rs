@@ -18,11 +18,11 @@ const SLOW_SYNC: (Micros, Micros) = (31 * MS, 35 * MS);
 /// Returns an idle cluster of three nodes, and the index of its leader.
 fn idle_cluster(seed: u64) -> (World, usize) {
     let mut rng = Random::from_seed(seed);
-    let base = Profile::tcp_like(Profile::generate(&mut rng), &mut rng);
+    let base = Profile::with_tcp_and_healthy_disks(Profile::generate(&mut rng), &mut rng);
     let profile = Profile {
         size: 3,
         pre_vote: true,
-        lab_timers: false,
+        uses_production_time: false,
         delay: (5, 50),
         sync_time: (5, 5),
         faults: vec![],
@@ -31,7 +31,7 @@ fn idle_cluster(seed: u64) -> (World, usize) {
     let mut world = World::with_profile(rng, profile, None, true, Trace::unbounded());
     world.workload.stopped = true;
     // This client sends no requests. `run_for` only uses its wake-up event as a timer.
-    world.add_real_client();
+    world.add_production_client();
     run_for(&mut world, 5 * ELECTION_TIMEOUT.1);
     let leader = world.leader().expect("no leader was elected");
     (world, leader)

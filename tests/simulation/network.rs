@@ -39,22 +39,22 @@ impl Network {
         }
     }
 
-    pub fn link(&self, from: NodeId, to: NodeId) -> usize {
+    pub fn link_index(&self, from: NodeId, to: NodeId) -> usize {
         (from.0 as usize - 1) * self.size + to.0 as usize - 1
     }
 
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        self.cut[self.link(from, to)]
+        self.cut[self.link_index(from, to)]
     }
 
     pub fn cut(&mut self, from: NodeId, to: NodeId) {
-        let link = self.link(from, to);
+        let link = self.link_index(from, to);
         self.cut[link] = true;
     }
 
     /// Adds `extra_delay` to the messages that are sent on one link during `period`. `from` and `to` are zero-based
     /// node indexes.
-    pub fn add_delay(&mut self, from: usize, to: usize, period: Range<Micros>, extra_delay: Micros) {
+    pub fn set_extra_delay(&mut self, from: usize, to: usize, period: Range<Micros>, extra_delay: Micros) {
         self.extra_delays[from * self.size + to] = (period, extra_delay);
     }
 
@@ -93,7 +93,7 @@ impl Network {
         profile: &Profile,
         rng: &mut Random,
     ) -> [Option<Micros>; 2] {
-        let link = self.link(from, to);
+        let link = self.link_index(from, to);
         let is_dropped = now < self.heavy_loss_until && rng.below(4) > 0;
         if self.cut[link]
             || is_dropped
@@ -105,17 +105,17 @@ impl Network {
         let copies = if chance_per_mille(rng, profile.duplicate_rate) { 2 } else { 1 };
         self.in_flight[link] += copies;
         let (period, extra_delay) = &self.extra_delays[link];
-        let mut first_delay = delay(profile, rng) + if period.contains(&now) { *extra_delay } else { 0 };
+        let mut first_delay = random_delay(profile, rng) + if period.contains(&now) { *extra_delay } else { 0 };
         if profile.in_order {
             first_delay = first_delay.max(self.last_arrival[link].saturating_sub(now));
             self.last_arrival[link] = now + first_delay;
         }
-        [Some(first_delay), (copies == 2).then(|| delay(profile, rng))]
+        [Some(first_delay), (copies == 2).then(|| random_delay(profile, rng))]
     }
 }
 
 /// Returns a random delay for one message. Some messages are stragglers, which may take much longer.
-pub fn delay(profile: &Profile, rng: &mut Random) -> Micros {
+pub fn random_delay(profile: &Profile, rng: &mut Random) -> Micros {
     match chance_per_mille(rng, profile.straggler_rate) {
         true => between(rng, (profile.delay.0, profile.max_straggler_delay.max(profile.delay.1))),
         false => between(rng, profile.delay),

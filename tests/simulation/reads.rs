@@ -92,7 +92,7 @@ impl ReadResult {
 }
 
 #[derive(Default)]
-pub struct Reads {
+pub struct ReadChecker {
     /// The log index that every new read must include. It is raised by each acknowledged write and each completed read.
     pub min_index: Index,
     /// The highest log index that any client has seen in the log key. New reads of the log key start at this index.
@@ -107,14 +107,14 @@ pub struct Reads {
     operation_counts: [u64; KEY_SLOTS as usize],
 }
 
-impl Reads {
+impl ReadChecker {
     fn tick(&mut self) -> u64 {
         self.clock += 1;
         self.clock
     }
 
     /// Returns a random key for the next operation.
-    pub fn next_key(&mut self, rng: &mut Random) -> Arc<str> {
+    pub fn choose_key(&mut self, rng: &mut Random) -> Arc<str> {
         let slot = rng.below(KEY_SLOTS);
         let count = &mut self.operation_counts[slot as usize];
         *count += 1;
@@ -152,7 +152,7 @@ impl Reads {
 
     /// Chooses a key to read, and records the invocation.
     pub fn begin_read(&mut self, rng: &mut Random) -> PendingRead {
-        let key = if rng.below(3) == 0 { LOG_KEY.into() } else { self.next_key(rng) };
+        let key = if rng.below(3) == 0 { LOG_KEY.into() } else { self.choose_key(rng) };
         PendingRead { key, from: self.last_seen_log_key_index, min_index: self.min_index, invoked_at: self.tick() }
     }
 
@@ -212,11 +212,11 @@ fn as_key_write(command: &Command) -> Option<&KeyWrite> {
 
 /// The successive values of each key according to the committed log. Each value has the log index of its write.
 #[derive(Default)]
-pub struct Versions {
+pub struct KeyVersions {
     keys: HashMap<Arc<str>, Vec<(Index, List)>>,
 }
 
-impl Versions {
+impl KeyVersions {
     /// Records a committed write that took effect.
     pub fn record_write(&mut self, entry: &Entry) {
         let Some(write) = as_key_write(&entry.command) else { return };

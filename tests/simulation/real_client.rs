@@ -27,9 +27,9 @@ use crate::wire::client::{Answer, NodeStatus, Request};
 use super::bugs::Mutant;
 use super::checker::{CheckResult, fail};
 use super::long_lived::Program;
-use super::profile::{MS, Micros, between, chance_per_mille, from_lab_time, to_lab_time};
+use super::profile::{MS, Micros, between, chance_per_mille, from_production_time, to_production_time};
 use super::reads::{PendingRead, ReadResult};
-use super::workload::Op;
+use super::workload::PendingWrite;
 use super::world::{ReplyTo, SimEvent, World};
 
 /// The default of `client --timeout`.
@@ -87,7 +87,7 @@ pub enum ClientEvent {
 
 /// The production client, as run by a user who starts one `client` command after another. Each command sends a few
 /// reads and writes.
-pub struct RealClient {
+pub struct ProductionClient {
     /// The production code that chooses a node and decides when to retry.
     pub route: Route<Connection>,
     /// True if the client's `--cluster` option lists all nodes.
@@ -98,7 +98,7 @@ pub struct RealClient {
     /// The production code's queue of unacknowledged writes.
     changes: Changes,
     /// The same writes as in `changes`, in the form that the checker needs.
-    pending_writes: VecDeque<Op>,
+    pending_writes: VecDeque<PendingWrite>,
     pending_read: Option<(IdempotentRequest, PendingRead)>,
     /// The probes in progress, by socket id. A probe may ask for the node's status and then for its disk state. The
     /// status is kept here until the second reply arrives.
@@ -110,12 +110,12 @@ pub struct RealClient {
     pub writes_sent_to: Option<(Socket, Term)>,
     /// The last time at which the client was connected to the current leader. Each new request resets it to the current
     /// time.
-    pub last_at_leader: Micros,
+    pub last_leader_contact: Micros,
     /// True if a connection has broken during the current request.
-    pub was_broken: bool,
+    pub had_broken_connection: bool,
 }
 
-impl RealClient {
+impl ProductionClient {
     pub fn is_waiting(&self) -> bool {
         self.pending_read.is_some()
             || !self.pending_writes.is_empty()
@@ -127,9 +127,9 @@ impl RealClient {
     }
 
     pub fn begin_request(&mut self, now: Micros) {
-        self.route.begin(to_lab_time(now));
-        (self.last_reply_at, self.last_at_leader) = (now, now);
-        self.was_broken = self.route.connection().is_some_and(|connection| connection.is_broken);
+        self.route.begin(to_production_time(now));
+        (self.last_reply_at, self.last_leader_contact) = (now, now);
+        self.had_broken_connection = self.route.connection().is_some_and(|connection| connection.is_broken);
     }
 }
 
@@ -142,7 +142,7 @@ enum Action {
 }
 
 fn next_action(route: &mut Route<Connection>, now: Micros, exchange: &mut impl Exchange) -> Action {
-    match route.next(to_lab_time(now), exchange) {
+    match route.next(to_production_time(now), exchange) {
         Step::Probe(probe) => Action::Probe(probe),
         Step::Wait(limit) => Action::Wait(Vec::new(), limit),
         Step::Exchange { connection: Connection { is_broken: true, .. }, limit, .. } => Action::Wait(Vec::new(), limit),
@@ -158,14 +158,17 @@ fn next_action(route: &mut Route<Connection>, now: Micros, exchange: &mut impl E
 }
 
 impl World {
-    pub fn add_real_client(&mut self) {
+    pub fn add_production_client(&mut self) {
         let client = self.new_production_client();
-        self.schedule(MS, SimEvent::RealClient(ClientEvent::Wake { client: self.real_clients.len(), wakeup_id: 0 }));
-        self.real_clients.push(client);
+        self.schedule(
+            MS,
+            SimEvent::ProductionClient(ClientEvent::Wake { client: self.production_clients.len(), wakeup_id: 0 }),
+        );
+        self.production_clients.push(client);
     }
 
     /// Creates a client. Its list of node addresses starts at a random node, and sometimes omits nodes.
-    fn new_production_client(&mut self) -> RealClient {
+    fn new_production_client(&mut self) -> ProductionClient {
         let mut addresses: Vec<String> =
             self.profile.cluster().members().map(|(_, address)| address.to_string()).collect();
         let size = addresses.len() as u64;
@@ -174,8 +177,8 @@ impl World {
             addresses.truncate(1 + self.rng.below(size) as usize);
         }
         let cluster = Cluster::parse(&addresses.join(",")).unwrap_or_else(|error| panic!("{error}"));
-        RealClient {
-            route: Route::new(&cluster, Target::Leader, TIMEOUT, to_lab_time(self.now)),
+        ProductionClient {
+            route: Route::new(&cluster, Target::Leader, TIMEOUT, to_production_time(self.now)),
             has_all_addresses: cluster.size() == size,
             program: None,
             changes: Changes::default(),
@@ -186,21 +189,23 @@ impl World {
             suspended_until: 0,
             last_reply_at: self.now,
             writes_sent_to: None,
-            last_at_leader: self.now,
-            was_broken: false,
+            last_leader_contact: self.now,
+            had_broken_connection: false,
         }
     }
 
     /// Replaces the client with a new one, as when a command exits and the user starts another.
-    pub fn replace_real_client(&mut self, client_index: usize) {
-        self.real_clients[client_index] =
-            RealClient { wakeup_id: self.real_clients[client_index].wakeup_id, ..self.new_production_client() };
+    pub fn replace_production_client(&mut self, client_index: usize) {
+        self.production_clients[client_index] = ProductionClient {
+            wakeup_id: self.production_clients[client_index].wakeup_id,
+            ..self.new_production_client()
+        };
     }
 
     /// Sends a one-off request to `node`. No client has a connection with socket id 0, so the reply is discarded.
     pub fn inject_request(&mut self, node: usize, request: Request) {
         let socket = Socket { id: 0, client: 0, node, incarnation: self.nodes[node].incarnation, delay: 0 };
-        self.schedule(0, SimEvent::RealClient(ClientEvent::Request { socket, sequence_number: 0, request }));
+        self.schedule(0, SimEvent::ProductionClient(ClientEvent::Request { socket, sequence_number: 0, request }));
     }
 
     pub fn on_client_event(&mut self, event: ClientEvent) -> CheckResult {
@@ -209,21 +214,21 @@ impl World {
             ClientEvent::Wake { client, .. } => Some(*client),
             ClientEvent::Answer { socket, .. } | ClientEvent::Failed { socket, .. } => Some(socket.client),
         };
-        if let Some(client) = client_index.map(|client_index| &mut self.real_clients[client_index]) {
+        if let Some(client) = client_index.map(|client_index| &mut self.production_clients[client_index]) {
             // A suspended client handles no events, so postpone this event until the suspension ends.
             if let Some(remaining) = client.suspended_until.checked_sub(self.now).filter(|remaining| *remaining > 0) {
-                self.schedule(remaining, SimEvent::RealClient(event));
+                self.schedule(remaining, SimEvent::ProductionClient(event));
                 return Ok(());
             }
             // `tick` lets the route detect a suspension, and exclude it from the timeout.
             if self.mutant != Some(Mutant::SuspendedTimeCounts) {
-                client.route.tick(to_lab_time(self.now));
+                client.route.tick(to_production_time(self.now));
             }
         }
         match event {
-            ClientEvent::Wake { client, wakeup_id } if self.real_clients[client].wakeup_id != wakeup_id => Ok(()),
+            ClientEvent::Wake { client, wakeup_id } if self.production_clients[client].wakeup_id != wakeup_id => Ok(()),
             ClientEvent::Wake { client, .. } => {
-                if !self.real_clients[client].is_waiting() && !self.workload.stopped {
+                if !self.production_clients[client].is_waiting() && !self.workload.stopped {
                     self.start_client_request(client);
                 }
                 self.advance_client(client)
@@ -235,7 +240,7 @@ impl World {
                 self.on_client_reply(socket, sequence_number, answers)
             }
             ClientEvent::Failed { socket, kind } => {
-                let client = &mut self.real_clients[socket.client];
+                let client = &mut self.production_clients[socket.client];
                 if client.probes.contains_key(&socket.id) {
                     return self.finish_probe(socket, Err(kind.into()));
                 }
@@ -244,7 +249,7 @@ impl World {
                 if kind != NoAnswerKind::Closed || !client.route.connection().is_some_and(is_current_connection) {
                     return Ok(());
                 }
-                client.route.disconnect(to_lab_time(self.now), kind.into());
+                client.route.disconnect(to_production_time(self.now), kind.into());
                 self.advance_client(socket.client)
             }
         }
@@ -252,13 +257,13 @@ impl World {
 
     /// Starts a read, a single write, or a batch of writes as with `client append -`.
     fn start_client_request(&mut self, client_index: usize) {
-        if self.real_clients[client_index].program.is_some() {
+        if self.production_clients[client_index].program.is_some() {
             return self.start_program_request(client_index);
         }
         if chance_per_mille(&mut self.rng, 300) {
-            self.replace_real_client(client_index);
+            self.replace_production_client(client_index);
         }
-        let client = &mut self.real_clients[client_index];
+        let client = &mut self.production_clients[client_index];
         client.begin_request(self.now);
         if chance_per_mille(&mut self.rng, 300) {
             let read = self.workload.reads.begin_read(&mut self.rng);
@@ -267,7 +272,7 @@ impl World {
         }
         for _ in 0..if chance_per_mille(&mut self.rng, 300) { 8 } else { 1 } {
             // Start each written string with "caller N", so that it differs from the strings that `workload.rs` writes.
-            let op = self.workload.new_op(&format!("caller {client_index}"), None, &mut self.rng);
+            let op = self.workload.new_write(&format!("caller {client_index}"), None, &mut self.rng);
             client.changes.push(match op.command.clone() {
                 Command::Write { write, .. } => Change::Write(write),
                 Command::Append { text, .. } => Change::Append(text),
@@ -278,27 +283,27 @@ impl World {
     }
 
     pub fn schedule_client_wakeup(&mut self, client_index: usize, after: Micros) {
-        self.real_clients[client_index].wakeup_id += 1;
+        self.production_clients[client_index].wakeup_id += 1;
         self.schedule(
             after,
-            SimEvent::RealClient(ClientEvent::Wake {
+            SimEvent::ProductionClient(ClientEvent::Wake {
                 client: client_index,
-                wakeup_id: self.real_clients[client_index].wakeup_id,
+                wakeup_id: self.production_clients[client_index].wakeup_id,
             }),
         );
     }
 
     /// Performs the actions of the client's [`Route`] until the client has to wait.
     fn advance_client(&mut self, client_index: usize) -> CheckResult {
-        while self.real_clients[client_index].is_waiting() {
-            if self.real_clients[client_index].program.is_none() {
+        while self.production_clients[client_index].is_waiting() {
+            if self.production_clients[client_index].program.is_none() {
                 self.check_client_latency(client_index)?;
             }
-            let (client, now) = (&mut self.real_clients[client_index], self.now);
+            let (client, now) = (&mut self.production_clients[client_index], self.now);
             if self.mutant == Some(Mutant::ResendsAfterSilence)
-                && to_lab_time(now - client.last_reply_at) >= MUTANT_RESEND_TIMEOUT
+                && to_production_time(now - client.last_reply_at) >= MUTANT_RESEND_TIMEOUT
             {
-                client.route.disconnect(to_lab_time(now), NoAnswerKind::Silent.into());
+                client.route.disconnect(to_production_time(now), NoAnswerKind::Silent.into());
                 client.last_reply_at = now;
             }
             let action = match (&mut client.program, &mut client.pending_read) {
@@ -311,13 +316,13 @@ impl World {
                 Action::Probe(probe) => self.send_probe(client_index, probe),
                 Action::Wait(requests, limit) => {
                     self.send_requests(client_index, requests)?;
-                    self.schedule_client_wakeup(client_index, from_lab_time(limit));
+                    self.schedule_client_wakeup(client_index, from_production_time(limit));
                     break;
                 }
                 Action::GiveUp if client.program.is_some() => self.on_program_timeout(client_index)?,
                 Action::GiveUp => {
                     self.note(format!("production client {client_index} gives up"));
-                    self.replace_real_client(client_index);
+                    self.replace_production_client(client_index);
                     self.schedule_client_wakeup(client_index, MS);
                 }
             }
@@ -331,10 +336,10 @@ impl World {
             if self.trace.verbose {
                 self.note(format!("production client {client_index} sends to node_{}: {request:?}", socket.node + 1));
             }
-            if request.is_change() && self.real_clients[client_index].program.is_none() {
+            if request.is_change() && self.production_clients[client_index].program.is_none() {
                 self.check_sent_once(client_index, *socket)?;
             }
-            self.schedule(socket.delay, SimEvent::RealClient(event));
+            self.schedule(socket.delay, SimEvent::ProductionClient(event));
         }
         Ok(())
     }
@@ -345,7 +350,7 @@ impl World {
             .members()
             .position(|(_, address)| address == probe.address)
             .expect("a probe must go to a node of the cluster");
-        let delay = between(&mut self.rng, self.profile.real_client_delay);
+        let delay = between(&mut self.rng, self.profile.production_client_delay);
         self.socket_count += 1;
         let socket = Socket {
             id: self.socket_count,
@@ -356,13 +361,13 @@ impl World {
         };
         self.schedule(
             delay,
-            SimEvent::RealClient(ClientEvent::Request { socket, sequence_number: 0, request: Request::Status }),
+            SimEvent::ProductionClient(ClientEvent::Request { socket, sequence_number: 0, request: Request::Status }),
         );
         self.schedule(
-            from_lab_time(probe.timeout()),
-            SimEvent::RealClient(ClientEvent::Failed { socket, kind: NoAnswerKind::Silent }),
+            from_production_time(probe.timeout()),
+            SimEvent::ProductionClient(ClientEvent::Failed { socket, kind: NoAnswerKind::Silent }),
         );
-        self.real_clients[client_index].probes.insert(socket.id, (probe, None));
+        self.production_clients[client_index].probes.insert(socket.id, (probe, None));
     }
 
     fn finish_probe(
@@ -370,23 +375,23 @@ impl World {
         socket: Socket,
         result: Result<(NodeStatus, Option<Duration>), NoAnswer>,
     ) -> CheckResult {
-        let client = &mut self.real_clients[socket.client];
+        let client = &mut self.production_clients[socket.client];
         let Some((probe, _)) = client.probes.remove(&socket.id) else { return Ok(()) };
         let connection =
             Connection { socket, sent_count: 0, read_count: 0, unread_replies: BTreeMap::new(), is_broken: false };
         let probed = result.map(|(status, syncing)| Probed { connection, status, syncing });
-        client.route.on_probe_result(to_lab_time(self.now), &probe, probed);
+        client.route.on_probe_result(to_production_time(self.now), &probe, probed);
         self.advance_client(socket.client)
     }
 
     /// Imitates the node's connection thread. Most requests go to the raft loop. The thread itself answers disk
     /// requests. It also answers status and session requests while the loop is blocked in a long sync.
     fn on_client_request(&mut self, socket: Socket, sequence_number: u64, request: Request) -> CheckResult {
-        let (node, now) = (&mut self.nodes[socket.node], to_lab_time(self.now));
+        let (node, now) = (&mut self.nodes[socket.node], to_production_time(self.now));
         if !node.is_up() || node.incarnation != socket.incarnation {
             self.schedule(
                 socket.delay,
-                SimEvent::RealClient(ClientEvent::Failed { socket, kind: NoAnswerKind::Closed }),
+                SimEvent::ProductionClient(ClientEvent::Failed { socket, kind: NoAnswerKind::Closed }),
             );
             return Ok(());
         }
@@ -411,10 +416,10 @@ impl World {
             Some(answer) => self.send_reply(reply_to, vec![answer]),
             None => {
                 // The node is paused, or its loop has been busy only briefly. Deliver the request again later.
-                let retry_delay = node.paused_until.saturating_sub(self.now).max(from_lab_time(SYNC_PATIENCE));
+                let retry_delay = node.paused_until.saturating_sub(self.now).max(from_production_time(SYNC_PATIENCE));
                 self.schedule(
                     retry_delay,
-                    SimEvent::RealClient(ClientEvent::Request { socket, sequence_number, request }),
+                    SimEvent::ProductionClient(ClientEvent::Request { socket, sequence_number, request }),
                 );
             }
         }
@@ -422,12 +427,12 @@ impl World {
     }
 
     /// Sends a reply. Encodes and decodes it first, to exercise the production codec.
-    pub fn reply_to_real_client(&mut self, socket: Socket, sequence_number: u64, answers: Vec<Answer>) {
+    pub fn reply_to_production_client(&mut self, socket: Socket, sequence_number: u64, answers: Vec<Answer>) {
         let round_trip =
             |answer: &Answer| Answer::decode(&answer.to_string()).unwrap_or_else(|error| panic!("{answer}: {error}"));
         self.schedule(
             socket.delay,
-            SimEvent::RealClient(ClientEvent::Answer {
+            SimEvent::ProductionClient(ClientEvent::Answer {
                 socket,
                 sequence_number,
                 answers: answers.iter().map(round_trip).collect(),
@@ -437,24 +442,28 @@ impl World {
 
     /// Closes the production clients' connections to a node whose process has ended.
     pub fn close_client_connections(&mut self, node: usize) {
-        let sockets: Vec<Socket> = self.real_clients.iter_mut().filter_map(RealClient::socket).collect();
+        let sockets: Vec<Socket> = self.production_clients.iter_mut().filter_map(ProductionClient::socket).collect();
         for socket in sockets.into_iter().filter(|socket| socket.node == node) {
             self.schedule(
                 socket.delay,
-                SimEvent::RealClient(ClientEvent::Failed { socket, kind: NoAnswerKind::Closed }),
+                SimEvent::ProductionClient(ClientEvent::Failed { socket, kind: NoAnswerKind::Closed }),
             );
         }
     }
 
     fn on_client_reply(&mut self, socket: Socket, sequence_number: u64, mut answers: Vec<Answer>) -> CheckResult {
         let client_index = socket.client;
-        if let Some((probe, status)) = self.real_clients[client_index].probes.get_mut(&socket.id) {
+        if let Some((probe, status)) = self.production_clients[client_index].probes.get_mut(&socket.id) {
             return match (answers.pop(), status.take()) {
                 (Some(Answer::Status(received)), _) if probe.asks_disk => {
                     *status = Some(*received);
                     self.schedule(
                         socket.delay,
-                        SimEvent::RealClient(ClientEvent::Request { socket, sequence_number, request: Request::Disk }),
+                        SimEvent::ProductionClient(ClientEvent::Request {
+                            socket,
+                            sequence_number,
+                            request: Request::Disk,
+                        }),
                     );
                     Ok(())
                 }
@@ -466,11 +475,12 @@ impl World {
             };
         }
         let is_current_connection = |connection: &&mut Connection| connection.socket == socket && !connection.is_broken;
-        let Some(connection) = self.real_clients[client_index].route.connection().filter(is_current_connection) else {
+        let Some(connection) = self.production_clients[client_index].route.connection().filter(is_current_connection)
+        else {
             return Ok(());
         };
         connection.unread_replies.insert(sequence_number, answers);
-        while let Some(connection) = self.real_clients[client_index].route.connection()
+        while let Some(connection) = self.production_clients[client_index].route.connection()
             && let Some(answers) = connection.unread_replies.remove(&(connection.read_count + 1))
         {
             connection.read_count += 1;
@@ -483,10 +493,10 @@ impl World {
         if self.trace.verbose {
             self.note(format!("production client {client_index} receives {answer}"));
         }
-        if self.real_clients[client_index].program.is_some() {
+        if self.production_clients[client_index].program.is_some() {
             return self.on_program_reply(client_index, answer);
         }
-        let (client, now) = (&mut self.real_clients[client_index], to_lab_time(self.now));
+        let (client, now) = (&mut self.production_clients[client_index], to_production_time(self.now));
         // Clear `writes_sent_to` if the leader has no write outstanding any more. That is the case after the last
         // acknowledgement, and after any reply that is not an acknowledgement.
         client.writes_sent_to.take_if(|_| !matches!(answer, Answer::Appended(_)) || client.pending_writes.len() == 1);

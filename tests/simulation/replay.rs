@@ -8,7 +8,7 @@
 
 use super::checker::{CheckResult, fail};
 use super::io::Operation;
-use super::profile::{chance_per_mille, to_lab_time};
+use super::profile::{chance_per_mille, to_production_time};
 use super::workload::is_refusal;
 use super::world::{NodeTask, World};
 use crate::disk::LogEnd;
@@ -18,7 +18,7 @@ use crate::types::Record;
 
 impl World {
     /// Performs the node's recorded operations in order, until an operation blocks or the node crashes.
-    pub fn replay(&mut self, node_index: usize) -> CheckResult {
+    pub fn replay_io(&mut self, node_index: usize) -> CheckResult {
         while let Some(operation) =
             self.nodes[node_index].replica_mut().and_then(|replica| replica.io.operations.pop_front())
         {
@@ -44,19 +44,19 @@ impl World {
             Operation::Reply(to, reply_lines) => self.send_reply(to, reply_lines),
             Operation::Print(_) if disk.is_foreign => {}
             Operation::Print(event) => self.check_and_trace_event(node_index, event)?,
-            Operation::SyncStatus(Some(status)) => node.sync.begin(to_lab_time(self.now), *status),
-            Operation::SyncStatus(None) => _ = node.sync.end(to_lab_time(self.now)),
+            Operation::SyncStatus(Some(status)) => node.sync.begin(to_production_time(self.now), *status),
+            Operation::SyncStatus(None) => _ = node.sync.end(to_production_time(self.now)),
             Operation::EndOfStep | Operation::Wait(0) => {}
             Operation::Write(records, _) => self.check_and_write(node_index, &records)?,
             Operation::Rotate(initial_records) => disk.rotate(initial_records)?,
             Operation::Wait(duration) => {
                 node.is_blocked = true;
-                self.schedule_task(duration, node_index, NodeTask::EndSync);
+                self.schedule_task(duration, node_index, NodeTask::FinishSync);
             }
             Operation::Sync => disk.sync()?,
             Operation::SaveCommit(commit_position) => self.save_commit(node_index, commit_position)?,
-            Operation::SaveCommitFailed(commit_position) => disk.failed_commit = Some(commit_position),
-            Operation::Rename(snapshot) => disk.rename(snapshot),
+            Operation::SaveCommitFailed(commit_position) => disk.unsaved_commit = Some(commit_position),
+            Operation::Rename(snapshot) => disk.rename_snapshot(snapshot),
             Operation::SyncDirectory => disk.sync_directory(&mut self.rng)?,
             Operation::WriteSnapshot(snapshot) => self.start_writing_snapshot(node_index, snapshot)?,
             Operation::VerifySnapshot => self.verify_snapshot(node_index),
@@ -68,30 +68,30 @@ impl World {
     }
 
     fn check_and_write(&mut self, node_index: usize, records: &[Record]) -> CheckResult {
-        for record in records.iter().filter(|_| self.disks[node_index].is_checked()) {
+        for record in records.iter().filter(|_| self.disks[node_index].is_checkable()) {
             if let (Record::Identity(identity), Some(raft)) = (record, self.nodes[node_index].raft()) {
                 self.checker.on_identity_write(raft, identity, &self.disks)?;
             }
         }
-        self.disks[node_index].write();
+        self.disks[node_index].write_next_batch();
         Ok(())
     }
 
     /// Simulates a successful write of the `committed` file, in which a node saves its last committed entry.
     fn save_commit(&mut self, node_index: usize, commit_position: LogEnd) -> CheckResult {
         let disk = &mut self.disks[node_index];
-        (disk.committed, disk.damaged_committed, disk.failed_commit) = (Some(commit_position), None, None);
-        if disk.is_copy {
+        (disk.saved_commit, disk.damaged_committed_file, disk.unsaved_commit) = (Some(commit_position), None, None);
+        if disk.is_from_backup {
             self.saved_commit_terms.insert((commit_position.last.term, node_index));
         }
-        match self.nodes[node_index].raft().filter(|_| disk.is_checked()) {
+        match self.nodes[node_index].raft().filter(|_| disk.is_checkable()) {
             Some(raft) => self.checker.check_saved_commit(raft, commit_position.last, &self.disks),
             None => Ok(()),
         }
     }
 
     fn check_and_trace_event(&mut self, node_index: usize, event: Event) -> CheckResult {
-        let (node, is_copy, mut result) = (&mut self.nodes[node_index], self.disks[node_index].is_copy, Ok(()));
+        let (node, is_copy, mut result) = (&mut self.nodes[node_index], self.disks[node_index].is_from_backup, Ok(()));
         match (&event.fact, node.replica()) {
             // Advance `node.applied` when the COMMIT line is replayed, because the store is ahead of the simulated
             // time. A node prints that line just before it applies the entries and replies to the clients.
@@ -120,10 +120,10 @@ impl World {
             return Ok(());
         };
         let previously_applied = std::mem::replace(&mut node.applied, store.last_applied());
-        if !disk.is_checked() || !self.checker.white_box {
+        if !disk.is_checkable() || !self.checker.white_box {
             return Ok(());
         }
-        let committed_count = self.checker.committed.len() as u64;
+        let committed_count = self.checker.committed_log.len() as u64;
         if !(previously_applied..=committed_count).contains(&node.applied) {
             let details =
                 format!("{} has applied {}, expected {previously_applied} to {committed_count}", node.id, node.applied);

@@ -22,7 +22,7 @@ pub struct SnapshotThreads {
 
 impl World {
     pub fn start_writing_snapshot(&mut self, node_index: usize, snapshot: Snapshot) -> CheckResult {
-        if self.disks[node_index].is_checked() {
+        if self.disks[node_index].is_checkable() {
             self.checker.check_snapshot(self.nodes[node_index].id, snapshot.meta)?;
         }
         let delay = between(&mut self.rng, self.profile.snapshot_time);
@@ -98,7 +98,7 @@ impl World {
                 } else if chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate) {
                     snapshot_broken("simulated")
                 } else {
-                    if self.disks[node_index].is_checked() {
+                    if self.disks[node_index].is_checkable() {
                         self.checker.check_snapshot(node.id, meta)?;
                     }
                     match snapshot::read(&mut text.as_bytes()) {

@@ -14,9 +14,9 @@ use crate::wire::client::{Answer, ErrorCode, Request};
 
 use super::checker::{CheckResult, Checker, fail};
 use super::history::List;
-use super::network::delay;
+use super::network::random_delay;
 use super::profile::{Micros, Profile, chance_per_mille, pick};
-use super::reads::{PendingRead, ReadResult, Reads};
+use super::reads::{PendingRead, ReadChecker, ReadResult};
 
 /// A request that a client has sent to the node with index `node`. The token matches the reply to the request.
 pub struct OutgoingRequest {
@@ -27,7 +27,7 @@ pub struct OutgoingRequest {
 }
 
 /// A write that has no reply yet.
-pub struct Op {
+pub struct PendingWrite {
     /// Identifies the write. The writes of all clients are numbered consecutively.
     number: u64,
     pub command: Command,
@@ -38,7 +38,7 @@ pub struct Op {
     needs_sending: bool,
 }
 
-impl Op {
+impl PendingWrite {
     fn seq(&self) -> Option<u64> {
         match &self.command {
             Command::Append { session, .. } | Command::Write { session, .. } => session.map(|session| session.seq),
@@ -55,7 +55,7 @@ struct Client {
     next_seq: u64,
     /// The index of the node that this client assumes to be the leader.
     target_node: usize,
-    pending_writes: VecDeque<Op>,
+    pending_writes: VecDeque<PendingWrite>,
     /// When the client started to wait for its oldest pending write. The timeout is measured from this time.
     waiting_since: Micros,
     /// When the client's most recent write arrives at its node. Later writes must not arrive earlier, as with TCP.
@@ -89,7 +89,7 @@ pub struct Workload {
     /// The writes that were acknowledged since the cluster was restored from backups, or `None` before a restore. The
     /// checker has no history of a restored cluster, so `copies.rs` checks these writes instead.
     pub acked_after_restore: Option<Vec<(EntryId, Command)>>,
-    pub reads: Reads,
+    pub reads: ReadChecker,
     now: Micros,
 }
 
@@ -136,7 +136,7 @@ impl Workload {
     }
 
     fn invoke_write(&mut self, client_index: usize, session: Option<Session>, rng: &mut Random) {
-        let write = self.new_op(&client_index.to_string(), session, rng);
+        let write = self.new_write(&client_index.to_string(), session, rng);
         if self.clients[client_index].pending_writes.is_empty() {
             self.clients[client_index].waiting_since = self.now;
         }
@@ -144,12 +144,12 @@ impl Workload {
     }
 
     /// Creates a random write, and records its invocation. Each written string starts with `text_prefix`.
-    pub fn new_op(&mut self, text_prefix: &str, session: Option<Session>, rng: &mut Random) -> Op {
+    pub fn new_write(&mut self, text_prefix: &str, session: Option<Session>, rng: &mut Random) -> PendingWrite {
         self.write_count += 1;
         let number = self.write_count;
         let command = self.random_command(format!("{text_prefix}-{number}"), session, rng);
         self.reads.begin_write(number, &command);
-        Op { number, command, highest_observed_index: self.reads.min_index, needs_sending: true }
+        PendingWrite { number, command, highest_observed_index: self.reads.min_index, needs_sending: true }
     }
 
     /// Returns a random write command that uses the unique string `text`.
@@ -159,10 +159,10 @@ impl Workload {
         let (kind, key, values): (_, Arc<str>, List) = match rng.below(20) {
             0..10 => return Command::Append { session, text },
             10 => (WriteKind::Append, LOG_KEY.into(), vec![text, second_text]),
-            11 => (WriteKind::Put, self.reads.next_key(rng), Vec::new()),
-            12..15 => (WriteKind::Put, self.reads.next_key(rng), vec![text]),
-            15 => (WriteKind::Append, self.reads.next_key(rng), vec![text, second_text]),
-            _ => (WriteKind::Append, self.reads.next_key(rng), vec![text]),
+            11 => (WriteKind::Put, self.reads.choose_key(rng), Vec::new()),
+            12..15 => (WriteKind::Put, self.reads.choose_key(rng), vec![text]),
+            15 => (WriteKind::Append, self.reads.choose_key(rng), vec![text, second_text]),
+            _ => (WriteKind::Append, self.reads.choose_key(rng), vec![text]),
         };
         Command::Write { session, write: Arc::new(KeyWrite { kind, key, values, plain: false }) }
     }
@@ -223,7 +223,7 @@ impl Workload {
             let client = &mut self.clients[client_index];
             // Limit the client to `pipeline_depth` sequence numbers, starting at its oldest pending write. The store
             // caches only a session's most recent results, and a retry must still find its result there.
-            let oldest_seq = client.pending_writes.front().and_then(Op::seq).unwrap_or(client.next_seq);
+            let oldest_seq = client.pending_writes.front().and_then(PendingWrite::seq).unwrap_or(client.next_seq);
             if let Some(id) = client.session
                 && client.next_seq < oldest_seq + self.pipeline_depth as u64
             {
@@ -248,7 +248,7 @@ impl Workload {
             let token = self.next_token;
             self.next_token += 1;
             self.outstanding_requests.insert(token, (client_index, RequestKind::Write(write.number)));
-            client.last_arrival_at = client.last_arrival_at.max(now + delay(profile, rng));
+            client.last_arrival_at = client.last_arrival_at.max(now + random_delay(profile, rng));
             if !chance_per_mille(rng, profile.loss_rate) {
                 let (network_delay, node) = (client.last_arrival_at - now, client.target_node);
                 requests.extend(Request::for_command(write.command.clone()).map(|request| OutgoingRequest {
@@ -272,7 +272,7 @@ impl Workload {
         self.outstanding_requests.insert(token, (client_index, RequestKind::Read(read)));
         let any_node = rng.below(self.node_count as u64) as usize;
         let node = pick(rng, &[self.clients[client_index].target_node, any_node]);
-        let outgoing = OutgoingRequest { network_delay: delay(profile, rng), node, token, request };
+        let outgoing = OutgoingRequest { network_delay: random_delay(profile, rng), node, token, request };
         (!chance_per_mille(rng, profile.loss_rate)).then_some(outgoing)
     }
 
@@ -385,13 +385,13 @@ impl Workload {
     }
 
     /// Records and checks that the write was acknowledged as entry `id`.
-    pub fn complete_write(&mut self, write: Op, id: EntryId, checker: &Checker) -> CheckResult {
+    pub fn complete_write(&mut self, write: PendingWrite, id: EntryId, checker: &Checker) -> CheckResult {
         self.reads.complete_write(write.number, id);
         if let Some(acked) = &mut self.acked_after_restore {
             acked.push((id, write.command));
             return Ok(());
         }
-        checker.check_acknowledged(id, &write.command)?;
+        checker.check_acknowledged_write(id, &write.command)?;
         if id.index <= write.highest_observed_index {
             let details = format!(
                 "{} was invoked after index {} was observed, but is entry {id}",

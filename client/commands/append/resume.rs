@@ -69,7 +69,7 @@ impl ResumeChecker {
             buffered_entries: VecDeque::new(),
             has_warned_about_unknown: false,
         };
-        let mut from = token.first_index();
+        let mut from = token.min_log_index();
         for line in 1..=old_line_count {
             let too_short_message =
                 || format!("the input ends before line {line}, but the session has reached line {old_line_count}");

@@ -46,7 +46,7 @@ impl Histogram {
 
     /// Renders a bar chart, from the lowest latency to the highest. Each bar's upper bound is twice that of the
     /// previous bar.
-    pub fn draw(&self) -> String {
+    pub fn render_chart(&self) -> String {
         let mut counts_by_exponent: BTreeMap<u32, u64> = BTreeMap::new();
         for (bucket, count) in &self.buckets {
             *counts_by_exponent.entry(bucket.div_ceil(BUCKETS_PER_DOUBLING)).or_default() += count;
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn chart_labels_bars_in_milliseconds() {
-        let chart = merged_histogram().draw();
+        let chart = merged_histogram().render_chart();
         assert!(chart.contains(" 0.06 ms "), "{chart}");
     }
 }

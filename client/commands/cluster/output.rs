@@ -70,7 +70,7 @@ impl ClusterOutput {
             line.write_to(&mut self.buffer, colors);
         }
         let Destination::Terminal { rows, throttle, .. } = &mut self.destination else { return };
-        if let skipped_count @ 1.. = throttle.apply(&mut lines, |(_, line)| line.text()) {
+        if let skipped_count @ 1.. = throttle.skip_excess(&mut lines, |(_, line)| line.text()) {
             rows.push_message(&throttle::skipped_notice(skipped_count));
         }
         for (node, line) in lines {

@@ -8,7 +8,7 @@ use crate::net::feed::WatchedLine;
 
 /// Returns the index of the line that starts the last election. An election includes any directly preceding rounds
 /// without a winner. Returns `lines.len()` if there is no election. The lines must be in chronological order.
-pub fn last_election(lines: &[WatchedLine]) -> usize {
+pub fn find_last_election_start(lines: &[WatchedLine]) -> usize {
     let events = || lines.iter().enumerate().filter_map(|(index, line)| Some((index, line.event()?)));
     // Find the first vote in the highest term, whichever node cast it. The winner's own lines may be unavailable,
     // because a node loses its recent log lines when it restarts.

@@ -106,7 +106,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
             .collect();
         order::sort(&mut lines, WatchedLine::event);
         if (rows.is_some() || lagging_print_time > SLOW_PIPE_THRESHOLD)
-            && let count @ 1.. = throttle.apply(&mut lines, WatchedLine::text)
+            && let count @ 1.. = throttle.skip_excess(&mut lines, WatchedLine::text)
         {
             match &mut rows {
                 Some(rows) => rows.push_message(&throttle::skipped_notice(count)),
@@ -155,7 +155,7 @@ fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows:
     }
     backlog.retain(|line| line.event().is_some());
     order::sort(&mut backlog, WatchedLine::event);
-    let shown = backlog.split_off(election::last_election(&backlog));
+    let shown = backlog.split_off(election::find_last_election_start(&backlog));
     backlog.iter().for_each(|line| rows.skip(line));
     shown.into_iter().filter_map(|line| Some(FeedItem::Line(line.event()?.node, line))).chain(items).collect()
 }

@@ -150,7 +150,7 @@ impl RowBuilder {
                 self.faults = Some(faults)
             }
             EventKind::Truncate { first, last, why: reason }
-                if let Some(entries) = self.uncommitted.span(*first, *last) =>
+                if let Some(entries) = self.uncommitted.span_with_text(*first, *last) =>
             {
                 self.rows.push(WatchRow::Truncate { event: event.clone(), entries, reason: reason.clone() });
             }

@@ -1,7 +1,7 @@
 //! Unit tests for `client watch`, which shows the log output of a Raft cluster on a terminal. They check how log lines
 //! are condensed into terminal rows, how the rows are redrawn, and how the start of the last election is found.
 
-use super::election::last_election;
+use super::election::find_last_election_start;
 use super::live_rows::LiveRows;
 use crate::net::feed::WatchedLine;
 use crate::terminal::screen::Screen;
@@ -272,8 +272,9 @@ fn render_line_by_line(text: &str) -> Vec<String> {
 #[test]
 fn last_election_starts_at_its_first_timeout() {
     // Returns the first 39 characters of the election's first line: its time, node, term, role and topic.
-    let election_start =
-        |text: &str| parse_lines(text).get(last_election(&parse_lines(text))).map(|line| line.text()[..39].to_string());
+    let election_start = |text: &str| {
+        parse_lines(text).get(find_last_election_start(&parse_lines(text))).map(|line| line.text()[..39].to_string())
+    };
     let timeout_line = Some("23:47:34.955 node_1 t1  PRE-CAND  STATE");
     assert_eq!(election_start(SAMPLE_LOG).as_deref(), timeout_line);
     let earlier_election =

@@ -28,7 +28,7 @@ impl UncommittedEntries {
 
     /// Returns the range from `first` to `last`, including the text of both entries. Returns `None` if either text is
     /// unknown.
-    pub fn span(&self, first: EntryId, last: EntryId) -> Option<Span> {
+    pub fn span_with_text(&self, first: EntryId, last: EntryId) -> Option<Span> {
         Some(Span { first, last, opening: self.find_text(first)?, closing: self.find_text(last)?, sum: None })
     }
 

@@ -13,7 +13,7 @@ use raft_lab::types::NodeId;
 
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::network::Network;
-use crate::exam::student::output::Output;
+use crate::exam::student::output::OutputReader;
 use crate::exam::student::page_writer::{PageWriter, verdict_json};
 use crate::exam::student::processes::{Processes, Python};
 use crate::net::console::{self, ConsoleCommand};
@@ -52,7 +52,7 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
             let _ = quit_on_error.try_send(());
         }
     };
-    let (network, output) = (Network::open()?, Output::new(Box::new(print_output)));
+    let (network, output) = (Network::open()?, OutputReader::new(Box::new(print_output)));
     let source_path = path.clone();
     let processes = Arc::new(Mutex::new(Processes::new(&python, path, &network, &Arc::new(output))?));
     let (nodes, cluster) = (StudentNodes { network, processes }, Cluster::of_size(3).map_err(Failure::Usage)?);
@@ -112,7 +112,7 @@ fn monitor_until_quit(
         }
         let history = nodes.network.history();
         let (new_violations, inactivity_violation, mut page_remark) =
-            (history.check_live(now), history.check_silence(now), history.warnings());
+            (history.check_real_time_run(now), history.check_inactivity(now), history.warnings());
         // The student may have edited the file. Once all nodes have restarted with the new version, discard the
         // violations that were found before the edit.
         let all_run_latest_source = history.started_at.values().all(|started_at| *started_at > file_changed_at);

@@ -16,7 +16,7 @@ use crate::exam::student::history::{History, LinkFault, RunEvent};
 use crate::exam::student::network::Network;
 use crate::exam::student::processes::Processes;
 use crate::net::faults::FaultResults;
-use crate::server::nodes::{APPEND_TIMEOUT, Nodes};
+use crate::server::nodes::{APPEND_TIMEOUT, NodeControl};
 use crate::server::pool::WriterPool;
 use crate::terminal::output::Failure;
 
@@ -93,7 +93,7 @@ impl StudentNodes {
     }
 }
 
-impl Nodes for StudentNodes {
+impl NodeControl for StudentNodes {
     /// Finds the leader and asks it to append `text`, as the client in the course assignment does. On success, returns
     /// `None`, because a student's node reports no entry ID. The `bool` in an error is true if the entry may still be
     /// committed.

@@ -91,7 +91,9 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     if exit_codes.len() > 1 {
         print_report(&format!("\n{} files\n{all_summaries}", exit_codes.len()))?;
     }
-    csv_writer.map_or(Ok(()), |mut writer| writer.add_bom().and_then(|()| writer.finish())).map_err(as_usage_error)?;
+    csv_writer
+        .map_or(Ok(()), |mut writer| writer.add_bom_unless_ascii().and_then(|()| writer.finish()))
+        .map_err(as_usage_error)?;
     combine_exit_codes(&exit_codes)
 }
 

@@ -161,9 +161,10 @@ impl CheckQueue {
     }
 
     fn run_check(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> CheckOutcome {
-        player.world().clear();
-        let mut result = (check.run)(player.world());
-        let warning = player.world().history.forbidden_imports().filter(|_| check.group == CheckGroup::Startup);
+        player.world_mut().clear();
+        let mut result = (check.run)(player.world_mut());
+        let warning =
+            player.world_mut().history.forbidden_imports_warning().filter(|_| check.group == CheckGroup::Startup);
         if let Err(CheckError::Fail(failure)) = &mut result {
             let (started_at, shrink_budget) = (Instant::now(), *unpoisoned(file.shrink_budget.lock()));
             story::shrink(player, failure, started_at + shrink_budget.min(SHRINK_BUDGET_PER_STORY));

@@ -10,7 +10,7 @@ use super::checks::{Check, CheckGroup, CheckOutcome, Grade};
 use super::result::{CheckError, CheckFailure};
 use crate::exam::csv;
 use crate::stories::link;
-use crate::terminal::container::in_container;
+use crate::terminal::container::in_project_container;
 use crate::terminal::options::is_python_file;
 use crate::terminal::shell::{quote_word, quoted_program_name};
 
@@ -125,8 +125,11 @@ fn format_failures(results: &[CheckOutcome], file: &str) -> String {
 pub fn replay_command(file: &str, story: &[String]) -> Option<String> {
     let is_playable = is_python_file(Path::new(file)) && !story.is_empty();
     let (file, story) = (quote_word(&escape_file_name(file)), link::encode_fragment(&story.join("\n")));
-    let program =
-        if in_container() { CONTAINER_PLAY_COMMAND.to_string() } else { format!("{} play", quoted_program_name()) };
+    let program = if in_project_container() {
+        CONTAINER_PLAY_COMMAND.to_string()
+    } else {
+        format!("{} play", quoted_program_name())
+    };
     is_playable.then(|| format!("{program} {file} {story}"))
 }
 

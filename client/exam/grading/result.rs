@@ -1,7 +1,7 @@
 //! Defines the result of one check of the autograder, which tests the Raft nodes that students write in Python for a
 //! course assignment.
 
-use crate::exam::student::history::Exchange;
+use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::StoryError;
 use crate::terminal::json::Json;
@@ -54,7 +54,7 @@ impl From<StoryError> for CheckError {
     }
 }
 
-impl Exchange {
+impl RecordedCall {
     /// Returns an inconclusive result, giving as the reason that this call does not follow the assignment's protocol.
     pub fn inconclusive_as_custom_call<T>(&self) -> Result<T, CheckError> {
         inconclusive(format!(
@@ -65,6 +65,9 @@ impl Exchange {
 }
 
 /// Returns an evidence line for each of the first four calls. The report prints `remark` next to each line.
-pub fn evidence_lines<'a>(calls: impl IntoIterator<Item = &'a Exchange>, remark: &'static str) -> Vec<EvidenceLine> {
+pub fn evidence_lines<'a>(
+    calls: impl IntoIterator<Item = &'a RecordedCall>,
+    remark: &'static str,
+) -> Vec<EvidenceLine> {
     calls.into_iter().take(4).map(|call| call.evidence_line(remark)).collect()
 }

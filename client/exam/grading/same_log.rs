@@ -12,7 +12,7 @@ use super::result::{CheckError, CheckResult};
 use super::three_nodes::start_with_leader;
 use super::trial::Trial;
 use crate::exam::student::ALL_NODES;
-use crate::exam::student::history::Exchange;
+use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
 
@@ -94,15 +94,16 @@ fn wait_and_find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckErr
 /// `client_calls` that appended the entry.
 fn fail_logs_differ(
     trial: &mut Trial,
-    client_calls: &[Exchange],
-    missing_entry_call: &Exchange,
+    client_calls: &[RecordedCall],
+    missing_entry_call: &RecordedCall,
     [holder, non_holder]: [NodeId; 2],
     non_holder_has_second_entry: bool,
 ) -> CheckResult {
     let (text, since) = (missing_entry_call.appended_text().unwrap_or_default(), client_calls[0].at);
     trial.inconclusive_if_entry_encoded(since, text)?;
-    let first_call_delivering =
-        |text: &str| trial.calls_since(since, |call| call.to == non_holder && call.carries(text)).first().copied();
+    let first_call_delivering = |text: &str| {
+        trial.calls_since(since, |call| call.to == non_holder && call.contains_text(text)).first().copied()
+    };
     let rule = match first_call_delivering(text) {
         _ if non_holder == missing_entry_call.to => RULE_LEADER_STORES,
         None => RULE_SEND_EACH_ENTRY,
@@ -110,7 +111,7 @@ fn fail_logs_differ(
         Some(_) => RULE_FOLLOWER_STORES,
     };
     let calls = client_calls.iter().chain(TEST_ENTRIES.into_iter().filter_map(first_call_delivering));
-    let memory_line = |text, remark| EvidenceLine { at: trial.now(), text, remark, line: None };
+    let memory_line = |text, remark| EvidenceLine { at: trial.now(), text, remark, page_line: None };
     let memory_lines = [
         memory_line(format!("{holder} has \"{text}\""), ""),
         memory_line(format!("{non_holder} does not have it"), "neither in memory nor in a file"),

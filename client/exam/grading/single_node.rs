@@ -14,7 +14,7 @@ use super::result::{CheckError, CheckResult, evidence_lines};
 use super::startup::start_serving_nodes;
 use super::trial::{LEADER_WAIT_SECS, TEST_ENTRY, Trial};
 use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, inconclusive_if_custom_vote_reply, wait_for_vote_requests};
-use crate::exam::student::history::Exchange;
+use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::{EvidenceLine, RULE_MAJORITY};
 use crate::exam::student::world::World;
 
@@ -54,7 +54,7 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
     trial.execute(PEERS_GRANT_VOTES[0])?;
     let since = trial.now();
     // Wait for node_2's vote only. With that vote and its own, the node has a majority and need not ask node_3.
-    let is_granted = |call: &Exchange| call.is_vote_request() && call.is_truthy();
+    let is_granted = |call: &RecordedCall| call.is_vote_request() && call.is_truthy();
     if !trial.wait_during_election(|trial| !trial.calls_since(since, is_granted).is_empty())? {
         inconclusive_if_custom_vote_reply(&mut trial)?;
         let message =
@@ -80,7 +80,7 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     if !trial.wait_during_election(|trial| trial.leaders() == [STUDENT_NODE] && heartbeat_count(trial) >= 2)? {
         return trial.inconclusive("it does not lead even with all votes");
     }
-    match trial.calls_since(0.0, Exchange::is_heartbeat)[0] {
+    match trial.calls_since(0.0, RecordedCall::is_heartbeat)[0] {
         heartbeat if heartbeat.is_custom() => heartbeat.inconclusive_as_custom_call(),
         _ => Ok(trial),
     }
@@ -150,7 +150,8 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
         let reply_line = client_call.evidence_line("node_3 is stopped, two of three have it: this must be True");
         let reply_line = EvidenceLine { at: client_call.ended_at.unwrap_or(client_call.at), ..reply_line };
         let evidence =
-            [evidence_lines(trial.calls_since(0.0, |call| call.carries(TEST_ENTRY)), ""), vec![reply_line]].concat();
+            [evidence_lines(trial.calls_since(0.0, |call| call.contains_text(TEST_ENTRY)), ""), vec![reply_line]]
+                .concat();
         let message = "one follower accepted the string, but the client does not get True";
         return trial.fail(RULE_ONE_FOLLOWER_SUFFICES, message, evidence, "see client: append \"SET 5\" ok");
     }
@@ -185,7 +186,7 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
         }
         let client_call = trial.append(STUDENT_NODE, text)?;
         let lacks_entry = |trial: &Trial, node: &NodeId| {
-            trial.calls_since(since, |call| call.to == *node && call.carries(text)).is_empty()
+            trial.calls_since(since, |call| call.to == *node && call.contains_text(text)).is_empty()
         };
         let timeout = 2.0 * trial.max_heartbeat_interval() + 1.0;
         if !client_call.is_truthy()
@@ -209,7 +210,7 @@ fn advance_to_phase(trial: &mut Trial, phase: RoundPhase) -> Result<bool, CheckE
     trial.record_claim("see leader 1")?;
     if let RoundPhase::BeforeFirstHeartbeat = phase {
         let interval = trial.longest_heartbeat_gap().unwrap_or_else(|| trial.max_heartbeat_interval());
-        let last_heartbeat_at = trial.calls_since(0.0, Exchange::is_heartbeat).last().map_or(0.0, |call| call.at);
+        let last_heartbeat_at = trial.calls_since(0.0, RecordedCall::is_heartbeat).last().map_or(0.0, |call| call.at);
         let remaining = last_heartbeat_at + interval - trial.now() - SECS_BEFORE_ROUND;
         trial.sleep(remaining.max(0.0))?;
         return Ok(true);

@@ -9,7 +9,7 @@ use std::path::Path;
 use super::result::{CheckError, CheckResult, fail, inconclusive};
 use super::submissions::is_zip;
 use super::trial::Trial;
-use crate::exam::student::history::{Caller, Exchange, NodeState};
+use crate::exam::student::history::{Caller, NodeState, RecordedCall};
 use crate::exam::student::rules::{RULE_SERVE_ON_PORT, STDLIB_ONLY_HINT};
 use crate::exam::student::world::World;
 
@@ -71,7 +71,7 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
     let last_request = history.calls.iter().rev().find(|call| call.to == node && call.from == Caller::Examiner);
     let (rule, problem) = match history.nodes.get(&node) {
         None | Some(NodeState::Stopped) => (RULE_SERVE_ON_PORT, "exits unexpectedly"),
-        Some(NodeState::Starting) if let Some(port) = trial.world.other_port(node) => {
+        Some(NodeState::Starting) if let Some(port) = trial.world.any_tcp_port(node) => {
             return inconclusive(format!("{node} listens on port {port}; the lab requires 1234"));
         }
         Some(NodeState::Starting) => (RULE_SERVE_ON_PORT, "does not answer is_leader(): it never opens port 1234"),
@@ -79,7 +79,7 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
             RULE_ACCEPT_CONNECTIONS,
             "does not answer is_leader(): port 1234 is open, but nothing calls serve_forever()",
         ),
-        _ if last_request.is_some_and(Exchange::returned_none) => {
+        _ if last_request.is_some_and(RecordedCall::returned_none) => {
             (RULE_SERVE_ON_PORT, "returns nothing from is_leader(): it must return True or False")
         }
         _ => (RULE_SERVE_ON_PORT, "does not answer is_leader()"),

@@ -57,7 +57,7 @@ fn is_claim(line: &str) -> bool {
 /// claim fails.
 fn reproduces(player: &mut StudentPlayer, story: &[String], failure: &CheckFailure) -> bool {
     player.run_story(&story.join("\n"));
-    let run = &player.run;
+    let run = &player.results;
     match &run.failed_claims[..] {
         _ if run.error.is_some() => false,
         [] => {
@@ -73,14 +73,14 @@ fn reproduces(player: &mut StudentPlayer, story: &[String], failure: &CheckFailu
 /// Replays the story. Returns the data for the HTML page: the events of the replay, and the violations to highlight.
 pub fn saved_page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Json {
     player.run_story(&failure.story.join("\n"));
-    let lines: Vec<Json> = player.run.lines.iter().filter_map(|(_, line)| line.data()).collect();
-    let mut violations: Vec<Json> = player.run.violations().iter().map(|(_, json)| json.clone()).collect();
+    let lines: Vec<Json> = player.results.trace.iter().filter_map(|(_, line)| line.to_json()).collect();
+    let mut violations: Vec<Json> = player.results.violations().iter().map(|(_, json)| json.clone()).collect();
     if let (true, Some(last_line)) = (violations.is_empty(), failure.story.last()) {
         // The replay detected no violation, so build one that points to the story's last line, the failing claim. The
         // page has a column (`lane`) for each node, and uses `NodeId(0)` for the lines of the story itself.
-        let page_writer = &player.world().page_writer;
+        let page_writer = &player.world_mut().page_writer;
         let (at, lane, text) = (page_writer.last_line_time.as_secs_f64(), NodeId(0), format!("story {last_line}"));
-        let line = EvidenceLine { at, text: String::new(), remark: "", line: Some(LineRef { lane, at, text }) };
+        let line = EvidenceLine { at, text: String::new(), remark: "", page_line: Some(LineRef { lane, at, text }) };
         violations.push(page_writer.violation_json(&Violation {
             rule: failure.rule,
             message: failure.message.clone(),

@@ -19,7 +19,7 @@ use super::startup::{start_serving_nodes, wait_until_serving};
 use super::trial::{LEADER_WAIT_SECS, TEST_ENTRY, Trial};
 use super::votes::inconclusive_if_custom_vote_reply;
 use crate::exam::student::ALL_NODES;
-use crate::exam::student::history::Exchange;
+use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::{EvidenceLine, RULE_MAJORITY, RULE_REPLICATE, RULE_RETURN_VALUE};
 use crate::exam::student::world::World;
 
@@ -60,7 +60,7 @@ fn expect_leader(trial: &mut Trial, rule: &'static str, situation: &str) -> Resu
         return Ok(leader);
     }
     let leaders = trial.leaders();
-    let returns_string = |call: &&Exchange| matches!(call.response, Some(MethodResponse::Value(Value::Text(_))));
+    let returns_string = |call: &&RecordedCall| matches!(call.response, Some(MethodResponse::Value(Value::Text(_))));
     if let Some(call) = leaders.iter().filter_map(|node| trial.latest_leader_poll(*node)).find(returns_string) {
         let evidence = vec![call.evidence_line("this must be True or False")];
         return trial.fail(
@@ -71,7 +71,7 @@ fn expect_leader(trial: &mut Trial, rule: &'static str, situation: &str) -> Resu
         );
     }
     let problem = if leaders.len() > 1 { "two nodes lead" } else { "no node leads" };
-    let has_no_vote_requests = trial.calls_since(0.0, Exchange::is_vote_request).is_empty();
+    let has_no_vote_requests = trial.calls_since(0.0, RecordedCall::is_vote_request).is_empty();
     let no_requests_note = if has_no_vote_requests { ": no node requests a vote" } else { "" };
     let message = format!("{situation}, and {problem} for {:.0} s{no_requests_note}", trial.leader_wait_secs());
     trial.fail(rule, message, election_evidence(trial), "see leader")
@@ -92,7 +92,7 @@ fn expect_same_leader(trial: &mut Trial, leader: NodeId, situation: &str) -> Res
 
 /// Returns evidence lines for the last four vote requests, and for each node's reply to `is_leader()`.
 fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
-    let vote_requests = trial.calls_since(0.0, Exchange::is_vote_request);
+    let vote_requests = trial.calls_since(0.0, RecordedCall::is_vote_request);
     let leader_poll_lines =
         ALL_NODES.into_iter().filter_map(|node| Some(trial.latest_leader_poll(node)?.evidence_line("")));
     evidence_lines(vote_requests[vote_requests.len().saturating_sub(4)..].iter().copied(), "")
@@ -128,13 +128,13 @@ fn expect_append(
     let ok_claim = format!("see client: append \"{text}\" ok");
     if !client_call.is_truthy() {
         expect_no_exception(trial, since, text)?;
-        let mut evidence = evidence_lines(trial.calls_since(since, |call| call.carries(text)), "");
+        let mut evidence = evidence_lines(trial.calls_since(since, |call| call.contains_text(text)), "");
         evidence.push(client_call.evidence_line("its last answer"));
         let message = format!("{situation}, {leader} leads, and the client does not get True for \"{text}\"");
         return trial.fail(RULE_APPEND_RESULT, message, evidence, &ok_claim);
     }
     let has_received = |trial: &Trial, node: &NodeId| {
-        !trial.calls_since(since, |call| call.to == *node && call.carries(text) && call.is_accepted()).is_empty()
+        !trial.calls_since(since, |call| call.to == *node && call.contains_text(text) && call.is_accepted()).is_empty()
     };
     if trial.wait_until(2.0 * trial.max_heartbeat_interval() + 1.0, |trial| {
         followers.iter().all(|node| has_received(trial, node))
@@ -156,7 +156,7 @@ fn expect_append(
 /// Fails if a follower raised an exception while handling a heartbeat that contains `text`. The leader gets no
 /// acknowledgement in that case.
 fn expect_no_exception(trial: &mut Trial, since: f64, text: &str) -> Result<(), CheckError> {
-    let calls = trial.calls_since(since, |call| call.is_heartbeat() && call.carries(text));
+    let calls = trial.calls_since(since, |call| call.is_heartbeat() && call.contains_text(text));
     let Some((call, message)) = calls.iter().find_map(|call| Some((call, call.exception_message()?))) else {
         return Ok(());
     };
@@ -252,8 +252,10 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
         run_until_candidate(&mut trial, node)?;
     }
     let first_election_term = |node: NodeId| {
-        let vote =
-            trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(node)).first().copied()?;
+        let vote = trial
+            .calls_since(0.0, |call| call.is_vote_request() && call.calling_node() == Some(node))
+            .first()
+            .copied()?;
         Some(vote.request.params.first()?.to_string())
     };
     let (Some(term), Some(other_term)) = (first_election_term(NodeId(1)), first_election_term(NodeId(3))) else {
@@ -269,7 +271,7 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
         let current_leaders = trial.leaders();
         if current_leaders.len() != 1
             || current_leaders != leaders
-            || !trial.calls_since(trial.now() - 1.0, Exchange::is_vote_request).is_empty()
+            || !trial.calls_since(trial.now() - 1.0, RecordedCall::is_vote_request).is_empty()
         {
             (stable_since, leaders) = (trial.now(), current_leaders);
         }
@@ -295,7 +297,7 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
         trial.sleep(0.2)?;
     }
     let last_term = trial
-        .calls_since(0.0, Exchange::is_vote_request)
+        .calls_since(0.0, RecordedCall::is_vote_request)
         .last()
         .and_then(|call| Some(call.request.params.first()?.to_string()));
     let (leader, last_term) = (leaders[0], last_term.unwrap_or_default());
@@ -304,9 +306,9 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
 
 /// Returns the last granted vote request, if no node has ever become the leader. One granted vote gives the candidate a
 /// majority, so the request is evidence that the candidate ignored its majority.
-fn granted_vote_without_leader<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
+fn granted_vote_without_leader<'a>(trial: &'a Trial) -> Option<&'a RecordedCall> {
     let shows_leadership =
-        |call: &Exchange| call.implies_leadership() || (call.request.method == "is_leader" && call.is_truthy());
+        |call: &RecordedCall| call.implies_leadership() || (call.request.method == "is_leader" && call.is_truthy());
     let has_led = trial.world.history.calls.iter().any(shows_leadership);
     trial.calls_since(0.0, |call| call.is_vote_request() && call.is_truthy()).pop().filter(|_| !has_led)
 }
@@ -314,7 +316,7 @@ fn granted_vote_without_leader<'a>(trial: &'a Trial) -> Option<&'a Exchange> {
 /// Advances the node's clock until it requests a vote. Delivers all other messages, but leaves vote requests in flight.
 fn run_until_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     for _ in 0..MAX_CANDIDATE_STEPS {
-        if !trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(node)).is_empty() {
+        if !trial.calls_since(0.0, |call| call.is_vote_request() && call.calling_node() == Some(node)).is_empty() {
             break;
         }
         match trial.world.first_non_vote_message() {
@@ -329,9 +331,9 @@ fn run_until_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError
 /// election, so that the replay fails at that election.
 fn claim_forbidding_last_election(trial: &Trial) -> String {
     let last_request = trial
-        .calls_since(0.0, Exchange::is_vote_request)
+        .calls_since(0.0, RecordedCall::is_vote_request)
         .last()
-        .and_then(|call| Some((call.caller()?, call.request_text())));
+        .and_then(|call| Some((call.calling_node()?, call.request_text())));
     last_request.map_or("see leader".to_string(), |(node, request)| format!("never {}: {request}", node.0))
 }
 
@@ -345,10 +347,10 @@ const MIN_HEARTBEATS: usize = 3;
 pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
     // A stopped node's host name does not resolve, so a failed lookup shows that node_1 has tried to call one.
-    if !trial.wait_during_election(|trial| !trial.world.history.failed_lookups.is_empty())? {
+    if !trial.wait_during_election(|trial| !trial.world.history.failed_lookup_times.is_empty())? {
         return trial.inconclusive(format!("it contacts no other node in {:.0} s", trial.leader_wait_secs()));
     }
-    let first_contact_at = trial.world.history.failed_lookups[0];
+    let first_contact_at = trial.world.history.failed_lookup_times[0];
     trial.sleep(3.0)?;
     trial.execute("play 2 votes")?;
     let is_sole_leader = |trial: &Trial| trial.leaders() == [NodeId(1)];
@@ -356,7 +358,7 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
     trial.wait_for_replication()?;
     if !(was_elected && is_sole_leader(&trial)) {
         let text = "node_1 first tries to contact a stopped node".to_string();
-        let mut evidence = vec![EvidenceLine { at: first_contact_at, text, remark: "", line: None }];
+        let mut evidence = vec![EvidenceLine { at: first_contact_at, text, remark: "", page_line: None }];
         evidence.extend(election_evidence(&trial));
         let message = "both others were stopped. Now node_2 is back and would vote for node_1";
         let message = match was_elected {
@@ -379,10 +381,10 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
     // Do not fail nodes that communicate through an unrecorded channel, such as a file. Their heartbeats cannot be
     // counted.
     if !trial.wait_during_election(|trial| heartbeat_count(trial) >= MIN_HEARTBEATS)?
-        && trial.world.history.untraceable_warning.is_none()
+        && trial.world.history.unrecorded_traffic_warning.is_none()
     {
         let (evidence, claim) = (
-            evidence_lines(trial.calls_since(0.0, Exchange::is_heartbeat), ""),
+            evidence_lines(trial.calls_since(0.0, RecordedCall::is_heartbeat), ""),
             claim_forbidding_last_election(&trial),
         );
         let message = "node_3 is stopped, and the leader stops sending heartbeats to the other node";
@@ -409,10 +411,10 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &["play 2 refuses", "play 3 refuses"])?;
     let vote_call = trial.request_vote(NodeId(1), 5, 2)?;
     trial.sleep(1.5)?;
-    trial.wait_during_election(|trial| !trial.calls_since(0.0, Exchange::is_vote_request).is_empty())?;
+    trial.wait_during_election(|trial| !trial.calls_since(0.0, RecordedCall::is_vote_request).is_empty())?;
     trial.sleep(1.5)?;
     let election = trial
-        .calls_since(0.0, Exchange::is_vote_request)
+        .calls_since(0.0, RecordedCall::is_vote_request)
         .into_iter()
         .take(1)
         .map(|call| (call, "that it starts an election"));
@@ -426,7 +428,7 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
     expect_append(&mut trial, leader, TEST_ENTRY, "all run", RULE_REPLICATE)?;
     trial.sleep(trial.max_heartbeat_interval())?;
-    let heartbeats = trial.calls_since(0.0, Exchange::is_heartbeat);
+    let heartbeats = trial.calls_since(0.0, RecordedCall::is_heartbeat);
     if !heartbeats.iter().any(|call| printed_around(&trial, call.to, call.at)) {
         unlogged_events.extend(
             heartbeats.first().map(|heartbeat| ("a heartbeat", heartbeat.evidence_line("no follower prints anything"))),
@@ -435,7 +437,7 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
     let has_printed_entry =
         |node: &&NodeId| trial.has_printed(|source, _, text| source == **node && text.contains(TEST_ENTRY));
     if ALL_NODES.iter().filter(has_printed_entry).count() < 2 {
-        let calls_with_entry = trial.calls_since(0.0, |call| call.carries(TEST_ENTRY));
+        let calls_with_entry = trial.calls_since(0.0, |call| call.contains_text(TEST_ENTRY));
         unlogged_events.extend(
             calls_with_entry.first().map(|call| ("the string", call.evidence_line("both must print the string"))),
         );

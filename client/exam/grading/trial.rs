@@ -14,7 +14,7 @@ use raft_lab::types::NodeId;
 
 use super::result::{CheckError, fail, inconclusive};
 use crate::exam::student::ALL_NODES;
-use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
+use crate::exam::student::history::{Caller, NodeState, RecordedCall, RunEvent};
 use crate::exam::student::rules::{EvidenceLine, Violation};
 use crate::exam::student::world::{Limits, StoryError, World};
 
@@ -72,7 +72,7 @@ impl<'a> Trial<'a> {
     /// Records the time that has passed since the story's last line, as a command such as `run 2s`.
     fn record_elapsed_time(&mut self) -> Result<(), CheckError> {
         let elapsed = self.world.elapsed_since(self.recorded_until_round);
-        self.recorded_until_round = self.world.round();
+        self.recorded_until_round = self.world.current_round();
         if elapsed > Duration::ZERO {
             let (seconds, millis) = (elapsed.as_secs(), elapsed.as_millis());
             self.story.push(if millis % 1000 == 0 { format!("run {seconds}s") } else { format!("run {millis}ms") });
@@ -91,7 +91,7 @@ impl<'a> Trial<'a> {
         let story_len = self.story.len();
         action(self)?;
         self.story.truncate(story_len);
-        self.recorded_until_round = self.world.round();
+        self.recorded_until_round = self.world.current_round();
         Ok(())
     }
 
@@ -115,7 +115,7 @@ impl<'a> Trial<'a> {
     pub fn wait_until(&mut self, seconds: f64, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
         let end_round = self.world.round_after(seconds);
         while !condition(self) {
-            let has_time_left = self.world.advance(end_round)?;
+            let has_time_left = self.world.run_next_round(end_round)?;
             // Flush the output, so that `condition` also sees text that a node printed without a trailing newline.
             ALL_NODES.into_iter().for_each(|node| self.world.flush_output(node));
             if !has_time_left {
@@ -139,9 +139,10 @@ impl<'a> Trial<'a> {
 
     /// Estimates the nodes' election timeout as the time of the first vote request, measured on the candidate's clock.
     pub fn observed_election_timeout(&self) -> Option<f64> {
-        let vote_requests = self.calls_since(0.0, Exchange::is_vote_request);
-        let times =
-            vote_requests.iter().filter_map(|call| Some(self.world.page_writer.clocks.local(call.caller()?, call.at)));
+        let vote_requests = self.calls_since(0.0, RecordedCall::is_vote_request);
+        let times = vote_requests
+            .iter()
+            .filter_map(|call| Some(self.world.page_writer.clocks.local_time(call.calling_node()?, call.at)));
         times.min_by(f64::total_cmp)
     }
 
@@ -154,14 +155,14 @@ impl<'a> Trial<'a> {
     }
 
     /// Asks `node` to append `text`, as the assignment's client does, and waits for the reply.
-    pub fn append(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
+    pub fn append(&mut self, node: NodeId, text: &str) -> Result<RecordedCall, CheckError> {
         self.execute(&format!("append {} {}", node.0, quote(text)))?;
         self.wait_for_response(REPLY_TIMEOUT_SECS)
     }
 
     /// Like [`Self::append`], but retries up to three times, because the assignment allows a node to return False
     /// temporarily.
-    pub fn append_with_retries(&mut self, node: NodeId, text: &str) -> Result<Exchange, CheckError> {
+    pub fn append_with_retries(&mut self, node: NodeId, text: &str) -> Result<RecordedCall, CheckError> {
         let started_at = self.now();
         for _ in 0..3 {
             let call = self.append(node, text)?;
@@ -178,7 +179,7 @@ impl<'a> Trial<'a> {
         Ok(last_call)
     }
 
-    pub fn request_vote(&mut self, voter: NodeId, term: i64, candidate: u64) -> Result<Exchange, CheckError> {
+    pub fn request_vote(&mut self, voter: NodeId, term: i64, candidate: u64) -> Result<RecordedCall, CheckError> {
         self.execute(&format!("vote {} {term} {candidate}", voter.0))?;
         self.wait_for_response(10.0)
     }
@@ -192,16 +193,16 @@ impl<'a> Trial<'a> {
 
     /// Waits up to `timeout` for the reply to the latest call that the check has made. Ignores calls between nodes, and
     /// the periodic `is_leader()` polls.
-    fn wait_for_response(&mut self, timeout: f64) -> Result<Exchange, CheckError> {
+    fn wait_for_response(&mut self, timeout: f64) -> Result<RecordedCall, CheckError> {
         let is_external_call =
-            |call: &&Exchange| !matches!(call.from, Caller::Node(_)) && call.request.method != "is_leader";
+            |call: &&RecordedCall| !matches!(call.from, Caller::Node(_)) && call.request.method != "is_leader";
         let index = self.world.history.calls.iter().rposition(|call| is_external_call(&call)).unwrap_or_default();
         self.wait_until(timeout, |trial| trial.world.history.calls[index].ended_at.is_some())?;
         Ok(self.world.history.calls[index].clone())
     }
 
     /// Returns the latest `is_leader()` call that the node has answered. Returns `None` if the reply is out of date.
-    pub fn latest_leader_poll(&self, node: NodeId) -> Option<&Exchange> {
+    pub fn latest_leader_poll(&self, node: NodeId) -> Option<&RecordedCall> {
         self.world.history.latest_leader_poll(node, self.now())
     }
 
@@ -231,7 +232,7 @@ impl<'a> Trial<'a> {
     }
 
     /// Returns the calls between nodes that started at or after `since` and satisfy `predicate`.
-    pub fn calls_since(&self, since: f64, predicate: impl Fn(&Exchange) -> bool) -> Vec<&Exchange> {
+    pub fn calls_since(&self, since: f64, predicate: impl Fn(&RecordedCall) -> bool) -> Vec<&RecordedCall> {
         self.world.history.peer_calls(since..).filter(|call| predicate(call)).collect()
     }
 
@@ -252,8 +253,9 @@ impl<'a> Trial<'a> {
     /// Returns the intervals between consecutive heartbeats to the same node in the last 40 s.
     pub fn heartbeat_gaps(&self) -> Vec<f64> {
         let mut last_heartbeat_at = BTreeMap::new();
-        let gap = |call: &Exchange| Some(call.at - last_heartbeat_at.insert((call.caller(), call.to), call.at)?);
-        self.calls_since(self.now() - 40.0, Exchange::is_heartbeat).into_iter().filter_map(gap).collect()
+        let gap =
+            |call: &RecordedCall| Some(call.at - last_heartbeat_at.insert((call.calling_node(), call.to), call.at)?);
+        self.calls_since(self.now() - 40.0, RecordedCall::is_heartbeat).into_iter().filter_map(gap).collect()
     }
 
     /// Waits for two heartbeat intervals plus a margin, so that pending entries are replicated. Call this before
@@ -283,7 +285,7 @@ impl<'a> Trial<'a> {
         let Some(interval) = self.longest_heartbeat_gap().map(|gap| gap.min(SPECIFIED_HEARTBEAT_INTERVAL)) else {
             return false;
         };
-        let last_heartbeat = self.calls_since(self.now() - interval, Exchange::is_heartbeat).pop();
+        let last_heartbeat = self.calls_since(self.now() - interval, RecordedCall::is_heartbeat).pop();
         last_heartbeat.is_some_and(|call| (0.2 * interval..0.6 * interval).contains(&(self.now() - call.at)))
     }
 
@@ -292,17 +294,17 @@ impl<'a> Trial<'a> {
     /// assignment.
     pub fn inconclusive_if_entry_encoded(&self, since: f64, text: &str) -> Result<(), CheckError> {
         self.inconclusive_if_custom_protocol()?;
-        self.world.history.find_opaque_call(since.., text).map_or(Ok(()), Exchange::inconclusive_as_custom_call)
+        self.world.history.find_opaque_call(since.., text).map_or(Ok(()), RecordedCall::inconclusive_as_custom_call)
     }
 
     /// Makes the check inconclusive if the nodes use their own protocol. They either communicate through a channel that
     /// is not recorded, such as a shared file, or call a method that the stubs do not implement.
     fn inconclusive_if_custom_protocol(&self) -> Result<(), CheckError> {
         let history = &self.world.history;
-        let is_to_stub = |call: &&Exchange| matches!(history.nodes.get(&call.to), Some(NodeState::Stub(_)));
-        match history.calls.iter().filter(is_to_stub).find(|call| !call.is_lab_method()) {
-            _ if history.untraceable_warning.is_some() => {
-                inconclusive(history.untraceable_warning.clone().unwrap_or_default())
+        let is_to_stub = |call: &&RecordedCall| matches!(history.nodes.get(&call.to), Some(NodeState::Stub(_)));
+        match history.calls.iter().filter(is_to_stub).find(|call| !call.is_assignment_method()) {
+            _ if history.unrecorded_traffic_warning.is_some() => {
+                inconclusive(history.unrecorded_traffic_warning.clone().unwrap_or_default())
             }
             Some(call) => call.inconclusive_as_custom_call(),
             None => Ok(()),
@@ -377,6 +379,6 @@ impl<'a> Trial<'a> {
     fn find_last_output(&self, find: impl Fn(&RunEvent) -> Option<(NodeId, String)>) -> Option<EvidenceLine> {
         let mut events = self.world.history.events.iter().rev();
         let (at, (node, text)) = events.find_map(|(at, event)| Some((*at, find(event)?)))?;
-        Some(EvidenceLine { at, text: format!("{node} prints: {}", plain(&text)), remark: "", line: None })
+        Some(EvidenceLine { at, text: format!("{node} prints: {}", plain(&text)), remark: "", page_line: None })
     }
 }

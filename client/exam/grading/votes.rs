@@ -14,7 +14,7 @@ use raft_lab::types::NodeId;
 use super::result::{CheckError, CheckResult};
 use super::startup::start_serving_nodes;
 use super::trial::{LEADER_WAIT_SECS, Trial};
-use crate::exam::student::history::Exchange;
+use crate::exam::student::history::RecordedCall;
 use crate::exam::student::world::World;
 
 /// The node that runs the student's file when the other two nodes are stubs.
@@ -31,7 +31,7 @@ const RULE_REJECT_OLD_TERM: &str = "A vote for an older term is refused.
 
 /// Requests a vote from the student's node. If the reply has an unexpected type, such as a string or a list, the check
 /// is inconclusive.
-fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange, CheckError> {
+fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<RecordedCall, CheckError> {
     let call = trial.request_vote(STUDENT_NODE, term, candidate)?;
     match &call.response {
         // An exception or a missing reply counts as a denied vote.
@@ -44,7 +44,7 @@ fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<Exchange
 
 /// Starts the student's node, and immediately requests its vote for node_2 in term 5. Returns the trial and that call.
 /// The check is inconclusive if the node denies the vote.
-fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, Exchange), CheckError> {
+fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckError> {
     let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
     let first_vote = request_vote(&mut trial, 5, 2)?;
     if first_vote.is_truthy() {
@@ -138,9 +138,9 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     let Some(leader) = trial.wait_for_leader()? else { return Ok(()) };
     let since = trial.now();
     trial.wait_until(LEADER_WAIT_SECS, |trial| {
-        trial.calls_since(since, Exchange::is_heartbeat).len() >= HEARTBEATS_TO_AWAIT
+        trial.calls_since(since, RecordedCall::is_heartbeat).len() >= HEARTBEATS_TO_AWAIT
     })?;
-    let request = trial.calls_since(0.0, |call| call.is_vote_request() && call.caller() == Some(leader)).pop();
+    let request = trial.calls_since(0.0, |call| call.is_vote_request() && call.calling_node() == Some(leader)).pop();
     let (Some(&Value::Int(term @ 0..)), &[follower_a, follower_b], None) =
         (request.and_then(|call| call.request.params.first()), &trial.other_nodes(leader)[..], trial.exited_node())
     else {
@@ -157,7 +157,7 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
 
 /// Waits until the node is a candidate and both stubs have replied. Returns the completed vote requests that started at
 /// or after `since`.
-pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Exchange>, CheckError> {
+pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<RecordedCall>, CheckError> {
     let requests = |trial: &Trial| {
         trial
             .calls_since(since, |call| call.is_vote_request() && call.ended_at.is_some())

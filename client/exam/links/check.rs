@@ -136,7 +136,7 @@ fn find_header(lines: &[String]) -> Option<usize> {
 
 /// Splits the text into lines, and rejoins story links that a mail program has wrapped.
 fn join_wrapped_links(text: &str) -> Vec<String> {
-    let lines = mail::lines(text);
+    let lines = mail::restore_lines(text);
     let (mut joined, mut index) = (Vec::new(), 0);
     while let Some(first) = lines.get(index) {
         let parts = &lines[index..lines.len().min(index + mail::MAX_WRAPPED_LINES)];

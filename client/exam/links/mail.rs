@@ -17,7 +17,7 @@ const LINK_TERMINATORS: [char; 7] = [' ', '\t', '"', '<', '>', ')', ']'];
 
 /// Returns the non-empty lines of the text. Wrapped lines are joined, and each redirect is replaced by the original
 /// link.
-pub fn lines(text: &str) -> Vec<String> {
+pub fn restore_lines(text: &str) -> Vec<String> {
     // Strip the indentation, and the `>` characters that quote a line in a reply.
     let lines = text.split(['\r', '\n']).map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end());
     let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
@@ -253,7 +253,11 @@ pub mod tests {
                 let quoted_printable = wrap(&line.replace('=', "=3D"), 75, "=");
                 for text in [quoted_printable, wrap(&line, 76, ""), line] {
                     let next_line = format!("s2 {link}");
-                    assert_eq!(lines(&format!("{text}\n{next_line}")), [format!("{name} {link}"), next_line], "{text}");
+                    assert_eq!(
+                        restore_lines(&format!("{text}\n{next_line}")),
+                        [format!("{name} {link}"), next_line],
+                        "{text}"
+                    );
                 }
             }
         }
@@ -271,7 +275,10 @@ pub mod tests {
         ] {
             let link = "http://127.0.0.1:8080/#story.lab.3";
             for next_link in [link.to_string(), outlook_redirect(link)] {
-                assert_eq!(lines(&format!("{first_line}\ns2,{next_link}")), [first_line.clone(), format!("s2,{link}")]);
+                assert_eq!(
+                    restore_lines(&format!("{first_line}\ns2,{next_link}")),
+                    [first_line.clone(), format!("s2,{link}")]
+                );
             }
         }
     }

@@ -10,7 +10,7 @@ use super::output::MAX_LINE_BYTES;
 use super::traceback::{LineKind, TracebackParser};
 
 /// The output parser for one node. Each restart of the node gets a new parser.
-pub struct HeldOutput {
+pub struct VirtualTimeOutput {
     node: NodeId,
     /// The node's working directory, which contains the copy of the student's file that the node runs.
     home: PathBuf,
@@ -22,9 +22,9 @@ pub struct HeldOutput {
     last_exception: Option<String>,
 }
 
-impl HeldOutput {
-    pub fn new(node: NodeId, home: PathBuf, original_file: PathBuf) -> HeldOutput {
-        HeldOutput {
+impl VirtualTimeOutput {
+    pub fn new(node: NodeId, home: PathBuf, original_file: PathBuf) -> VirtualTimeOutput {
+        VirtualTimeOutput {
             node,
             home,
             original_file,

@@ -34,7 +34,7 @@ pub enum Caller {
 
 /// One call to a node: the request and, once it has arrived, the response.
 #[derive(Clone, Debug)]
-pub struct Exchange {
+pub struct RecordedCall {
     /// The sequence number of the call.
     pub number: usize,
     /// The time at which the call started.
@@ -66,7 +66,7 @@ pub enum LinkFault {
     Delay(Duration),
 }
 
-/// An event in the history. The `usize` in a variant is the [`Exchange::number`] of a call.
+/// An event in the history. The `usize` in a variant is the [`RecordedCall::number`] of a call.
 #[derive(Clone, Debug)]
 pub enum RunEvent {
     CallStarted(usize),
@@ -116,15 +116,15 @@ pub struct History {
     /// The control connection to each node's process, with the port number at the process's end. Writing a byte to the
     /// connection terminates the process. The connection closes when the process exits.
     pub control_connections: BTreeMap<NodeId, (u16, TcpStream)>,
-    pub calls: Vec<Exchange>,
+    pub calls: Vec<RecordedCall>,
     /// The total size of the calls between nodes since old calls were last discarded.
     pub call_bytes: usize,
     /// The times at which a node tried to resolve the name of an unreachable node.
-    pub failed_lookups: Vec<f64>,
+    pub failed_lookup_times: Vec<f64>,
     /// Set if a node calls a port other than 1234 on which the callee does not listen.
     pub wrong_port_warning: Option<String>,
     /// Set if the nodes exchange data in a way that is not recorded, such as through a shared file.
-    pub untraceable_warning: Option<String>,
+    pub unrecorded_traffic_warning: Option<String>,
     /// The imported modules that are not in Python's standard library.
     pub external_imports: BTreeSet<String>,
     pub is_shut_down: bool,
@@ -132,14 +132,14 @@ pub struct History {
 
 impl History {
     /// Returns the call with this number, unless it has been discarded.
-    pub fn call_mut(&mut self, number: usize) -> Option<&mut Exchange> {
+    pub fn call_mut(&mut self, number: usize) -> Option<&mut RecordedCall> {
         let index = self.calls.binary_search_by_key(&number, |call| call.number).ok()?;
         self.calls.get_mut(index)
     }
 
     /// Returns the latest `is_leader()` call that the node has answered. Returns `None` if the reply has expired, or if
     /// the node is no longer listening.
-    pub fn latest_leader_poll(&self, node: NodeId, now: f64) -> Option<&Exchange> {
+    pub fn latest_leader_poll(&self, node: NodeId, now: f64) -> Option<&RecordedCall> {
         let started_at = *self.started_at.get(&node)?;
         // A reply expires relative to the end of its call. Search three times as far back, to include slow calls.
         let recent_calls =
@@ -154,7 +154,7 @@ impl History {
     /// Returns the nodes whose latest reply to `is_leader()` is true and has not expired.
     pub fn leaders(&self, now: f64) -> Vec<NodeId> {
         let nodes = self.started_at.keys().copied();
-        nodes.filter(|node| self.latest_leader_poll(*node, now).is_some_and(Exchange::is_truthy)).collect()
+        nodes.filter(|node| self.latest_leader_poll(*node, now).is_some_and(RecordedCall::is_truthy)).collect()
     }
 
     /// Records a node start, a node stop or an injected fault.
@@ -171,9 +171,9 @@ impl History {
     }
 }
 
-impl Exchange {
+impl RecordedCall {
     /// Returns the calling node. For a vote request from the examiner, returns the candidate.
-    pub fn caller(&self) -> Option<NodeId> {
+    pub fn calling_node(&self) -> Option<NodeId> {
         match (self.from, self.request.params.last()) {
             (Caller::Node(node), _) => Some(node),
             (Caller::Examiner, Some(Value::Int(candidate))) => Some(NodeId(u64::try_from(*candidate).ok()?)),
@@ -228,7 +228,7 @@ impl Exchange {
     }
 
     /// Returns true if the assignment's code template defines the called method.
-    pub fn is_lab_method(&self) -> bool {
+    pub fn is_assignment_method(&self) -> bool {
         ["request_vote", "heartbeat", "is_leader", "leader_receive_log"].contains(&self.request.method.as_str())
     }
 
@@ -254,7 +254,7 @@ impl Exchange {
     }
 
     /// Returns true if any string in the parameters contains `text`.
-    pub fn carries(&self, text: &str) -> bool {
+    pub fn contains_text(&self, text: &str) -> bool {
         self.any_string_matches(&|content| content.contains(text))
     }
 
@@ -304,7 +304,11 @@ impl Exchange {
 
     /// Returns the request line if `lane` is the caller's lane, and the response line otherwise.
     pub fn line_in_lane(&self, lane: NodeId) -> LineRef {
-        if self.caller() == Some(lane) && lane != self.to { self.request_line(lane) } else { self.response_line() }
+        if self.calling_node() == Some(lane) && lane != self.to {
+            self.request_line(lane)
+        } else {
+            self.response_line()
+        }
     }
 
     /// Returns the string to append, if this is a call to `leader_receive_log()`.
@@ -315,7 +319,7 @@ impl Exchange {
 }
 
 /// Formats the call as `node_1 → node_2  request_vote(5, 1) = True`.
-impl fmt::Display for Exchange {
+impl fmt::Display for RecordedCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.from {
             Caller::Node(node) => write!(f, "{node}")?,

@@ -15,7 +15,7 @@ use raft_lab::text::{plain, unpoisoned};
 use raft_lab::types::NodeId;
 use raft_lab::wire::socket;
 
-use super::history::{Caller, Exchange, History, LinkFault, NodeState, RunEvent};
+use super::history::{Caller, History, LinkFault, NodeState, RecordedCall, RunEvent};
 use super::http_message::HttpMessage;
 use super::stopwatch::Stopwatch;
 use super::traceback::PrintedException;
@@ -144,7 +144,7 @@ impl Network {
             }
             ["unseen", sender, ..] => {
                 let warning = format!("{} {}", parse_node(sender), plain(&words[2..].join(" ")));
-                self.history().untraceable_warning.get_or_insert(warning);
+                self.history().unrecorded_traffic_warning.get_or_insert(warning);
                 "ok".to_string()
             }
             _ => String::new(),
@@ -161,7 +161,7 @@ impl Network {
             Some(NodeState::Serving(_)) => "there",
             Some(NodeState::Starting | NodeState::LocalhostOnly) => "refused",
             Some(NodeState::Stopped | NodeState::Stub(_)) | None => {
-                history.failed_lookups.push(self.clock.now());
+                history.failed_lookup_times.push(self.clock.now());
                 "gone"
             }
         }
@@ -188,7 +188,7 @@ impl Network {
         };
         if sender != target {
             let warning = || format!("{sender} calls port {port} of {target}, which the live page cannot show");
-            history.untraceable_warning.get_or_insert_with(warning);
+            history.unrecorded_traffic_warning.get_or_insert_with(warning);
         }
         actual_port.to_string()
     }
@@ -254,7 +254,7 @@ impl Network {
     }
 
     /// Calls a node in the role of the client, and waits up to `timeout` for the response.
-    pub fn call_node(&self, to: NodeId, method: &str, params: Vec<Value>, timeout: Duration) -> Exchange {
+    pub fn call_node(&self, to: NodeId, method: &str, params: Vec<Value>, timeout: Duration) -> RecordedCall {
         let call = MethodCall { method: method.to_string(), params };
         let message = HttpMessage::new("POST /RPC2 HTTP/1.0", &call.encode());
         let mut exchange = self.record_call(Caller::Client, to, call, 0);
@@ -273,7 +273,7 @@ impl Network {
     }
 
     /// Records the start of a call. `size` is the size of the request in bytes.
-    fn record_call(&self, from: Caller, to: NodeId, request: MethodCall, size: usize) -> Exchange {
+    fn record_call(&self, from: Caller, to: NodeId, request: MethodCall, size: usize) -> RecordedCall {
         let mut history = self.history();
         history.call_bytes += size;
         if history.call_bytes > MAX_RECORDED_BYTES {
@@ -282,14 +282,14 @@ impl Network {
             history.call_bytes = 0;
         }
         let (at, number) = (self.clock.now(), history.calls.last().map_or(0, |call| call.number + 1));
-        let exchange = Exchange { number, at, from, to, request, ended_at: None, response: None };
+        let exchange = RecordedCall { number, at, from, to, request, ended_at: None, response: None };
         history.calls.push(exchange.clone());
         history.events.push((at, RunEvent::CallStarted(number)));
         exchange
     }
 
     /// Records the end of a call.
-    fn record_response(&self, exchange: &mut Exchange, response: &io::Result<HttpMessage>) {
+    fn record_response(&self, exchange: &mut RecordedCall, response: &io::Result<HttpMessage>) {
         let mut history = self.history();
         let now = self.clock.now();
         exchange.response = response.as_ref().ok().and_then(|message| MethodResponse::read(&message.body).ok());

@@ -18,15 +18,15 @@ pub const MAX_LINE_BYTES: usize = 2_000;
 /// is called with `None` at the end of the output.
 pub type LineHandler = Box<dyn Fn(NodeId, Option<&str>) + Send + Sync>;
 
-pub struct Output {
+pub struct OutputReader {
     handler: LineHandler,
     traceback_parsers: Mutex<BTreeMap<NodeId, TracebackParser>>,
     last_line: Mutex<String>,
 }
 
-impl Output {
-    pub fn new(handler: LineHandler) -> Output {
-        Output { handler, traceback_parsers: Mutex::default(), last_line: Mutex::default() }
+impl OutputReader {
+    pub fn new(handler: LineHandler) -> OutputReader {
+        OutputReader { handler, traceback_parsers: Mutex::default(), last_line: Mutex::default() }
     }
 
     /// Reads a node's output until it ends. The node runs a temporary copy of the student's file. To hide the copy from

@@ -14,11 +14,11 @@ use raft_lab::http::xml_rpc::Value;
 use raft_lab::text::{TimeOfDay, cut, quote};
 use raft_lab::types::{EntryId, NodeId};
 
-use super::history::{Caller, Exchange, History, LineRef, RunEvent};
+use super::history::{Caller, History, LineRef, RecordedCall, RunEvent};
 use super::rules::Violation;
 use super::traceback::PrintedException;
-use crate::page::line::{Lane, TapeLine, cause_link, fault_causes, fault_members, millis_of_day};
-use crate::page::note::{self, Outcome};
+use crate::page::line::{Lane, TapeLine, cause_key, fault_cause_keys, fault_members, millis_of_day};
+use crate::page::note::{self, WriteState};
 use crate::terminal::json::{Json, Members, members};
 
 /// Identical calls from one node within this many seconds are shown as one line. For example, the heartbeats to both
@@ -39,14 +39,14 @@ struct ClockSample {
     at: f64,
     /// The time on the node's own clock.
     local: f64,
-    /// The time shown on the page. It is `local`, increased if necessary to be 1 ms later than the node's previous
+    /// The time shown on the page. It is `local_time`, increased if necessary to be 1 ms later than the node's previous
     /// sample. The page identifies a line by its time and text, so the times must be distinct.
     displayed: f64,
 }
 
 impl Clocks {
     /// Records that the node's own clock showed `local` at the history time `at`.
-    pub fn set(&mut self, node: NodeId, at: f64, local: f64) {
+    pub fn add_sample(&mut self, node: NodeId, at: f64, local: f64) {
         let samples = self.0.entry(node).or_default();
         let min_displayed = samples.last().map_or(local, |last| last.displayed + 0.001);
         samples.push(ClockSample { at, local, displayed: local.max(min_displayed) });
@@ -58,7 +58,7 @@ impl Clocks {
     }
 
     /// Converts the history time `at` to the node's own clock.
-    pub fn local(&self, node: NodeId, at: f64) -> f64 {
+    pub fn local_time(&self, node: NodeId, at: f64) -> f64 {
         self.latest_sample(node, at).map_or(at, |sample| sample.local)
     }
 
@@ -113,8 +113,8 @@ impl PageWriter {
                 RunEvent::CallEnded(number) => {
                     let Some(call) = history.call_mut(number) else { continue };
                     self.on_call_ended(call);
-                    let failure = || Outcome::Failed(format!("{} says {}", call.to, call.response_text()));
-                    self.push_client_line(call, if call.is_truthy() { Outcome::Done(None) } else { failure() });
+                    let failure = || WriteState::Failed(format!("{} says {}", call.to, call.response_text()));
+                    self.push_client_line(call, if call.is_truthy() { WriteState::Done(None) } else { failure() });
                 }
                 RunEvent::ResponseLost(number) => {
                     history.call_mut(number).into_iter().for_each(|call| self.on_response_lost(call, at));
@@ -139,7 +139,7 @@ impl PageWriter {
                 }
                 RunEvent::Stopped(node) => {
                     let stopped_at = self.wall_time(self.clocks.displayed_time(node, at));
-                    self.lines.push(note::node_disconnected(stopped_at, node, &note::process_exited("has exited")));
+                    self.lines.push(note::node_disconnected(stopped_at, node, &note::process_exit_error("has exited")));
                 }
                 RunEvent::Raised(node, PrintedException { text, .. }) => {
                     if !self.deduplicate(node, RepeatKind::PrintedException, &text, at) {
@@ -150,7 +150,7 @@ impl PageWriter {
                 RunEvent::Fault(node, fault) => {
                     let mut data = fault_members(&fault);
                     data.extend(
-                        members! { needs: fault_causes(&fault, node, millis_of_day(self.wall_time(at))).to_vec() },
+                        members! { needs: fault_cause_keys(&fault, node, millis_of_day(self.wall_time(at))).to_vec() },
                     );
                     self.push_line(at, node, &format!("{node} fault: {fault}"), data);
                 }
@@ -161,7 +161,7 @@ impl PageWriter {
 
     /// Converts a violation to JSON for the page, with references to the first and the last line of its evidence.
     pub fn violation_json(&self, Violation { rule, message, evidence }: &Violation) -> Json {
-        let lines: Vec<_> = evidence.iter().filter_map(|evidence| evidence.line.as_ref()).collect();
+        let lines: Vec<_> = evidence.iter().filter_map(|evidence| evidence.page_line.as_ref()).collect();
         let format_line = |line_ref: &&LineRef| {
             let at = self.wall_time(self.clocks.displayed_time(line_ref.lane, line_ref.at));
             Json::string(format_args!("{} {}", TimeOfDay(at), line_ref.text))
@@ -183,7 +183,7 @@ impl PageWriter {
     /// Returns a key for the `needs` member. It refers to the event `name` at time `at`.
     fn cause_at(&self, name: &str, at: f64) -> Json {
         let at = millis_of_day(self.wall_time(at));
-        cause_link(name, at, at)
+        cause_key(name, at, at)
     }
 
     fn lane_mut(&mut self, node: NodeId) -> &mut Lane {
@@ -197,16 +197,16 @@ impl PageWriter {
     }
 
     /// Returns the longest appended string that this call carries, in quotes, or an empty string if there is none.
-    fn quote_carried_string(&self, call: &Exchange) -> String {
-        let carried_strings = self.appended_strings.iter().filter(|text| !text.is_empty() && call.carries(text));
+    fn quote_carried_string(&self, call: &RecordedCall) -> String {
+        let carried_strings = self.appended_strings.iter().filter(|text| !text.is_empty() && call.contains_text(text));
         carried_strings.max_by_key(|text| text.len()).map_or(String::new(), |text| quote(&cut(text, 120)))
     }
 
-    fn on_call_started(&mut self, call: &Exchange) {
+    fn on_call_started(&mut self, call: &RecordedCall) {
         self.appended_strings.extend(call.appended_text().map(str::to_string));
         self.appended_strings.drain(..self.appended_strings.len().saturating_sub(MAX_TRACKED_STRINGS));
-        self.push_client_line(call, Outcome::Pending);
-        let Some(from) = call.caller().filter(|_| call.request.method != "is_leader") else { return };
+        self.push_client_line(call, WriteState::Pending);
+        let Some(from) = call.calling_node().filter(|_| call.request.method != "is_leader") else { return };
         let LineRef { at, text, .. } = call.request_line(from);
         if self.deduplicate(from, RepeatKind::Call, &text, at) {
             return;
@@ -226,10 +226,10 @@ impl PageWriter {
         }
         let sent_at_millis = millis_of_day(self.wall_time(at));
         let needs =
-            Vec::from_iter((!quoted_string.is_empty()).then(|| cause_link(format!("append {quoted_string}"), 0, 0)));
+            Vec::from_iter((!quoted_string.is_empty()).then(|| cause_key(format!("append {quoted_string}"), 0, 0)));
         // The key in `shows` is valid for 60 s, so that the page draws an arrow to each response in that period.
         let data = members! { kind: kind, call: &*call.request_text(), words: &*quoted_string, votes: 1,
-        shows: vec![cause_link(&text, sent_at_millis, sent_at_millis + 60_000)], needs: needs };
+        shows: vec![cause_key(&text, sent_at_millis, sent_at_millis + 60_000)], needs: needs };
         self.push_line(at, from, &text, data);
     }
 
@@ -247,7 +247,7 @@ impl PageWriter {
         is_repeat
     }
 
-    fn on_call_ended(&mut self, call: &Exchange) {
+    fn on_call_ended(&mut self, call: &RecordedCall) {
         let exception = call.exception_message();
         if call.request.method == "is_leader" && exception.is_none() {
             // Nodes are polled every second, so show the reply only when the node becomes the leader.
@@ -258,7 +258,7 @@ impl PageWriter {
             return;
         }
         let quoted_string = self.quote_carried_string(call);
-        let (from, to) = (call.caller(), call.to);
+        let (from, to) = (call.calling_node(), call.to);
         let LineRef { at, text, .. } = call.response_line();
         if exception.is_some() && self.deduplicate(to, RepeatKind::FaultResponse, &text, at) {
             return;
@@ -268,7 +268,7 @@ impl PageWriter {
             Some(_) if call.response.is_none() => return self.on_response_lost(call, at),
             Some(from) => self.cause_at(&call.request_line(from).text, call.at),
             // The call came from the client, so the arrow starts at the client's `append` line.
-            None => cause_link(format!("append {quoted_string}"), 0, 0),
+            None => cause_key(format!("append {quoted_string}"), 0, 0),
         };
         let response = call.response_text();
         let response = if from.is_some() { response } else { format!("{} = {response}", call.request_text()) };
@@ -293,9 +293,9 @@ impl PageWriter {
 
     /// Adds a line that shows the client's append and its outcome. Does nothing in real time, where the web server adds
     /// the line.
-    fn push_client_line(&mut self, call: &Exchange, outcome: Outcome) {
+    fn push_client_line(&mut self, call: &RecordedCall, outcome: WriteState) {
         if let Some(text) = call.appended_text().filter(|_| call.from == Caller::Client && self.is_virtual_time()) {
-            self.lines.push(note::append(self.last_line_time, &quote(&cut(text, 120)), outcome));
+            self.lines.push(note::write_request(self.last_line_time, &quote(&cut(text, 120)), outcome));
         }
     }
 
@@ -305,8 +305,8 @@ impl PageWriter {
     }
 
     /// Adds the line for a call that got no response.
-    fn on_response_lost(&mut self, call: &Exchange, at: f64) {
-        let Some(from) = call.caller() else { return };
+    fn on_response_lost(&mut self, call: &RecordedCall, at: f64) {
+        let Some(from) = call.calling_node() else { return };
         let text = format!("{} of {}: no answer", call.request_text(), call.to);
         let data = members! { kind: "passes", call: &*text, peer: call.to, words: "" };
         self.push_line(at, from, &format!("{from} {text}"), data);
@@ -314,7 +314,7 @@ impl PageWriter {
 }
 
 /// Returns the term of a vote request, or 0 if the first parameter is not a valid term.
-fn requested_term(call: &Exchange) -> u64 {
+fn requested_term(call: &RecordedCall) -> u64 {
     if let Some(Value::Int(term)) = call.request.params.first() { u64::try_from(*term).unwrap_or_default() } else { 0 }
 }
 

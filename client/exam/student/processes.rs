@@ -17,7 +17,7 @@ use raft_lab::types::NodeId;
 use super::ALL_NODES;
 use super::history::{NodeState, RunEvent};
 use super::network::Network;
-use super::output::Output;
+use super::output::OutputReader;
 use crate::net::temp_dir::TempDir;
 use crate::net::thread::{spawn_error, start_thread};
 use crate::terminal::output::Failure;
@@ -72,7 +72,7 @@ pub struct Processes {
     /// The absolute path of the student's original file.
     file: PathBuf,
     network: Arc<Network>,
-    output: Arc<Output>,
+    output: Arc<OutputReader>,
     running: BTreeMap<NodeId, Child>,
     temp_dir: TempDir,
 }
@@ -82,7 +82,7 @@ impl Processes {
         python: &Arc<Python>,
         file: PathBuf,
         network: &Arc<Network>,
-        output: &Arc<Output>,
+        output: &Arc<OutputReader>,
     ) -> Result<Processes, Failure> {
         let temp_dir = TempDir::new()?;
         for (name, text) in [("sitecustomize.py", SITECUSTOMIZE_PY), ("lab_network.py", LAB_NETWORK_PY)] {

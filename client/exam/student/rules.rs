@@ -10,7 +10,7 @@ use std::ops::RangeFrom;
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
-use super::history::{Caller, Exchange, History, LineRef, NodeState};
+use super::history::{Caller, History, LineRef, NodeState, RecordedCall};
 
 /// The longest heartbeat interval in the assignment's code templates.
 const MAX_HEARTBEAT_INTERVAL: f64 = 5.0;
@@ -55,7 +55,7 @@ pub struct EvidenceLine {
     /// An annotation that is printed next to the line.
     pub remark: &'static str,
     /// The corresponding line on the web page.
-    pub line: Option<LineRef>,
+    pub page_line: Option<LineRef>,
 }
 
 /// A violated rule, with the calls that show the violation.
@@ -66,9 +66,9 @@ pub struct Violation {
     pub evidence: Vec<EvidenceLine>,
 }
 
-impl Exchange {
+impl RecordedCall {
     pub fn evidence_line(&self, remark: &'static str) -> EvidenceLine {
-        EvidenceLine { at: self.at, text: self.to_string(), remark, line: Some(self.line_in_lane(self.to)) }
+        EvidenceLine { at: self.at, text: self.to_string(), remark, page_line: Some(self.line_in_lane(self.to)) }
     }
 }
 
@@ -79,7 +79,7 @@ fn is_simple_string(text: &str) -> bool {
 }
 
 /// Returns the term and the candidate if the call matches the assignment's `request_vote(TERM, CANDIDATE)`.
-fn parse_vote_request(call: &Exchange) -> Option<(i64, NodeId)> {
+fn parse_vote_request(call: &RecordedCall) -> Option<(i64, NodeId)> {
     let [Value::Int(term), Value::Int(candidate)] = call.request.params[..] else { return None };
     let candidate = NodeId(u64::try_from(candidate).ok()?);
     let is_boolean = match call.response {
@@ -99,12 +99,12 @@ impl Violation {
     /// column of `node`.
     fn new<'a, P>(node: NodeId, rule: &'static str, message: String, evidence: P) -> Violation
     where
-        P: IntoIterator<Item = (&'a Exchange, &'static str)>,
+        P: IntoIterator<Item = (&'a RecordedCall, &'static str)>,
     {
-        let to_evidence_line = |(call, remark): (&Exchange, _)| {
+        let to_evidence_line = |(call, remark): (&RecordedCall, _)| {
             // For a client call, the evidence is the reply, so use the time of the reply.
             let at = call.ended_at.filter(|_| call.from == Caller::Client).unwrap_or(call.at);
-            EvidenceLine { at, line: Some(call.line_in_lane(node)), ..call.evidence_line(remark) }
+            EvidenceLine { at, page_line: Some(call.line_in_lane(node)), ..call.evidence_line(remark) }
         };
         Violation { rule, message, evidence: evidence.into_iter().map(to_evidence_line).collect() }
     }
@@ -112,7 +112,7 @@ impl Violation {
 
 impl History {
     /// Returns the calls since the node's last start, or `None` if some of them have been discarded.
-    fn calls_since_start(&self, node: NodeId) -> Option<impl Iterator<Item = &Exchange> + Clone> {
+    fn calls_since_start(&self, node: NodeId) -> Option<impl Iterator<Item = &RecordedCall> + Clone> {
         let started_at = *self.started_at.get(&node)?;
         let is_complete = self.calls.first().is_none_or(|call| call.number == 0 || call.at < started_at);
         is_complete.then(|| self.calls.iter().filter(move |call| call.at >= started_at))
@@ -121,7 +121,7 @@ impl History {
     /// Detects a node that votes for two candidates in one term. A candidate counts as having voted for itself.
     pub fn check_double_vote(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
-        let is_from_node = |call: &&Exchange| call.from == Caller::Node(node);
+        let is_from_node = |call: &&RecordedCall| call.from == Caller::Node(node);
         let granted = calls.clone().filter(|call| call.to == node && !is_from_node(call) && call.is_truthy());
         let votes = granted.filter_map(|call| Some((call, parse_vote_request(call)?)));
         let votes: Vec<_> = votes.filter(|(_, (_, candidate))| *candidate != node).collect();
@@ -146,7 +146,7 @@ impl History {
             // A request to another node implies that the candidate has voted for itself. But some candidates cast their
             // own vote by calling their own `request_vote()`, possibly after calling the other nodes. That call counts
             // only if it returned True before `second_vote`.
-            let implies_self_vote = |call: &Exchange| match call.to == node {
+            let implies_self_vote = |call: &RecordedCall| match call.to == node {
                 true => call.is_truthy() && call.ended_at < Some(second_vote.at),
                 false => call.ended_at.is_some(),
             };
@@ -166,9 +166,9 @@ impl History {
     /// refused its last request.
     pub fn check_minority_leader(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
-        let is_sent_to_peer = |call: &&Exchange| call.from == Caller::Node(node) && call.to != node;
+        let is_sent_to_peer = |call: &&RecordedCall| call.from == Caller::Node(node) && call.to != node;
         let confirms_leadership =
-            |call: &Exchange| call.to == node && call.request.method == "is_leader" && call.is_truthy();
+            |call: &RecordedCall| call.to == node && call.request.method == "is_leader" && call.is_truthy();
         // Find the first call that shows the node acting as the leader.
         let leadership_call = calls
             .clone()
@@ -179,12 +179,12 @@ impl History {
         let requests = calls.filter(is_sent_to_peer).filter(|call| call.is_vote_request() && call.at < leader_since);
         let last_request = &requests.clone().last()?.request;
         let last_requests: Vec<_> = requests.clone().filter(|call| call.request == *last_request).collect();
-        let is_refused = |call: &&Exchange| {
+        let is_refused = |call: &&RecordedCall| {
             let is_refusal = matches!(call.response, Some(MethodResponse::Value(Value::Bool(false) | Value::Int(0))));
             is_refusal && call.ended_at < Some(leader_since)
         };
         let asked_both_peers = last_requests.iter().any(|call| call.to != last_requests[0].to);
-        if !asked_both_peers || !last_requests.iter().all(is_refused) || requests.clone().any(Exchange::is_truthy) {
+        if !asked_both_peers || !last_requests.iter().all(is_refused) || requests.clone().any(RecordedCall::is_truthy) {
             return None;
         }
         let remark = if leadership_call.to == node { "this must be False" } else { "only a leader does this" };
@@ -202,11 +202,12 @@ impl History {
 
     /// Detects that several nodes are running, but have made no calls for [`MAX_SILENCE`] seconds. Returns `None` if
     /// they may be communicating in a way that is not recorded.
-    pub fn check_silence(&self, now: f64) -> Option<Violation> {
+    pub fn check_inactivity(&self, now: f64) -> Option<Violation> {
         let since = now - MAX_SILENCE;
         let running_count = self.nodes.values().filter(|node| !matches!(node, NodeState::Stopped)).count();
-        let is_all_traffic_recorded = self.untraceable_warning.is_none() && self.wrong_port_warning.is_none();
-        let is_undisrupted = self.last_disruption_at < since && self.failed_lookups.last().is_none_or(|at| *at < since);
+        let is_all_traffic_recorded = self.unrecorded_traffic_warning.is_none() && self.wrong_port_warning.is_none();
+        let is_undisrupted =
+            self.last_disruption_at < since && self.failed_lookup_times.last().is_none_or(|at| *at < since);
         let is_silent =
             running_count > 1 && is_all_traffic_recorded && is_undisrupted && self.peer_calls(since..).next().is_none();
         let message = format!("{running_count} nodes are running, but none has called another for {MAX_SILENCE} s");
@@ -215,22 +216,23 @@ impl History {
 
     /// Returns a custom call that may contain `text` in encoded form. Returns `None` if there is no custom call in the
     /// time range, or if any call in it contains `text` literally.
-    pub fn find_opaque_call(&self, time_range: RangeFrom<f64>, text: &str) -> Option<&Exchange> {
+    pub fn find_opaque_call(&self, time_range: RangeFrom<f64>, text: &str) -> Option<&RecordedCall> {
         let custom_call = self.peer_calls(time_range.clone()).find(|call| call.is_custom())?;
-        (!self.peer_calls(time_range).any(|call| call.carries(text))).then_some(custom_call)
+        (!self.peer_calls(time_range).any(|call| call.contains_text(text))).then_some(custom_call)
     }
 
     /// Returns the calls between two different nodes that started in the time range.
-    pub fn peer_calls(&self, time_range: RangeFrom<f64>) -> impl Iterator<Item = &Exchange> + Clone {
+    pub fn peer_calls(&self, time_range: RangeFrom<f64>) -> impl Iterator<Item = &RecordedCall> + Clone {
         // The calls are sorted by start time.
         let first = self.calls.partition_point(|call| call.at < time_range.start);
         self.calls[first..].iter().filter(|call| matches!(call.from, Caller::Node(from) if from != call.to))
     }
 
     /// Detects that the client got True for a string that no follower accepted.
-    pub fn check_unreplicated_ack(&self, client_call: &Exchange) -> Option<Violation> {
+    pub fn check_unreplicated_ack(&self, client_call: &RecordedCall) -> Option<Violation> {
         let text = client_call.appended_text().filter(|_| client_call.is_truthy())?;
-        let calls_with_string: Vec<_> = self.peer_calls(client_call.at..).filter(|call| call.carries(text)).collect();
+        let calls_with_string: Vec<_> =
+            self.peer_calls(client_call.at..).filter(|call| call.contains_text(text)).collect();
         if calls_with_string.iter().any(|call| call.is_accepted() || call.ended_at.is_none()) {
             return None;
         }
@@ -259,7 +261,7 @@ impl History {
     }
 
     /// Returns the violations of a run in real time.
-    pub fn check_live(&self, now: f64) -> Vec<Violation> {
+    pub fn check_real_time_run(&self, now: f64) -> Vec<Violation> {
         self.check_nodes().chain(self.check_latest_append(now)).collect()
     }
 
@@ -274,12 +276,12 @@ impl History {
 
     /// Returns the violations of a run in virtual time. No time limits apply, because a script decides when each
     /// message arrives.
-    pub fn check_story(&self) -> Vec<Violation> {
+    pub fn check_virtual_time_run(&self) -> Vec<Violation> {
         let client_calls =
             self.calls.iter().rev().filter(|call| call.from == Caller::Client).take(MAX_CHECKED_CLIENT_CALLS);
         let has_trackable_string =
-            |call: &&Exchange| call.appended_text().is_some_and(|text| self.can_track_string(call, text));
-        let check_all_followers = |append: &Exchange| {
+            |call: &&RecordedCall| call.appended_text().is_some_and(|text| self.can_track_string(call, text));
+        let check_all_followers = |append: &RecordedCall| {
             // Check the followers only if there has been no node start, node stop or injected fault since the append.
             let followers =
                 self.started_at.keys().filter(|node| **node != append.to && self.last_disruption_at < append.at);
@@ -293,9 +295,9 @@ impl History {
     }
 
     /// Returns true if `text` would be visible in the recorded calls when the leader forwards it.
-    fn can_track_string(&self, client_call: &Exchange, text: &str) -> bool {
+    fn can_track_string(&self, client_call: &RecordedCall, text: &str) -> bool {
         is_simple_string(text)
-            && self.untraceable_warning.is_none()
+            && self.unrecorded_traffic_warning.is_none()
             && self.find_opaque_call(client_call.at.., text).is_none()
     }
 
@@ -312,7 +314,7 @@ impl History {
         }
         // Skip the check if the string may still be in flight. Also skip it if the client has appended the same string
         // before, because the calls for the two appends would be indistinguishable.
-        let is_repeated = appends.any(|call| call.carries(text));
+        let is_repeated = appends.any(|call| call.contains_text(text));
         if now <= append.ended_at? + DELIVERY_MARGIN || is_repeated || !self.can_track_string(append, text) {
             return None;
         }
@@ -330,14 +332,14 @@ impl History {
 
     /// Detects that `node` missed a committed string. This is the case if no call has carried the string to `node`,
     /// although the leader has sent it at least two heartbeats since the client got True.
-    fn check_missed_delivery(&self, append: &Exchange, node: NodeId, now: f64) -> Option<Violation> {
+    fn check_missed_delivery(&self, append: &RecordedCall, node: NodeId, now: f64) -> Option<Violation> {
         let text = append.appended_text().filter(|_| append.is_truthy())?;
         let calls = self.peer_calls(append.at..).filter(|call| call.to == node);
         let heartbeats: Vec<_> =
             calls.clone().filter(|call| call.is_heartbeat() && Some(call.at) > append.ended_at).collect();
         let [first, second, ..] = heartbeats[..] else { return None };
         let all_accepted = heartbeats.iter().all(|call| call.from == Caller::Node(append.to) && call.is_accepted());
-        if calls.clone().any(|call| call.carries(text)) || !all_accepted || now < second.at + DELIVERY_MARGIN {
+        if calls.clone().any(|call| call.contains_text(text)) || !all_accepted || now < second.at + DELIVERY_MARGIN {
             return None;
         }
         let evidence = [(append, "committed, says the leader"), (first, "without it"), (second, "without it")];
@@ -356,17 +358,17 @@ impl History {
         let custom_call = custom_call
             .map(|call| format!("its nodes use their own calls, like {call} ({})", call.expected_signature()));
         let skipped_checks_warning = self
-            .untraceable_warning
+            .unrecorded_traffic_warning
             .clone()
             .or(custom_call)
             .map(|reason| format!("{reason}: some checks are not possible"));
-        let warnings = [dead_thread_warning, skipped_checks_warning, self.forbidden_imports()];
+        let warnings = [dead_thread_warning, skipped_checks_warning, self.forbidden_imports_warning()];
         warnings.into_iter().flatten().collect::<Vec<_>>().join("; ")
     }
 
     /// Returns a warning if the student's file imports third-party packages. The assignment forbids them, but the
     /// import succeeds if they are installed on this machine.
-    pub fn forbidden_imports(&self) -> Option<String> {
+    pub fn forbidden_imports_warning(&self) -> Option<String> {
         let names = self.external_imports.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         (!names.is_empty()).then(|| format!("it imports {names}: {STDLIB_ONLY_HINT}"))
     }

@@ -59,11 +59,24 @@ fn find_violations(script: &str) -> Vec<String> {
             word => Some(MethodResponse::Value(parse_value(word))),
         };
         let number = history.calls.len();
-        history.calls.push(Exchange { number, at: now, from, to: parse_node(to), request: call, ended_at, response });
+        history.calls.push(RecordedCall {
+            number,
+            at: now,
+            from,
+            to: parse_node(to),
+            request: call,
+            ended_at,
+            response,
+        });
     }
     // Check 2 s after the last line, when no message can still be in flight.
     now += 2.0;
-    history.check_live(now).into_iter().chain(history.check_silence(now)).map(|violation| violation.message).collect()
+    history
+        .check_real_time_run(now)
+        .into_iter()
+        .chain(history.check_inactivity(now))
+        .map(|violation| violation.message)
+        .collect()
 }
 
 /// node_1 wins an election, and sends its first heartbeats.

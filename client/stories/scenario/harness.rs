@@ -37,20 +37,20 @@ pub const CLIENT_ID: NodeId = NodeId(0);
 const MAX_LINES: usize = 500_000;
 
 /// The reason why a scenario ended early.
-pub enum PlayError {
+pub enum ScenarioError {
     /// A claim failed. Contains the explanation.
-    Violation(String),
+    CheckFailed(String),
     /// The scenario could not be executed.
-    Failed(Failure),
+    CannotRun(Failure),
 }
 
-impl From<Failure> for PlayError {
-    fn from(failure: Failure) -> PlayError {
-        PlayError::Failed(failure)
+impl From<Failure> for ScenarioError {
+    fn from(failure: Failure) -> ScenarioError {
+        ScenarioError::CannotRun(failure)
     }
 }
 
-pub type PlayResult<T = ()> = Result<T, PlayError>;
+pub type ScenarioResult<T = ()> = Result<T, ScenarioError>;
 
 /// An index into the log lines that the harness has received.
 pub type LineIndex = usize;
@@ -69,7 +69,7 @@ pub struct Harness {
     /// The stopped nodes. Each value is the line index from which [`Harness::start`] searches for the node's next start
     /// event. [`Harness::kill`] stores the current line count, so that earlier start events are ignored. All other code
     /// stores 0.
-    pub dead_nodes: BTreeMap<NodeId, LineIndex>,
+    pub stopped_nodes: BTreeMap<NodeId, LineIndex>,
 }
 
 impl Harness {
@@ -83,7 +83,7 @@ impl Harness {
             options,
             cluster_nodes,
             received: Vec::new(),
-            dead_nodes: BTreeMap::new(),
+            stopped_nodes: BTreeMap::new(),
         }
     }
 
@@ -92,7 +92,7 @@ impl Harness {
     }
 
     pub fn running_nodes(&self) -> Vec<NodeId> {
-        self.all_nodes().filter(|node| !self.dead_nodes.contains_key(node)).collect()
+        self.all_nodes().filter(|node| !self.stopped_nodes.contains_key(node)).collect()
     }
 
     pub fn address(&self, node: NodeId) -> &str {
@@ -102,7 +102,7 @@ impl Harness {
     // ---- log lines -----------------------------------------------------------------------------
 
     /// Receives all pending lines, and returns the index that the next line will have.
-    pub fn checkpoint(&mut self) -> PlayResult<LineIndex> {
+    pub fn checkpoint(&mut self) -> ScenarioResult<LineIndex> {
         self.receive(Duration::ZERO)?;
         Ok(self.line_count())
     }
@@ -112,7 +112,7 @@ impl Harness {
     }
 
     /// Receives all pending lines, waiting at most `timeout` for the first.
-    fn receive(&mut self, timeout: Duration) -> PlayResult {
+    fn receive(&mut self, timeout: Duration) -> ScenarioResult {
         let mut timeout = timeout;
         while let Some(item) = self.cluster_nodes.receive(timeout) {
             timeout = Duration::ZERO;
@@ -142,7 +142,7 @@ impl Harness {
     }
 
     /// Receives lines for the given duration.
-    pub fn receive_for(&mut self, duration: Duration) -> PlayResult {
+    pub fn receive_for(&mut self, duration: Duration) -> ScenarioResult {
         let deadline = Instant::now() + duration;
         while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
             self.receive(remaining)?;
@@ -169,7 +169,7 @@ impl Harness {
         events.find(|(_, event)| event.node == node && predicate(event)).map(|(index, _)| index)
     }
 
-    pub fn print_lines(&self, mut lines: Vec<LineIndex>) -> PlayResult {
+    pub fn print_lines(&self, mut lines: Vec<LineIndex>) -> ScenarioResult {
         lines.sort_by_key(|index| (self.received[*index].1.event().map(|event| event.at), *index));
         Ok(self.narrator.print_log_lines(&lines.iter().map(|index| &self.received[*index].1).collect::<Vec<_>>())?)
     }
@@ -177,7 +177,7 @@ impl Harness {
     // ---- status and waiting --------------------------------------------------------------------
 
     /// Waits until `poll` returns a value. `description` describes the condition in the timeout error.
-    pub fn wait_for<T>(&mut self, description: &str, poll: &dyn Fn(&Harness) -> Option<T>) -> PlayResult<T> {
+    pub fn wait_for<T>(&mut self, description: &str, poll: &dyn Fn(&Harness) -> Option<T>) -> ScenarioResult<T> {
         let deadline = Instant::now() + self.options.timeout;
         loop {
             // Check the deadline before polling, so that the last poll happens after the deadline. Otherwise, a pause
@@ -212,7 +212,7 @@ impl Harness {
 
     /// Waits until every running node's last leader contact is older than `duration`. For a follower, this is the last
     /// message from a leader. For a leader, it is the last reply from a majority.
-    pub fn wait_for_leader_silence(&mut self, duration: Duration) -> PlayResult {
+    pub fn wait_for_leader_silence(&mut self, duration: Duration) -> ScenarioResult {
         let (nodes, description) =
             (self.running_nodes(), format!("{} s without a message from a leader", duration.as_secs_f64()));
         let is_silent = |status: &NodeStatus| status.heard.is_none_or(|elapsed| elapsed > duration);
@@ -237,14 +237,14 @@ impl Harness {
 
     /// Kills nodes, like `kill -9`. The harness cannot start the nodes of an existing cluster, so it tells each of them
     /// to restart itself after the delay `back_after`, if that is set.
-    pub fn kill(&mut self, nodes: &[NodeId], back_after: Option<Duration>) -> PlayResult {
+    pub fn kill(&mut self, nodes: &[NodeId], back_after: Option<Duration>) -> ScenarioResult {
         for node in nodes {
             let line_count_at_kill = self.checkpoint()?;
             match self.cluster_nodes.is_temporary() {
                 true => self.cluster_nodes.kill(*node),
                 false => self.send_faults(&[(*node, vec![Fault::Crash { back_after }])])?,
             }
-            self.dead_nodes.insert(*node, line_count_at_kill);
+            self.stopped_nodes.insert(*node, line_count_at_kill);
         }
         // Wait until each node's port is closed and all of its output has arrived. `has_process` stays true until the
         // last line of the process has been received.
@@ -258,21 +258,21 @@ impl Harness {
     }
 
     /// Restarts killed nodes with their existing data, and waits until they are running.
-    pub fn start(&mut self, nodes: &[NodeId]) -> PlayResult {
+    pub fn start(&mut self, nodes: &[NodeId]) -> ScenarioResult {
         nodes.iter().try_for_each(|node| self.cluster_nodes.start(*node))?;
         let is_start_event = |event: &Event| matches!(event.fact, EventKind::Start { .. });
         self.wait_for("the restarted nodes to answer", &|harness| {
             harness.statuses(nodes)?;
             nodes.iter().try_for_each(|node| {
-                harness.find_event(*node, *harness.dead_nodes.get(node)?, is_start_event).map(drop)
+                harness.find_event(*node, *harness.stopped_nodes.get(node)?, is_start_event).map(drop)
             })
         })?;
-        self.dead_nodes.retain(|node, _| !nodes.contains(node));
+        self.stopped_nodes.retain(|node, _| !nodes.contains(node));
         Ok(())
     }
 
     /// Starts all nodes of a temporary cluster. In an existing cluster, removes any faults left by an earlier run.
-    pub fn set_up(&mut self) -> PlayResult {
+    pub fn set_up(&mut self) -> ScenarioResult {
         let nodes = self.running_nodes();
         if !self.cluster_nodes.is_temporary() {
             let query_faults =
@@ -289,7 +289,7 @@ impl Harness {
     ///
     /// Call this before pausing the timers. A node may still lag after a recent partition, and it cannot catch up
     /// without heartbeats.
-    pub fn wait_until_caught_up(&mut self) -> PlayResult {
+    pub fn wait_until_caught_up(&mut self) -> ScenarioResult {
         let nodes = self.running_nodes();
         let statuses = self.wait_for("all nodes to answer", &|harness| harness.statuses(&nodes))?;
         let log_end = |status: &NodeStatus| (status.last.term, status.last.index);

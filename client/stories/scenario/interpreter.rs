@@ -21,11 +21,11 @@ use raft_lab::types::{Command, EntryId, NodeId, Role, Term};
 use raft_lab::wire::client::{Answer, ErrorCode, NodeStatus, Request};
 use raft_lab::wire::fault::{Fault, Held};
 
-use super::harness::{CLIENT_ID, Harness, LineIndex, POLL_INTERVAL, PlayError, PlayResult, REQUEST_TIMEOUT};
-use super::script::{Script, offset_terms_and_indexes};
+use super::harness::{CLIENT_ID, Harness, LineIndex, POLL_INTERVAL, REQUEST_TIMEOUT, ScenarioError, ScenarioResult};
+use super::script::{RunnableStory, offset_terms_and_indexes};
 use crate::net::connection::Connection;
 use crate::net::feed::{FeedItem, WatchedLine};
-use crate::net::pages::Page;
+use crate::net::pages::ResponsePage;
 use crate::net::status;
 use crate::net::thread::start_thread;
 use crate::terminal::output::Failure;
@@ -64,7 +64,7 @@ pub struct Interpreter<'a> {
 
 impl Interpreter<'_> {
     /// Runs the story to its end. Returns the highest term in the cluster before the story.
-    pub fn play(story: &Script, harness: &mut Harness) -> PlayResult<Term> {
+    pub fn run_story(story: &RunnableStory, harness: &mut Harness) -> ScenarioResult<Term> {
         let mut interpreter = Interpreter {
             harness,
             members: Members(story.size),
@@ -104,7 +104,7 @@ impl Interpreter<'_> {
 
     /// Executes one instruction. `next_delivers_all` is true if the next instruction delivers all messages. In that
     /// case, the nodes need not hold the messages that this instruction causes.
-    fn execute(&mut self, instruction: &Instruction, next_delivers_all: bool) -> PlayResult {
+    fn execute(&mut self, instruction: &Instruction, next_delivers_all: bool) -> ScenarioResult {
         let may_send = !matches!(
             instruction,
             Instruction::DeliverAll | Instruction::Run(_) | Instruction::Crash(_) | Instruction::Cut(_)
@@ -176,7 +176,7 @@ impl Interpreter<'_> {
 
     /// Prepares the cluster for the story. Pauses all timers, and deposes the leader unless `keeps_leader` is set. Then
     /// records `story_base` and `story_start_line`.
-    fn prepare(&mut self, keeps_leader: bool) -> PlayResult {
+    fn prepare(&mut self, keeps_leader: bool) -> ScenarioResult {
         self.harness.wait_until_caught_up()?;
         self.set_timers_enabled(&self.harness.running_nodes(), false)?;
         self.wait_until_connected()?;
@@ -191,14 +191,14 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    fn leader(&mut self) -> PlayResult<Option<NodeId>> {
+    fn leader(&mut self) -> ScenarioResult<Option<NodeId>> {
         Ok(status::find_leader_status(&self.statuses()?).map(|status| status.node))
     }
 
     /// Makes the leader, if any, step down. If check-quorum is enabled, waits until the leader has had no replies for
     /// long enough, and fires its election timer. Restarts the leader only as a last resort, because a restart looks
     /// like a crash in the log output.
-    fn depose_leader(&mut self) -> PlayResult {
+    fn depose_leader(&mut self) -> ScenarioResult {
         if let (Some(leader), Some(quorum_timeout)) = (self.leader()?, self.harness.check_quorum_timeout) {
             self.harness
                 .narrator
@@ -220,13 +220,13 @@ impl Interpreter<'_> {
 
     // ---- faults --------------------------------------------------------------------------------
 
-    fn send_faults(&self, nodes: &[NodeId], faults: impl Fn(NodeId) -> Vec<Fault>) -> PlayResult {
+    fn send_faults(&self, nodes: &[NodeId], faults: impl Fn(NodeId) -> Vec<Fault>) -> ScenarioResult {
         let faults: Vec<_> =
             nodes.iter().map(|node| (*node, faults(*node))).filter(|(_, faults)| !faults.is_empty()).collect();
         Ok(self.harness.send_faults(&faults)?)
     }
 
-    fn set_timers_enabled(&self, nodes: &[NodeId], enabled: bool) -> PlayResult {
+    fn set_timers_enabled(&self, nodes: &[NodeId], enabled: bool) -> ScenarioResult {
         self.send_faults(nodes, |_| vec![Fault::Timer { runs: enabled }])
     }
 
@@ -235,7 +235,7 @@ impl Interpreter<'_> {
     /// If several nodes are candidates, the order of delivery decides the election. To get the simulator's result, the
     /// messages are then delivered in rounds. Each round visits the nodes in `pending_senders` in order, and delivers
     /// the messages from and to each node.
-    fn deliver_all(&mut self) -> PlayResult {
+    fn deliver_all(&mut self) -> ScenarioResult {
         let pending_senders = std::mem::take(&mut self.pending_senders);
         while self.is_holding && pending_senders.len() > 1 {
             let since = self.harness.checkpoint()?;
@@ -258,7 +258,7 @@ impl Interpreter<'_> {
     }
 
     /// Applies `action` to the held messages on `links`.
-    fn apply_to_held_messages(&self, action: Held, links: &[Direction]) -> PlayResult {
+    fn apply_to_held_messages(&self, action: Held, links: &[Direction]) -> ScenarioResult {
         self.send_faults(&[&self.harness.running_nodes()[..], &self.pending_kills].concat(), |node| {
             let peers: Vec<NodeId> = links.iter().filter(|link| link.0 == node).map(|link| link.1).collect();
             if peers.is_empty() { Vec::new() } else { vec![Fault::Held { what: action, peers }] }
@@ -266,7 +266,7 @@ impl Interpreter<'_> {
     }
 
     /// Starts holding all messages, or delivers the held messages and stops holding.
-    fn set_holding_messages(&mut self, is_holding: bool) -> PlayResult {
+    fn set_holding_messages(&mut self, is_holding: bool) -> ScenarioResult {
         if std::mem::replace(&mut self.is_holding, is_holding) == is_holding {
             return Ok(());
         }
@@ -274,7 +274,7 @@ impl Interpreter<'_> {
     }
 
     /// Delivers (`Held::Pass`) or drops (`Held::Lose`) the messages that are currently held on `links`.
-    fn deliver_or_drop_held(&self, action: Held, links: &[Direction]) -> PlayResult {
+    fn deliver_or_drop_held(&self, action: Held, links: &[Direction]) -> ScenarioResult {
         // Several senders do not apply `action` at the same instant, so a slow sender could also deliver its reply to a
         // fast sender's message. `Held::Mark` prevents this by limiting `action` to the messages that are held now.
         if links.iter().any(|link| link.0 != links[0].0) {
@@ -284,20 +284,20 @@ impl Interpreter<'_> {
     }
 
     /// Sets the percentage of messages that are dropped on `links`.
-    fn set_loss(&self, links: &[Direction], percent: u8) -> PlayResult {
+    fn set_loss(&self, links: &[Direction], percent: u8) -> ScenarioResult {
         self.send_faults(&self.harness.running_nodes(), |node| {
             let peers = links.iter().filter(|link| link.0 == node).map(|link| link.1);
             peers.map(|peer| Fault::Loss { peer, percent }).collect()
         })
     }
 
-    fn cut(&mut self, links: &[Direction]) -> PlayResult {
+    fn cut(&mut self, links: &[Direction]) -> ScenarioResult {
         self.cut_links.extend(links);
         self.set_loss(links, 100)?;
         if self.is_holding { self.deliver_or_drop_held(Held::Lose, links) } else { Ok(()) }
     }
 
-    fn heal(&mut self, links: &[Direction]) -> PlayResult {
+    fn heal(&mut self, links: &[Direction]) -> ScenarioResult {
         let mut healed_links: Vec<Direction> =
             links.iter().filter(|link| self.cut_links.remove(link)).copied().collect();
         healed_links.retain(|link| self.should_carry_messages(link, &[]));
@@ -311,7 +311,7 @@ impl Interpreter<'_> {
         // or if the node belongs to an existing cluster and has restarted itself.
         let has_crashed_but_is_running = |node| {
             self.pending_kills.contains(node)
-                || !self.harness.cluster_nodes.is_temporary() && self.harness.dead_nodes.contains_key(node)
+                || !self.harness.cluster_nodes.is_temporary() && self.harness.stopped_nodes.contains_key(node)
         };
         let is_isolated = |node| !restarting.contains(node) && has_crashed_but_is_running(node);
         !self.cut_links.contains(link) && !is_isolated(&link.0) && !is_isolated(&link.1)
@@ -328,19 +328,19 @@ impl Interpreter<'_> {
     }
 
     /// Executes the story's crash command. If messages are being held, only isolates the nodes (see `pending_kills`).
-    fn crash(&mut self, nodes: &[NodeId]) -> PlayResult {
+    fn crash(&mut self, nodes: &[NodeId]) -> ScenarioResult {
         if !self.is_holding {
             return self.kill(nodes);
         }
         self.set_loss(&self.links_to(nodes), 100)?;
         self.deliver_or_drop_held(Held::Lose, &self.links_to(nodes))?;
         self.pending_kills.extend(nodes);
-        self.harness.dead_nodes.extend(nodes.iter().map(|node| (*node, 0)));
+        self.harness.stopped_nodes.extend(nodes.iter().map(|node| (*node, 0)));
         Ok(())
     }
 
     /// Kills the processes of the nodes in `pending_kills`.
-    fn kill_pending_nodes(&mut self) -> PlayResult {
+    fn kill_pending_nodes(&mut self) -> ScenarioResult {
         let pending_kills = std::mem::take(&mut self.pending_kills);
         if pending_kills.is_empty() {
             return Ok(());
@@ -353,7 +353,7 @@ impl Interpreter<'_> {
 
     /// Kills the processes of `nodes`. A node of an existing cluster restarts itself, so its links are cut to make it
     /// appear stopped until the story's `restart` command.
-    fn kill(&mut self, nodes: &[NodeId]) -> PlayResult {
+    fn kill(&mut self, nodes: &[NodeId]) -> ScenarioResult {
         if self.harness.cluster_nodes.is_temporary() {
             return self.harness.kill(nodes, None);
         }
@@ -367,11 +367,11 @@ impl Interpreter<'_> {
         // links are still cut at the peers.
         links.retain(|link| nodes.contains(&link.0));
         self.set_loss(&links, 100)?;
-        self.harness.dead_nodes.extend(nodes.iter().map(|node| (*node, 0)));
+        self.harness.stopped_nodes.extend(nodes.iter().map(|node| (*node, 0)));
         Ok(())
     }
 
-    fn restart(&mut self, nodes: &[NodeId]) -> PlayResult {
+    fn restart(&mut self, nodes: &[NodeId]) -> ScenarioResult {
         if nodes.iter().any(|node| self.pending_kills.contains(node)) {
             self.kill_pending_nodes()?;
         }
@@ -395,14 +395,14 @@ impl Interpreter<'_> {
 
     // ---- timers and waiting --------------------------------------------------------------------
 
-    fn statuses(&mut self) -> PlayResult<Vec<NodeStatus>> {
+    fn statuses(&mut self) -> ScenarioResult<Vec<NodeStatus>> {
         let nodes = self.harness.running_nodes();
         self.harness.wait_for("the nodes to answer", &|harness| harness.statuses(&nodes))
     }
 
     /// Waits until the nodes log nothing for [`SETTLE_TIME`] and also answer a status request within that time. A slow
     /// answer means that the machine is overloaded, so the nodes may be silent although they still have work to do.
-    fn wait_until_idle(&mut self) -> PlayResult {
+    fn wait_until_idle(&mut self) -> ScenarioResult {
         let deadline = Instant::now() + self.harness.options.timeout;
         loop {
             let since = self.harness.checkpoint()?;
@@ -429,7 +429,7 @@ impl Interpreter<'_> {
     }
 
     /// Waits until every pair of running nodes is connected, unless a link between them is cut.
-    fn wait_until_connected(&mut self) -> PlayResult {
+    fn wait_until_connected(&mut self) -> ScenarioResult {
         let (nodes, cut_links) = (self.harness.running_nodes(), &self.cut_links);
         self.harness.wait_for("the nodes to connect", &|harness| {
             let is_fully_connected = |status: &NodeStatus| {
@@ -442,7 +442,7 @@ impl Interpreter<'_> {
     }
 
     /// Triggers a heartbeat if the node is the leader, and otherwise an election timeout.
-    fn fire_timer(&mut self, node: NodeId) -> PlayResult {
+    fn fire_timer(&mut self, node: NodeId) -> ScenarioResult {
         let since = self.harness.checkpoint()?;
         if self.statuses()?.iter().any(|status| status.node == node && status.leads()) {
             self.set_timers_enabled(&[node], true)?;
@@ -471,7 +471,7 @@ impl Interpreter<'_> {
 
     /// Sends a write to the node, and waits until the node appends the entry or replies. The wait is needed because the
     /// story's next command may depend on the entry.
-    fn send_write_and_wait(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> PlayResult {
+    fn send_write_and_wait(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> ScenarioResult {
         let since = self.harness.checkpoint()?;
         self.send_request(node, instruction, request)?;
         let is_append = |event: &Event| event.node == node && matches!(event.fact, EventKind::Append { .. });
@@ -482,18 +482,18 @@ impl Interpreter<'_> {
 
     /// Sends a request from a separate thread, because the reply may arrive much later or never. The reply is recorded
     /// as a log line from [`CLIENT_ID`].
-    fn send_request(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> PlayResult {
+    fn send_request(&mut self, node: NodeId, instruction: &Instruction, request: Request) -> ScenarioResult {
         let (address, timeout) = (self.harness.address(node).to_string(), self.harness.options.timeout);
         let (request_text, sender) = (instruction.request(), self.harness.cluster_nodes.sender());
         start_thread("client", move || {
-            let fetch = || Page::fetch(&mut Connection::open(&address, REQUEST_TIMEOUT)?, &request, timeout);
+            let fetch = || ResponsePage::fetch(&mut Connection::open(&address, REQUEST_TIMEOUT)?, &request, timeout);
             let line = WatchedLine::parse(&format!("client {request_text}: {}", format_response(fetch())));
             let _ = sender.send(FeedItem::Line(CLIENT_ID, line));
         })?;
         Ok(())
     }
 
-    fn check_claim(&mut self, claim: &Claim, line: &Line) -> PlayResult {
+    fn check_claim(&mut self, claim: &Claim, line: &Line) -> ScenarioResult {
         let claim = claim.offset_by(self.story_base);
         // A claim about a safety violation runs the safety checker, which also needs the log lines from before the
         // story.
@@ -519,8 +519,10 @@ impl Interpreter<'_> {
             }
         };
         match finding.why(|index| self.harness.line_text(index)) {
-            Some(reason) if self.story_base == EntryId::ZERO => Err(PlayError::Violation(line.error_message(&reason))),
-            Some(reason) => Err(PlayError::Violation(
+            Some(reason) if self.story_base == EntryId::ZERO => {
+                Err(ScenarioError::CheckFailed(line.error_message(&reason)))
+            }
+            Some(reason) => Err(ScenarioError::CheckFailed(
                 line.error_message(&format!("expected that {}: {reason}", claim.to_sentence())),
             )),
             None => {
@@ -532,7 +534,7 @@ impl Interpreter<'_> {
 }
 
 /// Formats a node's response to a client request. Claims about clients are matched against this text.
-fn format_response(page: Result<Page, NoAnswer>) -> String {
+fn format_response(page: Result<ResponsePage, NoAnswer>) -> String {
     let page = match page {
         Ok(page) => page,
         Err(reason) => return reason.to_string(),

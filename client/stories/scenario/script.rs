@@ -4,10 +4,10 @@
 use raft_lab::play::{self, Instruction, Line, Story};
 use raft_lab::text::number;
 use raft_lab::types::EntryId;
-use raft_lab::types::field::real_id;
+use raft_lab::types::field::parse_entry_id;
 
 /// A parsed story that can run on node processes.
-pub struct Script {
+pub struct RunnableStory {
     /// The name of the built-in story, or of the user's file.
     pub name: String,
     /// The comment at the start of the story.
@@ -21,10 +21,10 @@ pub struct Script {
     pub lines: Vec<Line>,
 }
 
-impl Script {
+impl RunnableStory {
     /// Parses a story, and validates it by running it in the simulator. Rejects the commands that work only in the
     /// simulator.
-    pub fn read(name: &str, text: &str) -> Result<Script, String> {
+    pub fn parse(name: &str, text: &str) -> Result<RunnableStory, String> {
         let Story { mut lines, wrong: parse_error } = Story::read(text);
         if let Some(error) = parse_error.or_else(|| play::story(text).wrong) {
             return Err(error);
@@ -50,7 +50,7 @@ impl Script {
             description = comment.clone();
             lines.remove(0);
         }
-        Ok(Script { name: name.to_string(), description, size, pre_vote, keeps_leader: false, lines })
+        Ok(RunnableStory { name: name.to_string(), description, size, pre_vote, keeps_leader: false, lines })
     }
 }
 
@@ -67,7 +67,9 @@ pub fn offset_terms_and_indexes(text: &str, base: EntryId) -> String {
             ("term" | "Term", Some(term)) => (base.term + term).to_string(),
             ("index" | "Index", Some(index)) => (base.index + index).to_string(),
             _ if let Some(term) = word.strip_prefix('t').and_then(number) => format!("t{}", base.term + term),
-            _ if let Some(id) = real_id(word) => EntryId::new(base.index + id.index, base.term + id.term).to_string(),
+            _ if let Some(id) = parse_entry_id(word) => {
+                EntryId::new(base.index + id.index, base.term + id.term).to_string()
+            }
             _ => return token.to_string(),
         };
         token.replacen(word, &renumbered, 1)

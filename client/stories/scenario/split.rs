@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use raft_lab::play::Story;
 use raft_lab::types::{NodeId, majority};
 
-use super::harness::{Harness, PlayError};
+use super::harness::{Harness, ScenarioError};
 use super::interpreter::Interpreter;
 use super::narrator::Narrator;
 use super::nodes::ScenarioNodes;
-use super::script::Script;
+use super::script::RunnableStory;
 use crate::net::faults::join_nodes;
 use crate::net::status::{find_leader_status, poll_all, statuses_of};
 use crate::terminal::options::Options;
@@ -38,25 +38,25 @@ pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: 
     let size = options.cluster.size();
     let Story { lines, .. } = Story::read(&split.build_story(size));
     let (name, description) = ("split-vote".to_string(), String::new());
-    let script = Script { name, description, size, pre_vote: None, keeps_leader: true, lines };
+    let story = RunnableStory { name, description, size, pre_vote: None, keeps_leader: true, lines };
     let mut harness = Harness::new(ScenarioNodes::attach(options)?, narrator, HEARTBEAT_INTERVAL);
     let is_running =
         |node: &NodeId| split.leader == Some(*node) || split.candidates.contains(node) || split.voters.contains(node);
     // A new harness assumes that all nodes are running. Record the stopped ones, so that it does not wait for them. The
     // value 0 means that the harness did not stop the node itself.
-    harness.dead_nodes =
+    harness.stopped_nodes =
         harness.running_nodes().into_iter().filter(|node| !is_running(node)).map(|node| (node, 0)).collect();
-    let result = Interpreter::play(&script, &mut harness);
+    let result = Interpreter::run_story(&story, &mut harness);
     // Remove the faults even if the story failed, so that the cluster keeps working.
     let heal_result = harness.heal();
     let to_failure = |error| match error {
-        PlayError::Violation(reason) => Failure::Failed(reason),
-        PlayError::Failed(failure) => failure,
+        ScenarioError::CheckFailed(reason) => Failure::Failed(reason),
+        ScenarioError::CannotRun(failure) => failure,
     };
-    // `play` returns the term before the story. Add 1 to get the term of the split vote.
+    // `run_story` returns the term before the story. Add 1 to get the term of the split vote.
     let split_term = result.map_err(|error| match error {
-        PlayError::Violation(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
-            let start_hint = options.runner().start_hint(&Vec::from_iter(harness.dead_nodes.keys().copied()));
+        ScenarioError::CheckFailed(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
+            let start_hint = options.runner().start_hint(&Vec::from_iter(harness.stopped_nodes.keys().copied()));
             Failure::Failed(format!("split-vote: too few followers are running to win a pre-vote; help: {start_hint}"))
         }
         error => to_failure(error),

@@ -22,7 +22,7 @@ use super::members::{Members, ReadClaim, error_text, words};
 use crate::event::Event;
 use crate::text::{Tokens, nearest, number, quote};
 use crate::tools::verify::property::Property;
-use crate::types::field::{node_id, real_id};
+use crate::types::field::{node_id, parse_entry_id};
 use crate::types::{EntryId, NodeId, Role, Term};
 
 /// The words that a claim may use, for each kind of log line. `node_1`, `t1` and `leader` stand for any node, term and
@@ -333,8 +333,8 @@ impl Finding {
 
 impl Word {
     fn parse(word: &str) -> Word {
-        // `real_id` parses an entry id whose index and term are both at least 1.
-        match (real_id(word), word.strip_prefix('t').and_then(number)) {
+        // `parse_entry_id` parses an entry id whose index and term are both at least 1.
+        match (parse_entry_id(word), word.strip_prefix('t').and_then(number)) {
             (Some(id), _) => Word::Entry(id),
             (_, Some(term)) => Word::Term(term),
             _ => Word::Other(word.to_string()),

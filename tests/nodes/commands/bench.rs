@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use crate::common::{LabCluster, SLOW_TIMERS, TempDir, VERY_SLOW_TIMERS, binary_path};
+use crate::common::{SLOW_TIMERS, TempDir, TestCluster, VERY_SLOW_TIMERS, binary_path};
 
 fn run_bench(addresses: &str, arguments: &[&str]) -> Output {
     let output = Command::new(binary_path("client"))
@@ -20,7 +20,7 @@ fn utf8(bytes: &[u8]) -> &str {
 
 #[test]
 fn bench_counts_writes_and_records_history() {
-    let (cluster, dir) = (LabCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
+    let (cluster, dir) = (TestCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
     cluster.wait_for_leader();
     let arguments = ["--clients", "4", "--count", "400", "--pipeline", "8", "--seconds", "60", "--size", "100"];
     let output = run_bench(&cluster.peer_list(), &arguments);
@@ -74,8 +74,8 @@ fn bench_rejects_invalid_arguments() {
 
 #[test]
 fn bench_finds_leader_via_follower_despite_frozen_node() {
-    let cluster = LabCluster::start_with(3, &VERY_SLOW_TIMERS);
-    cluster.wait_until_all_trusted();
+    let cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
+    cluster.wait_until_all_disks_trusted();
     let leader = cluster.wait_for_leader();
     let [frozen, follower] = cluster.other_nodes(leader)[..] else { panic!() };
     let output = run_bench(&cluster.peer_list(), &["--count=10", "--reads=100"]);

@@ -2,11 +2,11 @@
 
 use std::process::{Output, Stdio};
 
-use crate::common::{LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, shorten_client_path};
+use crate::common::{SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, shorten_client_path};
 use raft_lab::event::EventKind;
 use raft_lab::types::Role;
 
-fn run_client(cluster: &LabCluster, arguments: &[&str]) -> Output {
+fn run_client(cluster: &TestCluster, arguments: &[&str]) -> Output {
     let mut command = clean_command(binary_path("client"));
     command.env("CLUSTER", cluster.peer_list()).args(arguments).stdin(Stdio::null());
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
@@ -15,7 +15,7 @@ fn run_client(cluster: &LabCluster, arguments: &[&str]) -> Output {
 /// Runs the client, and asserts that it succeeds with empty stderr. Returns stdout, with the client's path shortened to
 /// `client`.
 #[track_caller]
-fn expect_success(cluster: &LabCluster, arguments: &[&str]) -> String {
+fn expect_success(cluster: &TestCluster, arguments: &[&str]) -> String {
     let output = run_client(cluster, arguments);
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!((output.status.code(), &*stderr), (Some(0), ""), "{arguments:?}: {stdout}");
@@ -24,7 +24,7 @@ fn expect_success(cluster: &LabCluster, arguments: &[&str]) -> String {
 
 /// Runs the client, asserts that it exits with `code`, and returns stderr.
 #[track_caller]
-fn expect_failure(cluster: &LabCluster, arguments: &[&str], code: i32) -> String {
+fn expect_failure(cluster: &TestCluster, arguments: &[&str], code: i32) -> String {
     let output = run_client(cluster, arguments);
     assert_eq!(output.status.code(), Some(code), "{arguments:?}: {output:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
@@ -32,7 +32,7 @@ fn expect_failure(cluster: &LabCluster, arguments: &[&str], code: i32) -> String
 
 #[test]
 fn faults_are_described_logged_and_shown_in_status() {
-    let mut cluster = LabCluster::start(3);
+    let mut cluster = TestCluster::start(3);
     cluster.wait_for_leader();
     for (arguments, fault_text, description) in [
         (
@@ -127,7 +127,7 @@ fn faults_are_described_logged_and_shown_in_status() {
 /// The client must identify each node by the id in the node's status, not by its position in the address list.
 #[test]
 fn commands_find_nodes_when_addresses_are_reordered() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let addresses = [2, 3, 1].map(|node| cluster.address(node).to_string()).join(",");
     let run = |arguments: &[&str]| expect_success(&cluster, &[&["--cluster", &addresses], arguments].concat());
@@ -145,7 +145,7 @@ fn commands_find_nodes_when_addresses_are_reordered() {
 
 #[test]
 fn fault_commands_fail_with_hint_when_faults_are_disabled() {
-    let mut cluster = LabCluster::start_with(3, &[("FAULTS", "off")]);
+    let mut cluster = TestCluster::start_with(3, &[("FAULTS", "off")]);
     let leader = cluster.wait_for_leader();
     for arguments in [&["fault", "1", "crash"][..], &["partition", "1"], &["heal"], &["split-vote"]] {
         let error = expect_failure(&cluster, arguments, 1);
@@ -166,7 +166,7 @@ fn fault_commands_fail_with_hint_when_faults_are_disabled() {
 
 #[test]
 fn partition_isolates_minority_until_healed() {
-    let mut cluster = LabCluster::start(5);
+    let mut cluster = TestCluster::start(5);
     let old_leader = cluster.wait_for_leader();
     cluster.append("together");
     // The minority consists of the leader and one follower.
@@ -223,7 +223,7 @@ fn partition_isolates_minority_until_healed() {
 
 #[test]
 fn split_vote_works_with_two_candidates_and_two_voters() {
-    let cluster = LabCluster::start_with(5, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(5, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let others = cluster.other_nodes(leader);
     let stdout = expect_success(&cluster, &["split-vote", &format!("{},{}", others[1], others[3])]);
@@ -258,17 +258,17 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
     }
 }
 
-fn assert_few_faults_and_no_restart(cluster: &LabCluster) {
+fn assert_few_faults_and_no_restart(cluster: &TestCluster) {
     let count = |topic: &str| cluster.all_events().iter().filter(|event| event.fact.topic() == topic).count();
     assert_eq!(count("START"), cluster.size(), "{}", cluster.recent_output());
-    // Allow one FAULT line from `LabCluster::start_first_election`, and 25 from the `split-vote` command.
+    // Allow one FAULT line from `TestCluster::start_first_election`, and 25 from the `split-vote` command.
     assert!(count("FAULT") <= 1 + 25, "{}", cluster.recent_output());
 }
 
 #[test]
 fn split_vote_stops_no_node_and_logs_few_faults() {
     for size in [3, 5] {
-        let cluster = LabCluster::start_with(size, &SLOW_TIMERS);
+        let cluster = TestCluster::start_with(size, &SLOW_TIMERS);
         cluster.append("before");
         expect_success(&cluster, &["split-vote"]);
         (1..=size).for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
@@ -289,7 +289,7 @@ fn split_vote_stops_no_node_and_logs_few_faults() {
 #[test]
 #[ignore = "long"]
 fn split_vote_needs_majority_of_followers() {
-    let mut cluster = LabCluster::start_with(4, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(4, &SLOW_TIMERS);
     cluster.wait_for_equal_logs();
     let stopped = cluster.other_nodes(cluster.wait_for_leader())[0];
     cluster.kill(stopped);

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::process::Stdio;
 use std::thread;
 
-use crate::common::LabCluster;
+use crate::common::TestCluster;
 use crate::common::client_harness::*;
 
 /// The last two fields of a read reply. `applied` is the node's applied index. `heard` is the number of seconds since
@@ -201,10 +201,14 @@ fn stale_read_uses_single_node_and_reports_its_name() {
     assert_eq!(utf8(&output.stderr), expected_note);
     let output = run_client(&addresses, &["--timeout=0.5", "get", "a", "--node=3"]);
     assert_gave_up(&output, &["did not answer within 0.5 s"]);
-    let output = run_client(&[addresses[0], &other_unused], &["--timeout", REFUSAL_TIMEOUT, "keys", "--stale"]);
+    let output = run_client(&[addresses[0], &other_unused], &["--timeout", CLOSED_PORT_TIMEOUT, "keys", "--stale"]);
     assert_gave_up(
         &output,
-        &[&format!("no node answered within {REFUSAL_TIMEOUT} s"), "connection refused", "help: one node is enough"],
+        &[
+            &format!("no node answered within {CLOSED_PORT_TIMEOUT} s"),
+            "connection refused",
+            "help: one node is enough",
+        ],
     );
 }
 
@@ -283,7 +287,7 @@ fn readmit_distinguishes_trusted_from_disconnected_node() {
 
 #[test]
 fn lines_are_appended_once_in_order_despite_leader_crash() {
-    let mut cluster = LabCluster::start(3);
+    let mut cluster = TestCluster::start(3);
     let leader = cluster.wait_for_leader();
     let peers = cluster.peer_list();
     let mut child = client_command(&[&peers], &["append", "--key", "a", "-"])
@@ -311,7 +315,7 @@ fn lines_are_appended_once_in_order_despite_leader_crash() {
 /// must not append those strings again.
 #[test]
 fn interrupted_append_resumes_without_gaps_or_duplicates() {
-    let cluster = LabCluster::start(3);
+    let cluster = TestCluster::start(3);
     cluster.wait_for_leader();
     let peers = cluster.peer_list();
     // Encode the input as PowerShell would: UTF-16 with a byte order mark and CRLF.

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use crate::common::client_harness::*;
-use crate::common::{LabCluster, SLOW_TIMERS, TempDir, free_port};
+use crate::common::{SLOW_TIMERS, TempDir, TestCluster, free_port};
 use raft_lab::text::quote;
 
 /// Runs the client against `node`, with `input` as its standard input.
@@ -193,7 +193,7 @@ fn client_reports_long_wait_and_uncertain_outcome() {
 
 #[test]
 fn commands_report_no_error_before_first_election() {
-    let mut cluster = LabCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
+    let mut cluster = TestCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
     (1..=3).for_each(|node| cluster.start_node(node));
     let (peers, spawn_client) = (cluster.peer_list(), |arguments| {
         client_command(&[&cluster.peer_list()], arguments)
@@ -279,7 +279,7 @@ fn node_name_comes_from_status_not_address_order() {
     let (node_2, unreachable) =
         (MockNode::new(|_| reply_line(&FOLLOWER_STATUS.replace("leader=node_1", "leader=none"))), unused_address());
     let addresses = [node_2.address.as_str(), &unreachable];
-    let output = run_client(&addresses, &["--timeout", REFUSAL_TIMEOUT, "append", "x"]);
+    let output = run_client(&addresses, &["--timeout", CLOSED_PORT_TIMEOUT, "append", "x"]);
     assert_gave_up(
         &output,
         &[&format!("node_2 at {}", node_2.address), &format!("  {unreachable}: connection refused")],
@@ -381,7 +381,7 @@ fn invalid_cluster_env_var_is_reported() {
 /// Imitates a user of `nc` who sends blank lines, asks for help, and makes a syntax error.
 #[test]
 fn node_handles_hand_typed_requests() {
-    let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(1, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let reply = cluster.request(1, "\n  \nhelp\nappend \"x\"").unwrap();
     assert!(reply[0].starts_with("help one request per line: append \"text\""), "{reply:?}");

@@ -9,7 +9,7 @@ use raft_lab::text::{is_hidden, unquote};
 use raft_lab::types::{MAX_TEXT_BYTES, WriteKind};
 
 use crate::common::client_harness::{assert_failure, client_command, run_client, unused_address, utf8};
-use crate::common::{LabCluster, sample};
+use crate::common::{TestCluster, sample};
 
 /// Returns random strings, many of which need escapes. The last string consists of `max_bytes` control characters, so
 /// its quoted form is as long as possible.
@@ -37,7 +37,7 @@ fn assert_round_trip(
     read_arguments: &[&str],
     append_arguments: &[&str],
 ) {
-    let cluster = LabCluster::start(1);
+    let cluster = TestCluster::start(1);
     cluster.wait_for_leader();
     let mut requests = String::new();
     for string in strings {

@@ -8,10 +8,10 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Output, Stdio};
 
-use crate::common::LabCluster;
+use crate::common::TestCluster;
 use crate::common::client_harness::{client_command, run_client, utf8};
 
-fn spawn_append(cluster: &LabCluster, arguments: &[&str], input: &str) -> Child {
+fn spawn_append(cluster: &TestCluster, arguments: &[&str], input: &str) -> Child {
     let mut command = client_command(&[&cluster.peer_list()], &[&["append", "-"], arguments].concat());
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.as_mut().unwrap().write_all(input.as_bytes()).unwrap();
@@ -19,19 +19,19 @@ fn spawn_append(cluster: &LabCluster, arguments: &[&str], input: &str) -> Child 
 }
 
 /// Appends the lines of `input`, and returns the session id.
-fn append_in_new_session(cluster: &LabCluster, key_flags: &[&str], input: &str) -> String {
+fn append_in_new_session(cluster: &TestCluster, key_flags: &[&str], input: &str) -> String {
     let output = spawn_append(cluster, key_flags, input).wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
     utf8(&output.stderr).split_once("--resume ").unwrap().1.lines().next().unwrap().to_string()
 }
 
-fn run_resume(cluster: &LabCluster, session: &str, key_flags: &[&str], input: &str) -> Output {
+fn run_resume(cluster: &TestCluster, session: &str, key_flags: &[&str], input: &str) -> Output {
     spawn_append(cluster, &[&["--resume", session], key_flags].concat(), input).wait_with_output().unwrap()
 }
 
 /// Asserts that resuming `session` fails with an error that contains `reason`, and appends nothing.
 #[track_caller]
-fn assert_rejected(cluster: &LabCluster, session: &str, key_flags: &[&str], input: &str, reason: &str) {
+fn assert_rejected(cluster: &TestCluster, session: &str, key_flags: &[&str], input: &str, reason: &str) {
     let list_lengths = || run_client(&[&cluster.peer_list()], &["keys"]).stdout;
     let (before, output) = (list_lengths(), run_resume(cluster, session, key_flags, input));
     assert!(output.status.code() == Some(1) && output.stdout.is_empty(), "{output:?}");
@@ -45,7 +45,7 @@ fn numbered_lines(count: usize) -> String {
 
 #[test]
 fn resume_rejects_different_input() {
-    let cluster = LabCluster::start(1);
+    let cluster = TestCluster::start(1);
     for key_flags in [&[][..], &["--key", "log"], &["--key", "a"]] {
         let session = append_in_new_session(&cluster, key_flags, &numbered_lines(100));
         // Lines 37 to 100 are replayed, so an edit there is always detected. An edit in the skipped lines 1 to 36 is
@@ -85,7 +85,7 @@ fn resume_rejects_different_input() {
 
 #[test]
 fn second_resume_rejects_edited_line_in_list() {
-    let (cluster, key_flags) = (LabCluster::start(1), ["--key", "a"]);
+    let (cluster, key_flags) = (TestCluster::start(1), ["--key", "a"]);
     let session = append_in_new_session(&cluster, &key_flags, &numbered_lines(2));
     assert!(run_resume(&cluster, &session, &key_flags, &numbered_lines(4)).status.success());
     for line in 1..=4 {
@@ -96,7 +96,7 @@ fn second_resume_rejects_edited_line_in_list() {
 
 #[test]
 fn resume_rejects_different_key() {
-    let cluster = LabCluster::start(1);
+    let cluster = TestCluster::start(1);
     let [_, log_session, list_session] = [&["--key", "older"][..], &[], &["--key", "a"]]
         .map(|key_flags| append_in_new_session(&cluster, key_flags, &numbered_lines(2)));
     assert_rejected(&cluster, &list_session, &[], &numbered_lines(3), "did not append to the log");
@@ -113,7 +113,7 @@ fn resume_rejects_different_key() {
 
 #[test]
 fn resume_succeeds_despite_writes_of_other_clients() {
-    let cluster = LabCluster::start(1);
+    let cluster = TestCluster::start(1);
     for (key, other_command, warning_count) in [("log", "append-to", 0), ("a", "append-to", 1), ("b", "put", 1)] {
         let session = append_in_new_session(&cluster, &["--key", key], &numbered_lines(10));
         assert!(cluster.request(1, &format!("{other_command} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
@@ -130,7 +130,7 @@ fn resume_succeeds_despite_writes_of_other_clients() {
 
 #[test]
 fn resume_detects_late_write_of_interrupted_command() {
-    let cluster = LabCluster::start(1);
+    let cluster = TestCluster::start(1);
     let session = append_in_new_session(&cluster, &[], "first\n");
     let mut resumed = spawn_append(&cluster, &["--resume", &session], "first\n");
     BufReader::new(resumed.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 
 use crate::common::{
-    LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, client_harness, shorten_client_path, unescape_paths,
+    SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, client_harness, shorten_client_path, unescape_paths,
 };
 
 /// The scenarios, in order. Users' shell scripts select them by name or number, so names and order must not change.
@@ -126,7 +126,7 @@ const SLOW_TIMER_FLAGS: [&str; 4] = ["--election-timeout-ms", "1200-2000", "--he
 
 #[test]
 fn scenarios_run_on_live_cluster() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     cluster.append("before");
     let addresses: Vec<String> = (1..=cluster.size()).map(|node| cluster.address(node).to_string()).collect();
@@ -170,7 +170,7 @@ fn scenarios_run_on_live_cluster() {
 /// client has to restart it.
 #[test]
 fn scenario_restarts_leader_that_cannot_step_down() {
-    let cluster = LabCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
+    let cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
     let leader = cluster.wait_for_leader();
     let arguments = ["--cluster", &cluster.peer_list(), "scenario", "-", "--pre-vote", "off"];
     let output =
@@ -185,7 +185,7 @@ fn scenario_restarts_leader_that_cannot_step_down() {
 
 #[test]
 fn scenario_suggests_starting_stopped_node() {
-    let mut cluster = LabCluster::start(3);
+    let mut cluster = TestCluster::start(3);
     cluster.kill(3);
     // `four-runs` selects scenarios 1 to 4, and `1` adds a fifth run. Each run must print the hint.
     let output = run_client(&["--cluster", &cluster.peer_list(), "scenario", "four-runs", "1", "--quiet"], b"");
@@ -194,7 +194,7 @@ fn scenario_suggests_starting_stopped_node() {
 
 #[test]
 fn scenario_waits_for_lagging_follower() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     cluster.wait_for_equal_logs();
     // Isolate node_1, so that it misses an entry. The story needs node_1 to win the first election, so the client must

@@ -8,9 +8,9 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use crate::common::terminal::Terminal;
-use crate::common::{LabCluster, TempDir, binary_path, free_ports, send_signal};
+use crate::common::{TempDir, TestCluster, binary_path, free_ports, send_signal};
 
-fn start_watch(cluster: &LabCluster) -> Terminal {
+fn start_watch(cluster: &TestCluster) -> Terminal {
     Terminal::start(&["--cluster", &cluster.peer_list(), "watch"])
 }
 
@@ -19,7 +19,7 @@ fn start_watch(cluster: &LabCluster) -> Terminal {
 #[test]
 #[ignore = "needs python3"]
 fn watch_shows_late_and_restarted_nodes() {
-    let mut cluster = LabCluster::new_stopped(3, &[]);
+    let mut cluster = TestCluster::new_stopped(3, &[]);
     [1, 2].into_iter().for_each(|node| cluster.start_node(node));
     cluster.start_first_election();
     let leader = cluster.wait_for_leader();
@@ -57,7 +57,7 @@ fn watch_shows_late_and_restarted_nodes() {
 #[test]
 #[ignore = "needs python3"]
 fn watch_prints_full_lines_if_terminal_width_is_zero() {
-    let cluster = LabCluster::start(1);
+    let cluster = TestCluster::start(1);
     let watch = Terminal::start_with_setup("stty cols 0 rows 24", &["--cluster", &cluster.peer_list(), "watch"]);
     cluster.wait_until("watch prints an unabridged line", || {
         cluster.append("x");
@@ -72,7 +72,7 @@ fn watch_prints_full_lines_if_terminal_width_is_zero() {
 #[test]
 #[ignore = "needs python3"]
 fn watch_starts_at_last_election_and_shows_discarded_entry() {
-    let mut cluster = LabCluster::start_without_split_votes();
+    let mut cluster = TestCluster::start_without_split_votes();
     let old_leader = cluster.wait_for_leader();
     let [other_a, other_b] = cluster.other_nodes(old_leader)[..] else { panic!() };
     cluster.wait_for_equal_logs();
@@ -134,7 +134,8 @@ fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
 #[ignore = "needs python3"]
 fn resumed_watch_does_not_overwrite_shell_output() {
     // Use a long heartbeat interval, so that SIGSTOP arrives long before `watch` prints its next update.
-    let cluster = LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "6000-8000"), ("HEARTBEAT_INTERVAL_MS", "1000")]);
+    let cluster =
+        TestCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "6000-8000"), ("HEARTBEAT_INTERVAL_MS", "1000")]);
     let mut watch =
         Terminal::start_with_setup("stty cols 80 rows 24; echo $$", &["--cluster", &cluster.peer_list(), "watch"]);
     watch.wait_for_row(0, &["HEARTBEAT ", " in "]);

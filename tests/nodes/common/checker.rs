@@ -9,12 +9,12 @@ use raft_lab::types::{NodeId, Role, Term};
 use raft_lab::verify::audit::Audit;
 use raft_lab::verify::property::Violation;
 
-use super::LabCluster;
+use super::TestCluster;
 
 /// Timestamps are times of day, so they wrap around at midnight.
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-impl LabCluster {
+impl TestCluster {
     /// Parses the node's log lines, including those from before a restart. Fails the test on an invalid line. The last
     /// line of each process may be invalid, because `kill -9` may have truncated it.
     pub fn events(&self, node: usize) -> Vec<Event> {

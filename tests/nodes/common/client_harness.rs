@@ -15,7 +15,7 @@ pub const SESSION_REPLY: &str = "session 4-00000000000000aa\n";
 
 /// The client's `--timeout`, in seconds, for tests that expect "connection refused". It must exceed the 2 s that
 /// Windows takes to refuse a connection.
-pub const REFUSAL_TIMEOUT: &str = "3.5";
+pub const CLOSED_PORT_TIMEOUT: &str = "3.5";
 
 /// A mock node's reaction to a request.
 pub enum Reply {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::{LabCluster, binary_path, lock_lines, replace_program};
+use super::{TestCluster, binary_path, lock_lines, replace_program};
 
 /// Wraps a node's command in a shell that first runs `limit`, such as `ulimit -n 200`.
 pub fn with_resource_limit(command: &Command, limit: &str) -> Command {
@@ -21,14 +21,14 @@ pub fn build_preload_library(dir: &str, library: &Path) {
 
 /// Reads a numeric field, such as `Threads`, from the node's `/proc/PID/status`. The memory fields `VmRSS` and `VmHWM`
 /// are in KiB.
-pub fn proc_status_value(cluster: &LabCluster, node: usize, field: &str) -> u64 {
+pub fn proc_status_value(cluster: &TestCluster, node: usize, field: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.pid(node))).unwrap_or_default();
     let value = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     let number = value.and_then(|rest| rest.split_whitespace().next()).and_then(|number| number.parse().ok());
     number.unwrap_or_else(|| cluster.fail(&format!("no {field} in the /proc status of node {node}")))
 }
 
-impl LabCluster {
+impl TestCluster {
     pub fn last_log_line(&self, node: usize) -> String {
         lock_lines(&self.nodes[node - 1].stdout_lines).last().cloned().unwrap_or_default()
     }

@@ -138,22 +138,22 @@ struct Node {
 }
 
 /// A cluster of node processes. Dropping it kills the nodes and, unless the test has failed, deletes their data.
-pub struct LabCluster {
+pub struct TestCluster {
     nodes: Vec<Node>,
     ports: Vec<u16>,
     dir: TempDir,
     settings: Vec<(String, String)>,
 }
 
-impl LabCluster {
+impl TestCluster {
     /// Starts a cluster of `size` nodes, numbered from 1, with [`FAST_TIMERS`].
-    pub fn start(size: usize) -> LabCluster {
-        LabCluster::start_with(size, &[])
+    pub fn start(size: usize) -> TestCluster {
+        TestCluster::start_with(size, &[])
     }
 
     /// Like [`TestCluster::start`], with additional environment variables for the nodes.
-    pub fn start_with(size: usize, settings: &[(&str, &str)]) -> LabCluster {
-        let mut cluster = LabCluster::new_stopped(size, settings);
+    pub fn start_with(size: usize, settings: &[(&str, &str)]) -> TestCluster {
+        let mut cluster = TestCluster::new_stopped(size, settings);
         (1..=size).for_each(|node| cluster.start_node(node));
         cluster.start_first_election();
         cluster
@@ -162,8 +162,8 @@ impl LabCluster {
     /// Starts three nodes with [`VERY_SLOW_TIMERS`], and makes node 1 the leader. If the leader fails, node 2 should
     /// time out first, so node 3's election timeout ranges up to ten minutes. With equal ranges, nodes 2 and 3 would
     /// split the vote in about 1% of test runs.
-    pub fn start_without_split_votes() -> LabCluster {
-        let mut cluster = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
+    pub fn start_without_split_votes() -> TestCluster {
+        let mut cluster = TestCluster::new_stopped(3, &VERY_SLOW_TIMERS);
         let mut node_3_command = cluster.node_command(3);
         node_3_command.env("ELECTION_TIMEOUT_MS", "4000-600000");
         cluster.start_node_with(3, node_3_command);
@@ -195,14 +195,14 @@ impl LabCluster {
     }
 
     /// Creates a cluster, but starts none of its nodes.
-    pub fn new_stopped(size: usize, settings: &[(&str, &str)]) -> LabCluster {
+    pub fn new_stopped(size: usize, settings: &[(&str, &str)]) -> TestCluster {
         let new_node = || Node {
             process: None,
             stdout_lines: Arc::default(),
             stderr_lines: Arc::default(),
             paused: AtomicBool::new(false),
         };
-        LabCluster {
+        TestCluster {
             nodes: (0..size).map(|_| new_node()).collect(),
             ports: (0..size).map(|_| free_port()).collect(),
             dir: TempDir::new(),
@@ -216,8 +216,8 @@ impl LabCluster {
     }
 
     /// Starts nodes 1 and 2 of a three-node cluster, and commits one string. The test can then act as node 3.
-    pub fn start_two_of_three() -> LabCluster {
-        let mut cluster = LabCluster::new_stopped(3, &VERY_SLOW_TIMERS);
+    pub fn start_two_of_three() -> TestCluster {
+        let mut cluster = TestCluster::new_stopped(3, &VERY_SLOW_TIMERS);
         [1, 2].into_iter().for_each(|node| cluster.start_node(node));
         cluster.start_first_election();
         cluster.append("good");
@@ -405,7 +405,7 @@ impl LabCluster {
 
     /// Waits until every node is up and trusted. A node is *trusted* if the cluster has registered the id of its disk.
     /// Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
-    pub fn wait_until_all_trusted(&self) {
+    pub fn wait_until_all_disks_trusted(&self) {
         let trusts_all_peers = |node| {
             let status = self.status(node);
             status.is_some_and(|status| {
@@ -530,7 +530,7 @@ impl LabCluster {
     }
 }
 
-impl Drop for LabCluster {
+impl Drop for TestCluster {
     fn drop(&mut self) {
         (1..=self.size()).for_each(|node| self.kill(node));
         if thread::panicking() {

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::sync::atomic::Ordering;
 
-use super::LabCluster;
+use super::TestCluster;
 
 /// Sends a signal, such as `STOP`, to processes. A negative pid means a process group. This uses the shell's built-in
 /// `kill`, because its arguments are the same on every Unix.
@@ -30,7 +30,7 @@ fn is_stopped(pid: u32) -> bool {
     state.stdout.trim_ascii().starts_with(b"T")
 }
 
-impl LabCluster {
+impl TestCluster {
     pub fn pid(&self, node: usize) -> u32 {
         self.nodes[node - 1]
             .process

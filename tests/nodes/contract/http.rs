@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use super::line_protocol::assert_log_line;
 use super::{assert_json_members, assert_pattern};
 use crate::common::web::{Response, WebServer};
-use crate::common::{LabCluster, SLOW_TIMERS};
+use crate::common::{SLOW_TIMERS, TestCluster};
 
 const PUT_BODY: &str = r#"{"type":"PUT","value":["cat","dog"]}"#;
 
@@ -17,7 +17,7 @@ const STATUS_MEMBER_NAMES: &str = "version revision self state leader has_quorum
     self_code_version enabled_code_version";
 
 /// Returns the names of the JSON members that describe the peer `node` in the leader's status, separated by spaces.
-fn peer_member_names(cluster: &LabCluster, node: usize) -> String {
+fn peer_member_names(cluster: &TestCluster, node: usize) -> String {
     let address = format!("node_{node}:{}", cluster.address(node).port());
     ["partner_node_status", "next_node_idx", "match_idx"].map(|name| format!("{name}_server_{address}")).join(" ")
 }
@@ -30,8 +30,8 @@ fn assert_header(response: &Response, pattern: &str) {
 }
 
 /// Returns a cluster, its web server, the id of the leader, and the id of a follower.
-fn start_cluster_and_server() -> (LabCluster, WebServer, usize, usize) {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+fn start_cluster_and_server() -> (TestCluster, WebServer, usize, usize) {
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &["--timeout", "5"]);
     (cluster, web, leader, leader % 3 + 1)

@@ -14,9 +14,9 @@ use std::process::Stdio;
 
 use super::line_protocol::{self, assert_log_line};
 use super::programs::{client_command, expect_exit, node_command, run_until_first_log_line, run_with_stdin, utf8};
-use super::{NODE_VERSION, assert_pattern, matches_pattern};
+use super::{NODE_VERSION_OUTPUT, assert_pattern, matches_pattern};
 use crate::common::web::WebServer;
-use crate::common::{LabCluster, SLOW_TIMERS, TempDir, free_port, unescape_paths};
+use crate::common::{SLOW_TIMERS, TempDir, TestCluster, free_port, unescape_paths};
 
 /// Splits a log line into its message and the line number in its mark. In the mark ` #12abcd`, the line number is 12
 /// and the checksum is `abcd`. Returns `None` if the line has no valid mark.
@@ -31,7 +31,7 @@ fn split_mark(line: &str) -> Option<(&str, u64)> {
 
 #[test]
 fn log_lines_have_marks_and_disk_ids() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     for node in 1..=3 {
         let lines = cluster.marked_log_lines(node);
@@ -95,8 +95,8 @@ fn node_upgrades_old_data_format_and_rejects_newer() {
 
 #[test]
 fn client_supports_resume_marks_and_html_output() {
-    assert_eq!(expect_exit(0, client_command(&["node", "--version"]), ""), NODE_VERSION);
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    assert_eq!(expect_exit(0, client_command(&["node", "--version"]), ""), NODE_VERSION_OUTPUT);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let peers = cluster.peer_list();
     let make_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());
@@ -147,7 +147,7 @@ fn exam_prints_csv_table() {
 
 #[test]
 fn marked_watch_and_requests_without_newline_are_supported() {
-    let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(1, &SLOW_TIMERS);
     cluster.wait_for_leader();
     for (request, pattern) in [("watch marks", "ok watching node_1"), ("watch past marks", "ok watching node_1 past=#")]
     {
@@ -184,7 +184,7 @@ fn marked_watch_and_requests_without_newline_are_supported() {
 
 #[test]
 fn web_server_accepts_ip_as_host_and_resumes_event_stream() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &[]);
     web.request(1, "GET", "/keys", &[("Host", "192.168.7.7:8080")], "").expect_status(200);

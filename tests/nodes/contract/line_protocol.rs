@@ -6,7 +6,7 @@ use std::fs;
 use std::net::Shutdown;
 
 use super::{assert_pattern, matches_pattern};
-use crate::common::{Connection, LabCluster, SLOW_TIMERS};
+use crate::common::{Connection, SLOW_TIMERS, TestCluster};
 
 /// Sends a request, and asserts that the reply lines match `patterns` in order. Returns the lines.
 #[track_caller]
@@ -22,12 +22,12 @@ pub fn assert_replies(connection: &mut Connection, request: &str, patterns: &[&s
 
 /// Sends a request on a new connection, and asserts that the first reply line matches `pattern`. Returns the line.
 #[track_caller]
-pub fn assert_reply(cluster: &LabCluster, node: usize, request: &str, pattern: &str) -> String {
+pub fn assert_reply(cluster: &TestCluster, node: usize, request: &str, pattern: &str) -> String {
     assert_replies(&mut cluster.connect_or_fail(node), request, &[pattern]).remove(0)
 }
 
 /// Sends `bytes`, shuts down the write half of the connection, and returns all reply lines.
-fn send_and_close(cluster: &LabCluster, node: usize, bytes: &[u8]) -> Vec<String> {
+fn send_and_close(cluster: &TestCluster, node: usize, bytes: &[u8]) -> Vec<String> {
     let mut connection = cluster.connect_or_fail(node);
     let sent = connection.send_bytes(bytes).and_then(|()| connection.stream.shutdown(Shutdown::Write));
     assert!(sent.is_ok(), "{sent:?}");
@@ -54,7 +54,7 @@ pub fn assert_log_line(line: &str) {
 
 #[test]
 fn requests_keep_their_reply_formats() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
     let connection = &mut cluster.connect_or_fail(leader);
@@ -116,7 +116,7 @@ fn requests_keep_their_reply_formats() {
 /// A long list of keys is split into pages. The last line of a page names the first key of the next page.
 #[test]
 fn largest_requests_are_accepted_and_keys_are_paged() {
-    let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(1, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let connection = &mut cluster.connect_or_fail(1);
     // Append a string of the maximum length, 64 KiB. Each byte is escaped, so the request takes 384 KiB.
@@ -142,7 +142,7 @@ fn largest_requests_are_accepted_and_keys_are_paged() {
 
 #[test]
 fn only_read_requests_may_omit_final_newline() {
-    let cluster = LabCluster::start_with(1, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(1, &SLOW_TIMERS);
     cluster.wait_for_leader();
     assert_eq!(send_and_close(&cluster, 1, b"append \"x\"\r\nput \"k\" \"a\"\n").len(), 2);
     for (request, pattern) in [
@@ -173,7 +173,7 @@ fn only_read_requests_may_omit_final_newline() {
 
 #[test]
 fn errors_keep_their_codes() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
     let connection = &mut cluster.connect_or_fail(leader);
@@ -213,7 +213,7 @@ fn errors_keep_their_codes() {
     assert_replies(connection, "append \"x\"", &["unknown #@#"]);
     assert_replies(connection, "append \"x\"", &["error no-leader"]);
 
-    let mut faults_off_cluster = LabCluster::new_stopped(1, &[("FAULTS", "off")]);
+    let mut faults_off_cluster = TestCluster::new_stopped(1, &[("FAULTS", "off")]);
     faults_off_cluster.start_node(1);
     faults_off_cluster.wait_until("the node listens", || faults_off_cluster.connect(1).ok());
     assert_reply(&faults_off_cluster, 1, "fault crash", "error faults-off");
@@ -221,7 +221,7 @@ fn errors_keep_their_codes() {
 
 /// Waits until every node is up and trusted. A node is *trusted* if the cluster has registered the id of its disk. Only
 /// then can the cluster tolerate the loss of a disk.
-fn wait_until_all_trusted(cluster: &LabCluster) {
+fn wait_until_all_trusted(cluster: &TestCluster) {
     cluster.wait_until("every node is up and trusted", || {
         let is_ready = |node| {
             let status = cluster.request(node, "status").unwrap_or_default().concat();
@@ -231,7 +231,7 @@ fn wait_until_all_trusted(cluster: &LabCluster) {
     });
 }
 
-fn restart_with_empty_disks(cluster: &mut LabCluster, nodes: &[usize]) {
+fn restart_with_empty_disks(cluster: &mut TestCluster, nodes: &[usize]) {
     nodes.iter().for_each(|node| cluster.kill(*node));
     for node in nodes {
         fs::remove_dir_all(cluster.data_dir(*node)).unwrap_or_else(|error| panic!("{error}"));
@@ -242,7 +242,7 @@ fn restart_with_empty_disks(cluster: &mut LabCluster, nodes: &[usize]) {
 /// The cluster stops trusting a node that has lost its disk. The `readmit` request restores the trust.
 #[test]
 fn readmit_succeeds_unless_majority_lost_disks() {
-    let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let (follower_a, follower_b) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     wait_until_all_trusted(&cluster);

@@ -7,8 +7,8 @@ use std::net::TcpListener;
 use std::process::{Command, Output, Stdio};
 
 use super::line_protocol::assert_log_line;
-use super::{NODE_VERSION, assert_json_members, assert_pattern, matches_pattern};
-use crate::common::{LabCluster, SLOW_TIMERS, TempDir, binary_path, clean_command, free_port, unescape_paths};
+use super::{NODE_VERSION_OUTPUT, assert_json_members, assert_pattern, matches_pattern};
+use crate::common::{SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, free_port, unescape_paths};
 
 pub fn utf8(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or_else(|error| panic!("{error}"))
@@ -74,7 +74,7 @@ const SETTINGS: [(&str, &str, &str); 9] = [
 
 #[test]
 fn node_prints_version_and_default_settings() {
-    assert_eq!(expect_exit(0, node_command(&["--version"]), ""), NODE_VERSION);
+    assert_eq!(expect_exit(0, node_command(&["--version"]), ""), NODE_VERSION_OUTPUT);
     let help = expect_exit(0, node_command(&["--help"]), "");
     let defaults = ["data/node_", "0.0.0.0:", "node_1:1234", "6000-10000", "2000", "4194304"];
     assert!(defaults.iter().all(|default| help.contains(default)), "{help}");
@@ -126,7 +126,7 @@ fn node_reads_settings_from_flags_and_variables() {
 
 #[test]
 fn client_appends_and_reads() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader().to_string();
     let follower = (cluster.wait_for_leader() % 3 + 1).to_string();
     let peers = cluster.peer_list();
@@ -175,7 +175,7 @@ const BENCH_MEMBERS: &str = "clients size pipeline reads_percent seconds errors 
 
 #[test]
 fn diagnostic_and_fault_commands_keep_their_interface() {
-    let (mut cluster, dir) = (LabCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
+    let (mut cluster, dir) = (TestCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
     cluster.wait_for_leader();
     let peers = cluster.peer_list();
     let make_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());

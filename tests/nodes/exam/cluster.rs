@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use raft_lab::text::random::Random;
 
-use super::{CORRECT_NODE, Variant, apply_change, client_command, correct_variant, variant, variants};
+use super::{REFERENCE_NODE, Variant, apply_change, client_command, reference_node_named, variant, variants};
 use crate::common::sample::{is_full_run, random_subset, test_seed};
 use crate::common::web::WebServer;
 use crate::common::{TEST_TIMEOUT, TempDir, free_port};
@@ -86,8 +86,8 @@ impl StudentCluster {
 
 /// Returns the code of the reference node, with an election timeout of 1–2 s and a heartbeat interval of 0.3 s.
 fn fast_node_code() -> String {
-    let code = CORRECT_NODE.replace("(6, 10), 2", "(1, 2), 0.3");
-    assert_ne!(code, CORRECT_NODE);
+    let code = REFERENCE_NODE.replace("(6, 10), 2", "(1, 2), 0.3");
+    assert_ne!(code, REFERENCE_NODE);
     code
 }
 
@@ -244,7 +244,7 @@ fn correct_nodes_are_never_flagged() {
     let seed = test_seed();
     let (node_count, seconds) = if is_full_run() { (5, 150) } else { (2, 60) };
     let mut correct_nodes: Vec<Variant> = variants().into_iter().filter(|node| node.expected == "ok").collect();
-    correct_nodes.push(correct_variant("good"));
+    correct_nodes.push(reference_node_named("good"));
     let selection = env::var("HONEST").unwrap_or_default();
     match selection.as_str() {
         "" => correct_nodes = random_subset(correct_nodes, node_count, seed),

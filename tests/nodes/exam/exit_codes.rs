@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::Output;
 use std::thread;
 
-use super::{CORRECT_NODE, apply_change, exam_command, run_to_completion};
+use super::{REFERENCE_NODE, apply_change, exam_command, run_to_completion};
 use crate::common::TempDir;
 use crate::common::client_harness::{assert_failure, utf8};
 
@@ -66,7 +66,7 @@ fn assert_exam_result(dir: &TempDir, arguments: &[&str], exit_code: i32, expecte
 #[ignore = "needs python3"]
 fn usage_error_prints_one_line() {
     let dir = TempDir::new();
-    write_file(&dir, "good.py", CORRECT_NODE);
+    write_file(&dir, "good.py", REFERENCE_NODE);
     fs::create_dir(dir.path().join("empty")).unwrap();
     for (arguments, expected) in [
         (&["starts"][..], &["exam expects the Python file of a node"][..]),
@@ -111,8 +111,8 @@ fn file_that_is_not_a_node_fails_with_specific_reason() {
 #[ignore = "needs python3"]
 fn exit_code_and_csv_reflect_verdicts() {
     let dir = TempDir::new();
-    let wrong_port = apply_change(CORRECT_NODE, "- class Node:\n+ PORT = 8000\n+ class Node:", "port");
-    for (name, code) in [("Jane Doe.py", CORRECT_NODE), ("--good.py", CORRECT_NODE), ("port.py", &wrong_port)] {
+    let wrong_port = apply_change(REFERENCE_NODE, "- class Node:\n+ PORT = 8000\n+ class Node:", "port");
+    for (name, code) in [("Jane Doe.py", REFERENCE_NODE), ("--good.py", REFERENCE_NODE), ("port.py", &wrong_port)] {
         write_file(&dir, name, code);
     }
     let read_csv = || fs::read_to_string(dir.path().join("grades.csv")).unwrap();
@@ -184,7 +184,7 @@ mod killed_cluster {
         );
         for (patch, process_count) in [(write_marker_patch, 3), (&start_child_patch, 6)] {
             let (dir, temp_root) = (TempDir::new(), TempDir::new());
-            let file = write_file(&dir, "node.py", &apply_change(CORRECT_NODE, patch, "child"));
+            let file = write_file(&dir, "node.py", &apply_change(REFERENCE_NODE, patch, "child"));
             let mut command = client_command();
             command
                 .args(["cluster", "--http-base", &free_port().to_string()])

@@ -4,22 +4,22 @@
 use std::fs;
 
 use super::{
-    CORRECT_NODE, Variant, apply_change, collect_failures, correct_variant, create_venv_with, exam_command, run_exam,
-    run_to_completion, variant,
+    REFERENCE_NODE, Variant, apply_change, collect_failures, create_venv_with, exam_command, reference_node_named,
+    run_exam, run_to_completion, variant,
 };
 use crate::common::TempDir;
 use crate::common::client_harness::utf8;
 
 /// Returns the reference node with `change`, a diff, applied to its code.
 fn variant_with_change(name: &'static str, change: &str) -> Variant {
-    Variant { code: apply_change(CORRECT_NODE, change, name), ..correct_variant(name) }
+    Variant { code: apply_change(REFERENCE_NODE, change, name), ..reference_node_named(name) }
 }
 
 #[test]
 #[ignore = "long, needs python3"]
 fn report_names_cause_of_failure() {
     let heartbeat_with_term_code =
-        correct_variant("term").code.replace("'heartbeat', entry)", "'heartbeat', self.term, entry)");
+        reference_node_named("term").code.replace("'heartbeat', entry)", "'heartbeat', self.term, entry)");
     let excessive_printing_change =
         "              time.sleep(0.02)\n+             for _ in range(30): print(); time.sleep(0.001)";
     // Each case has a node, the name of the exam check to run, and the text that the report must contain.
@@ -39,7 +39,7 @@ fn report_names_cause_of_failure() {
         (variant("leader_keeps_nothing"), "same-log", "the leader's own log?"),
         (variant("second_replaces_first"), "same-log", "Does it replace the first at the leader"),
         (
-            Variant { code: heartbeat_with_term_code, ..correct_variant("term") },
+            Variant { code: heartbeat_with_term_code, ..reference_node_named("term") },
             "mid-round",
             "the lab's call is heartbeat(ENTRY)",
         ),
@@ -68,7 +68,7 @@ fn exam_warns_about_third_party_import() {
     let dir = TempDir::new();
     let venv_bin_dir = create_venv_with(&dir, "colors.py", "");
     fs::write(dir.path().join("beside.py"), "def later():\n    from colors import red\n").unwrap();
-    fs::write(dir.path().join("node.py"), format!("import beside, json, os.path\n{CORRECT_NODE}")).unwrap();
+    fs::write(dir.path().join("node.py"), format!("import beside, json, os.path\n{REFERENCE_NODE}")).unwrap();
     let mut command = exam_command();
     command.current_dir(dir.path()).env("PATH", venv_bin_dir).args(["--only", "starts", "--csv", "-", "node.py"]);
     let (result, warning) =

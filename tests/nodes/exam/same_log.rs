@@ -2,7 +2,7 @@
 //! the leader, and then searches each node's memory and files for them. It must find a string however the node stores
 //! it, and must fail if a follower has lost a string.
 
-use super::{CORRECT_NODE, Variant, apply_change, correct_variant, run_exam, variant};
+use super::{REFERENCE_NODE, Variant, apply_change, reference_node_named, run_exam, variant};
 use crate::common::sample::{sample_unless_full, test_seed};
 
 /// Diffs that turn the reference node into a lossy node. The leader no longer sends an empty heartbeat after each
@@ -42,10 +42,10 @@ fn assert_only_lossy_nodes_fail(storage_kinds: &[(&'static str, &'static str, &s
             |code: &str| code.replace("self.log.append(", "store(").replace("class Node:", &storage_code);
         let lossy_code = LOSSY_NODE_CHANGES
             .iter()
-            .fold(CORRECT_NODE.to_string(), |code, change| apply_change(&code, change, lossy_name));
+            .fold(REFERENCE_NODE.to_string(), |code, change| apply_change(&code, change, lossy_name));
         [
-            Variant { code: with_storage(CORRECT_NODE), ..correct_variant(correct_name) },
-            Variant { code: with_storage(&lossy_code), ..correct_variant(lossy_name) },
+            Variant { code: with_storage(REFERENCE_NODE), ..reference_node_named(correct_name) },
+            Variant { code: with_storage(&lossy_code), ..reference_node_named(lossy_name) },
         ]
     });
     let verdicts = run_exam(&nodes.collect::<Vec<_>>(), &["same-log"], "");

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use super::{CORRECT_NODE, exam_command, run_to_completion};
+use super::{REFERENCE_NODE, exam_command, run_to_completion};
 use crate::common::TempDir;
 use crate::common::client_harness::utf8;
 
@@ -39,23 +39,23 @@ fn each_student_directory_gets_csv_row() {
     write_files(
         dir.path(),
         &[
-            ("in/Ada Example_1/node.py", CORRECT_NODE),
+            ("in/Ada Example_1/node.py", REFERENCE_NODE),
             ("in/Ada Example_1/client.py", helper_script),
             ("in/Ada Example_1/more/helper.py", helper_script),
             ("in/Ben_2/raft.pdf", ""),
-            ("in/Cem_3/src/Node.PY", &CORRECT_NODE.replace('\n', "\r\n")),
+            ("in/Cem_3/src/Node.PY", &REFERENCE_NODE.replace('\n', "\r\n")),
             ("in/Cem_3/README", ""),
             ("in/Cem_3/env/pyvenv.cfg", ""),
-            ("in/Cem_3/env/lib/node.py", CORRECT_NODE),
-            ("in/Cem_3/venv/node.py", CORRECT_NODE),
-            ("in/Cem_3/venv/lib/node.py", CORRECT_NODE),
-            ("in/Cem_3/lib/site-packages/node.py", CORRECT_NODE),
+            ("in/Cem_3/env/lib/node.py", REFERENCE_NODE),
+            ("in/Cem_3/venv/node.py", REFERENCE_NODE),
+            ("in/Cem_3/venv/lib/node.py", REFERENCE_NODE),
+            ("in/Cem_3/lib/site-packages/node.py", REFERENCE_NODE),
             ("in/Dora_4/a.py", helper_script),
             ("in/Dora_4/b.py", helper_script),
-            ("in/Dora_4/__pycache__/c.py", CORRECT_NODE),
-            ("in/Eva_5/venv/node.py", CORRECT_NODE),
-            ("in/Eva_5/venv/lib/pip.py", CORRECT_NODE),
-            ("in/__MACOSX/Ada Example_1/._node.py", CORRECT_NODE),
+            ("in/Dora_4/__pycache__/c.py", REFERENCE_NODE),
+            ("in/Eva_5/venv/node.py", REFERENCE_NODE),
+            ("in/Eva_5/venv/lib/pip.py", REFERENCE_NODE),
+            ("in/__MACOSX/Ada Example_1/._node.py", REFERENCE_NODE),
         ],
     );
     #[cfg(unix)]
@@ -77,7 +77,7 @@ fn each_student_directory_gets_csv_row() {
     // If the input directory itself contains Python files, the exam grades each of them and skips the subdirectories.
     let (report, csv) = grade(&dir, "-", "in/Dora_4");
     assert_eq!(csv.lines().count(), 3, "{report}");
-    write_files(dir.path(), &[("in/node.py", CORRECT_NODE)]);
+    write_files(dir.path(), &[("in/node.py", REFERENCE_NODE)]);
     let (report, csv) = grade(&dir, "-", "in");
     assert_eq!(csv, "file,starts,ok,findings\r\nin/node.py,ok,1,\r\n");
     assert!(
@@ -93,13 +93,17 @@ fn txt_file_is_graded_and_zip_file_is_reported() {
     let dir = TempDir::new();
     write_files(
         dir.path(),
-        &[("in/ben_2_node.py.txt", CORRECT_NODE), ("in/cem_3_lab.ZIP", "PK"), ("in/dora_4_report.txt", CORRECT_NODE)],
+        &[
+            ("in/ben_2_node.py.txt", REFERENCE_NODE),
+            ("in/cem_3_lab.ZIP", "PK"),
+            ("in/dora_4_report.txt", REFERENCE_NODE),
+        ],
     );
     let base_rows = "in/ben_2_node.py.txt,ok,1,\r\nin/cem_3_lab.ZIP,-,0,starts: handed in as .zip: unpack it\r\n";
     assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{base_rows}"));
     // The `.py.txt` and `.zip` files must not hide other submissions: first a student's directory, then a `.py` file.
     for file in ["in/ada_1/node.py.txt", "in/ada_1_node.py"] {
-        write_files(dir.path(), &[(file, CORRECT_NODE)]);
+        write_files(dir.path(), &[(file, REFERENCE_NODE)]);
         assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{file},ok,1,\r\n{base_rows}"));
     }
     // A `.py.txt` file can also be passed directly. The report's command to replay a failure must use that file name.
@@ -149,7 +153,7 @@ fn existing_csv_is_overwritten_unless_user_added_column() {
 #[ignore = "needs python3"]
 fn csv_file_has_byte_order_mark_but_stdout_does_not() {
     let dir = TempDir::new();
-    write_files(dir.path(), &[("Jörg.py", CORRECT_NODE)]);
+    write_files(dir.path(), &[("Jörg.py", REFERENCE_NODE)]);
     let csv = "file,starts,ok,findings\r\nJörg.py,ok,1,\r\n";
     // The second iteration checks that an existing file with a byte order mark is replaced.
     for _ in 0..2 {

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
-use super::{CORRECT_NODE, Variant, client_command, collect_failures, correct_variant, variants};
+use super::{REFERENCE_NODE, Variant, client_command, collect_failures, reference_node_named, variants};
 use crate::common::TempDir;
 use crate::common::sample::{sample_unless_full, test_seed};
 
@@ -119,7 +119,7 @@ fn assert_deterministic(nodes: &[Variant], runs: usize, macos_mode: bool) {
 }
 
 fn variants_named(names: &[&str]) -> Vec<Variant> {
-    let all = variants().into_iter().chain([correct_variant("good")]);
+    let all = variants().into_iter().chain([reference_node_named("good")]);
     let found: Vec<_> = all.filter(|node| names.contains(&node.name)).collect();
     assert_eq!(found.len(), names.len());
     found
@@ -162,17 +162,17 @@ fn story_commands_run_or_explain_why_they_cannot() {
         ("lab 3\nsee 1: is_leader() = True", "node_1 logged no matching line"),
         ("lab 3\nsee 1: has \"SET 5\"", "node_1 does not have \"SET 5\" in memory or in a file"),
     ] {
-        let output = play_story(CORRECT_NODE, story, false);
+        let output = play_story(REFERENCE_NODE, story, false);
         assert!(output.contains(expected), "{story}: {output}");
     }
     // `play 2 refuses` replaces node 2 with a stub that refuses votes. `vote 1 7 3` asks node 1 to vote for node 3 in
     // term 7. `see` and `never` are assertions. The client would report a failed command as "client: …".
     let story = "lab 3\nplay 2 refuses\nplay 3 refuses\ntimer 1\ndeliver\nnever 1: is_leader() = True\nvote 1 7 3\nvote 1 7 2
 see 1: request_vote(7, 3) = True\nsee 1: request_vote(7, 2) = False\nplay 2 votes\ntimer 1\ndeliver\ntimer 1\nsee 1: is_leader() = True";
-    let output = play_story(CORRECT_NODE, story, false);
+    let output = play_story(REFERENCE_NODE, story, false);
     assert!(output.ends_with('\n') && !output.contains("client: "), "{output}");
     // Node 1 is a stub that grants every vote. The client must not flag its double vote as a violation (`✗`).
-    let output = play_story(CORRECT_NODE, "lab 3\nplay 1 votes\ntimer 2\ntimer 3\ndeliver", false);
+    let output = play_story(REFERENCE_NODE, "lab 3\nplay 1 votes\ntimer 2\ntimer 3\ndeliver", false);
     assert!(!output.contains('✗'), "{output}");
 }
 
@@ -242,7 +242,7 @@ time.sleep(2)\ntry: socket.create_connection(('localhost', 99))\nexcept Connecti
 fn dropped_message_raises_socket_timeout() {
     let handler =
         "            except OSError as error:\n                print(isinstance(error, socket.timeout), error)\n";
-    let code = CORRECT_NODE.replace("import random", "import socket, random");
+    let code = REFERENCE_NODE.replace("import random", "import socket, random");
     let code = code.replace("            except Exception:\n", handler);
     let output = play_story(&code, "lab 3\ntimer 1\ndrop 1->2", false);
     assert!(output.contains("node_1 prints True timed out\n"), "{output}");
@@ -269,11 +269,11 @@ threading.Timer(20, lambda: print('few' if sys.passes < 100000 else 'many')).sta
 #[test]
 #[ignore = "needs python3"]
 fn polling_server_gets_time_to_reply() {
-    let polling_node = CORRECT_NODE.replace(
+    let polling_node = REFERENCE_NODE.replace(
         "        server.serve_forever()",
         "        server.timeout = 0\n        while True: server.handle_request(); time.sleep(0.05)",
     );
-    assert_ne!(polling_node, CORRECT_NODE);
+    assert_ne!(polling_node, REFERENCE_NODE);
     let story = "lab 3\ntimer 1\ndeliver\ntimer 1\ndeliver\nappend 1 \"SET 5\"\ndeliver\nsee 1: leads\nsee client: append \"SET 5\" ok
 vote 2 1 2";
     let output = play_story(&polling_node, story, false);

@@ -37,7 +37,8 @@ fn assert_contains_in_order(text: &str, parts: &[&str]) {
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn node_buttons_work_and_walkthrough_explains_election() {
-    let (mut cluster, _web, browser) = open_page_for_lab(Browser::start(), LabCluster::start_without_split_votes());
+    let (mut cluster, _web, browser) =
+        open_page_for_cluster(Browser::start(), TestCluster::start_without_split_votes());
     let old_leader = displayed_leader(&browser);
     click(&browser, &format!("node_{old_leader}: leader"));
     assert_readable_contrast(&browser);
@@ -251,7 +252,7 @@ fn downtime_is_measured_from_crash_not_from_page_load() {
 fn idle_page_updates_only_node_timers() {
     let browser = Browser::start();
     // The election timeout is so long that no election starts, so the nodes log nothing after they have connected.
-    let cluster = LabCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "100000-200000")]);
+    let cluster = TestCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "100000-200000")]);
     let web = WebServer::start(&cluster, &[]);
     browser.open(&web.url(1, "/"));
     browser.wait_until("Page.run.state().nodes.every(n => Object.values(n.peers).join() === 'connected,connected')");
@@ -280,7 +281,7 @@ fn skipping_log_lines_under_load_causes_no_false_violation() {
     cluster.start_first_election();
     append_items(&cluster, 10_000..20_000);
     cluster.append("the end");
-    browser.wait_until(&is_committed_on("the end", 3));
+    browser.wait_until(&shown_committed_on("the end", 3));
     browser.wait_until("Page.run.tape.rows.some(row => row.skipped > 0)");
     // Start lines must not be skipped: there are three initial starts and one restart.
     assert_eq!(browser.eval("Page.run.tape.lines.filter(line => line.kind === 'start').length"), "4");

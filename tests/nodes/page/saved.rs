@@ -13,7 +13,7 @@ use super::*;
 fn saved_page_and_replay_match_live_run() {
     let (cluster, web, browser) = open_page();
     submit_string(&browser, "kept </script><script>alert(1)</script>");
-    browser.wait_until(&is_committed_on("kept", 3));
+    browser.wait_until(&shown_committed_on("kept", 3));
     browser.wait_until("document.querySelector('#verdict').className.includes('good')");
     let current_state = "Page.run.state().nodes.map(n => [n.id, n.role, n.term, n.commit, n.cells.map(c => c.w)])";
     browser.run_script("Page.kept = Page.run.tape.lines.length; Page.run.saved().then(text => { Page.file = text; })");

@@ -39,7 +39,7 @@ fn assert_no_control_moved(browser: &Browser, situation: &str) {
 #[ignore = "long, needs chromedriver"]
 fn controls_keep_their_position_when_state_changes() {
     let browser = Browser::start();
-    let mut cluster = LabCluster::start_with(5, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(5, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &[]);
     let proxy = Proxy::start(web.address(1));
@@ -81,7 +81,7 @@ fn controls_keep_their_position_when_state_changes() {
 fn tables_freeze_while_pointer_moves_over_them() {
     let (_cluster, _web, browser) = open_page();
     submit_string(&browser, "before");
-    browser.wait_until(&is_committed_on("before", 3));
+    browser.wait_until(&shown_committed_on("before", 3));
     browser.run_script(
         "const boxes = [...document.querySelectorAll('#ladder, #logs')];
          Page.aim = setInterval(() => boxes.forEach(box => box.dispatchEvent(new Event('pointermove'))), 50);
@@ -90,10 +90,10 @@ fn tables_freeze_while_pointer_moves_over_them() {
     let scroll_top = browser.eval("document.querySelector('#ladder').scrollTop");
     submit_string(&browser, "meanwhile");
     browser.wait_until("document.querySelectorAll('.sends .ok').length === 2");
-    assert_eq!(browser.eval(&is_committed_on("meanwhile", 0)), "true");
+    assert_eq!(browser.eval(&shown_committed_on("meanwhile", 0)), "true");
     assert_eq!(browser.eval("document.querySelector('#ladder').scrollTop"), scroll_top);
     browser.run_script("clearInterval(Page.aim)");
-    browser.wait_until(&is_committed_on("meanwhile", 3));
+    browser.wait_until(&shown_committed_on("meanwhile", 3));
     browser.wait_until(&format!("document.querySelector('#ladder').scrollTop > {scroll_top}"));
 }
 
@@ -141,7 +141,7 @@ const INTERCEPT_UPDATES: &str = "const real = fetch;
 fn page_reports_malformed_update_and_continues() {
     let browser = Browser::start();
     browser.add_init_script(&format!("{INTERCEPT_UPDATES} globalThis.change = news => news;"));
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &[]);
     browser.open(&web.url(1, "/"));
@@ -163,7 +163,7 @@ fn page_reports_malformed_update_and_continues() {
         // The page must still process updates. The start of the member's name makes the string unique for each case.
         let text = format!("after {}", &malformed_member[..5]);
         submit_string(&browser, &text);
-        browser.wait_until(&is_committed_on(&text, 3));
+        browser.wait_until(&shown_committed_on(&text, 3));
     }
 }
 
@@ -228,7 +228,7 @@ fn timestamp_link_opens_its_line_or_reports_it_missing() {
 fn updates_keep_notices_and_new_run_resets_view() {
     let browser = Browser::start();
     browser.add_init_script(&format!("{INTERCEPT_UPDATES} globalThis.change = news => news;"));
-    let mut cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &[]);
     browser.open(&web.url(1, "/#t=00:00:00.000"));

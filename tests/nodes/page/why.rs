@@ -140,7 +140,7 @@ fn caption_explains_stalled_write_retry_and_stale_log() {
     // A string that exceeds the limit of 64 KiB must reach the server and be rejected. A string of exactly 64 KiB must
     // be committed.
     for (bytes, expected) in
-        [(65_537, "outcome.textContent.includes('65537 bytes')"), (65_536, &is_committed_on("xx", 3))]
+        [(65_537, "outcome.textContent.includes('65537 bytes')"), (65_536, &shown_committed_on("xx", 3))]
     {
         browser.run_script(&format!(
             "const input = document.querySelector('#pane-do input');
@@ -173,7 +173,7 @@ fn caption_explains_stalled_write_retry_and_stale_log() {
     ));
     browser.wait_until(&format!(
         "document.querySelectorAll('#logs .skipped').length === 2 && {}",
-        is_committed_on("twice", 2)
+        shown_committed_on("twice", 2)
     ));
 
     // Only `follower_a` and `old_leader` have the string, so `follower_b` cannot win an election. Kill the current
@@ -211,7 +211,7 @@ fn story_controls_update_caption_and_url() {
     click(&browser, "Run");
     browser.wait_until(&format!(
         "/SET.6_22..run.(1500ms|[2-9].*)$/.test(location.hash) && {}",
-        is_committed_on("SET 6", 5)
+        shown_committed_on("SET 6", 5)
     ));
     click(&browser, "Pause");
     browser.wait_until("!Page.run.story.running");

@@ -6,11 +6,11 @@
 
 use crate::common::web::json::Json;
 use crate::common::web::{WebServer, json_member, json_number};
-use crate::common::{LabCluster, SLOW_TIMERS};
+use crate::common::{SLOW_TIMERS, TestCluster};
 use raft_lab::types::Role;
 
 struct Experiment {
-    cluster: LabCluster,
+    cluster: TestCluster,
     web: WebServer,
 }
 
@@ -79,7 +79,7 @@ impl Experiment {
 
 #[test]
 fn key_value_store_survives_failover_and_quorum_loss() {
-    let cluster = LabCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let web = WebServer::start(&cluster, &["--timeout", "20"]);
     let mut experiment = Experiment { cluster, web };
 

@@ -13,9 +13,9 @@ use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::play::{Direction, StubBehaviour};
 use raft_lab::types::NodeId;
 
-use super::connections::{DatagramPorts, HeldConnection, HeldMessage, LAB_PORT, MessageKind};
-use super::{RESPONSE_TICKS, StoryError, World};
-use crate::exam::student::history::{Caller, Exchange, NodeState, RunEvent};
+use super::connections::{DatagramPorts, InFlightMessage, MessageKind, REQUIRED_PORT, SimulatedConnection};
+use super::{MAX_RESPONSE_TICKS, StoryError, World};
+use crate::exam::student::history::{Caller, NodeState, RecordedCall, RunEvent};
 use crate::exam::student::http_message::HttpMessage;
 
 /// Represents bytes that are not XML-RPC as a call, for display.
@@ -39,37 +39,37 @@ impl World {
     /// - `gone`: the name is unknown.
     /// - `refused`: the connection is refused.
     /// - `there`: the name is known. If a connection was opened, the ID of the caller's end follows.
-    pub fn resolve(&mut self, caller: NodeId, pid: u32, target: NodeId, port: Option<u16>) -> String {
+    pub fn resolve_and_connect(&mut self, caller: NodeId, pid: u32, target: NodeId, port: Option<u16>) -> String {
         let is_cut = caller != target && self.cuts.contains(&(caller, target));
         let state = match self.history.nodes.get(&target).filter(|_| !is_cut) {
             None | Some(NodeState::Stopped) => {
-                self.history.failed_lookups.push(self.counters.last_event_at);
+                self.history.failed_lookup_times.push(self.counters.last_event_at);
                 return "gone".to_string();
             }
             Some(state) => *state,
         };
         let Some(port) = port else { return "there".to_string() };
         let is_listening = match state {
-            NodeState::Stub(_) => port == LAB_PORT,
-            NodeState::LocalhostOnly if port == LAB_PORT && caller != target => false,
+            NodeState::Stub(_) => port == REQUIRED_PORT,
+            NodeState::LocalhostOnly if port == REQUIRED_PORT && caller != target => false,
             // The key is `(port, is_udp)`.
             _ => self.nodes[&target].ports.contains_key(&(port, false)),
         };
         if is_listening {
             return format!("there {}", caller_end(self.connect(Caller::Node(caller), pid, target, port)));
         }
-        if port != LAB_PORT {
+        if port != REQUIRED_PORT {
             // A stub is a fake node with fixed replies, and listens only on `LAB_PORT`. All nodes run the same file, so
             // if the caller listens on `port`, the node that the stub replaces would too. In that case, warn that the
             // calls cannot be recorded, not that the port is wrong.
             let is_port_hidden_by_stub =
                 matches!(state, NodeState::Stub(_)) && self.nodes[&caller].ports.contains_key(&(port, false));
             let warning = if is_port_hidden_by_stub {
-                &mut self.history.untraceable_warning
+                &mut self.history.unrecorded_traffic_warning
             } else {
                 &mut self.history.wrong_port_warning
             };
-            warning.get_or_insert_with(|| format!("{caller} calls port {port}; the lab requires {LAB_PORT}"));
+            warning.get_or_insert_with(|| format!("{caller} calls port {port}; the lab requires {REQUIRED_PORT}"));
         }
         "refused".to_string()
     }
@@ -77,7 +77,7 @@ impl World {
     /// Creates a connection, and returns its ID.
     fn connect(&mut self, from: Caller, caller_pid: u32, to: NodeId, port: u16) -> u64 {
         self.counters.last_id += 1;
-        self.connections.insert(self.counters.last_id, HeldConnection::new(from, caller_pid, to, port));
+        self.connections.insert(self.counters.last_id, SimulatedConnection::new(from, caller_pid, to, port));
         self.counters.last_id
     }
 
@@ -86,7 +86,7 @@ impl World {
     pub fn accept(&mut self, connection_id: u64) -> Option<u32> {
         let connection =
             self.connections.get_mut(&connection_id).filter(|connection| !connection.responses.is_closed)?;
-        let HeldConnection { from, to, port, callee_pid, .. } = *connection;
+        let SimulatedConnection { from, to, port, callee_pid, .. } = *connection;
         // Process ID 0 means that the connection is unassigned.
         if callee_pid != 0 {
             return Some(callee_pid);
@@ -124,12 +124,13 @@ impl World {
     }
 
     fn on_request(&mut self, connection_id: u64, at: f64, message: HttpMessage) -> Result<(), StoryError> {
-        let Some(&HeldConnection { from: Caller::Node(from), to, .. }) = self.connections.get(&connection_id) else {
+        let Some(&SimulatedConnection { from: Caller::Node(from), to, .. }) = self.connections.get(&connection_id)
+        else {
             return Ok(());
         };
         let call_number = self.record_call(Caller::Node(from), to, message.to_method_call(), Some((from, at)));
         let bytes = message.bytes_without_accept_encoding();
-        self.send(HeldMessage::new(from, to, MessageKind::Call, call_number, connection_id, bytes))
+        self.send(InFlightMessage::new(from, to, MessageKind::Call, call_number, connection_id, bytes))
     }
 
     fn on_response(&mut self, connection_id: u64, at: f64, message: HttpMessage) -> Result<(), StoryError> {
@@ -141,7 +142,7 @@ impl World {
             let call_number =
                 self.record_call(Caller::Node(to), caller, bytes_as_call("send", &message.bytes), Some((to, at)));
             let kind = MessageKind::Unsolicited;
-            return self.send(HeldMessage::new(to, caller, kind, call_number, connection_id, message.bytes));
+            return self.send(InFlightMessage::new(to, caller, kind, call_number, connection_id, message.bytes));
         };
         let raw_response = || MethodResponse::Value(Value::Other(String::from_utf8_lossy(&message.body).into_owned()));
         let response = MethodResponse::read(&message.body).unwrap_or_else(|_| raw_response());
@@ -152,7 +153,7 @@ impl World {
             return Ok(());
         }
         let kind = MessageKind::Response { keep_alive: message.keep_alive };
-        self.send(HeldMessage::new(to, from, kind, call_number, connection_id, message.bytes))
+        self.send(InFlightMessage::new(to, from, kind, call_number, connection_id, message.bytes))
     }
 
     /// Handles the closing of one end of a connection. That end is notified immediately. The other end is notified
@@ -190,14 +191,14 @@ impl World {
     }
 
     fn notify_caller_of_close(&mut self, connection_id: u64) {
-        let Some(&HeldConnection { from, caller_pid, .. }) = self.connections.get(&connection_id) else { return };
+        let Some(&SimulatedConnection { from, caller_pid, .. }) = self.connections.get(&connection_id) else { return };
         if let Caller::Node(from) = from {
             self.enqueue(from, caller_pid, &format!("close {}", caller_end(connection_id)), b"");
         }
     }
 
     fn notify_callee_of_close(&mut self, connection_id: u64) {
-        let Some(&HeldConnection { to, callee_pid, .. }) = self.connections.get(&connection_id) else { return };
+        let Some(&SimulatedConnection { to, callee_pid, .. }) = self.connections.get(&connection_id) else { return };
         self.enqueue(to, callee_pid, &format!("close {}", callee_end(connection_id)), b"");
     }
 
@@ -211,7 +212,7 @@ impl World {
         local_time: Option<(NodeId, f64)>,
     ) -> usize {
         let (at, number) = (self.next_event_time(local_time), self.history.calls.len());
-        self.history.calls.push(Exchange { number, at, from, to, request, ended_at: None, response: None });
+        self.history.calls.push(RecordedCall { number, at, from, to, request, ended_at: None, response: None });
         // For the autograder's own calls, the web page shows only the response, so omit the start event.
         if from != Caller::Examiner {
             self.history.events.push((at, RunEvent::CallStarted(number)));
@@ -235,7 +236,7 @@ impl World {
     }
 
     /// Puts the message in flight, or drops it if its link is cut.
-    fn send(&mut self, mut message: HeldMessage) -> Result<(), StoryError> {
+    fn send(&mut self, mut message: InFlightMessage) -> Result<(), StoryError> {
         self.counters.last_id += 1;
         (message.id, message.arrival_round) = (self.counters.last_id, self.counters.rounds + 1);
         if message.from != message.to && self.cuts.contains(&(message.from, message.to)) {
@@ -247,8 +248,8 @@ impl World {
     }
 
     /// Delivers the message to its receiver, which processes it when it next runs.
-    pub fn deliver(&mut self, message: HeldMessage) -> Result<(), StoryError> {
-        let HeldMessage { to, call, .. } = message;
+    pub fn deliver(&mut self, message: InFlightMessage) -> Result<(), StoryError> {
+        let InFlightMessage { to, call, .. } = message;
         let length = message.bytes.len();
         match message.kind {
             MessageKind::Datagram(DatagramPorts { from: source_port, to: port }) => {
@@ -276,8 +277,8 @@ impl World {
         }
     }
 
-    fn deliver_to_caller(&mut self, message: &HeldMessage, keep_alive: bool) {
-        let HeldMessage { connection: connection_id, to, .. } = *message;
+    fn deliver_to_caller(&mut self, message: &InFlightMessage, keep_alive: bool) {
+        let InFlightMessage { connection: connection_id, to, .. } = *message;
         let Some(connection) = self.connections.get(&connection_id) else { return };
         let (caller_pid, callee_closed) = (connection.caller_pid, connection.responses.is_closed);
         let header = format!("hear {} {}", caller_end(connection_id), message.bytes.len());
@@ -287,8 +288,8 @@ impl World {
         }
     }
 
-    fn deliver_call(&mut self, message: HeldMessage) -> Result<(), StoryError> {
-        let HeldMessage { connection: connection_id, to, call, .. } = message;
+    fn deliver_call(&mut self, message: InFlightMessage) -> Result<(), StoryError> {
+        let InFlightMessage { connection: connection_id, to, call, .. } = message;
         if let Some(NodeState::Stub(behaviour)) = self.history.nodes.get(&to).copied() {
             return self.send_stub_response(&message, behaviour);
         }
@@ -309,7 +310,7 @@ impl World {
     }
 
     /// Replies on behalf of a stub, which is a fake node with fixed replies.
-    fn send_stub_response(&mut self, message: &HeldMessage, behaviour: StubBehaviour) -> Result<(), StoryError> {
+    fn send_stub_response(&mut self, message: &InFlightMessage, behaviour: StubBehaviour) -> Result<(), StoryError> {
         let Some(exchange) = self.history.call_mut(message.call) else { return Ok(()) };
         let value = match exchange.request.method.as_str() {
             "request_vote" => behaviour != StubBehaviour::Refuses,
@@ -322,11 +323,11 @@ impl World {
         let now = self.node(message.to).now;
         self.record_response(message.call, Some(response), Some((message.to, now)));
         let kind = MessageKind::Response { keep_alive: false };
-        self.send(HeldMessage::new(message.to, message.from, kind, message.call, message.connection, reply.bytes))
+        self.send(InFlightMessage::new(message.to, message.from, kind, message.call, message.connection, reply.bytes))
     }
 
     /// Drops the message. The caller gets an immediate timeout.
-    pub fn drop_message(&mut self, message: HeldMessage) {
+    pub fn drop_message(&mut self, message: InFlightMessage) {
         let at = self.next_event_time(None);
         match message.kind {
             // The callee's response stays in the history, although the caller never receives it.
@@ -335,13 +336,13 @@ impl World {
         }
         self.notify_callee_of_close(message.connection);
         let connection = self.connections.remove(&message.connection);
-        if let Some(HeldConnection { from: Caller::Node(from), caller_pid, .. }) = connection {
+        if let Some(SimulatedConnection { from: Caller::Node(from), caller_pid, .. }) = connection {
             self.enqueue(from, caller_pid, &format!("lose {}", caller_end(message.connection)), b"");
         }
     }
 
     /// Closes the connections of processes that have exited.
-    pub fn close_connections_of(&mut self, pids: &[u32]) {
+    pub fn close_connections_of_processes(&mut self, pids: &[u32]) {
         for connection_id in self.connections.keys().copied().collect::<Vec<_>>() {
             let Some(connection) = self.connections.get_mut(&connection_id) else { continue };
             if pids.contains(&connection.caller_pid) {
@@ -367,14 +368,14 @@ impl World {
 
     /// Returns the peer from which `node` is awaiting a response.
     pub fn awaited_node(&self, node: NodeId) -> Option<NodeId> {
-        let is_waiting = |(connection_id, connection): &(&u64, &HeldConnection)| {
+        let is_waiting = |(connection_id, connection): &(&u64, &SimulatedConnection)| {
             let has_open_call = !connection.pending_calls.is_empty()
                 || self.in_flight.iter().any(|message| message.connection == **connection_id);
             connection.from == Caller::Node(node) && !connection.requests.is_closed && has_open_call
         };
         // A datagram may be a request or a response, so count datagrams in both directions.
         let mut datagrams = self.in_flight.iter().filter(|message| matches!(message.kind, MessageKind::Datagram(_)));
-        let peer_of = |&HeldMessage { from, to, .. }| (from == node).then_some(to).or((to == node).then_some(from));
+        let peer_of = |&InFlightMessage { from, to, .. }| (from == node).then_some(to).or((to == node).then_some(from));
         self.connections
             .iter()
             .find(is_waiting)
@@ -387,9 +388,9 @@ impl World {
     pub fn first_non_vote_message(&self) -> Option<String> {
         let calls = &self.history.calls;
         let is_vote_request =
-            |message: &HeldMessage| message.kind == MessageKind::Call && calls[message.call].is_vote_request();
+            |message: &InFlightMessage| message.kind == MessageKind::Call && calls[message.call].is_vote_request();
         let index = self.in_flight.iter().position(|message| !is_vote_request(message))?;
-        let HeldMessage { from, to, .. } = self.in_flight[index];
+        let InFlightMessage { from, to, .. } = self.in_flight[index];
         let on_same_link = self.in_flight[..=index].iter().filter(|message| (message.from, message.to) == (from, to));
         Some(format!("{}->{}.{}", from.0, to.0, on_same_link.count()))
     }
@@ -399,8 +400,8 @@ impl World {
         for (node, fault) in self.cuts.cut(links) {
             self.record_disruption(node, RunEvent::Fault(node, fault));
         }
-        let is_cut = |message: &mut HeldMessage| links.contains(&(message.from, message.to));
-        let dropped: Vec<HeldMessage> = self.in_flight.extract_if(.., is_cut).collect();
+        let is_cut = |message: &mut InFlightMessage| links.contains(&(message.from, message.to));
+        let dropped: Vec<InFlightMessage> = self.in_flight.extract_if(.., is_cut).collect();
         dropped.into_iter().for_each(|message| self.drop_message(message));
     }
 
@@ -422,7 +423,7 @@ impl World {
         let now = self.node(from).now;
         let call_number = self.record_call(Caller::Node(from), to, bytes_as_call("datagram", &data), Some((from, now)));
         // A datagram has no connection, so its connection ID is 0.
-        self.send(HeldMessage::new(from, to, MessageKind::Datagram(ports), call_number, 0, data))
+        self.send(InFlightMessage::new(from, to, MessageKind::Datagram(ports), call_number, 0, data))
     }
 
     /// Calls a node as the client or the autograder. The call is delivered immediately.
@@ -438,14 +439,14 @@ impl World {
         let now = self.node(to).now;
         let call_number = self.record_call(caller, to, request, Some((to, now)));
         // The caller is not a node, so its process ID is 0.
-        let connection_id = self.connect(caller, 0, to, LAB_PORT);
-        let message = HeldMessage::new(to, to, MessageKind::Call, call_number, connection_id, message.bytes);
+        let connection_id = self.connect(caller, 0, to, REQUIRED_PORT);
+        let message = InFlightMessage::new(to, to, MessageKind::Call, call_number, connection_id, message.bytes);
         self.deliver_call(message)?;
         // `is_leader()` must be answered without advancing the node's clock. Other calls get extra ticks.
         if method == "is_leader" {
-            return self.settle();
+            return self.drain_inboxes();
         }
-        self.node(to).response_ticks = RESPONSE_TICKS;
+        self.node(to).response_ticks_left = MAX_RESPONSE_TICKS;
         self.run_until_responded()
     }
 }

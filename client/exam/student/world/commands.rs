@@ -6,9 +6,9 @@ use raft_lab::play::{Instruction, Members, Messages, network};
 use raft_lab::types::{Command, NodeId};
 
 use super::claims::StudentClaim;
-use super::connections::HeldMessage;
+use super::connections::InFlightMessage;
 use super::limits::LIVELOCK_LIMIT;
-use super::{RESPONSE_TICKS, StoryError, World, abort_run};
+use super::{MAX_RESPONSE_TICKS, StoryError, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RunEvent};
 
@@ -80,7 +80,7 @@ impl World {
 
     /// Completes a command: lets the nodes process their messages, and then calls `is_leader()` on each node.
     pub fn finish_step(&mut self) -> Result<(), StoryError> {
-        self.settle()?;
+        self.drain_inboxes()?;
         self.poll_leaders()
     }
 
@@ -109,8 +109,8 @@ impl World {
     }
 
     /// Delivers the message, and gives the receiver time to respond.
-    fn deliver_and_run(&mut self, message: HeldMessage) -> Result<(), StoryError> {
-        self.node(message.to).response_ticks = RESPONSE_TICKS;
+    fn deliver_and_run(&mut self, message: InFlightMessage) -> Result<(), StoryError> {
+        self.node(message.to).response_ticks_left = MAX_RESPONSE_TICKS;
         self.deliver(message)?;
         self.run_until_responded()
     }
@@ -128,7 +128,7 @@ impl World {
     }
 
     /// Removes and returns the in-flight messages on `links`. A `position` selects a single message on its link.
-    fn take_messages(&mut self, (links, position): &Messages) -> Result<Vec<HeldMessage>, StoryError> {
+    fn take_messages(&mut self, (links, position): &Messages) -> Result<Vec<InFlightMessage>, StoryError> {
         network::take(&mut self.in_flight, links, *position).map_err(StoryError::InvalidLine)
     }
 }

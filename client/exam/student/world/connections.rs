@@ -10,7 +10,7 @@ use crate::exam::student::history::Caller;
 use crate::exam::student::http_message::HttpMessage;
 
 /// The port on which the assignment requires each node to listen.
-pub const LAB_PORT: u16 = 1234;
+pub const REQUIRED_PORT: u16 = 1234;
 /// The length of a *round*. When time advances for the whole cluster, all nodes run one round at a time. A message
 /// arrives in the round after it was sent.
 pub const ROUND_SECONDS: f64 = 0.01;
@@ -19,7 +19,7 @@ pub fn rounds_to_seconds(rounds: u64) -> f64 {
     rounds as f64 * ROUND_SECONDS
 }
 
-pub struct HeldConnection {
+pub struct SimulatedConnection {
     pub from: Caller,
     pub to: NodeId,
     pub port: u16,
@@ -35,10 +35,10 @@ pub struct HeldConnection {
     pub pending_calls: VecDeque<usize>,
 }
 
-impl HeldConnection {
-    pub fn new(from: Caller, caller_pid: u32, to: NodeId, port: u16) -> HeldConnection {
+impl SimulatedConnection {
+    pub fn new(from: Caller, caller_pid: u32, to: NodeId, port: u16) -> SimulatedConnection {
         let (requests, responses, pending_calls) = (ByteStream::default(), ByteStream::default(), VecDeque::new());
-        HeldConnection { from, to, port, caller_pid, callee_pid: 0, requests, responses, pending_calls }
+        SimulatedConnection { from, to, port, caller_pid, callee_pid: 0, requests, responses, pending_calls }
     }
 
     pub fn stream(&mut self, from_callee: bool) -> &mut ByteStream {
@@ -73,12 +73,12 @@ pub struct DatagramPorts {
 
 /// A message in flight.
 #[derive(Clone, Debug)]
-pub struct HeldMessage {
+pub struct InFlightMessage {
     pub id: u64,
     pub from: NodeId,
     pub to: NodeId,
     pub kind: MessageKind,
-    /// The sequence number of the call's [`Exchange`](crate::exam::student::history::Exchange) in the history.
+    /// The sequence number of the call's [`Exchange`](crate::exam::student::history::RecordedCall) in the history.
     pub call: usize,
     /// The round in which the message arrives, unless a command delivers or drops it earlier.
     pub arrival_round: u64,
@@ -106,7 +106,7 @@ impl ByteStream {
     }
 }
 
-impl HeldMessage {
+impl InFlightMessage {
     pub fn new(
         from: NodeId,
         to: NodeId,
@@ -114,12 +114,12 @@ impl HeldMessage {
         call: usize,
         connection: u64,
         bytes: Vec<u8>,
-    ) -> HeldMessage {
-        HeldMessage { id: 0, from, to, kind, call, arrival_round: 0, connection, bytes }
+    ) -> InFlightMessage {
+        InFlightMessage { id: 0, from, to, kind, call, arrival_round: 0, connection, bytes }
     }
 }
 
-impl Pending for HeldMessage {
+impl Pending for InFlightMessage {
     fn id(&self) -> u64 {
         self.id
     }

@@ -31,14 +31,14 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use connections::{HeldConnection, HeldMessage, rounds_to_seconds};
+use connections::{InFlightMessage, SimulatedConnection, rounds_to_seconds};
 use control::{ControlConnection, ControlListener};
 use fork_server::ForkServer;
 use raft_lab::files;
 use raft_lab::play::network::Cuts;
 use raft_lab::types::NodeId;
 
-use super::held_output::HeldOutput;
+use super::held_output::VirtualTimeOutput;
 use super::history::{History, RunEvent};
 use super::page_writer::PageWriter;
 use super::processes::Python;
@@ -50,7 +50,7 @@ const MIN_EVENT_GAP_SECONDS: f64 = 1e-6;
 /// The length of a *tick*. A node that is starting or has an unanswered call gets extra time, one tick at a time.
 const TICK_SECONDS: f64 = 0.05;
 /// The maximum number of extra ticks that a node gets to answer a call.
-const RESPONSE_TICKS: usize = 20;
+const MAX_RESPONSE_TICKS: usize = 20;
 const MB: usize = 1024 * 1024;
 
 /// The reason why a story cannot continue.
@@ -94,9 +94,9 @@ pub struct VirtualTimeNode {
     /// True if the node has accepted a connection on port 1234, which the assignment requires.
     pub has_accepted_connection: bool,
     /// The number of extra ticks that the node may still use to answer a call.
-    response_ticks: usize,
+    response_ticks_left: usize,
     /// `None` until the node has been started.
-    output: Option<HeldOutput>,
+    output: Option<VirtualTimeOutput>,
 }
 
 impl VirtualTimeNode {
@@ -153,8 +153,8 @@ pub struct World {
     nodes: BTreeMap<NodeId, VirtualTimeNode>,
     pub history: History,
     pub page_writer: PageWriter,
-    pub in_flight: Vec<HeldMessage>,
-    connections: BTreeMap<u64, HeldConnection>,
+    pub in_flight: Vec<InFlightMessage>,
+    connections: BTreeMap<u64, SimulatedConnection>,
     cuts: Cuts,
     counters: Counters,
     pub limits: Limits,
@@ -219,7 +219,7 @@ impl World {
 
     /// Returns any TCP port on which the node listens. Used in the error message for a node that listens on the wrong
     /// port.
-    pub fn other_port(&self, id: NodeId) -> Option<u16> {
+    pub fn any_tcp_port(&self, id: NodeId) -> Option<u16> {
         self.nodes.get(&id)?.ports.keys().find(|(_, is_udp)| !is_udp).map(|(other_port, _)| *other_port)
     }
 
@@ -240,7 +240,7 @@ impl World {
         self.counters.last_event_at =
             rounds_to_seconds(self.counters.rounds).max(self.counters.last_event_at + MIN_EVENT_GAP_SECONDS);
         if let Some((node, now)) = local_time {
-            self.page_writer.clocks.set(node, self.counters.last_event_at, now);
+            self.page_writer.clocks.add_sample(node, self.counters.last_event_at, now);
         }
         self.counters.last_event_at
     }
@@ -268,7 +268,7 @@ impl World {
     /// Records any unterminated output of the node as a complete line.
     pub fn flush_output(&mut self, id: NodeId) {
         let node = self.node(id);
-        if let (now, Some(event)) = (node.now, node.output.as_mut().and_then(HeldOutput::flush)) {
+        if let (now, Some(event)) = (node.now, node.output.as_mut().and_then(VirtualTimeOutput::flush)) {
             self.record_output_event(id, now, event);
         }
     }

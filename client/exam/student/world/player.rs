@@ -35,7 +35,7 @@ const MAX_MESSAGE_CHARS: usize = 160;
 #[derive(Default)]
 pub struct StoryResults {
     /// The lines of the trace, each with the step that produced it.
-    pub lines: Vec<(usize, TapeLine)>,
+    pub trace: Vec<(usize, TapeLine)>,
     /// All messages, including those that are no longer in flight.
     message_log: MessageLog,
     /// The step and the error message of each failed claim.
@@ -61,14 +61,14 @@ pub struct StudentPlayer {
     version: String,
     /// The story lines that have been executed.
     executed_lines: Vec<String>,
-    pub run: StoryResults,
+    pub results: StoryResults,
 }
 
 impl StudentPlayer {
     pub fn new(python: &Arc<Python>, file: PathBuf) -> Result<StudentPlayer, Failure> {
         let world = World::new(python, file)?;
         let (version, executed_lines, run) = (String::new(), Vec::new(), StoryResults::default());
-        Ok(StudentPlayer { world, version, executed_lines, run })
+        Ok(StudentPlayer { world, version, executed_lines, results: run })
     }
 
     /// Sets the student's file for subsequent stories.
@@ -77,7 +77,7 @@ impl StudentPlayer {
     }
 
     /// Gives `client exam` direct access to the simulated cluster.
-    pub fn world(&mut self) -> &mut World {
+    pub fn world_mut(&mut self) -> &mut World {
         // The caller may change the cluster. Clear the version, so that the next story starts from scratch.
         self.version.clear();
         &mut self.world
@@ -95,18 +95,18 @@ impl StudentPlayer {
             && self.executed_lines.iter().zip(&lines).all(|(executed, line)| *executed == line.words)
             && version == self.version;
         // Start over after an error, because the failed line may have been partly executed.
-        if !is_continuation || self.run.error.is_some() {
+        if !is_continuation || self.results.error.is_some() {
             self.world.clear();
-            (self.version, self.run) = (version, StoryResults::default());
+            (self.version, self.results) = (version, StoryResults::default());
             self.executed_lines.clear();
         }
         let executed_count = self.executed_lines.len();
         for (step, line) in (executed_count + 1..).zip(&lines[executed_count..]) {
             if let Err(error) = self.execute_line(step, line) {
-                self.run.error = Some(match error {
+                self.results.error = Some(match error {
                     StoryError::InvalidLine(reason) => line.error_message(&reason),
                     StoryError::InvalidRun(reason) => {
-                        self.run.is_invalid = true;
+                        self.results.is_invalid = true;
                         // Terminate the nodes, because one of them may be in an infinite loop.
                         self.world.clear();
                         reason
@@ -116,26 +116,26 @@ impl StudentPlayer {
             }
             self.executed_lines.push(line.words.clone());
         }
-        self.run.error = parse_error;
+        self.results.error = parse_error;
     }
 
     fn execute_line(&mut self, step: usize, line: &Line<StudentClaim>) -> Result<(), StoryError> {
         let at = self.world.page_writer.last_line_time;
         if let Instruction::Claim(claim) = &line.says {
-            self.world.charge_turns(self.run.lines.len() / TRACE_LINES_PER_TURN)?;
-            let (line_text, lines) = (|index: usize| self.run.lines[index].1.text(), self.run.lines.iter());
+            self.world.charge_turns(self.results.trace.len() / TRACE_LINES_PER_TURN)?;
+            let (line_text, lines) = (|index: usize| self.results.trace[index].1.text(), self.results.trace.iter());
             let finding = claim.check_stored_string(&mut self.world)?;
             let finding =
                 finding.unwrap_or_else(|| claim.check(lines.map(|(_, line)| line.text()), &self.world.leaders()));
-            self.run.failed_claims.extend(finding.why(line_text).map(|reason| (step, line.error_message(&reason))));
+            self.results.failed_claims.extend(finding.why(line_text).map(|reason| (step, line.error_message(&reason))));
             let result_line = claim_line(at, &line.words, &finding, line_text);
-            self.run.lines.push((step, result_line));
+            self.results.trace.push((step, result_line));
             return Ok(());
         }
-        self.run.lines.push((step, story_line(at, &line.words)));
+        self.results.trace.push((step, story_line(at, &line.words)));
         let result = self.world.execute(&line.says);
         if let Err(StoryError::InvalidLine(reason)) = result {
-            self.run.lines.pop();
+            self.results.trace.pop();
             return Err(StoryError::InvalidLine(reason));
         }
         self.collect_results(step);
@@ -150,10 +150,10 @@ impl StudentPlayer {
 
     /// Adds the new events, messages and rule violations to the results.
     fn collect_results(&mut self, step: usize) {
-        let (world, run) = (&mut self.world, &mut self.run);
+        let (world, run) = (&mut self.world, &mut self.results);
         ALL_NODES.into_iter().for_each(|node| world.flush_output(node));
-        run.lines.extend(world.page_writer.drain_lines(&mut world.history).into_iter().map(|line| (step, line)));
-        for violation in world.history.check_story() {
+        run.trace.extend(world.page_writer.drain_lines(&mut world.history).into_iter().map(|line| (step, line)));
+        for violation in world.history.check_virtual_time_run() {
             if run.violations.iter().all(|(reported, _)| reported.message != violation.message) {
                 let json = world.page_writer.violation_json(&violation);
                 run.violations.push((violation, json));
@@ -170,7 +170,7 @@ impl StudentPlayer {
 
     /// Returns one line of text for each message that is currently in flight.
     pub fn in_flight_lines(&self) -> impl Iterator<Item = String> {
-        let in_flight = self.run.message_log.messages.iter().filter(|message| message.gone.is_none());
+        let in_flight = self.results.message_log.messages.iter().filter(|message| message.gone.is_none());
         in_flight.map(|InFlight { from, to, text, .. }| format!("{}->{}  {text}", from.0, to.0))
     }
 }
@@ -186,14 +186,14 @@ impl Player for StudentPlayer {
 
     fn play(&mut self, story: &str) -> Json {
         self.run_story(story);
-        let run = &self.run;
+        let run = &self.results;
         let violations = run.violations().iter().map(|(_, json)| json.clone()).collect();
         let remark = match run.failed_claims.is_empty() {
             true => self.world.history.warnings(),
             false => "a claim of the story does not hold".to_string(),
         };
         let verdict = if run.is_invalid { Json::Null } else { verdict_json(violations, &remark) };
-        let lines = run.lines.iter().map(|(step, line)| (*step, line));
+        let lines = run.trace.iter().map(|(step, line)| (*step, line));
         // The tuple is `(verdict, goal, error)`. Stories for a student's nodes have no goal.
         let mut response = play::run_json(story, lines, &run.message_log.messages, (verdict, None, run.error.clone()));
         if let Json::Object(members) = &mut response {
@@ -204,7 +204,7 @@ impl Player for StudentPlayer {
         response
     }
 
-    fn file(&self) -> Option<(String, String)> {
+    fn student_file(&self) -> Option<(String, String)> {
         Some((self.file_name(), file_version(&self.world.file)))
     }
 }

@@ -7,7 +7,7 @@ use raft_lab::types::NodeId;
 
 use super::connections::rounds_to_seconds;
 use super::{StoryError, TICK_SECONDS, VirtualTimeNode, World};
-use crate::exam::student::held_output::HeldOutput;
+use crate::exam::student::held_output::VirtualTimeOutput;
 use crate::exam::student::history::{NodeState, RunEvent};
 use crate::net::thread::spawn_error;
 
@@ -42,7 +42,7 @@ impl World {
             let now = self.node(*id).now;
             self.run_node(*id, now + START_STAGGER_SECONDS * position as f64)?;
         }
-        self.settle()
+        self.drain_inboxes()
     }
 
     /// Copies the student's file into the node's own directory, and starts a process that runs the copy.
@@ -64,7 +64,7 @@ impl World {
         ])?;
         let control = self.listener.wait_for(pid).inspect_err(|_| self.fork_server.kill(pid))?;
         let processes = vec![Some(control)];
-        let output = Some(HeldOutput::new(id, node_dir, self.file.clone()));
+        let output = Some(VirtualTimeOutput::new(id, node_dir, self.file.clone()));
         *self.node(id) = VirtualTimeNode { now, start_count, processes, output, ..VirtualTimeNode::default() };
         self.history.nodes.insert(id, NodeState::Starting);
         Ok(())
@@ -82,7 +82,7 @@ impl World {
         let at = self.next_event_time(Some((id, now)));
         self.history.record_stop(id, at);
         self.in_flight.retain(|message| message.to != id);
-        self.close_connections_of(&pids);
+        self.close_connections_of_processes(&pids);
     }
 
     /// Stops the node, and replaces it with a stub that sends fixed replies.

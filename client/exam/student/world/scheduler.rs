@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_lab::text::plain;
 use raft_lab::types::NodeId;
 
-use super::connections::{HeldMessage, LAB_PORT, ROUND_SECONDS, rounds_to_seconds};
+use super::connections::{InFlightMessage, REQUIRED_PORT, ROUND_SECONDS, rounds_to_seconds};
 use super::control::{ControlConnection, ProcessMessage};
 use super::limits::LIVELOCK_LIMIT;
 use super::{StoryError, TICK_SECONDS, VirtualTimeNode, World, abort_run};
@@ -22,7 +22,7 @@ const LEADER_POLL_ROUNDS: u64 = 100;
 
 impl World {
     /// Lets all nodes process their delivered messages, without advancing time.
-    pub fn settle(&mut self) -> Result<(), StoryError> {
+    pub fn drain_inboxes(&mut self) -> Result<(), StoryError> {
         for _ in 0..LIVELOCK_LIMIT {
             let Some((id, node)) = self.nodes.iter().find(|(_, node)| !node.inboxes.is_empty()) else { return Ok(()) };
             self.run_node(*id, node.now)?;
@@ -73,8 +73,8 @@ impl World {
 
     /// Delivers the messages that the node has sent to itself. Returns true if the node has messages to process.
     fn deliver_loopback(&mut self, id: NodeId) -> Result<bool, StoryError> {
-        let is_loopback = |message: &mut HeldMessage| message.from == id && message.to == id;
-        let messages: Vec<HeldMessage> = self.in_flight.extract_if(.., is_loopback).collect();
+        let is_loopback = |message: &mut InFlightMessage| message.from == id && message.to == id;
+        let messages: Vec<InFlightMessage> = self.in_flight.extract_if(.., is_loopback).collect();
         messages.into_iter().try_for_each(|message| self.deliver(message))?;
         Ok(!self.node(id).inboxes.is_empty())
     }
@@ -106,7 +106,7 @@ impl World {
             node.exited_pids.push(pid);
             node.inboxes.remove(&pid);
             node.ports.retain(|_, owner_pid| *owner_pid != pid);
-            self.close_connections_of(&[pid]);
+            self.close_connections_of_processes(&[pid]);
         }
         Ok(made_progress || !is_alive)
     }
@@ -138,22 +138,22 @@ impl World {
                 // Connection N has the endpoints 2N (caller) and 2N + 1 (callee).
                 ProcessMessage::Connected { endpoint } => _ = self.accept(endpoint / 2),
                 ProcessMessage::UnrecordedTraffic(description) => {
-                    self.history.untraceable_warning.get_or_insert(format!("{id} {}", plain(&description)));
+                    self.history.unrecorded_traffic_warning.get_or_insert(format!("{id} {}", plain(&description)));
                 }
                 ProcessMessage::Sent { endpoint, at, data } => {
                     self.on_data(endpoint / 2, endpoint % 2 == 1, at, &data)?
                 }
                 ProcessMessage::Datagram { to, ports, data } => self.send_datagram(id, to, ports, data)?,
                 ProcessMessage::Listening { port, is_udp, is_local } => {
-                    if (port, is_udp) == (LAB_PORT, false) {
-                        let state = if is_local { NodeState::LocalhostOnly } else { NodeState::Serving(LAB_PORT) };
+                    if (port, is_udp) == (REQUIRED_PORT, false) {
+                        let state = if is_local { NodeState::LocalhostOnly } else { NodeState::Serving(REQUIRED_PORT) };
                         self.history.nodes.insert(id, state);
                     }
                     self.node(id).ports.insert((port, is_udp), process.pid);
                 }
                 ProcessMessage::PortClosed { port, is_udp } => _ = self.node(id).ports.remove(&(port, is_udp)),
                 ProcessMessage::Resolve(target, port) => {
-                    process.send_line(&self.resolve(id, process.pid, target, port))
+                    process.send_line(&self.resolve_and_connect(id, process.pid, target, port))
                 }
                 ProcessMessage::Forked(child) => {
                     let fork_error = |reason| abort_run(format!("{id} cannot start a process: {reason}"));
@@ -175,7 +175,7 @@ impl World {
     /// Advances time for all nodes. Each message arrives in the round after it was sent.
     pub fn run_for(&mut self, duration: Duration) -> Result<(), StoryError> {
         let end_round = self.round_after(duration.as_secs_f64());
-        while self.advance(end_round)? {}
+        while self.run_next_round(end_round)? {}
         Ok(())
     }
 
@@ -184,7 +184,7 @@ impl World {
         self.counters.rounds + (seconds / ROUND_SECONDS - EPSILON).ceil() as u64
     }
 
-    pub fn round(&self) -> u64 {
+    pub fn current_round(&self) -> u64 {
         self.counters.rounds
     }
 
@@ -197,7 +197,7 @@ impl World {
     /// due before `end_round`, advances the clocks to the start of `end_round` instead, and returns false.
     ///
     /// Splitting a period of time into several shorter ones does not change the behaviour of the nodes.
-    pub fn advance(&mut self, end_round: u64) -> Result<bool, StoryError> {
+    pub fn run_next_round(&mut self, end_round: u64) -> Result<bool, StoryError> {
         let current_round = self.counters.rounds;
         // Update the offset of each node whose clock has advanced independently of the shared clock.
         for node in
@@ -265,14 +265,17 @@ impl World {
     /// Lets all nodes process their delivered messages. A node with an unanswered call then gets up to
     /// `response_ticks_left` extra ticks of 50 ms to answer, unless it is waiting for another node.
     pub fn run_until_responded(&mut self) -> Result<(), StoryError> {
-        self.settle()?;
+        self.drain_inboxes()?;
         for id in ALL_NODES {
-            while self.node(id).response_ticks > 0 && self.has_unanswered_call(id) && self.awaited_node(id).is_none() {
+            while self.node(id).response_ticks_left > 0
+                && self.has_unanswered_call(id)
+                && self.awaited_node(id).is_none()
+            {
                 let node = self.node(id);
-                node.response_ticks -= 1;
+                node.response_ticks_left -= 1;
                 let now = node.now;
                 self.run_node_until_call(id, now + TICK_SECONDS)?;
-                self.settle()?;
+                self.drain_inboxes()?;
             }
         }
         Ok(())
