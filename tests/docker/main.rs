@@ -7,7 +7,7 @@
 //! The container names are fixed, so only one cluster can run at a time. Each cluster test starts a fresh cluster and
 //! runs several checks on it in sequence. Timeouts are generous, so only a broken cluster should exceed them.
 
-mod lab;
+mod cluster;
 mod readme;
 
 use std::fs;
@@ -18,8 +18,8 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use lab::{ComposeCluster, FIVE_NODES, HTTP_BASE_PORT, PROJECT, THREE_NODES, WAIT_TIMEOUT};
-use lab::{
+use cluster::{ComposeCluster, FIVE_NODES, HTTP_BASE_PORT, PROJECT, THREE_NODES, WAIT_TIMEOUT};
+use cluster::{
     build_image, capture_output, compose, compose_with_default_timers, compose_with_size, docker, run_in_shell, run_ok,
     wait_for,
 };
@@ -76,7 +76,7 @@ fn required_scenarios_pass_with_default_timers() {
         }
     }
     // Each of the three checks restarted a node. Compose 1 is exempt, because it may reattach after the START line.
-    let is_compose_1 = lab::is_compose_1();
+    let is_compose_1 = cluster::is_compose_1();
     assert!(is_compose_1 || count_lines(&[" START ", "log through"]) >= 3, "`compose up` must show each restart");
     // Compose 2 does not show the output of a restarted node, so the `lab` container relays that output instead.
     assert_eq!(

@@ -2,7 +2,9 @@
 
 use std::process::Command;
 
-use crate::lab::{ComposeCluster, THREE_NODES, compose_with_default_timers, docker, is_compose_1, run_ok, wait_for};
+use crate::cluster::{
+    ComposeCluster, THREE_NODES, compose_with_default_timers, docker, is_compose_1, run_ok, wait_for,
+};
 
 const README: &str = include_str!("../../README.md");
 /// The number of lines at the top of the README that are visible without scrolling.

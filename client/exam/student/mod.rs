@@ -12,7 +12,6 @@
 //! - `http_message` parses HTTP, and `traceback` parses Python exceptions.
 //! - `history` records the run, `rules` checks it, and `page_writer` converts it for the web page.
 
-mod held_output;
 pub mod history;
 mod http_message;
 pub mod network;
@@ -22,6 +21,7 @@ pub mod processes;
 pub mod rules;
 pub mod stopwatch;
 mod traceback;
+mod virtual_time_output;
 pub mod world;
 
 use raft_lab::types::NodeId;

@@ -22,7 +22,7 @@ use raft_lab::wire::client::{Answer, ErrorCode, NodeStatus, Request};
 use raft_lab::wire::fault::{Fault, Held};
 
 use super::harness::{CLIENT_ID, Harness, LineIndex, POLL_INTERVAL, REQUEST_TIMEOUT, ScenarioError, ScenarioResult};
-use super::script::{RunnableStory, offset_terms_and_indexes};
+use super::runnable_story::{RunnableStory, offset_terms_and_indexes};
 use crate::net::connection::Connection;
 use crate::net::feed::{FeedItem, WatchedLine};
 use crate::net::pages::ResponsePage;

@@ -14,7 +14,7 @@ use super::harness::{Harness, ScenarioError};
 use super::interpreter::Interpreter;
 use super::narrator::Narrator;
 use super::nodes::ScenarioNodes;
-use super::script::RunnableStory;
+use super::runnable_story::RunnableStory;
 use crate::net::faults::join_nodes;
 use crate::net::status::{find_leader_status, poll_all, statuses_of};
 use crate::terminal::options::Options;

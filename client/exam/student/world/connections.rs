@@ -78,7 +78,7 @@ pub struct InFlightMessage {
     pub from: NodeId,
     pub to: NodeId,
     pub kind: MessageKind,
-    /// The sequence number of the call's [`Exchange`](crate::exam::student::history::RecordedCall) in the history.
+    /// The sequence number of the call's [`RecordedCall`](crate::exam::student::history::RecordedCall) in the history.
     pub call: usize,
     /// The round in which the message arrives, unless a command delivers or drops it earlier.
     pub arrival_round: u64,

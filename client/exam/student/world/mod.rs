@@ -38,10 +38,10 @@ use raft_lab::files;
 use raft_lab::play::network::Cuts;
 use raft_lab::types::NodeId;
 
-use super::held_output::VirtualTimeOutput;
 use super::history::{History, RunEvent};
 use super::page_writer::PageWriter;
 use super::processes::Python;
+use super::virtual_time_output::VirtualTimeOutput;
 use crate::terminal::output::Failure;
 
 /// The minimum time between two events in the history. Each printed line is an event, so the gap must be small enough

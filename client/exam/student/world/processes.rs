@@ -7,8 +7,8 @@ use raft_lab::types::NodeId;
 
 use super::connections::rounds_to_seconds;
 use super::{StoryError, TICK_SECONDS, VirtualTimeNode, World};
-use crate::exam::student::held_output::VirtualTimeOutput;
 use crate::exam::student::history::{NodeState, RunEvent};
+use crate::exam::student::virtual_time_output::VirtualTimeOutput;
 use crate::net::thread::spawn_error;
 
 /// The delay between the starts of two nodes. It imitates containers, which never start simultaneously. The value is
