@@ -232,39 +232,34 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
         let election_count = cluster.leaders_by_term().len();
         let is_sent = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
         let is_received = |event: &Event| matches!(event.fact, EventKind::HeartbeatReceived { .. });
-        let logged_heartbeats = |cluster: &TestCluster, node| {
-            cluster.count_events(node, if node == leader { is_sent } else { is_received })
-        };
+        let logged_heartbeats =
+            || [1, 2, 3].map(|node| cluster.count_events(node, if node == leader { is_sent } else { is_received }));
 
-        // Count the logged heartbeats just before the first status and just after the second. That interval covers
-        // every message counted between the two statuses. The assertions allow one extra heartbeat, because a node
-        // counts a message before it logs it.
-        let heartbeats_before: Vec<usize> = (1..=3).map(|node| logged_heartbeats(&cluster, node)).collect();
+        // Heartbeats continue during a status request, which can be slow on a busy machine. So count them before and
+        // after each request. The outer interval gives an upper bound for the messages, and the inner one a lower
+        // bound.
+        let outer_start = logged_heartbeats();
         let statuses_before = statuses(&cluster);
-        cluster.wait_until("enough heartbeats are logged", || {
-            (logged_heartbeats(&cluster, leader) >= heartbeats_before[leader - 1] + HEARTBEATS).then_some(())
+        let inner_start = logged_heartbeats();
+        let inner_end = cluster.wait_until("enough heartbeats are logged", || {
+            Some(logged_heartbeats()).filter(|counts| counts[leader - 1] >= inner_start[leader - 1] + HEARTBEATS)
         });
         let statuses_after = statuses(&cluster);
         thread::sleep(Duration::from_millis(20));
-        let heartbeats_after: Vec<usize> = (1..=3).map(|node| logged_heartbeats(&cluster, node)).collect();
+        let outer_end = logged_heartbeats();
         if cluster.leaders_by_term().len() != election_count {
             continue;
         }
         for node in 1..=3 {
             let messages = statuses_after[node - 1].sent - statuses_before[node - 1].sent;
-            let heartbeats = (heartbeats_after[node - 1] - heartbeats_before[node - 1]) as u64;
+            let min_heartbeats = (inner_end[node - 1] - inner_start[node - 1]) as u64;
+            let max_heartbeats = (outer_end[node - 1] - outer_start[node - 1]) as u64;
             let peers = if node == leader { 2 } else { 1 };
-            println!("node_{node} {}: {messages} messages, {heartbeats} heartbeats", statuses_after[node - 1].role);
-            assert!(
-                messages <= peers * (heartbeats + 1),
-                "{messages} messages, {heartbeats} heartbeats\n{}",
-                cluster.recent_output()
-            );
-            assert!(
-                messages + peers * 2 >= peers * heartbeats,
-                "{messages} messages, {heartbeats} heartbeats\n{}",
-                cluster.recent_output()
-            );
+            let summary = format!("node_{node}: {messages} messages, {min_heartbeats} to {max_heartbeats} heartbeats");
+            println!("{summary}");
+            // The bounds allow for heartbeats that a node has already sent, but whose log lines are not read yet.
+            let expected = peers * min_heartbeats.saturating_sub(2)..=peers * (max_heartbeats + 1);
+            assert!(expected.contains(&messages), "{summary}\n{}", cluster.recent_output());
         }
         return cluster.assert_no_violations();
     }
