@@ -280,12 +280,13 @@ fn verify_detects_falsified_log_lines() {
     }
 }
 
-/// Returns sample error messages: the text of every ERROR line in the files of this directory, and the message that a
+/// Returns sample error messages: the text of every ERROR line in the transcripts, and the message that a
 /// leader logs when another node leads the same term.
 fn error_texts() -> Vec<String> {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/transcripts");
     let mut errors = vec!["node_3 claims to be the leader of t2, but that is this node".to_owned()];
-    for file in fs::read_dir(dir).unwrap().map(|file| file.unwrap().path()) {
+    let files = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
+    for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "txt")) {
         let text = fs::read_to_string(file).unwrap();
         errors.extend(text.lines().filter_map(|line| Some(line.split_once(" ERROR ")?.1.trim().to_owned())));
     }
