@@ -145,6 +145,7 @@ mod tools {
         Entries::has => event_matches(&Self, event: &Event, query: &Sought) -> bool;
         Entries::seek => query_for(&Self, string: &str) -> Sought<'_>;
         Line<C>::wrong => error_message(&Self, why: &str) -> String;
+        Finding::why => failure_reason<'a>(&Self, text: impl Fn(usize) -> &'a str) -> Option<String>;
         LiveChecker::judgement => verdicts(&mut Self) -> Option<Verdicts>;
         LiveChecker::take => observe(&mut Self, text: &str, event: &Arc<Event>);
         LogReader::event => add_event(&mut Self, text: &str, event: &Event);

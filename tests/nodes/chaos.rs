@@ -75,7 +75,7 @@ fn writes_survive_disk_replacement_exactly_once() {
         restart_dead_nodes(cluster, |_| true);
         match rng.below(3) {
             0 => {
-                cluster.wait_until_all_disks_trusted();
+                cluster.wait_until_all_nodes_registered();
                 cluster.kill(node);
                 fs::remove_dir_all(cluster.data_dir(node)).unwrap_or_else(|error| panic!("{error}"));
                 cluster.start_node(node);

@@ -23,7 +23,7 @@ pub struct ClusterOutput {
 }
 
 enum Destination {
-    Stdout {
+    PipeOrFile {
         colors: bool,
     },
     Terminal {
@@ -38,7 +38,7 @@ enum Destination {
 impl ClusterOutput {
     /// On a terminal, `footer` is always shown in the bottom row.
     pub fn new(colors: bool, footer: String) -> ClusterOutput {
-        let mut output = ClusterOutput { buffer: String::new(), destination: Destination::Stdout { colors } };
+        let mut output = ClusterOutput { buffer: String::new(), destination: Destination::PipeOrFile { colors } };
         if width::is_interactive() {
             let path = random_log_path();
             match File::create_new(&path) {
@@ -62,7 +62,7 @@ impl ClusterOutput {
     }
 
     pub fn push(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
-        let colors = matches!(self.destination, Destination::Stdout { colors: true });
+        let colors = matches!(self.destination, Destination::PipeOrFile { colors: true });
         for (node, line) in &lines {
             let prefix = format!("{node}  |");
             self.buffer.push_str(&if colors { palette::paint(*node, &prefix) } else { prefix });

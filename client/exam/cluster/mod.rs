@@ -111,14 +111,14 @@ fn monitor_until_quit(
             (last_source, file_changed_at) = (current_source, now);
         }
         let history = nodes.network.history();
-        let (new_violations, inactivity_violation, mut page_remark) =
+        let (found_violations, inactivity_violation, mut page_remark) =
             (history.check_real_time_run(now), history.check_inactivity(now), history.warnings());
         // The student may have edited the file. Once all nodes have restarted with the new version, discard the
         // violations that were found before the edit.
-        let all_run_latest_source = history.started_at.values().all(|started_at| *started_at > file_changed_at);
+        let all_restarted_since_edit = history.started_at.values().all(|started_at| *started_at > file_changed_at);
         drop(history);
-        known_violations.retain(|known| !all_run_latest_source || known.found_at > file_changed_at);
-        for violation in new_violations {
+        known_violations.retain(|known| !all_restarted_since_edit || known.found_at > file_changed_at);
+        for violation in found_violations {
             if known_violations.iter().any(|known| known.message == violation.message) {
                 continue;
             }

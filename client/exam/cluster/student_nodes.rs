@@ -100,7 +100,8 @@ impl NodeControl for StudentNodes {
     fn append(&self, text: &Arc<str>, _: &WriterPool) -> Result<Option<EntryId>, (Failure, bool)> {
         let call_node = |node, method, params, timeout| self.network.call_node(node, method, params, timeout);
         let is_leader = |node: &NodeId| {
-            self.network.is_serving(*node) && call_node(*node, "is_leader", Vec::new(), IS_LEADER_TIMEOUT).is_truthy()
+            self.network.is_serving(*node)
+                && call_node(*node, "is_leader", Vec::new(), IS_LEADER_TIMEOUT).returned_truthy()
         };
         let started_at = Instant::now();
         while started_at.elapsed() < APPEND_TIMEOUT {
@@ -110,7 +111,7 @@ impl NodeControl for StudentNodes {
                 let reason = || format!("{leader} says {}", call.response_text());
                 // Wait for a page update, so that the page shows the calls of this append before it shows the result.
                 thread::sleep(2 * PAGE_UPDATE_INTERVAL);
-                return if call.is_truthy() { Ok(None) } else { Err((Failure::Failed(reason()), true)) };
+                return if call.returned_truthy() { Ok(None) } else { Err((Failure::Failed(reason()), true)) };
             }
             thread::sleep(LEADER_POLL_INTERVAL);
         }

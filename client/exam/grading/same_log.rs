@@ -37,7 +37,7 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
     let mut calls = Vec::new();
     for text in TEST_ENTRIES {
         let call = trial.append_with_retries(leader, text)?;
-        if !call.is_truthy() {
+        if !call.returned_truthy() {
             return trial.inconclusive(format!("the client does not get True for \"{text}\""));
         }
         trial.record_claim(&format!("see client: append \"{text}\" ok"))?;

@@ -54,7 +54,7 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
     trial.execute(PEERS_GRANT_VOTES[0])?;
     let since = trial.now();
     // Wait for node_2's vote only. With that vote and its own, the node has a majority and need not ask node_3.
-    let is_granted = |call: &RecordedCall| call.is_vote_request() && call.is_truthy();
+    let is_granted = |call: &RecordedCall| call.is_vote_request() && call.returned_truthy();
     if !trial.wait_during_election(|trial| !trial.calls_since(since, is_granted).is_empty())? {
         inconclusive_if_custom_vote_reply(&mut trial)?;
         let message =
@@ -146,7 +146,7 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
         return trial.fail(RULE_ONE_FOLLOWER_SUFFICES, message, Vec::new(), "see leader");
     }
     let client_call = trial.append_with_retries(STUDENT_NODE, TEST_ENTRY)?;
-    if !client_call.is_truthy() {
+    if !client_call.returned_truthy() {
         let reply_line = client_call.evidence_line("node_3 is stopped, two of three have it: this must be True");
         let reply_line = EvidenceLine { at: client_call.ended_at.unwrap_or(client_call.at), ..reply_line };
         let evidence =
@@ -189,7 +189,7 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
             trial.calls_since(since, |call| call.to == *node && call.contains_text(text)).is_empty()
         };
         let timeout = 2.0 * trial.max_heartbeat_interval() + 1.0;
-        if !client_call.is_truthy()
+        if !client_call.returned_truthy()
             || trial.wait_until(timeout, |trial| !STUB_NODES.iter().any(|node| lacks_entry(trial, node)))?
         {
             continue;

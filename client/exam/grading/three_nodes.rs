@@ -126,7 +126,7 @@ fn expect_append(
     let (since, followers) = (trial.now(), trial.other_nodes(leader));
     let client_call = trial.append_with_retries(leader, text)?;
     let ok_claim = format!("see client: append \"{text}\" ok");
-    if !client_call.is_truthy() {
+    if !client_call.returned_truthy() {
         expect_no_exception(trial, since, text)?;
         let mut evidence = evidence_lines(trial.calls_since(since, |call| call.contains_text(text)), "");
         evidence.push(client_call.evidence_line("its last answer"));
@@ -307,10 +307,11 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
 /// Returns the last granted vote request, if no node has ever become the leader. One granted vote gives the candidate a
 /// majority, so the request is evidence that the candidate ignored its majority.
 fn granted_vote_without_leader<'a>(trial: &'a Trial) -> Option<&'a RecordedCall> {
-    let shows_leadership =
-        |call: &RecordedCall| call.implies_leadership() || (call.request.method == "is_leader" && call.is_truthy());
+    let shows_leadership = |call: &RecordedCall| {
+        call.implies_leadership() || (call.request.method == "is_leader" && call.returned_truthy())
+    };
     let has_led = trial.world.history.calls.iter().any(shows_leadership);
-    trial.calls_since(0.0, |call| call.is_vote_request() && call.is_truthy()).pop().filter(|_| !has_led)
+    trial.calls_since(0.0, |call| call.is_vote_request() && call.returned_truthy()).pop().filter(|_| !has_led)
 }
 
 /// Advances the node's clock until it requests a vote. Delivers all other messages, but leaves vote requests in flight.

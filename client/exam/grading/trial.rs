@@ -166,13 +166,13 @@ impl<'a> Trial<'a> {
         let started_at = self.now();
         for _ in 0..3 {
             let call = self.append(node, text)?;
-            if call.is_truthy() || self.now() > started_at + REPLY_TIMEOUT_SECS {
+            if call.returned_truthy() || self.now() > started_at + REPLY_TIMEOUT_SECS {
                 return Ok(call);
             }
             self.sleep(self.max_heartbeat_interval())?;
         }
         let last_call = self.append(node, text)?;
-        if !last_call.is_truthy() {
+        if !last_call.returned_truthy() {
             // Let more time pass, so that a replay of the story shows that no late reply arrives either.
             self.sleep(REPLY_TIMEOUT_SECS)?;
         }

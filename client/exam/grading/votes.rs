@@ -47,7 +47,7 @@ fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<Recorded
 fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckError> {
     let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
     let first_vote = request_vote(&mut trial, 5, 2)?;
-    if first_vote.is_truthy() {
+    if first_vote.returned_truthy() {
         Ok((trial, first_vote))
     } else {
         trial.inconclusive(format!("no first vote: {first_vote}"))
@@ -101,7 +101,7 @@ fn check_before_election(world: &mut World) -> CheckResult {
     expect_no_double_vote(&mut trial)?;
     for term in [6, 7] {
         let new_term_vote = request_vote(&mut trial, term, 3)?;
-        if !new_term_vote.is_truthy() {
+        if !new_term_vote.returned_truthy() {
             inconclusive_if_term_not_first(&mut trial)?;
             let remark = "nobody else asks in this term: this must be True";
             let evidence =
@@ -179,7 +179,7 @@ pub fn check_old_term_denied(world: &mut World) -> CheckResult {
     let (mut trial, first_vote) = start_as_voter(world)?;
     trial.record_claim("see 1: request_vote(5, 2) = True")?;
     let old_term_vote = request_vote(&mut trial, 3, 3)?;
-    if old_term_vote.is_truthy() {
+    if old_term_vote.returned_truthy() {
         inconclusive_if_term_not_first(&mut trial)?;
         let evidence = vec![first_vote.evidence_line(""), old_term_vote.evidence_line("an older term")];
         let message = format!("{STUDENT_NODE} votes in term 3 after term 5");

@@ -80,7 +80,7 @@ pub enum RunEvent {
     /// A node printed a line that is not part of a traceback. Recorded only in virtual time.
     Printed(NodeId, String),
     /// A virtual-time node made no call for a long time. Contains the message to display.
-    Silent(NodeId, String),
+    Inactive(NodeId, String),
     /// The response was dropped, or the caller stopped waiting for it.
     ResponseLost(usize),
 }
@@ -154,7 +154,7 @@ impl History {
     /// Returns the nodes whose latest reply to `is_leader()` is true and has not expired.
     pub fn leaders(&self, now: f64) -> Vec<NodeId> {
         let nodes = self.started_at.keys().copied();
-        nodes.filter(|node| self.latest_leader_poll(*node, now).is_some_and(RecordedCall::is_truthy)).collect()
+        nodes.filter(|node| self.latest_leader_poll(*node, now).is_some_and(RecordedCall::returned_truthy)).collect()
     }
 
     /// Records a node start, a node stop or an injected fault.
@@ -183,7 +183,7 @@ impl RecordedCall {
 
     /// Returns true if the response is truthy in Python. A student's `if node.request_vote(…):` treats any truthy
     /// response as a granted vote.
-    pub fn is_truthy(&self) -> bool {
+    pub fn returned_truthy(&self) -> bool {
         matches!(&self.response, Some(MethodResponse::Value(value)) if value.is_true())
     }
 

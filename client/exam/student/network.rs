@@ -173,13 +173,12 @@ impl Network {
         let mut history = self.history();
         // A node replies to a UDP datagram at the datagram's source port. That is already an actual port, so accept it
         // without translation.
-        let port_if_already_actual = port
+        let untranslated_port = port
             .trim_end_matches("/udp")
             .parse()
             .ok()
             .filter(|port| history.other_ports.values().any(|actual| actual == port));
-        let Some(actual_port) =
-            history.other_ports.get(&(target, port.to_string())).copied().or(port_if_already_actual)
+        let Some(actual_port) = history.other_ports.get(&(target, port.to_string())).copied().or(untranslated_port)
         else {
             history
                 .wrong_port_warning
@@ -214,9 +213,10 @@ impl Network {
         let Some((from, to)) = endpoints else { return Ok(()) };
         let mut source = BufReader::new(&stream);
         while let Some(message) = HttpMessage::read(&mut source)? {
-            let mut exchange = self.record_call(Caller::Node(from), to, message.to_method_call(), message.bytes.len());
+            let mut recorded_call =
+                self.record_call(Caller::Node(from), to, message.to_method_call(), message.bytes.len());
             let fault = self.history().link_faults.get(&(from, to)).copied();
-            if exchange.is_vote_request() {
+            if recorded_call.is_vote_request() {
                 self.delay_vote_request(from);
             }
             if let Some(LinkFault::Delay(delay)) = fault {
@@ -226,7 +226,7 @@ impl Network {
                 Some(LinkFault::Cut) => Err(io::ErrorKind::ConnectionRefused.into()),
                 _ => self.forward(to, &message.bytes_without_accept_encoding(), None),
             };
-            self.record_response(&mut exchange, &response);
+            self.record_response(&mut recorded_call, &response);
             let response = response?;
             (&stream).write_all(&response.bytes)?;
             if !message.keep_alive || !response.keep_alive {
@@ -257,10 +257,10 @@ impl Network {
     pub fn call_node(&self, to: NodeId, method: &str, params: Vec<Value>, timeout: Duration) -> RecordedCall {
         let call = MethodCall { method: method.to_string(), params };
         let message = HttpMessage::new("POST /RPC2 HTTP/1.0", &call.encode());
-        let mut exchange = self.record_call(Caller::Client, to, call, 0);
+        let mut recorded_call = self.record_call(Caller::Client, to, call, 0);
         let response = self.forward(to, &message.bytes, Some(timeout));
-        self.record_response(&mut exchange, &response);
-        exchange
+        self.record_response(&mut recorded_call, &response);
+        recorded_call
     }
 
     fn forward(&self, to: NodeId, bytes: &[u8], timeout: Option<Duration>) -> io::Result<HttpMessage> {
@@ -282,22 +282,22 @@ impl Network {
             history.call_bytes = 0;
         }
         let (at, number) = (self.clock.now(), history.calls.last().map_or(0, |call| call.number + 1));
-        let exchange = RecordedCall { number, at, from, to, request, ended_at: None, response: None };
-        history.calls.push(exchange.clone());
+        let recorded_call = RecordedCall { number, at, from, to, request, ended_at: None, response: None };
+        history.calls.push(recorded_call.clone());
         history.events.push((at, RunEvent::CallStarted(number)));
-        exchange
+        recorded_call
     }
 
     /// Records the end of a call.
-    fn record_response(&self, exchange: &mut RecordedCall, response: &io::Result<HttpMessage>) {
+    fn record_response(&self, recorded_call: &mut RecordedCall, response: &io::Result<HttpMessage>) {
         let mut history = self.history();
         let now = self.clock.now();
-        exchange.response = response.as_ref().ok().and_then(|message| MethodResponse::read(&message.body).ok());
-        exchange.ended_at = Some(now);
-        if let Some(stored) = history.call_mut(exchange.number) {
-            *stored = exchange.clone();
+        recorded_call.response = response.as_ref().ok().and_then(|message| MethodResponse::read(&message.body).ok());
+        recorded_call.ended_at = Some(now);
+        if let Some(stored) = history.call_mut(recorded_call.number) {
+            *stored = recorded_call.clone();
         }
-        history.events.push((now, RunEvent::CallEnded(exchange.number)));
+        history.events.push((now, RunEvent::CallEnded(recorded_call.number)));
     }
 }
 

@@ -114,12 +114,15 @@ impl PageWriter {
                     let Some(call) = history.call_mut(number) else { continue };
                     self.on_call_ended(call);
                     let failure = || WriteState::Failed(format!("{} says {}", call.to, call.response_text()));
-                    self.push_client_line(call, if call.is_truthy() { WriteState::Done(None) } else { failure() });
+                    self.push_client_line(
+                        call,
+                        if call.returned_truthy() { WriteState::Done(None) } else { failure() },
+                    );
                 }
                 RunEvent::ResponseLost(number) => {
                     history.call_mut(number).into_iter().for_each(|call| self.on_response_lost(call, at));
                 }
-                RunEvent::Silent(node, text) => {
+                RunEvent::Inactive(node, text) => {
                     self.push_line(at, node, &format!("{node} {text}"), members! { kind: "silent", text: &*text });
                 }
                 RunEvent::Printed(node, text) => {
@@ -142,7 +145,7 @@ impl PageWriter {
                     self.lines.push(note::node_disconnected(stopped_at, node, &note::process_exit_error("has exited")));
                 }
                 RunEvent::Raised(node, PrintedException { text, .. }) => {
-                    if !self.deduplicate(node, RepeatKind::PrintedException, &text, at) {
+                    if !self.should_skip_repeat(node, RepeatKind::PrintedException, &text, at) {
                         let data = members! { kind: "raised", call: &*cut(&text, 200), words: "" };
                         self.push_line(at, node, &format!("{node} prints {text}"), data);
                     }
@@ -208,7 +211,7 @@ impl PageWriter {
         self.push_client_line(call, WriteState::Pending);
         let Some(from) = call.calling_node().filter(|_| call.request.method != "is_leader") else { return };
         let LineRef { at, text, .. } = call.request_line(from);
-        if self.deduplicate(from, RepeatKind::Call, &text, at) {
+        if self.should_skip_repeat(from, RepeatKind::Call, &text, at) {
             return;
         }
         let quoted_string = self.quote_carried_string(call);
@@ -234,7 +237,7 @@ impl PageWriter {
     }
 
     /// Returns true if the line repeats a recent one, and should be skipped. Otherwise records the line as shown.
-    fn deduplicate(&mut self, node: NodeId, kind: RepeatKind, text: &str, at: f64) -> bool {
+    fn should_skip_repeat(&mut self, node: NodeId, kind: RepeatKind, text: &str, at: f64) -> bool {
         let window = if kind == RepeatKind::Call { REPEATED_CALL_WINDOW } else { REPEATED_EXCEPTION_WINDOW };
         let at = self.clocks.displayed_time(node, at);
         let is_repeat = self
@@ -251,7 +254,7 @@ impl PageWriter {
         let exception = call.exception_message();
         if call.request.method == "is_leader" && exception.is_none() {
             // Nodes are polled every second, so show the reply only when the node becomes the leader.
-            if call.is_truthy() && std::mem::replace(&mut self.lane_mut(call.to).role, "LEADER") != "LEADER" {
+            if call.returned_truthy() && std::mem::replace(&mut self.lane_mut(call.to).role, "LEADER") != "LEADER" {
                 let LineRef { at, text, .. } = call.response_line();
                 self.push_line(at, call.to, &text, members! { kind: "state", call: "leads" });
             }
@@ -260,7 +263,7 @@ impl PageWriter {
         let quoted_string = self.quote_carried_string(call);
         let (from, to) = (call.calling_node(), call.to);
         let LineRef { at, text, .. } = call.response_line();
-        if exception.is_some() && self.deduplicate(to, RepeatKind::FaultResponse, &text, at) {
+        if exception.is_some() && self.should_skip_repeat(to, RepeatKind::FaultResponse, &text, at) {
             return;
         }
         let cause = match from {
@@ -273,13 +276,14 @@ impl PageWriter {
         let response = call.response_text();
         let response = if from.is_some() { response } else { format!("{} = {response}", call.request_text()) };
         // `beatHeard` means that the node accepted an empty heartbeat. `took` covers all remaining responses.
-        let kind = match (call.is_vote_request(), call.is_truthy(), quoted_string.is_empty() && call.is_accepted()) {
-            _ if exception.is_some() => "raised",
-            (true, true, _) => "granted",
-            (true, false, _) => "denied",
-            (_, _, true) => "beatHeard",
-            _ => "took",
-        };
+        let kind =
+            match (call.is_vote_request(), call.returned_truthy(), quoted_string.is_empty() && call.is_accepted()) {
+                _ if exception.is_some() => "raised",
+                (true, true, _) => "granted",
+                (true, false, _) => "denied",
+                (_, _, true) => "beatHeard",
+                _ => "took",
+            };
         let lane = self.lane_mut(to);
         if kind == "granted" {
             (lane.role, lane.term) = (FOLLOWER, lane.term.max(requested_term(call)));
@@ -287,7 +291,7 @@ impl PageWriter {
             lane.role = FOLLOWER;
         }
         let data = members! { kind: kind, call: &*response, peer: from.map_or(0, |from| from.0), words: &*quoted_string,
-        yes: if from.is_some() { call.is_accepted() } else { call.is_truthy() }, needs: vec![cause] };
+        yes: if from.is_some() { call.is_accepted() } else { call.returned_truthy() }, needs: vec![cause] };
         self.push_line(at, to, &text, data);
     }
 
@@ -295,7 +299,7 @@ impl PageWriter {
     /// the line.
     fn push_client_line(&mut self, call: &RecordedCall, outcome: WriteState) {
         if let Some(text) = call.appended_text().filter(|_| call.from == Caller::Client && self.is_virtual_time()) {
-            self.lines.push(note::write_request(self.last_line_time, &quote(&cut(text, 120)), outcome));
+            self.lines.push(note::line_for_write(self.last_line_time, &quote(&cut(text, 120)), outcome));
         }
     }
 

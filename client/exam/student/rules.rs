@@ -122,7 +122,7 @@ impl History {
     pub fn check_double_vote(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
         let is_from_node = |call: &&RecordedCall| call.from == Caller::Node(node);
-        let granted = calls.clone().filter(|call| call.to == node && !is_from_node(call) && call.is_truthy());
+        let granted = calls.clone().filter(|call| call.to == node && !is_from_node(call) && call.returned_truthy());
         let votes = granted.filter_map(|call| Some((call, parse_vote_request(call)?)));
         let votes: Vec<_> = votes.filter(|(_, (_, candidate))| *candidate != node).collect();
         for (index, (second_vote, (term, candidate))) in votes.iter().enumerate() {
@@ -147,7 +147,7 @@ impl History {
             // own vote by calling their own `request_vote()`, possibly after calling the other nodes. That call counts
             // only if it returned True before `second_vote`.
             let implies_self_vote = |call: &RecordedCall| match call.to == node {
-                true => call.is_truthy() && call.ended_at < Some(second_vote.at),
+                true => call.returned_truthy() && call.ended_at < Some(second_vote.at),
                 false => call.ended_at.is_some(),
             };
             if let Some(own_request) = own_requests.clone().find(|call| call.at < second_vote.at)
@@ -168,7 +168,7 @@ impl History {
         let calls = self.calls_since_start(node)?;
         let is_sent_to_peer = |call: &&RecordedCall| call.from == Caller::Node(node) && call.to != node;
         let confirms_leadership =
-            |call: &RecordedCall| call.to == node && call.request.method == "is_leader" && call.is_truthy();
+            |call: &RecordedCall| call.to == node && call.request.method == "is_leader" && call.returned_truthy();
         // Find the first call that shows the node acting as the leader.
         let leadership_call = calls
             .clone()
@@ -184,7 +184,10 @@ impl History {
             is_refusal && call.ended_at < Some(leader_since)
         };
         let asked_both_peers = last_requests.iter().any(|call| call.to != last_requests[0].to);
-        if !asked_both_peers || !last_requests.iter().all(is_refused) || requests.clone().any(RecordedCall::is_truthy) {
+        if !asked_both_peers
+            || !last_requests.iter().all(is_refused)
+            || requests.clone().any(RecordedCall::returned_truthy)
+        {
             return None;
         }
         let remark = if leadership_call.to == node { "this must be False" } else { "only a leader does this" };
@@ -230,7 +233,7 @@ impl History {
 
     /// Detects that the client got True for a string that no follower accepted.
     pub fn check_unreplicated_ack(&self, client_call: &RecordedCall) -> Option<Violation> {
-        let text = client_call.appended_text().filter(|_| client_call.is_truthy())?;
+        let text = client_call.appended_text().filter(|_| client_call.returned_truthy())?;
         let calls_with_string: Vec<_> =
             self.peer_calls(client_call.at..).filter(|call| call.contains_text(text)).collect();
         if calls_with_string.iter().any(|call| call.is_accepted() || call.ended_at.is_none()) {
@@ -333,7 +336,7 @@ impl History {
     /// Detects that `node` missed a committed string. This is the case if no call has carried the string to `node`,
     /// although the leader has sent it at least two heartbeats since the client got True.
     fn check_missed_delivery(&self, append: &RecordedCall, node: NodeId, now: f64) -> Option<Violation> {
-        let text = append.appended_text().filter(|_| append.is_truthy())?;
+        let text = append.appended_text().filter(|_| append.returned_truthy())?;
         let calls = self.peer_calls(append.at..).filter(|call| call.to == node);
         let heartbeats: Vec<_> =
             calls.clone().filter(|call| call.is_heartbeat() && Some(call.at) > append.ended_at).collect();

@@ -518,7 +518,7 @@ impl Interpreter<'_> {
                 finding => break finding,
             }
         };
-        match finding.why(|index| self.harness.line_text(index)) {
+        match finding.failure_reason(|index| self.harness.line_text(index)) {
             Some(reason) if self.story_base == EntryId::ZERO => {
                 Err(ScenarioError::CheckFailed(line.error_message(&reason)))
             }

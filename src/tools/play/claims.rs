@@ -316,7 +316,7 @@ impl Finding {
     }
 
     /// Returns the reason why the claim fails, or `None` if it holds. `text` looks up a line by its index.
-    pub fn why<'a>(&self, text: impl Fn(usize) -> &'a str) -> Option<String> {
+    pub fn failure_reason<'a>(&self, text: impl Fn(usize) -> &'a str) -> Option<String> {
         let hint = |nearest: Option<usize>| nearest.map_or(String::new(), |i| format!("; closest line: {}", text(i)));
         match self {
             Finding::Holds(_) => None,

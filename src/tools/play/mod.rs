@@ -284,7 +284,7 @@ impl PlayedStory {
 
     fn check_claim(&self, claim: &Claim, line: &Line, entries: &Entries) -> LineContent {
         let finding = claim.check(self.claimable_lines(0..self.lines.len()), entries);
-        let why = finding.why(|index| &self.lines[index].text).map(|reason| line.error_message(&reason));
+        let why = finding.failure_reason(|index| &self.lines[index].text).map(|reason| line.error_message(&reason));
         LineContent::Claim { words: line.words.clone(), finding, why }
     }
 }

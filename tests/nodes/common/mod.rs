@@ -405,7 +405,7 @@ impl TestCluster {
 
     /// Waits until every node is up and trusted. A node is *trusted* if the cluster has registered the id of its disk.
     /// Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
-    pub fn wait_until_all_disks_trusted(&self) {
+    pub fn wait_until_all_nodes_registered(&self) {
         let trusts_all_peers = |node| {
             let status = self.status(node);
             status.is_some_and(|status| {

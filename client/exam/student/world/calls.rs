@@ -228,10 +228,12 @@ impl World {
         local_time: Option<(NodeId, f64)>,
     ) {
         let at = self.next_event_time(local_time);
-        let Some(exchange) = self.history.call_mut(call_number).filter(|exchange| exchange.ended_at.is_none()) else {
+        let Some(recorded_call) =
+            self.history.call_mut(call_number).filter(|recorded_call| recorded_call.ended_at.is_none())
+        else {
             return;
         };
-        (exchange.response, exchange.ended_at) = (response, Some(at));
+        (recorded_call.response, recorded_call.ended_at) = (response, Some(at));
         self.history.events.push((at, RunEvent::CallEnded(call_number)));
     }
 
@@ -311,12 +313,12 @@ impl World {
 
     /// Replies on behalf of a stub, which is a fake node with fixed replies.
     fn send_stub_response(&mut self, message: &InFlightMessage, behaviour: StubBehaviour) -> Result<(), StoryError> {
-        let Some(exchange) = self.history.call_mut(message.call) else { return Ok(()) };
-        let value = match exchange.request.method.as_str() {
+        let Some(recorded_call) = self.history.call_mut(message.call) else { return Ok(()) };
+        let value = match recorded_call.request.method.as_str() {
             "request_vote" => behaviour != StubBehaviour::Refuses,
             "is_leader" => false,
             // A `Full` stub rejects any call that carries a log entry, which is a non-empty string.
-            _ => behaviour != StubBehaviour::Full || !exchange.any_string_matches(&|text| !text.is_empty()),
+            _ => behaviour != StubBehaviour::Full || !recorded_call.any_string_matches(&|text| !text.is_empty()),
         };
         let response = MethodResponse::Value(Value::Bool(value));
         let reply = HttpMessage::new("HTTP/1.0 200 OK", &response.encode());

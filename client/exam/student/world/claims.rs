@@ -268,7 +268,7 @@ mod tests {
     fn leader_claim_requires_exactly_one_leader() {
         let failure_reason = |text, leaders: &[u64]| {
             let leaders: Vec<NodeId> = leaders.iter().copied().map(NodeId).collect();
-            parse_claim(false, text).unwrap().check(TRACE.into_iter(), &leaders).why(|line| TRACE[line])
+            parse_claim(false, text).unwrap().check(TRACE.into_iter(), &leaders).failure_reason(|line| TRACE[line])
         };
         assert_eq!((failure_reason("leader", &[2]), failure_reason("leader 2", &[2])), (None, None));
         assert_eq!(failure_reason("leader 1", &[2]).as_deref(), Some("now node_2 leads"));

@@ -103,7 +103,11 @@ impl World {
         self.run_node_until_call(id, deadline)?;
         if !self.node(id).has_called_peer && self.node(id).now >= deadline {
             let suffix = self.awaited_node(id).map_or(String::new(), |peer| format!(": it waits for {peer}"));
-            self.record(id, deadline, RunEvent::Silent(id, format!("calls nobody for {MAX_TIMER_SECONDS} s{suffix}")));
+            self.record(
+                id,
+                deadline,
+                RunEvent::Inactive(id, format!("calls nobody for {MAX_TIMER_SECONDS} s{suffix}")),
+            );
         }
         Ok(())
     }

@@ -127,7 +127,9 @@ impl StudentPlayer {
             let finding = claim.check_stored_string(&mut self.world)?;
             let finding =
                 finding.unwrap_or_else(|| claim.check(lines.map(|(_, line)| line.text()), &self.world.leaders()));
-            self.results.failed_claims.extend(finding.why(line_text).map(|reason| (step, line.error_message(&reason))));
+            self.results
+                .failed_claims
+                .extend(finding.failure_reason(line_text).map(|reason| (step, line.error_message(&reason))));
             let result_line = claim_line(at, &line.words, &finding, line_text);
             self.results.trace.push((step, result_line));
             return Ok(());
