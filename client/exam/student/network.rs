@@ -24,8 +24,8 @@ use crate::terminal::output::Failure;
 
 /// The port on which the lab assignment requires each node to listen.
 const LAB_PORT: &str = "1234";
-/// The maximum number of seconds for which [`Network::delay_vote_request`] waits for the second candidate. The two
-/// candidates' timers expire a few milliseconds apart, or further apart on a busy machine.
+/// To force a split vote, [`Network::delay_vote_request`] delays the first candidate's request until a second candidate
+/// appears, for at most this many seconds. Their timers expire a few milliseconds apart, or more on a busy machine.
 const SPLIT_VOTE_MAX_WAIT: f64 = 0.7;
 /// The latency added to each vote request in a forced split vote. It is longer than the gap between the two candidates'
 /// timers, and shorter than any call timeout that students use.
@@ -171,8 +171,8 @@ impl Network {
     /// `refused`. The caller connects directly to the returned port, so the relay does not record the call.
     fn resolve_other_port(&self, sender: NodeId, target: NodeId, port: &str) -> String {
         let mut history = self.history();
-        // A node replies to a UDP datagram at the datagram's source port. That is already an actual port, so accept it
-        // without translation.
+        // A UDP reply goes to the sender's source port. The operating system has assigned that port, so it needs no
+        // translation.
         let untranslated_port = port
             .trim_end_matches("/udp")
             .parse()

@@ -1,9 +1,9 @@
 //! Converts the events of a student's nodes into lines for the web page. The page shows one column of lines per node,
 //! called a *lane*. The nodes run either in real time or in virtual time. In virtual time, each node has its own clock.
-//! The client appends strings to the nodes' replicated log.
 //!
 //! Each line has JSON members, whose names the page's JavaScript defines:
-//! - `kind` is the type of the line, `call` is the text to display, and `words` is the appended string, if any.
+//! - `kind` is the type of the line, `call` is the text to display, and `words` is the string that a client appends, if
+//!   the call has one.
 //! - `shows` and `needs` are lists of keys. The page draws an arrow from a line that has a key in `shows` to each line
 //!   that has the same key in `needs`.
 
@@ -39,7 +39,7 @@ struct ClockSample {
     at: f64,
     /// The time on the node's own clock.
     local: f64,
-    /// The time shown on the page. It is `local_time`, increased if necessary to be 1 ms later than the node's previous
+    /// The time shown on the page. It is `local`, increased if necessary to be 1 ms later than the node's previous
     /// sample. The page identifies a line by its time and text, so the times must be distinct.
     displayed: f64,
 }

@@ -403,7 +403,7 @@ impl TestCluster {
         (1..=self.size()).filter(|other| *other != node).collect()
     }
 
-    /// Waits until every node is up and trusted. A node is *trusted* if the cluster has registered the id of its disk.
+    /// Waits until every node is up, and the cluster has registered the id of each node's disk.
     /// Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
     pub fn wait_until_all_nodes_registered(&self) {
         let trusts_all_peers = |node| {
