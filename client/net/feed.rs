@@ -72,7 +72,8 @@ pub fn watch_node(node: NodeId, address: &str, send_backlog: bool, sender: &Sync
 }
 
 struct Watcher {
-    /// The node id. Initially it comes from the user's address list, and later from the node's reply.
+    /// The accepted node id. It starts as the id in the user's address list, and changes only if two connections in a
+    /// row report the same new id.
     node: NodeId,
     /// The node id in the most recent reply from this address.
     last_reported_id: NodeId,
@@ -83,10 +84,9 @@ struct Watcher {
     last_line: String,
     last_line_at: Instant,
     idle_timeout: Duration,
-    /// Determines the timeout for the next connection attempt.
+    /// How long the last connection attempt took. The next attempt's timeout is based on it.
     last_connect_duration: Duration,
-    /// `Some(true)` if the last state sent was [`FeedItem::Disconnected`], and `Some(false)` if it was
-    /// [`FeedItem::Connected`]. `None` if neither has been sent.
+    /// Whether the last state sent to the receiver was [`FeedItem::Connected`]. `None` if no state has been sent.
     reported_disconnected: Option<bool>,
 }
 
@@ -170,7 +170,7 @@ impl Watcher {
             self.send_backlog = true;
             sender.send(FeedItem::Backlog(std::mem::take(&mut lines))).map_err(|_| StopReason::ReceiverDropped)?;
         }
-        // Skip the lines that were already sent. Unless the node has restarted, its backlog may still contain them.
+        // After a reconnect, the backlog may repeat lines that were already sent. Skip them.
         let already_sent_count = lines.iter().rposition(|line| *line == self.last_line).map_or(0, |index| index + 1);
         for line in lines.drain(already_sent_count..) {
             self.forward_line(line, sender)?;
@@ -178,18 +178,19 @@ impl Watcher {
         if self.reported_disconnected.replace(false) != Some(false) {
             sender.send(FeedItem::Connected(self.node)).map_err(|_| StopReason::ReceiverDropped)?;
         }
-        // A node without a majority may log nothing for minutes. To avoid frequent reconnects, back off: wait at least
-        // as long as the node has already been silent.
+        // A node without a majority may log nothing for minutes. To avoid frequent reconnects, extend the idle timeout
+        // to the time since the last line.
         while let Some(line) = connection.receive_line(self.idle_timeout.max(self.last_line_at.elapsed()))? {
             self.forward_line(line.to_string(), sender)?;
         }
         Ok(())
     }
 
-    /// Connects, and requests the log stream. The request option `past` asks for the backlog, and `marks` for marks.
+    /// Connects, and requests the log stream. The option `past` requests the backlog. The option `marks` requests a
+    /// line number and a checksum at the end of each line.
     ///
     /// An older node rejects unknown options and closes the connection, so this function retries with fewer options.
-    /// The second release does not support `marks`, and the first release supports neither option.
+    /// Nodes of raft-lab's first release support neither option, and those of its second release support only `past`.
     fn subscribe(&mut self, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
         let (mut past, mut marks) = (true, true);
         loop {
@@ -327,8 +328,7 @@ mod tests {
         let address = listener.local_addr().unwrap().to_string();
         thread::spawn(move || {
             let mut open_streams = Vec::new();
-            // One tuple per connection: the backlog length, the numbers of the heartbeats to send, and a final error
-            // line.
+            // One tuple per connection: the backlog length, the heartbeats' timestamps in ms, and a final error line.
             for (backlog_len, lines, error_line) in
                 [(1, 1..=2, ""), (3, 1..=3, "error busy too many watch\n"), (4, 1..=4, "")]
             {

@@ -11,7 +11,7 @@ pub enum Restarter {
     Supervisor(StartNodeFn),
     /// The user must restart the node's Docker container.
     Docker,
-    /// Another program started the nodes, so the user must restart the node there.
+    /// Another program started the nodes, so the user must restart the node with that program.
     Manual,
 }
 

@@ -34,7 +34,8 @@ use super::world::{ReplyTo, SimEvent, World};
 
 /// The default of `client --timeout`.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
-/// The reply timeout of the deliberate bug [`Mutant::ResendsAfterSilence`]. When it expires, the client disconnects.
+/// With the deliberate bug [`Mutant::ResendsAfterSilence`], the client reconnects and resends its writes after this
+/// time without a reply.
 const MUTANT_RESEND_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Identifies a connection between a client and a node. `client` and `node` are indexes into the vectors of `World`.
@@ -50,7 +51,7 @@ pub struct Socket {
 }
 
 /// The client's end of a connection. Each request has a sequence number, and its reply has the same number. The client
-/// reads the replies in that order.
+/// reads the replies in sequence-number order.
 pub struct Connection {
     pub socket: Socket,
     sent_count: u64,
@@ -78,15 +79,14 @@ pub enum ClientEvent {
         sequence_number: u64,
         answers: Vec<Answer>,
     },
-    /// A connection is closed, or a probe has timed out.
+    /// The node has closed the connection, or a probe has timed out.
     Failed {
         socket: Socket,
         kind: NoAnswerKind,
     },
 }
 
-/// The production client, as run by a user who starts one `client` command after another. Each command sends a few
-/// reads and writes.
+/// One run of a `client` command. It sends a few reads and writes, and is then replaced by a new one.
 pub struct ProductionClient {
     /// The production code that chooses a node and decides when to retry.
     pub route: Route<Connection>,
@@ -108,8 +108,8 @@ pub struct ProductionClient {
     last_reply_at: Micros,
     /// The connection on which the unacknowledged writes were sent to a leader, and that leader's term.
     pub writes_sent_to: Option<(Socket, Term)>,
-    /// The last time at which the client was connected to the current leader. Each new request resets it to the current
-    /// time.
+    /// The start of the current request, or the last time that the client was connected to the current leader,
+    /// whichever is later.
     pub last_leader_contact: Micros,
     /// True if a connection has broken during the current request.
     pub had_broken_connection: bool,
@@ -220,7 +220,8 @@ impl World {
                 self.schedule(remaining, SimEvent::ProductionClient(event));
                 return Ok(());
             }
-            // `tick` lets the route detect a suspension, and exclude it from the timeout.
+            // `tick` lets `Route` notice that the client process was suspended, so that this time does not count
+            // towards the timeout.
             if self.mutant != Some(Mutant::SuspendedTimeCounts) {
                 client.route.tick(to_production_time(self.now));
             }
@@ -293,7 +294,7 @@ impl World {
         );
     }
 
-    /// Performs the actions of the client's [`Route`] until the client has to wait.
+    /// Performs the actions of the client's [`Route`] until the request is complete, or must wait for a reply or timer.
     fn advance_client(&mut self, client_index: usize) -> CheckResult {
         while self.production_clients[client_index].is_waiting() {
             if self.production_clients[client_index].program.is_none() {
@@ -384,8 +385,9 @@ impl World {
         self.advance_client(socket.client)
     }
 
-    /// Imitates the node's connection thread. Most requests go to the raft loop. The thread itself answers disk
-    /// requests. It also answers status and session requests while the loop is blocked in a long sync.
+    /// Imitates the node's connection thread. Most requests go to the raft loop. The thread itself answers
+    /// `Request::Disk`, which asks how long the current sync has taken. It also answers status and session requests
+    /// while the loop is blocked in a long sync.
     fn on_client_request(&mut self, socket: Socket, sequence_number: u64, request: Request) -> CheckResult {
         let (node, now) = (&mut self.nodes[socket.node], to_production_time(self.now));
         if !node.is_up() || node.incarnation != socket.incarnation {
@@ -415,7 +417,8 @@ impl World {
         match answer {
             Some(answer) => self.send_reply(reply_to, vec![answer]),
             None => {
-                // The node is paused, or its loop has been busy only briefly. Deliver the request again later.
+                // The node is paused, or its loop has not been blocked long enough for the connection thread to answer
+                // instead. Deliver the request again later.
                 let retry_delay = node.paused_until.saturating_sub(self.now).max(from_production_time(SYNC_PATIENCE));
                 self.schedule(
                     retry_delay,

@@ -14,15 +14,15 @@ use crate::verify::property::Property;
 
 use super::runner;
 
-/// The maximum number of lines to falsify per category. A category is a change together with a `node_label`, such as
-/// "COMMIT index" on a leader.
+/// The maximum number of lines to falsify per category. A category is a kind of falsification plus the kind of node
+/// that logged the line, such as "COMMIT index" on a leader.
 ///
-/// With a higher limit, the test would reach two changes that `client verify` misses: a REPLICATED line that names the
-/// wrong follower, and a higher term in a node's last HEARTBEAT line.
+/// With a higher limit, the test would fail on two falsifications that `client verify` misses: a REPLICATED line that
+/// names the wrong follower, and a higher term in a node's last HEARTBEAT line.
 const MAX_TRIES_PER_CATEGORY: usize = 8;
 
-/// A script for a simulated cluster. It covers an election, a follower that is down for 12 s, a leader crash, and a log
-/// line for a range of entries. A follower also installs a snapshot, and later restarts from it.
+/// A script for a simulated cluster. It covers an election, a follower that is down for 12 s, a leader crash, and a
+/// bulk append, which is logged as one line. A follower also installs a snapshot, and later restarts from it.
 const MAIN_SCRIPT: &str = "cluster 3
     run 9s
     append 2 \"a\"
@@ -131,7 +131,8 @@ fn violated_properties(events: &[Event]) -> Vec<Property> {
     verdicts.filter(|(_, verdict)| matches!(verdict, Verdict::Broken(_))).map(|(property, _)| property).collect()
 }
 
-/// Describes the node that logged `events[index]`: its role or, for a follower, how it got its state.
+/// Returns the kind of node that logged `events[index]`: its role or, for a follower, whether it has restarted or
+/// installed a snapshot.
 fn node_label(events: &[Event], index: usize) -> &'static str {
     let earlier_events = || events[..index].iter().filter(|event| event.node == events[index].node);
     match events[index].role {
@@ -149,7 +150,7 @@ fn node_label(events: &[Event], index: usize) -> &'static str {
     }
 }
 
-/// Returns falsified copies of the event as `(name of the change, copy)`. Each copy differs in one field.
+/// Returns falsified copies of the event, each with the name of its falsification. Each copy differs in one field.
 fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
     let with_kind = |fact: EventKind| Event { fact, ..event.clone() };
     let other_nodes = |node: NodeId| (1..=3).map(NodeId).filter(move |other| *other != node);
@@ -228,7 +229,7 @@ fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
     variants
 }
 
-/// Returns falsified copies of the entry range in an APPEND or COMMIT line, as `(name of the change, copy)`.
+/// Returns falsified copies of the entry range in an APPEND or COMMIT line, each with the name of its falsification.
 fn falsified_spans(span: &Span) -> Vec<(&'static str, Span)> {
     let mut spans = Vec::new();
     let falsified_text = || EntryText::Text("falsified".into());
@@ -280,8 +281,8 @@ fn verify_detects_falsified_log_lines() {
     }
 }
 
-/// Returns sample error messages: the text of every ERROR line in the transcripts, and the message that a
-/// leader logs when another node leads the same term.
+/// Returns messages to insert as ERROR lines, which must not affect the verdict. They are the ERROR lines of the
+/// transcripts, and the message that a leader logs when another node leads the same term.
 fn error_texts() -> Vec<String> {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/transcripts");
     let mut errors = vec!["node_3 claims to be the leader of t2, but that is this node".to_owned()];
@@ -316,7 +317,7 @@ fn check_falsified_lines(
     assert_eq!(violated_properties(events), []);
     for index in 0..events.len() {
         for (field, falsified_event) in falsified_variants(&events[index]) {
-            // A wrong text can be detected only if another line logs the same entry, so name the other case separately.
+            // If no other line logs this entry, a wrong text is undetectable. Give that case its own name.
             let is_logged_once = field == "text"
                 && events.iter().filter(|other| last_entry(other) == last_entry(&events[index])).count() == 1;
             let change_name =

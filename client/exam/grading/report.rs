@@ -105,8 +105,8 @@ fn format_failures(results: &[CheckOutcome], file: &str) -> String {
             let line = format!("{:8.3}  {:<width$}", entry.at, entry.text);
             let _ = match entry.remark {
                 "" => writeln!(text, "{}", line.trim_end()),
-                // Move the remark to its own line if it would exceed 80 columns. The separator takes 4, which leaves
-                // 76.
+                // Put the remark on its own line if the text, the four-column separator and the remark together exceed
+                // 80 columns.
                 remark if line.chars().count() + remark.len() > 76 => {
                     writeln!(text, "{}\n{:10}◀ {remark}", line.trim_end(), "")
                 }

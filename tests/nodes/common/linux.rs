@@ -11,7 +11,8 @@ pub fn with_resource_limit(command: &Command, limit: &str) -> Command {
     replace_program("sh", &["-c", &script, "node"], command)
 }
 
-/// Compiles `tests/nodes/{dir}/preload.rs` to a shared library for `LD_PRELOAD`. `library` is the output path.
+/// Compiles the file `preload.rs` in `tests/nodes/{dir}` to a shared library for `LD_PRELOAD`. `library` is the output
+/// path.
 pub fn build_preload_library(dir: &str, library: &Path) {
     let source = format!("{}/tests/nodes/{dir}/preload.rs", env!("CARGO_MANIFEST_DIR"));
     let status =

@@ -159,8 +159,9 @@ impl TestCluster {
         cluster
     }
 
-    /// Starts three nodes with [`VERY_SLOW_TIMERS`], and makes node 1 the leader. If the leader fails, node 2 should
-    /// time out first, so node 3's election timeout ranges up to ten minutes. With equal ranges, nodes 2 and 3 would
+    /// Starts three nodes with [`VERY_SLOW_TIMERS`], and makes node 1 the leader. Node 3's election timeout can be up
+    /// to ten minutes, so that node 2 almost always times out first if the leader fails. With equal ranges, nodes 2 and
+    /// 3 would
     /// split the vote in about 1% of test runs.
     pub fn start_without_split_votes() -> TestCluster {
         let mut cluster = TestCluster::new_stopped(3, &VERY_SLOW_TIMERS);
@@ -172,8 +173,8 @@ impl TestCluster {
         cluster
     }
 
-    /// Starts the first election without waiting for a timeout. The candidate is derived from a port number, so that it
-    /// varies between test runs.
+    /// Starts the first election without waiting for a timeout. Uses a port number as a random value to pick the
+    /// candidate, so that the leader varies between test runs.
     pub fn start_first_election(&self) {
         let running = self.running_nodes();
         self.start_election(running[usize::from(self.ports[0]) % running.len()]);
@@ -403,7 +404,7 @@ impl TestCluster {
         (1..=self.size()).filter(|other| *other != node).collect()
     }
 
-    /// Waits until every node is up, and the cluster has registered the id of each node's disk.
+    /// Waits until every node is up and trusted. A node is *trusted* once the cluster has recorded the id of its disk.
     /// Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
     pub fn wait_until_all_nodes_registered(&self) {
         let trusts_all_peers = |node| {
@@ -422,8 +423,8 @@ impl TestCluster {
         self.wait_until("the node is readmitted", || {
             let reply = self.request(self.leader()?, &format!("readmit node_{node}")).ok()?;
             let reply = reply.first()?;
-            // `unknown` means that the request may have been committed. If it was, a retry fails with `not-refused`,
-            // which means that the node is already trusted. Count that as success.
+            // `unknown` means that the request may have been committed. In that case the cluster no longer refuses the
+            // node, so a retry gets `error not-refused`. Count that as success.
             may_have_succeeded |= reply.starts_with("unknown ");
             (reply.starts_with("ok ") || may_have_succeeded && reply.starts_with("error not-refused ")).then_some(())
         });
