@@ -37,8 +37,8 @@ const MAX_BATCH_TIME: Duration = Duration::from_millis(300);
 /// A log line or a change of a node's connection state. `L` is the line type: use `String` for unparsed lines.
 pub enum FeedItem<L = WatchedLine> {
     Line(NodeId, L),
-    /// The lines that a node logged before the first connection. If [`watch_nodes`] is called with `send_backlog`, they
-    /// are sent as [`FeedItem::Line`] items instead.
+    /// The lines that a node logged before the first connection. If [`watch_nodes`] is called with `backlog_as_lines`,
+    /// they are sent as [`FeedItem::Line`] items instead.
     Backlog(Vec<String>),
     /// The client has connected to the node. This item is sent after the node's backlog.
     Connected(NodeId),
@@ -49,26 +49,31 @@ pub enum FeedItem<L = WatchedLine> {
     Exited(NodeId, u32),
 }
 
-/// Spawns one thread per node, which sends the node's log lines to `sender`. With `send_backlog`, the backlog is sent
-/// line by line, like new output. Otherwise it is sent as one [`FeedItem::Backlog`].
+/// Spawns one thread per node, which sends the node's log lines to `sender`. With `backlog_as_lines`, the backlog is
+/// sent line by line, like new output. Otherwise it is sent as one [`FeedItem::Backlog`].
 ///
 /// A thread exits at its first send after the receiver is dropped. While its node is unreachable, the thread has
 /// nothing to send, so it may outlive the receiver.
 pub fn watch_nodes<'a, L: From<String> + Send + 'static>(
     nodes: impl Iterator<Item = (NodeId, &'a str)>,
-    send_backlog: bool,
+    backlog_as_lines: bool,
     sender: &SyncSender<FeedItem<L>>,
 ) -> Result<(), Failure> {
     for (node, address) in nodes {
         let (address, sender) = (address.to_string(), sender.clone());
-        start_thread("watch", move || watch_node(node, &address, send_backlog, &sender))?;
+        start_thread("watch", move || watch_node(node, &address, backlog_as_lines, &sender))?;
     }
     Ok(())
 }
 
 /// Like [`watch_nodes`], but for one node and in the current thread.
-pub fn watch_node(node: NodeId, address: &str, send_backlog: bool, sender: &SyncSender<FeedItem<impl From<String>>>) {
-    Watcher::new(node, address, send_backlog, IDLE_TIMEOUT).watch(sender);
+pub fn watch_node(
+    node: NodeId,
+    address: &str,
+    backlog_as_lines: bool,
+    sender: &SyncSender<FeedItem<impl From<String>>>,
+) {
+    Watcher::new(node, address, backlog_as_lines, IDLE_TIMEOUT).watch(sender);
 }
 
 struct Watcher {
@@ -79,7 +84,7 @@ struct Watcher {
     last_reported_id: NodeId,
     address: String,
     /// Whether to send the backlog as [`FeedItem::Line`] items instead of one [`FeedItem::Backlog`].
-    send_backlog: bool,
+    backlog_as_lines: bool,
     /// The most recent line from the node. After a reconnect, only the backlog lines that follow it are new.
     last_line: String,
     last_line_at: Instant,
@@ -87,7 +92,7 @@ struct Watcher {
     /// How long the last connection attempt took. The next attempt's timeout is based on it.
     last_connect_duration: Duration,
     /// Whether the last state sent to the receiver was [`FeedItem::Connected`]. `None` if no state has been sent.
-    reported_disconnected: Option<bool>,
+    last_sent_connected: Option<bool>,
 }
 
 /// The reason why streaming from a node has stopped.
@@ -103,18 +108,18 @@ impl From<NoAnswer> for StopReason {
 }
 
 impl Watcher {
-    fn new(node: NodeId, address: &str, send_backlog: bool, idle_timeout: Duration) -> Watcher {
+    fn new(node: NodeId, address: &str, backlog_as_lines: bool, idle_timeout: Duration) -> Watcher {
         let (address, last_line_at, last_connect_duration) = (address.to_string(), Instant::now(), Duration::ZERO);
         Watcher {
             node,
             last_reported_id: node,
             address,
-            send_backlog,
+            backlog_as_lines,
             last_line: String::new(),
             last_line_at,
             idle_timeout,
             last_connect_duration,
-            reported_disconnected: None,
+            last_sent_connected: None,
         }
     }
 
@@ -124,7 +129,7 @@ impl Watcher {
                 // The connection was idle, or the node id has changed. Reconnect immediately.
                 Ok(()) => {}
                 Err(StopReason::Disconnected(error)) => {
-                    if self.reported_disconnected.replace(true) != Some(true)
+                    if self.last_sent_connected.replace(false) != Some(false)
                         && sender.send(FeedItem::Disconnected(self.node, error)).is_err()
                     {
                         return;
@@ -164,10 +169,10 @@ impl Watcher {
                     .to_string(),
             );
         }
-        if !self.send_backlog {
+        if !self.backlog_as_lines {
             // Remember where the backlog ends, so that a reconnect does not send it again.
             self.last_line = lines.last().cloned().unwrap_or_default();
-            self.send_backlog = true;
+            self.backlog_as_lines = true;
             sender.send(FeedItem::Backlog(std::mem::take(&mut lines))).map_err(|_| StopReason::ReceiverDropped)?;
         }
         // After a reconnect, the backlog may repeat lines that were already sent. Skip them.
@@ -175,7 +180,7 @@ impl Watcher {
         for line in lines.drain(already_sent_count..) {
             self.forward_line(line, sender)?;
         }
-        if self.reported_disconnected.replace(false) != Some(false) {
+        if self.last_sent_connected.replace(true) != Some(true) {
             sender.send(FeedItem::Connected(self.node)).map_err(|_| StopReason::ReceiverDropped)?;
         }
         // A node without a majority may log nothing for minutes. To avoid frequent reconnects, extend the idle timeout
@@ -197,7 +202,7 @@ impl Watcher {
             let mut connection = Connection::open(&self.address, timeout).map_err(|error| {
                 // The node may not have started yet. Its whole backlog will then be new output, so send it line by
                 // line.
-                (self.send_backlog, self.last_reported_id) = (true, self.node);
+                (self.backlog_as_lines, self.last_reported_id) = (true, self.node);
                 error.append_address(&self.address)
             })?;
             match connection.request(&Request::Watch { past, marks }, timeout)? {
@@ -329,11 +334,11 @@ mod tests {
         thread::spawn(move || {
             let mut open_streams = Vec::new();
             // One tuple per connection: the backlog length, the heartbeats' timestamps in ms, and a final error line.
-            for (backlog_len, lines, error_line) in
+            for (backlog_len, heartbeat_millis, error_line) in
                 [(1, 1..=2, ""), (3, 1..=3, "error busy too many watch\n"), (4, 1..=4, "")]
             {
                 let mut stream = listener.accept().unwrap().0;
-                let lines: String = lines.map(heartbeat).collect();
+                let lines: String = heartbeat_millis.map(heartbeat).collect();
                 let text = format!("ok watching node_2 past={backlog_len}\n{lines}{error_line}");
                 stream.write_all(text.as_bytes()).unwrap();
                 // Simulate a network failure: the connection stays open, but no more data arrives.

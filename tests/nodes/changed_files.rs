@@ -64,7 +64,7 @@ fn inaccessible_directory_only_postpones_snapshots() {
     set_link(&link, target.path());
     (1..=3).for_each(|node| cluster.start_node(node));
     cluster.start_first_election();
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
 
     // Point the link at itself. Unlike a change of permissions, this makes every access fail even for root.
     set_link(&link, &link);

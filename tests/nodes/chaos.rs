@@ -75,7 +75,7 @@ fn writes_survive_disk_replacement_exactly_once() {
         restart_dead_nodes(cluster, |_| true);
         match rng.below(3) {
             0 => {
-                cluster.wait_until_all_nodes_registered();
+                cluster.wait_until_all_nodes_trusted();
                 cluster.kill(node);
                 fs::remove_dir_all(cluster.data_dir(node)).unwrap_or_else(|error| panic!("{error}"));
                 cluster.start_node(node);
@@ -260,7 +260,7 @@ fn try_inject(cluster: &TestCluster, node: usize, fault: &str) -> bool {
 
 /// Reaps the node's process if it has exited. Asserts that the exit code is 137, which only a `crash` fault produces.
 fn reap_if_exited(cluster: &mut TestCluster, node: usize) {
-    if let Some(status) = cluster.exit_status(node) {
+    if let Some(status) = cluster.take_exit_status(node) {
         assert_eq!(status.code(), Some(137), "node {node} exited unexpectedly: {:?}", cluster.stderr_lines(node));
     }
 }

@@ -27,7 +27,7 @@ fn kill_all_and_restore(cluster: &mut TestCluster, backup: &TempDir) {
 fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
     let mut cluster =
         TestCluster::start_with(3, &[&TIMERS[..], &[("SNAPSHOT_LOG_BYTES", snapshot_log_bytes)]].concat());
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     let backup = TempDir::new();
     let back_up = |node: usize| copy_dir(&cluster.data_dir(node), &backup.path().join(node.to_string()));
     cluster.append("old");
@@ -88,7 +88,7 @@ fn restore_from_newest_copy_works_with_snapshot() {
 fn restore_works_after_deleting_mismatched_committed_file() {
     let (mut cluster, backup) = (TestCluster::start_with(3, &TIMERS), TempDir::new());
     let back_up = |node: usize| copy_dir(&cluster.data_dir(node), &backup.path().join(node.to_string()));
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     commit_on_all_nodes(&cluster, "old");
     (1..=2).for_each(back_up);
     commit_on_all_nodes(&cluster, "only in the newest copy");
@@ -148,7 +148,7 @@ fn node_reports_removing_files_of_older_backup() {
 #[test]
 fn leader_reports_two_processes_with_copied_directory() {
     let cluster = TestCluster::start_with(3, &TIMERS);
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
     let copy = TempDir::new();

@@ -283,7 +283,7 @@ fn timed_crash_keeps_data_and_clears_other_faults() {
     assert!(started_at.elapsed() >= Duration::from_secs(3) && status.uptime < started_at.elapsed());
     assert!(status.term >= term);
     #[cfg(unix)] // on Windows the node restarts in a new process
-    assert_eq!(cluster.exit_status(leader), None);
+    assert_eq!(cluster.take_exit_status(leader), None);
     assert_eq!(cluster.wait_for_equal_logs().len(), 2, "the crash must clear the cut");
     let start_line = last_line_index(&cluster, leader, " START ");
     assert_eq!(start_line, last_line_index(&cluster, leader, "FAULT      crash --for 3s: the process dies") + 1);

@@ -21,7 +21,7 @@ fn start_with_data(settings: &[(&str, &str)]) -> (TestCluster, String) {
     (1..=20).for_each(|number| _ = cluster.append(&format!("string {number}")));
     assert!(run_client_on(&cluster, &["put", "a", "cat"]).status.success());
     commit_on_all_nodes(&cluster, "last");
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     let log = cluster.wait_for_equal_logs().join("\n") + "\n";
     (cluster, log)
 }

@@ -94,7 +94,7 @@ fn status_suggests_starting_stopped_node_with_lost_entry() {
 /// elect a leader until the other nodes have restarted.
 fn check_committed_entry_survives(cluster: &mut TestCluster, damaged: usize, lagging: &[usize], kind: Damage) {
     commit_on_all_nodes(cluster, "first");
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     lagging.iter().for_each(|node| cluster.kill(*node));
     commit_on_all_nodes(cluster, "precious");
     kill_all(cluster);
@@ -136,7 +136,7 @@ fn check_committed_entry_survives(cluster: &mut TestCluster, damaged: usize, lag
     cluster.append("after");
     assert!(contains_precious(&cluster.wait_for_equal_logs()), "{}", cluster.recent_output());
     cluster.wait_for_log_lines(damaged, &format!("recovered committed entry {entry}"), 1);
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     let violated: Vec<Property> = cluster.violations().iter().map(|violation| violation.property).collect();
     assert!(violated.contains(&Property::KeptOnDisk), "the checker must report the data loss: {violated:?}");
     assert!(!violated.contains(&Property::LeaderCompleteness), "{}", cluster.recent_output());
@@ -163,7 +163,7 @@ fn committed_entry_survives_in_five_node_cluster() {
 #[test]
 fn readmitted_node_waits_for_missing_entry() {
     let mut cluster = TestCluster::start(3);
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     cluster.kill(3);
     fs::remove_dir_all(cluster.data_dir(3)).unwrap();
     cluster.start_node(3);
@@ -188,7 +188,7 @@ fn single_node_reports_lost_entry_and_continues() {
 #[test]
 fn deleting_committed_file_abandons_missing_entry() {
     let mut cluster = TestCluster::start(3);
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     cluster.kill(2);
     commit_on_all_nodes(&cluster, "precious");
     kill_all(&mut cluster);
@@ -214,7 +214,7 @@ fn deleting_committed_file_abandons_missing_entry() {
 fn node_keeps_waiting_after_restart_during_catch_up() {
     let mut cluster = TestCluster::start(3);
     commit_on_all_nodes(&cluster, "first");
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     kill_all(&mut cluster);
     let wal_path = cluster.data_dir(1).join("wal.1");
     let (old_wal, old_last_id) = (fs::read(&wal_path).unwrap(), saved_commit_id(&cluster, 1));
@@ -259,7 +259,7 @@ fn node_keeps_waiting_after_restart_during_catch_up() {
 fn check_recovery_from_inconsistent_backup(size: usize, settings: &[(&str, &str)], nodes_ahead: &[usize]) {
     let mut cluster = TestCluster::start_with(size, settings);
     commit_on_all_nodes(&cluster, "first");
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     let backup_last_id = saved_commit_id(&cluster, 1);
     let read_file = |cluster: &TestCluster, node, name| {
         (cluster.data_dir(node).join(name), fs::read(cluster.data_dir(node).join(name)).unwrap())
@@ -284,7 +284,7 @@ fn check_recovery_from_inconsistent_backup(size: usize, settings: &[(&str, &str)
     for (node, entry) in nodes_ahead.iter().zip(missing_ids) {
         cluster.wait_for_log_lines(*node, &format!("committed entry {entry} is lost"), 1);
     }
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
 }
 
 #[test]
@@ -319,7 +319,7 @@ fn cluster_recovers_if_all_committed_checksums_mismatch() {
 fn node_with_new_disk_discards_committed_file() {
     let mut cluster = TestCluster::start(3);
     commit_on_all_nodes(&cluster, "precious");
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     cluster.kill(3);
     let entry = saved_commit_id(&cluster, 3);
     fs::write(cluster.data_dir(3).join("wal.1"), "").unwrap();
@@ -339,7 +339,7 @@ fn node_with_new_disk_discards_committed_file() {
 fn node_ignores_corrupt_committed_file() {
     let mut cluster = TestCluster::start(3);
     commit_on_all_nodes(&cluster, "precious");
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     kill_all(&mut cluster);
     fs::write(cluster.data_dir(1).join("committed"), format!("9{}", &read_committed_file(&cluster, 1)[1..])).unwrap();
     [1, 2].into_iter().for_each(|node| cluster.start_node(node));

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use crate::common::terminal::Terminal;
 use crate::common::{
     SLOW_TIMERS, TEST_TIMEOUT, TempDir, TestCluster, VERY_SLOW_TIMERS, build_preload_library, clean_command,
-    free_ports, replace_program,
+    find_free_port_range, replace_program,
 };
 
 struct ImitatedSystem {
@@ -73,7 +73,7 @@ struct ClusterProcess(Child, TempDir);
 
 impl ClusterProcess {
     fn start(mut client: Command) -> ClusterProcess {
-        let (dir, port) = (TempDir::new(), free_ports(2));
+        let (dir, port) = (TempDir::new(), find_free_port_range(2));
         client.args(["cluster", "1", &format!("--base-port={port}"), &format!("--http-base={}", port + 1)]);
         client.stdin(Stdio::piped()).stdout(File::create(dir.path().join("output")).unwrap());
         ClusterProcess(client.spawn().unwrap(), dir)
@@ -249,8 +249,10 @@ fn escape_codes_require_term_or_wt_session() {
     {
         // `variable` may be empty, and `export` without an argument would print the environment. The dummy `A=1`
         // prevents that.
-        let (setup, port) =
-            (format!("stty cols 80 rows 24; unset TERM WT_SESSION NO_COLOR; export A=1 {variable}"), free_ports(2));
+        let (setup, port) = (
+            format!("stty cols 80 rows 24; unset TERM WT_SESSION NO_COLOR; export A=1 {variable}"),
+            find_free_port_range(2),
+        );
         let ports = [format!("--base-port={port}"), format!("--http-base={}", port + 1)];
         let mut cluster = Terminal::start_with_setup(&setup, &["cluster", "1", &ports[0], &ports[1]]);
         let deadline = Instant::now() + TEST_TIMEOUT;

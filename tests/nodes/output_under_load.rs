@@ -120,7 +120,7 @@ fn follower_logs_each_entry_of_huge_commit() {
     };
     (1..=3).for_each(|node| start_without_output(&mut cluster, node));
     cluster.start_first_election();
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     let leader = cluster.wait_for_leader();
     let [lagging, other_follower] = cluster.other_nodes(leader)[..] else { panic!() };
     cluster.kill(lagging);

@@ -88,7 +88,7 @@ fn check_fixture_opens_without_loss(fixture: &Path) {
         (cluster.request(leader, &request_and_reply[0]).ok()? == request_and_reply[1..]).then_some(())
     });
     assert_has_fixture_data(&cluster, fixture, &added_lines);
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     cluster.assert_no_violations();
 }
 

@@ -14,7 +14,7 @@ use crate::common::prerequisites::require_program;
 use crate::common::web::json::Json;
 use crate::common::web::{WebServer, json_member, web_command};
 use crate::common::{
-    SLOW_TIMERS, TEST_TIMEOUT, TestCluster, binary_path, clean_command, free_ports, while_sending_slowly,
+    SLOW_TIMERS, TEST_TIMEOUT, TestCluster, binary_path, clean_command, find_free_port_range, while_sending_slowly,
 };
 
 #[test]
@@ -290,7 +290,7 @@ fn web_server_uses_next_free_ports_if_default_is_taken() {
 #[test]
 fn web_server_validates_ports_and_flags_before_printing_urls() {
     let cluster = TestCluster::new_stopped(3, &[]);
-    let base_port = free_ports(3);
+    let base_port = find_free_port_range(3);
     let _occupied_port = TcpListener::bind(("127.0.0.1", base_port + 2)).unwrap();
     for (arguments, exit_code, expected_error) in [
         (&[][..], 1, "--http-base"),
@@ -309,7 +309,7 @@ fn web_server_validates_ports_and_flags_before_printing_urls() {
 #[test]
 fn web_server_needs_only_one_port_for_replay() {
     let cluster = TestCluster::new_stopped(3, &[]);
-    let base_port = free_ports(3);
+    let base_port = find_free_port_range(3);
     let _occupied_port = TcpListener::bind(("127.0.0.1", base_port + 2)).unwrap();
     let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/nodes/logs/lab.log");
     let output = web_command(&cluster, base_port, &["--replay", log]).stdin(Stdio::null()).output().unwrap();
@@ -326,8 +326,11 @@ fn web_server_rejects_base_port_that_is_too_high() {
 #[test]
 fn web_server_exits_when_stdin_closes() {
     let cluster = TestCluster::new_stopped(3, &[]);
-    let mut child =
-        web_command(&cluster, free_ports(3), &[]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = web_command(&cluster, find_free_port_range(3), &[])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut first_bytes = [0; 9];
     child.stdout.as_mut().unwrap().read_exact(&mut first_bytes).unwrap();
     drop(child.stdin.take());

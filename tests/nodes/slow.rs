@@ -129,7 +129,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     let terms: Vec<_> = (1..=3).map(|node| cluster.status(node).map(|status| status.term)).collect();
     // Leave the output blocked for longer than the election timeout. No node may exit or change its term.
     thread::sleep(Duration::from_millis(1500));
-    (1..=3).for_each(|node| assert_eq!(cluster.exit_status(node), None, "{:?}", cluster.stderr_lines(node)));
+    (1..=3).for_each(|node| assert_eq!(cluster.take_exit_status(node), None, "{:?}", cluster.stderr_lines(node)));
     assert_eq!((1..=3).map(|node| cluster.status(node).map(|status| status.term)).collect::<Vec<_>>(), terms);
 
     // Pause all nodes. When they resume, they must not count the pause as time in which their output was blocked.
@@ -140,7 +140,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
         cluster.resume_all(&[1, 2, 3]);
     }
     cluster.append("after the stop");
-    (1..=3).for_each(|node| assert_eq!(cluster.exit_status(node), None, "{:?}", cluster.stderr_lines(node)));
+    (1..=3).for_each(|node| assert_eq!(cluster.take_exit_status(node), None, "{:?}", cluster.stderr_lines(node)));
 
     // Read the pipe now. No line may be missing.
     let (sender, lines) = mpsc::channel();

@@ -16,7 +16,7 @@ const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), (
 fn leader_reports_two_processes_with_same_node_id() {
     let cluster = TestCluster::start_with(3, &STABLE_TIMERS);
     cluster.append("a");
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
     let term_and_leader = || cluster.status(leader).map(|status| (status.term, status.leader));
@@ -34,7 +34,7 @@ fn leader_reports_two_processes_with_same_node_id() {
     assert_eq!(error_lines[0].matches(" at 127.0.0.1:").count(), 2, "expected both addresses in: {}", error_lines[0]);
     assert!(error_lines.len() <= 4, "the error was logged {} times\n{}", error_lines.len(), cluster.recent_output());
     assert_eq!(term_and_leader(), before, "{}", cluster.recent_output());
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
 }
 
 /// `readmit` needs a majority of trusted nodes, so it fails if two of three disks are lost. The error messages must
@@ -43,7 +43,7 @@ fn leader_reports_two_processes_with_same_node_id() {
 fn recovery_from_two_lost_disks_needs_one_old_disk() {
     let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
     cluster.append("a");
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     let survivor = cluster.wait_for_leader();
     let wiped = cluster.other_nodes(survivor);
     for node in &wiped {
@@ -76,7 +76,7 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
     cluster.readmit(wiped[1]);
     cluster.append("b");
     assert_eq!(cluster.wait_for_equal_logs().len(), 2);
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     cluster.assert_no_violations();
 }
 
@@ -84,7 +84,7 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
 #[cfg(unix)] // signals
 fn failed_append_lists_paused_and_untrusted_nodes() {
     let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     let try_append =
         |cluster: &TestCluster| client_harness::run_client(&[&cluster.peer_list()], &["--timeout=2", "append", "x"]);
     [2, 3].into_iter().for_each(|node| cluster.pause(node));

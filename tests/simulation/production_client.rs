@@ -26,7 +26,7 @@ use crate::wire::client::{Answer, NodeStatus, Request};
 
 use super::bugs::Mutant;
 use super::checker::{CheckResult, fail};
-use super::long_lived::Program;
+use super::long_lived::LongRunningCommand;
 use super::profile::{MS, Micros, between, chance_per_mille, from_production_time, to_production_time};
 use super::reads::{PendingRead, ReadResult};
 use super::workload::PendingWrite;
@@ -94,7 +94,7 @@ pub struct ProductionClient {
     pub has_all_addresses: bool,
     /// The long-running command that this client runs, if any (`long_lived.rs`). If it is set, `changes`,
     /// `pending_writes` and `pending_read` are unused.
-    pub program: Option<Program>,
+    pub long_command: Option<LongRunningCommand>,
     /// The production code's queue of unacknowledged writes.
     changes: Changes,
     /// The same writes as in `changes`, in the form that the checker needs.
@@ -107,28 +107,28 @@ pub struct ProductionClient {
     pub suspended_until: Micros,
     last_reply_at: Micros,
     /// The connection on which the unacknowledged writes were sent to a leader, and that leader's term.
-    pub writes_sent_to: Option<(Socket, Term)>,
+    pub pending_writes_destination: Option<(Socket, Term)>,
     /// The start of the current request, or the last time that the client was connected to the current leader,
     /// whichever is later.
-    pub last_leader_contact: Micros,
+    pub leaderless_since: Micros,
     /// True if a connection has broken during the current request.
     pub had_broken_connection: bool,
 }
 
 impl ProductionClient {
-    pub fn is_waiting(&self) -> bool {
+    pub fn has_pending_request(&self) -> bool {
         self.pending_read.is_some()
             || !self.pending_writes.is_empty()
-            || self.program.as_ref().is_some_and(|program| program.is_waiting)
+            || self.long_command.as_ref().is_some_and(|long_command| long_command.is_waiting)
     }
 
     pub fn socket(&mut self) -> Option<Socket> {
         self.route.connection().map(|connection| connection.socket)
     }
 
-    pub fn begin_request(&mut self, now: Micros) {
+    pub fn reset_request_timers(&mut self, now: Micros) {
         self.route.begin(to_production_time(now));
-        (self.last_reply_at, self.last_leader_contact) = (now, now);
+        (self.last_reply_at, self.leaderless_since) = (now, now);
         self.had_broken_connection = self.route.connection().is_some_and(|connection| connection.is_broken);
     }
 }
@@ -180,7 +180,7 @@ impl World {
         ProductionClient {
             route: Route::new(&cluster, Target::Leader, TIMEOUT, to_production_time(self.now)),
             has_all_addresses: cluster.size() == size,
-            program: None,
+            long_command: None,
             changes: Changes::default(),
             pending_writes: VecDeque::new(),
             pending_read: None,
@@ -188,8 +188,8 @@ impl World {
             wakeup_id: 0,
             suspended_until: 0,
             last_reply_at: self.now,
-            writes_sent_to: None,
-            last_leader_contact: self.now,
+            pending_writes_destination: None,
+            leaderless_since: self.now,
             had_broken_connection: false,
         }
     }
@@ -229,7 +229,7 @@ impl World {
         match event {
             ClientEvent::Wake { client, wakeup_id } if self.production_clients[client].wakeup_id != wakeup_id => Ok(()),
             ClientEvent::Wake { client, .. } => {
-                if !self.production_clients[client].is_waiting() && !self.workload.stopped {
+                if !self.production_clients[client].has_pending_request() && !self.workload.stopped {
                     self.start_client_request(client);
                 }
                 self.advance_client(client)
@@ -238,7 +238,7 @@ impl World {
                 self.on_client_request(socket, sequence_number, request)
             }
             ClientEvent::Answer { socket, sequence_number, answers } => {
-                self.on_client_reply(socket, sequence_number, answers)
+                self.on_node_reply(socket, sequence_number, answers)
             }
             ClientEvent::Failed { socket, kind } => {
                 let client = &mut self.production_clients[socket.client];
@@ -258,14 +258,14 @@ impl World {
 
     /// Starts a read, a single write, or a batch of writes as with `client append -`.
     fn start_client_request(&mut self, client_index: usize) {
-        if self.production_clients[client_index].program.is_some() {
-            return self.start_program_request(client_index);
+        if self.production_clients[client_index].long_command.is_some() {
+            return self.start_long_command_request(client_index);
         }
         if chance_per_mille(&mut self.rng, 300) {
             self.replace_production_client(client_index);
         }
         let client = &mut self.production_clients[client_index];
-        client.begin_request(self.now);
+        client.reset_request_timers(self.now);
         if chance_per_mille(&mut self.rng, 300) {
             let read = self.workload.reads.begin_read(&mut self.rng);
             client.pending_read = Some((IdempotentRequest::page(read.request()), read));
@@ -273,13 +273,13 @@ impl World {
         }
         for _ in 0..if chance_per_mille(&mut self.rng, 300) { 8 } else { 1 } {
             // Start each written string with "caller N", so that it differs from the strings that `workload.rs` writes.
-            let op = self.workload.new_write(&format!("caller {client_index}"), None, &mut self.rng);
-            client.changes.push(match op.command.clone() {
+            let pending_write = self.workload.new_write(&format!("caller {client_index}"), None, &mut self.rng);
+            client.changes.push(match pending_write.command.clone() {
                 Command::Write { write, .. } => Change::Write(write),
                 Command::Append { text, .. } => Change::Append(text),
                 other => unreachable!("unexpected client command {other:?}"),
             });
-            client.pending_writes.push_back(op);
+            client.pending_writes.push_back(pending_write);
         }
     }
 
@@ -296,8 +296,8 @@ impl World {
 
     /// Performs the actions of the client's [`Route`] until the request is complete, or must wait for a reply or timer.
     fn advance_client(&mut self, client_index: usize) -> CheckResult {
-        while self.production_clients[client_index].is_waiting() {
-            if self.production_clients[client_index].program.is_none() {
+        while self.production_clients[client_index].has_pending_request() {
+            if self.production_clients[client_index].long_command.is_none() {
                 self.check_client_latency(client_index)?;
             }
             let (client, now) = (&mut self.production_clients[client_index], self.now);
@@ -307,8 +307,8 @@ impl World {
                 client.route.disconnect(to_production_time(now), NoAnswerKind::Silent.into());
                 client.last_reply_at = now;
             }
-            let action = match (&mut client.program, &mut client.pending_read) {
-                (Some(program), _) => next_action(&mut client.route, now, program),
+            let action = match (&mut client.long_command, &mut client.pending_read) {
+                (Some(long_command), _) => next_action(&mut client.route, now, long_command),
                 (_, Some((query, _))) => next_action(&mut client.route, now, query),
                 _ => next_action(&mut client.route, now, &mut client.changes),
             };
@@ -320,7 +320,7 @@ impl World {
                     self.schedule_client_wakeup(client_index, from_production_time(limit));
                     break;
                 }
-                Action::GiveUp if client.program.is_some() => self.on_program_timeout(client_index)?,
+                Action::GiveUp if client.long_command.is_some() => self.on_long_command_timeout(client_index)?,
                 Action::GiveUp => {
                     self.note(format!("production client {client_index} gives up"));
                     self.replace_production_client(client_index);
@@ -337,7 +337,7 @@ impl World {
             if self.trace.verbose {
                 self.note(format!("production client {client_index} sends to node_{}: {request:?}", socket.node + 1));
             }
-            if request.is_change() && self.production_clients[client_index].program.is_none() {
+            if request.is_change() && self.production_clients[client_index].long_command.is_none() {
                 self.check_sent_once(client_index, *socket)?;
             }
             self.schedule(socket.delay, SimEvent::ProductionClient(event));
@@ -397,13 +397,13 @@ impl World {
             );
             return Ok(());
         }
-        let reply_to = ReplyTo::RealClient(socket, sequence_number);
-        let needs_raft_loop = match request {
+        let reply_to = ReplyTo::ProductionClient(socket, sequence_number);
+        let goes_to_raft_loop = match request {
             Request::Disk => false,
             Request::Status | Request::Session => node.paused_until <= self.now && node.is_idle(self.now),
             _ => true,
         };
-        if needs_raft_loop {
+        if goes_to_raft_loop {
             // Use `queue` rather than `deliver`, which drops items if the inbox is full. TCP does not drop requests.
             node.queue(Incoming::Request { request, reply: reply_to });
             return self.poll_node(socket.node);
@@ -454,7 +454,7 @@ impl World {
         }
     }
 
-    fn on_client_reply(&mut self, socket: Socket, sequence_number: u64, mut answers: Vec<Answer>) -> CheckResult {
+    fn on_node_reply(&mut self, socket: Socket, sequence_number: u64, mut answers: Vec<Answer>) -> CheckResult {
         let client_index = socket.client;
         if let Some((probe, status)) = self.production_clients[client_index].probes.get_mut(&socket.id) {
             return match (answers.pop(), status.take()) {
@@ -496,13 +496,15 @@ impl World {
         if self.trace.verbose {
             self.note(format!("production client {client_index} receives {answer}"));
         }
-        if self.production_clients[client_index].program.is_some() {
-            return self.on_program_reply(client_index, answer);
+        if self.production_clients[client_index].long_command.is_some() {
+            return self.on_long_command_answer(client_index, answer);
         }
         let (client, now) = (&mut self.production_clients[client_index], to_production_time(self.now));
-        // Clear `writes_sent_to` if the leader has no write outstanding any more. That is the case after the last
-        // acknowledgement, and after any reply that is not an acknowledgement.
-        client.writes_sent_to.take_if(|_| !matches!(answer, Answer::Appended(_)) || client.pending_writes.len() == 1);
+        // Clear `pending_writes_destination` if the leader has no write outstanding any more. That is the case after
+        // the last acknowledgement, and after any reply that is not an acknowledgement.
+        client
+            .pending_writes_destination
+            .take_if(|_| !matches!(answer, Answer::Appended(_)) || client.pending_writes.len() == 1);
         client.last_reply_at = self.now;
         let fail_refused = |error| fail("session answers", format!("client {client_index} is refused: {error}"));
         if let Some((query, read)) = &mut client.pending_read {
@@ -517,7 +519,9 @@ impl World {
             {
                 None | Some(Outcome::SessionOpened(_)) => return Ok(()),
                 Some(Outcome::Committed(committed)) => match (committed.id, client.pending_writes.pop_front()) {
-                    (Some(id), Some(op)) => self.workload.complete_write(op, id, &self.checker)?,
+                    (Some(id), Some(pending_write)) => {
+                        self.workload.complete_write(pending_write, id, &self.checker)?
+                    }
                     _ => {
                         return fail(
                             "session answers",
@@ -530,8 +534,8 @@ impl World {
                 }
             }
         }
-        client.begin_request(self.now);
-        if !client.is_waiting() {
+        client.reset_request_timers(self.now);
+        if !client.has_pending_request() {
             let think_time = between(&mut self.rng, (0, 20 * MS));
             self.schedule_client_wakeup(client_index, think_time);
         }

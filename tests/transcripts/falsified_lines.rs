@@ -114,11 +114,11 @@ fn violated_properties(events: &[Event]) -> Vec<Property> {
         for (peer_event, peer_disk) in
             last_event_and_disk.values().filter(|(peer_event, _)| start_disk.is_some() && peer_event.node != event.node)
         {
-            for (template, peer, disk) in [(event, peer_event.node, *peer_disk), (peer_event, event.node, disk)] {
+            for (own_event, peer, disk) in [(event, peer_event.node, *peer_disk), (peer_event, event.node, disk)] {
                 let reason = "simulated".to_owned().into();
                 write_line(&Event {
                     fact: EventKind::Peer { peer, state: PeerState::Connected, why: reason, disk: Some(disk) },
-                    ..template.clone()
+                    ..own_event.clone()
                 });
             }
         }
@@ -133,7 +133,7 @@ fn violated_properties(events: &[Event]) -> Vec<Property> {
 
 /// Returns the kind of node that logged `events[index]`: its role or, for a follower, whether it has restarted or
 /// installed a snapshot.
-fn node_label(events: &[Event], index: usize) -> &'static str {
+fn node_kind(events: &[Event], index: usize) -> &'static str {
     let earlier_events = || events[..index].iter().filter(|event| event.node == events[index].node);
     match events[index].role {
         Role::Leader => "leader",
@@ -257,9 +257,9 @@ fn falsified_spans(span: &Span) -> Vec<(&'static str, Span)> {
 #[ignore = "long"]
 fn verify_detects_falsified_log_lines() {
     let (mut counts_by_category, mut failures) = (BTreeMap::new(), String::new());
-    let errors = error_texts();
+    let error_messages = sample_error_messages();
     for script in [MAIN_SCRIPT, TRUNCATION_SCRIPT] {
-        check_falsified_lines(&runner::run_script(script), &errors, &mut counts_by_category, &mut failures);
+        check_falsified_lines(&runner::run_script(script), &error_messages, &mut counts_by_category, &mut failures);
     }
     for (category, [detected, missed]) in &counts_by_category {
         println!("{category:<54} {detected:>3} detected, {missed:>2} missed");
@@ -283,18 +283,18 @@ fn verify_detects_falsified_log_lines() {
 
 /// Returns messages to insert as ERROR lines, which must not affect the verdict. They are the ERROR lines of the
 /// transcripts, and the message that a leader logs when another node leads the same term.
-fn error_texts() -> Vec<String> {
+fn sample_error_messages() -> Vec<String> {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/transcripts");
-    let mut errors = vec!["node_3 claims to be the leader of t2, but that is this node".to_owned()];
+    let mut error_messages = vec!["node_3 claims to be the leader of t2, but that is this node".to_owned()];
     let files = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
     for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "txt")) {
         let text = fs::read_to_string(file).unwrap();
-        errors.extend(text.lines().filter_map(|line| Some(line.split_once(" ERROR ")?.1.trim().to_owned())));
+        error_messages.extend(text.lines().filter_map(|line| Some(line.split_once(" ERROR ")?.1.trim().to_owned())));
     }
-    errors.sort();
-    errors.dedup();
-    assert!(errors.len() > 10, "{errors:?}");
-    errors
+    error_messages.sort();
+    error_messages.dedup();
+    assert!(error_messages.len() > 10, "{error_messages:?}");
+    error_messages
 }
 
 /// Returns the last entry of an APPEND or COMMIT line.
@@ -307,22 +307,25 @@ fn last_entry(event: &Event) -> Option<EntryId> {
 
 /// Falsifies each field of each event, one at a time, and verifies the result. Counts the `[detected, missed]` changes
 /// per category, and adds unexpected misses to `failures`. For the first change in each category, also checks that
-/// inserting `errors` as ERROR lines does not change the verdict.
+/// inserting `error_messages` as ERROR lines does not change the verdict.
 fn check_falsified_lines(
     events: &[Event],
-    errors: &[String],
+    error_messages: &[String],
     counts_by_category: &mut BTreeMap<String, [usize; 2]>,
     failures: &mut String,
 ) {
     assert_eq!(violated_properties(events), []);
     for index in 0..events.len() {
-        for (field, falsified_event) in falsified_variants(&events[index]) {
+        for (variant_name, falsified_event) in falsified_variants(&events[index]) {
             // If no other line logs this entry, a wrong text is undetectable. Give that case its own name.
-            let is_logged_once = field == "text"
+            let is_logged_once = variant_name == "text"
                 && events.iter().filter(|other| last_entry(other) == last_entry(&events[index])).count() == 1;
-            let change_name =
-                format!("{} {field}{}", falsified_event.fact.topic(), if is_logged_once { " logged once" } else { "" });
-            let category = format!("{change_name:<36} {}", node_label(events, index));
+            let falsification = format!(
+                "{} {variant_name}{}",
+                falsified_event.fact.topic(),
+                if is_logged_once { " logged once" } else { "" }
+            );
+            let category = format!("{falsification:<36} {}", node_kind(events, index));
             let tried: usize = counts_by_category.get(&category).map_or(0, |counts| counts.iter().sum());
             if tried >= MAX_TRIES_PER_CATEGORY {
                 continue;
@@ -332,14 +335,14 @@ fn check_falsified_lines(
             let violations = violated_properties(&falsified_events);
             counts_by_category.entry(category).or_default()[usize::from(violations.is_empty())] += 1;
             if violations.is_empty()
-                && !UNDETECTABLE.iter().any(|(undetectable_change, _)| *undetectable_change == change_name)
+                && !UNDETECTABLE.iter().any(|(undetectable_change, _)| *undetectable_change == falsification)
             {
-                let _ = writeln!(failures, "{change_name}\n  {}\n  {falsified_event}", events[index]);
+                let _ = writeln!(failures, "{falsification}\n  {}\n  {falsified_event}", events[index]);
             }
             if tried == 0 {
                 let error_event =
                     |text: &String| Event { fact: EventKind::Error { text: text.clone() }, ..falsified_event.clone() };
-                falsified_events.splice(index + 1..index + 1, errors.iter().map(error_event));
+                falsified_events.splice(index + 1..index + 1, error_messages.iter().map(error_event));
                 assert_eq!(
                     violated_properties(&falsified_events),
                     violations,

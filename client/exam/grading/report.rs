@@ -22,11 +22,11 @@ raft-lab-exam play --bind 0.0.0.0";
 /// last keeps all older columns in their positions, for programs that read the CSV.
 const TRAILING_CHECK_COLUMNS: [&str; 1] = ["same-log"];
 
-pub fn format_report(name: &str, results: &[CheckOutcome]) -> String {
+pub fn format_report(file: &str, results: &[CheckOutcome]) -> String {
     format!(
-        "\n{name}\n{}{}\n{name}: {}\n",
+        "\n{file}\n{}{}\n{file}: {}\n",
         format_table(results),
-        format_failures(results, name),
+        format_failures(results, file),
         summary_and_exit_code(results).0
     )
 }
@@ -159,8 +159,9 @@ fn format_csv_row(
 /// a byte order mark, which a spreadsheet program may have added.
 pub fn is_exam_csv(text: &str) -> bool {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let row = text.split_once("\r\n").and_then(|(row, _)| row.strip_prefix("file")?.split_once(",ok,findings"));
-    row.is_some_and(|(leading_columns, trailing_columns)| {
+    let check_columns =
+        text.split_once("\r\n").and_then(|(header, _)| header.strip_prefix("file")?.split_once(",ok,findings"));
+    check_columns.is_some_and(|(leading_columns, trailing_columns)| {
         let is_check_name = |name: &str| name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-'));
         let is_trailing_column = |name: &str| name.is_empty() || TRAILING_CHECK_COLUMNS.contains(&name);
         // After `file`, either a comma or nothing must follow. This rejects a first column such as `filename`.

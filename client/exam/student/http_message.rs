@@ -33,10 +33,10 @@ impl HttpMessage {
         let mut bytes = Vec::new();
         let (mut length, mut closes_connection) = (BodyLength::Unknown, false);
         loop {
-            let line_start = bytes.len();
+            let is_first_line = bytes.is_empty();
             let line = read_and_append_line(source, &mut bytes, MAX_HEAD)?.to_ascii_lowercase();
             match line.split_once(':') {
-                _ if !line.ends_with('\n') => return if line_start == 0 { Ok(None) } else { Err(truncated_error()) },
+                _ if !line.ends_with('\n') => return if is_first_line { Ok(None) } else { Err(truncated_error()) },
                 _ if line.trim().is_empty() => break,
                 Some(("content-length", value)) => {
                     length = value.trim().parse().map_or(BodyLength::Unknown, BodyLength::Known);
@@ -44,7 +44,7 @@ impl HttpMessage {
                 Some(("transfer-encoding", value)) if value.trim() == "chunked" => length = BodyLength::Chunked,
                 Some(("connection", value)) => closes_connection = value.trim() == "close",
                 // Ignore all other headers.
-                _ if line_start > 0 => {}
+                _ if !is_first_line => {}
                 // The first line is the request line or the status line. HTTP/1.0 closes the connection by default.
                 _ => {
                     closes_connection = line.contains("http/1.0");

@@ -75,7 +75,7 @@ fn bench_rejects_invalid_arguments() {
 #[test]
 fn bench_finds_leader_via_follower_despite_frozen_node() {
     let cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
-    cluster.wait_until_all_nodes_registered();
+    cluster.wait_until_all_nodes_trusted();
     let leader = cluster.wait_for_leader();
     let [frozen, follower] = cluster.other_nodes(leader)[..] else { panic!() };
     let output = run_bench(&cluster.peer_list(), &["--count=10", "--reads=100"]);

@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::{TempDir, binary_path, clean_command, free_port, free_ports, temp_dir_env};
+use crate::common::{TempDir, binary_path, clean_command, find_free_port_range, free_port, temp_dir_env};
 #[cfg(target_os = "linux")]
 use crate::common::{copy_program, prerequisites::require_program};
 
@@ -41,7 +41,7 @@ impl ClusterProcess {
     /// Like [`Self::start`], but the caller supplies the `command` that runs the client. This function adds the
     /// `cluster` subcommand and its flags.
     fn start_with(mut command: Command, size: u16) -> ClusterProcess {
-        let base_port = free_ports(usize::from(size));
+        let base_port = find_free_port_range(usize::from(size));
         let data_dir = TempDir::new();
         let (port_argument, size_argument) = (base_port.to_string(), size.to_string());
         command.args(["cluster", &size_argument, "--base-port", &port_argument, "--election-timeout-ms", "300-600"]);

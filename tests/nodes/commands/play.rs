@@ -5,11 +5,11 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
 
 use crate::common::web::WebServer;
-use crate::common::{TempDir, binary_path, free_ports};
+use crate::common::{TempDir, binary_path, find_free_port_range};
 
 /// Starts the client in `dir`. Returns its web server, and the output line that contains the URL.
 fn start_server(dir: &TempDir, arguments: &[&str]) -> (WebServer, String) {
-    let base_port = free_ports(1);
+    let base_port = find_free_port_range(1);
     let mut command = Command::new(binary_path("client"));
     command.current_dir(dir.path()).args(arguments).args(["--http-base", &base_port.to_string()]);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -21,7 +21,7 @@ fn start_server(dir: &TempDir, arguments: &[&str]) -> (WebServer, String) {
 
 #[test]
 fn host_flag_allows_only_given_host() {
-    let (dir, port) = (TempDir::new(), free_ports(1).to_string());
+    let (dir, port) = (TempDir::new(), find_free_port_range(1).to_string());
     for command in [&["play"][..], &["cluster", "1", "--base-port", &port]] {
         let (web, _) = start_server(&dir, &[command, &["--host", "hub.example"]].concat());
         web.request(1, "GET", "/", &[("Host", "hub.example")], "").expect_status(200);

@@ -47,10 +47,10 @@ fn assert_round_trip(
     assert!(cluster.request(1, &requests).unwrap().iter().all(|reply| reply.starts_with("ok ")));
 
     let read_all = || utf8(&run_client(&[&cluster.peer_list()], read_arguments).stdout).to_owned();
-    let (saved, path) = (read_all(), cluster.data_dir(1).with_file_name("strings.txt"));
-    let notepad_text = format!("\u{feff}{}", saved.replace('\n', "\r\n"));
+    let (exported, path) = (read_all(), cluster.data_dir(1).with_file_name("strings.txt"));
+    let notepad_text = format!("\u{feff}{}", exported.replace('\n', "\r\n"));
     let powershell_bytes: Vec<u8> = notepad_text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for bytes in [saved.as_bytes(), notepad_text.trim_end().as_bytes(), &powershell_bytes] {
+    for bytes in [exported.as_bytes(), notepad_text.trim_end().as_bytes(), &powershell_bytes] {
         fs::write(&path, bytes).unwrap();
         let output = client_command(&[&cluster.peer_list()], append_arguments)
             .stdin(File::open(&path).unwrap())

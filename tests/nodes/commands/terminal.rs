@@ -8,7 +8,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use crate::common::terminal::Terminal;
-use crate::common::{TempDir, TestCluster, binary_path, free_ports, send_signal};
+use crate::common::{TempDir, TestCluster, binary_path, find_free_port_range, send_signal};
 
 fn start_watch(cluster: &TestCluster) -> Terminal {
     Terminal::start(&["--cluster", &cluster.peer_list(), "watch"])
@@ -95,7 +95,8 @@ fn watch_starts_at_last_election_and_shows_discarded_entry() {
 #[test]
 #[ignore = "needs python3"]
 fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
-    let (dir, base_port, http_port) = (TempDir::new(), free_ports(3).to_string(), free_ports(3).to_string());
+    let (dir, base_port, http_port) =
+        (TempDir::new(), find_free_port_range(3).to_string(), find_free_port_range(3).to_string());
     let setup = format!("stty cols 80 rows 24; export TMPDIR='{}'; echo $$", dir.path().display());
     let timers = ["--election-timeout-ms=1200-2000", "--heartbeat-interval-ms=150"];
     let mut terminal = Terminal::start_with_setup(

@@ -101,11 +101,11 @@ impl Drop for TempDir {
 /// Returns a free loopback port. The port is below the ephemeral range, so the OS cannot assign it to an outgoing
 /// connection while a node restarts.
 pub fn free_port() -> u16 {
-    free_ports(1)
+    find_free_port_range(1)
 }
 
 /// Returns the first of `count` consecutive free ports. Within this process, no port is returned twice.
-pub fn free_ports(count: usize) -> u16 {
+pub fn find_free_port_range(count: usize) -> u16 {
     loop {
         // The offset from the process id makes concurrent test processes start at different ports.
         let number = UNIQUE_NUMBER_COUNTER.fetch_add(count, Ordering::Relaxed) + std::process::id() as usize * 61;
@@ -310,7 +310,7 @@ impl TestCluster {
 
     /// Returns the exit status if the node's process has exited, and cleans up the process. Returns `None` if the
     /// process is still running or was already cleaned up.
-    pub fn exit_status(&mut self, node: usize) -> Option<ExitStatus> {
+    pub fn take_exit_status(&mut self, node: usize) -> Option<ExitStatus> {
         let status = self.nodes[node - 1].process.as_mut()?.child.try_wait().ok()??;
         self.kill(node);
         Some(status)
@@ -406,7 +406,7 @@ impl TestCluster {
 
     /// Waits until every node is up and trusted. A node is *trusted* once the cluster has recorded the id of its disk.
     /// Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
-    pub fn wait_until_all_nodes_registered(&self) {
+    pub fn wait_until_all_nodes_trusted(&self) {
         let trusts_all_peers = |node| {
             let status = self.status(node);
             status.is_some_and(|status| {
