@@ -103,7 +103,7 @@ fn one_way_cut_and_loss_drop_messages() {
 ///
 /// The timers are off for most of the test, so that no heartbeat or election interferes.
 #[test]
-fn held_messages_arrive_only_when_released() {
+fn held_messages_wait_for_a_delivery_command() {
     let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     cluster.append("before");

@@ -45,7 +45,7 @@ fn story_commands_keep_their_effect() {
 }
 
 #[test]
-fn play_accepts_released_settings_and_rejects_unknown_node() {
+fn play_accepts_existing_settings_and_rejects_unknown_node() {
     for settings in ["5 pre-vote=off", "3 bug=1", "3 bug=2", "3 bug=3", "3 bug=4", "3 bug=5"] {
         expect_exit(0, client_command(&["play", "-"]), &format!("lab {settings}\ntimer 1\ndeliver"));
     }
