@@ -7,7 +7,7 @@ pub const COMMAND: Command = Command {
     usage: "exam FILE…",
     summary: "Test your own Python node",
     help: "Run your Python file as three nodes and test it: first with the four runs of
-the Raft lab, then with harder cases. For each failure, the report shows the
+the assignment, then with harder cases. For each failure, the report shows the
 requirement, the calls to your node that violate it, a hint, and a command to
 replay the failure in the browser.
 
@@ -28,8 +28,8 @@ Examples:
 
 Results:
   ok     The check passed
-  FAIL   The node does not meet a requirement of the lab
-  note   The node breaks a Raft rule that the lab does not require; not graded
+  FAIL   The node does not meet a requirement of the assignment
+  note   The node breaks a Raft rule that the assignment omits; not graded
   -      The check has no result; the report says why
 
 Exit codes: 0 all passed, 1 a check failed, 2 usage error or no python3,

@@ -4,10 +4,10 @@
 //! therefore depends only on the entries, never on a clock, a random number or a client's address. For the same reason,
 //! its limits count entries, strings and bytes rather than time.
 //!
-//! The list under [`LOG_KEY`] is called the *lab's log*. It holds the strings of `append` requests, and is not the Raft
-//! log. Unlike other lists, it is append-only and stores each string with the `index@term` of its entry.
+//! The list under [`LOG_KEY`] is called the *string log*. It holds the strings of `append` requests, and is not the
+//! Raft log. Unlike other lists, it is append-only and stores each string with the `index@term` of its entry.
 //!
-//! - `strings`: the lab's log
+//! - `strings`: the string log
 //! - `sessions`: exactly-once semantics
 //! - [`limits`]: size limits
 //! - [`pages`]: paginated reads
@@ -70,7 +70,7 @@ fn total_len(values: &[Arc<str>]) -> usize {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
     last_applied: Index,
-    /// The lab's log, in entry order. An entry may add no string, or several with the same entry id. The strings share
+    /// The string log, in entry order. An entry may add no string, or several with the same entry id. The strings share
     /// their memory with the Raft log.
     strings: LogStrings,
     /// The lists of all keys except [`LOG_KEY`]. Clones of the store share each list, copy-on-write.
@@ -107,8 +107,8 @@ impl Store {
 
     /// Applies `entries` to a copy of `earlier`, and returns true if `self` could be a later state of that copy.
     ///
-    /// The lab's log in the copy must be a prefix of the one in `self`. For the other lists, only the ids of their last
-    /// changes are compared, so a later write to a list can hide a divergence.
+    /// The string log in the copy must be a prefix of the one in `self`. For the other lists, only the ids of their
+    /// last changes are compared, so a later write to a list can hide a divergence.
     pub fn descends_from<'a>(&self, earlier: &Store, entries: impl Iterator<Item = &'a Entry>) -> bool {
         let mut earlier = earlier.clone();
         entries.for_each(|entry| _ = earlier.apply(entry));
@@ -137,7 +137,7 @@ impl Store {
         self.last_applied
     }
 
-    /// Returns the number of keys, including [`LOG_KEY`] if the lab's log is not empty.
+    /// Returns the number of keys, including [`LOG_KEY`] if the string log is not empty.
     pub fn keys_len(&self) -> usize {
         self.lists.len() + usize::from(!self.strings.is_empty())
     }
@@ -172,7 +172,7 @@ impl Store {
 
     /// Applies a `put` or `append-to`, unless the result would exceed a limit.
     fn write(&mut self, id: EntryId, write: &KeyWrite) -> Applied {
-        // The lab's log is append-only. The decoders reject a `put` on its key, so this is always an append.
+        // The string log is append-only. The decoders reject a `put` on its key, so this is always an append.
         if &*write.key == LOG_KEY {
             write.values.iter().for_each(|value| self.strings.push(id, value.clone()));
             return Applied::Ok(id);

@@ -1,6 +1,6 @@
 //! Paginated reads of the store. A page is limited by its number of items and its size in bytes.
 //!
-//! The store maps keys to lists of strings. The list under [`LOG_KEY`], called the *lab's log*, holds the strings of
+//! The store maps keys to lists of strings. The list under [`LOG_KEY`], called the *string log*, holds the strings of
 //! `append` requests. It is stored separately in `Store::strings`, and can also be read by Raft log index.
 
 use std::ops::Bound;
@@ -10,7 +10,7 @@ use super::Store;
 use crate::text::quoted_len;
 use crate::types::{EntryId, Index, LOG_KEY};
 
-/// A page of the lab's log.
+/// A page of the string log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogPage {
     pub strings: Vec<(EntryId, Arc<str>)>,
@@ -41,7 +41,7 @@ pub struct KeysPage {
 }
 
 impl Store {
-    /// Returns a page of the lab's log, starting at log index `from`, with at most `max_count` strings and `max_bytes`
+    /// Returns a page of the string log, starting at log index `from`, with at most `max_count` strings and `max_bytes`
     /// encoded bytes.
     ///
     /// The strings of one entry are never split across pages, because pages are requested by index. The first entry is

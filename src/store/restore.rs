@@ -3,7 +3,7 @@
 //! Every item is validated, and rejected with a message if no sequence of entries could have produced it. The limits on
 //! the number of keys and on total memory are not checked, because data from old releases may exceed them.
 //!
-//! The *lab's log* is the list under [`LOG_KEY`], which holds the strings of `append` requests. A *disk* is a node's
+//! The *string log* is the list under [`LOG_KEY`], which holds the strings of `append` requests. A *disk* is a node's
 //! data directory, identified by a random id. A *session* holds a client's recent results (`answers`), so that a retry
 //! is not applied twice.
 
@@ -17,13 +17,13 @@ use crate::types::{
 };
 
 /// A builder for a [`Store`]. Items must be added in snapshot order: the cluster id, the disks, the strings of the
-/// lab's log, each key followed by its values, and the sessions.
+/// string log, each key followed by its values, and the sessions.
 #[derive(Debug)]
 pub struct Restore {
     /// The last entry that the snapshot covers.
     last: EntryId,
     store: Store,
-    /// The number and total length of the strings that the most recent entry added to the lab's log.
+    /// The number and total length of the strings that the most recent entry added to the string log.
     entry_totals: (usize, usize),
 }
 
@@ -58,7 +58,7 @@ impl Restore {
         Ok(())
     }
 
-    /// Adds the next string of the lab's log.
+    /// Adds the next string of the string log.
     pub fn string(&mut self, id: EntryId, text: Arc<str>) -> Result<(), String> {
         self.check_covered(id)?;
         let previous = self.store.strings.last().map_or(EntryId::ZERO, |(id, _)| *id);

@@ -1,7 +1,7 @@
 //! Tests of the state machine: writes, size limits, pagination and client sessions.
 //!
-//! A *session* numbers a client's requests, so that the store can recognize retries. The *lab's log* is the append-only
-//! list under the key `log`.
+//! A *session* numbers a client's requests, so that the store can recognize retries. The *string log* is the
+//! append-only list under the key `log`.
 
 use super::limits::*;
 use super::pages::{KeysPage, LogPage};
@@ -246,7 +246,7 @@ fn full_list_rejects_appends_until_replaced() {
     assert_eq!(fixture.write(WriteKind::Append, "b", &[""]), full(next));
     assert_eq!(fixture.list("b").map(|(values, changed)| (values.len(), changed)), Some((MAX_LIST_VALUES, next - 1)));
     for _ in 0..17 {
-        assert!(matches!(fixture.append_without_session(&long), Applied::Ok(_)), "the lab's log has no such limit");
+        assert!(matches!(fixture.append_without_session(&long), Applied::Ok(_)), "the string log has no such limit");
     }
 }
 
@@ -272,7 +272,7 @@ fn total_size_is_limited_and_shrinking_a_list_frees_space() {
     let total =
         fixture.store.lists.iter().map(|(key, list)| memory_size(key, list.values.len(), list.bytes)).sum::<usize>();
     assert_eq!(fixture.store.memory_bytes, total);
-    assert!(matches!(fixture.append_without_session("x"), Applied::Ok(_)), "the lab's log is exempt");
+    assert!(matches!(fixture.append_without_session("x"), Applied::Ok(_)), "the string log is exempt");
 }
 
 #[test]

@@ -16,7 +16,7 @@ pub const MAX_TEXT_BYTES: usize = 64 * 1024;
 pub const MAX_KEY_BYTES: usize = 256;
 /// The maximum number of strings in one `put` or `append-to`. Key and strings must also fit in [`MAX_TEXT_BYTES`].
 pub const MAX_VALUES: usize = 1024;
-/// The key that holds the lab's log of strings. Its list is append-only.
+/// The key that holds the string log of strings. Its list is append-only.
 pub const LOG_KEY: &str = "log";
 
 /// The memory overhead of one string, in bytes: a pointer, the reference counts, and the allocator's overhead. Do not
@@ -40,7 +40,7 @@ pub enum Command {
     Noop,
     /// A no-op that also registers the disk ids of nodes. A leader appends it in place of `Noop`, or later in its term.
     Names(Arc<Names>),
-    /// Appends a string to the lab's log, the list at [`LOG_KEY`]. With a session, it is applied at most once.
+    /// Appends a string to the string log, the list at [`LOG_KEY`]. With a session, it is applied at most once.
     Append { session: Option<Session>, text: Arc<str> },
     /// Replaces or extends the list at a key. With a session, it is applied at most once.
     Write { session: Option<Session>, write: Arc<KeyWrite> },

@@ -1,7 +1,7 @@
 //! The client protocol: a [`Request`] and its response, each line of which is an [`Answer`]. Clients may pipeline
 //! requests, and the responses arrive in request order.
 //!
-//! A node stores a list of strings under each key. `append` and `log` use one special list, the lab's log. A write may
+//! A node stores a list of strings under each key. `append` and `log` use one special list, the string log. A write may
 //! carry a *session* id and a sequence number, so that it is applied only once, even if the client retries it.
 //!
 //! Below, requests are on the left and responses on the right. On both sides, `·` separates alternatives, and the words
@@ -59,7 +59,7 @@ pub const SLOW_SYNC: Duration = Duration::from_secs(1);
 /// from its own copy, which may be stale.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Appends a string to the lab's log. With a session, it is applied at most once.
+    /// Appends a string to the string log. With a session, it is applied at most once.
     Append { session: Option<Session>, text: Arc<str> },
     /// Replaces or extends the list at a key. With a session, it is applied at most once.
     Write { session: Option<Session>, write: Arc<KeyWrite> },
@@ -72,7 +72,7 @@ pub enum Request {
     Readmit { node: NodeId },
     /// Requests an id for a new session.
     Session,
-    /// Reads a page of the committed strings in the lab's log, starting at index `from`.
+    /// Reads a page of the committed strings in the string log, starting at index `from`.
     Log { from: Index, local: bool },
     /// Requests the node's state.
     Status,

@@ -55,7 +55,7 @@ status! {
     /// The size on disk of the log that no snapshot covers yet.
     "log-bytes=" log_bytes: u64,
     "snapshot-bytes=" snapshot_bytes: u64,
-    /// The number of keys in the key/value store. The lab's list of strings counts as one key, unless it is empty.
+    /// The number of keys in the key/value store. The string log counts as one key, unless it is empty.
     "keys=" keys: u64,
     /// Each peer, and whether this node is connected to it.
     "peers=" peers: Vec<(NodeId, bool)>,

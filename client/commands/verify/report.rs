@@ -67,7 +67,7 @@ pub fn format_report(logs: &Logs, results: &Verdicts, checklist: &[(&str, Observ
         report.push_line("      until its next lines show its state again. So each property gets its own result.");
     }
     report.push_line("");
-    report.push_line("The lab's checklist");
+    report.push_line("The assignment's checklist");
     for (item_name, observation) in checklist {
         match observation {
             Observation::Seen { description, lines } => {

@@ -72,7 +72,7 @@ fn format_table(results: &[CheckOutcome]) -> String {
     let shown_results = if results.first().is_some_and(failed_to_start) { &results[..1] } else { results };
     for outcome @ CheckOutcome { check, result, .. } in shown_results {
         let heading = match check.group {
-            CheckGroup::Startup | CheckGroup::Required => "the lab's runs\n",
+            CheckGroup::Startup | CheckGroup::Required => "the assignment's runs\n",
             CheckGroup::Advanced => "harder\n",
             CheckGroup::Ungraded => "notes, which never count\n",
         };
@@ -113,7 +113,7 @@ fn format_failures(results: &[CheckOutcome], file: &str) -> String {
                 remark => writeln!(text, "{line}  ◀ {remark}"),
             };
         }
-        let rule_source = if check.group == CheckGroup::Ungraded { "Raft" } else { "The lab" };
+        let rule_source = if check.group == CheckGroup::Ungraded { "Raft" } else { "The assignment" };
         let _ = writeln!(text, "  {rule_source}: {rule}");
         text.push_str(&replay_command(file, story).map_or(String::new(), |command| format!("  See it: {command}\n")));
     }

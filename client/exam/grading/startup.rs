@@ -72,7 +72,7 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
     let (rule, problem) = match history.nodes.get(&node) {
         None | Some(NodeState::Stopped) => (RULE_SERVE_ON_PORT, "exits unexpectedly"),
         Some(NodeState::Starting) if let Some(port) = trial.world.any_tcp_port(node) => {
-            return inconclusive(format!("{node} listens on port {port}; the lab requires 1234"));
+            return inconclusive(format!("{node} listens on port {port}; the assignment requires 1234"));
         }
         Some(NodeState::Starting) => (RULE_SERVE_ON_PORT, "does not answer is_leader(): it never opens port 1234"),
         _ if !accepts_connections => (
@@ -107,11 +107,11 @@ fn diagnose_startup(world: &World, exception: &str) -> Option<String> {
     } else if syntax_errors.iter().any(|error| exception.starts_with(error)) {
         Some(format!("Python {} cannot read the file", world.python.version))
     } else if let Some(name) = missing_file(exception).filter(|name| world.file.with_file_name(name).exists()) {
-        Some(format!("the lab allows only one file, but the node needs {name}"))
+        Some(format!("the assignment allows only one file, but the node needs {name}"))
     } else if exception.starts_with("ModuleNotFoundError") {
         Some(STDLIB_ONLY_HINT.to_string())
     } else if !required_methods.iter().any(|method| source.contains(method)) {
-        Some("the file has none of the lab's four calls. Is it for another lab?".to_string())
+        Some("the file has none of the assignment's four calls. Is it for another assignment?".to_string())
     } else {
         None
     }

@@ -182,13 +182,13 @@ pub fn check_typical_run(world: &mut World) -> CheckResult {
 /// not a failure.
 fn timing_remark(trial: &Trial) -> String {
     let timeout = trial.observed_election_timeout().filter(|seconds| !EXPECTED_ELECTION_TIMEOUT.contains(seconds));
-    let timeout = timeout.map(|seconds| format!("first election timeout {seconds:.1} s, the lab's 6 to 10 s"));
+    let timeout = timeout.map(|seconds| format!("first election timeout {seconds:.1} s, the assignment's 6 to 10 s"));
     let gap = trial
         .heartbeat_gaps()
         .into_iter()
         .max_by(f64::total_cmp)
         .filter(|gap| !EXPECTED_HEARTBEAT_INTERVAL.contains(gap));
-    let gap = gap.map(|gap| format!("heartbeats {gap:.1} s apart, the lab's 2 s"));
+    let gap = gap.map(|gap| format!("heartbeats {gap:.1} s apart, the assignment's 2 s"));
     let remarks: Vec<String> = timeout.into_iter().chain(gap).collect();
     if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join("; ")) }
 }

@@ -247,9 +247,9 @@ impl RecordedCall {
     /// Describes the signature that the assignment specifies for this call.
     pub fn expected_signature(&self) -> &'static str {
         match self.request.method.as_str() {
-            "request_vote" => "the lab's call is request_vote(TERM, CANDIDATE), and returns True or False",
-            "heartbeat" => "the lab's call is heartbeat(ENTRY), and returns True or False",
-            _ => "the lab's calls are request_vote(TERM, CANDIDATE) and heartbeat(ENTRY)",
+            "request_vote" => "the assignment's call is request_vote(TERM, CANDIDATE), and returns True or False",
+            "heartbeat" => "the assignment's call is heartbeat(ENTRY), and returns True or False",
+            _ => "the assignment's calls are request_vote(TERM, CANDIDATE) and heartbeat(ENTRY)",
         }
     }
 

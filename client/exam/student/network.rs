@@ -22,7 +22,7 @@ use super::traceback::PrintedException;
 use crate::net::thread::start_thread;
 use crate::terminal::output::Failure;
 
-/// The port on which the lab assignment requires each node to listen.
+/// The port on which the assignment requires each node to listen.
 const LAB_PORT: &str = "1234";
 /// To force a split vote, [`Network::delay_vote_request`] delays the first candidate's request until a second candidate
 /// appears, for at most this many seconds. Their timers expire a few milliseconds apart, or more on a busy machine.
@@ -182,7 +182,7 @@ impl Network {
         else {
             history
                 .wrong_port_warning
-                .get_or_insert(format!("{sender} calls port {port}; the lab requires {LAB_PORT}"));
+                .get_or_insert(format!("{sender} calls port {port}; the assignment requires {LAB_PORT}"));
             return "refused".to_string();
         };
         if sender != target {

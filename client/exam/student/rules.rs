@@ -38,14 +38,14 @@ const RULE_COMMIT_NEEDS_FOLLOWER: &str =
   The leader reaches no follower. Does it count a failed call as a yes, or compare with the nodes that answer?";
 pub const RULE_SERVE_ON_PORT: &str = "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
   What does python3 FILE 1 print, in a terminal?";
-pub const RULE_RETURN_VALUE: &str = "Each of the lab's four methods returns an answer.
+pub const RULE_RETURN_VALUE: &str = "Each of the assignment's four methods returns an answer.
   Which path through the method ends with an exception, or without a return? Does the call match its signature?";
 const RULE_ELECTION_TIMEOUT: &str = "A node that gets no heartbeat for 6 to 10 s starts an election.
   Has a thread died from an exception, or does it wait for something that never comes?";
 pub const RULE_REPLICATE: &str = "The leader sends each string to all running followers. Then the client gets True.
   Which heartbeat carries the pending entry, and to whom?";
 
-pub const STDLIB_ONLY_HINT: &str = "the lab forbids modules that are not part of Python";
+pub const STDLIB_ONLY_HINT: &str = "the assignment forbids modules that are not part of Python";
 
 /// One line of the evidence for a violation, usually a call.
 #[derive(Clone, Debug)]

@@ -154,7 +154,7 @@
   // The same for a student's nodes, by the rules of the lab. There a node needs no disk.
   const TERM = 'A heartbeat has no term, so the page shows the last term in which the node requested or granted a vote.';
   const STUDENT = {
-    start: () => 'The process starts with empty memory. The lab does not require it to recover its strings.',
+    start: () => 'The process starts with empty memory. The assignment does not require it to recover its strings.',
     printed: () => 'The node prints this.',
     silent: () => 'Its clock has run, but it has called no other node. Has a thread ended, or is it waiting for a reply without a timeout?',
     voteSelf: () => 'A node that receives no heartbeat for 6 to 10 s starts an election: it increments its term, votes for itself, and requests votes.',

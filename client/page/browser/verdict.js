@@ -22,7 +22,7 @@
     // `client columns --html` has a log in which lines are missing.
     if (error) return ['wait', error, error];
     if (unjudged && some(unjudged)) return ['wait', `Lines are missing, so this cannot be checked: ${unjudged[0]}`, ''];
-    const good = lab ? 'No violation of the lab\'s rules so far' : 'No safety violation so far';
+    const good = lab ? 'No violation of the assignment\'s rules so far' : 'No safety violation so far';
     const words = (judged ? good : 'Nothing to check yet') + (remark ? `; ${remark}` : '');
     const source = lab ? '' : `${judged} of ${of} properties checked in ${lines} lines, through ${through}, as by client verify`;
     return [judged && !remark ? 'good' : 'wait', words, source];

@@ -50,7 +50,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     {
         let prefix = reader.buffered().to_vec();
         drop(reader);
-        // The first line is an HTTP request line. On this port, that means XML-RPC from the lab's Python client.
+        // The first line is an HTTP request line. On this port, that means XML-RPC from the assignment's Python client.
         return lab_client::serve(conn, prefix, &slot);
     }
     node.pause_gate.wait_if_paused();

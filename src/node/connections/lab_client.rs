@@ -1,4 +1,4 @@
-//! Serves the two XML-RPC methods used by the lab's Python client.
+//! Serves the two XML-RPC methods used by the assignment's Python client.
 //!
 //! `leader_receive_log` is handled like an `append` request, and `is_leader` like `status`. If the connection closes
 //! without a response, Python resends the call, which could append the string twice. Every call that reaches the raft

@@ -10,8 +10,7 @@ use crate::text::str_enum;
 pub(super) type SharedEvent = Arc<Event>;
 
 str_enum! {
-    /// A property that the log output is checked for. The string after each variant is its description in reports, in
-    /// the lab's terminology.
+    /// A property that the log output is checked for. The string after each variant is its description in reports.
     Property:
     /// A node votes for at most one candidate per term, even across restarts (§5.2).
     OneVote "one vote per node and term (§5.2)",

@@ -349,7 +349,7 @@ fn scenario_command_rejects_unknown_names_and_lists_numbers() {
     let node = mock_leader();
     let addresses = [node.address.as_str()];
     assert_failure(&run_client(&addresses, &["scenario", "split-vot"]), 2, &["did you mean split-vote?"]);
-    assert_failure(&run_client(&addresses, &["scenario", "0"]), 2, &["unknown scenario \"0\""]);
+    assert_failure(&run_client(&addresses, &["scenario", "0"]), 2, &["unknown story \"0\""]);
     let list = run_client(&addresses, &["scenario"]);
     assert!(utf8(&list.stdout).contains("\n   3  "), "the scenarios must be numbered: {}", utf8(&list.stdout));
 }

@@ -241,11 +241,11 @@ fn story_accepts_any_line_ending() {
 #[test]
 fn invalid_scenario_is_rejected() {
     for (arguments, input, expected) in [
-        (&["scenario", "spilt-vote"][..], "", "unknown scenario \"spilt-vote\"; did you mean split-vote?"),
+        (&["scenario", "spilt-vote"][..], "", "unknown story \"spilt-vote\"; did you mean split-vote?"),
         (
             &["scenario", "20"],
             "",
-            "unknown scenario \"20\"; expected all, four-runs, a number from 1 to 19, a file, or one of typical-run",
+            "unknown story \"20\"; expected all, four-runs, a number from 1 to 19, a file, or one of typical-run",
         ),
         (&["scenario", "mine.txt"], "", "mine.txt: "),
         (&["scenario", "-"], "lab 3\ntimer 4", "-: line 2, \"timer 4\": expected a node, 1 to 3, got \"4\""),

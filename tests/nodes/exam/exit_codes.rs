@@ -91,7 +91,7 @@ fn file_that_is_not_a_node_fails_with_specific_reason() {
         for (name, code, expected) in [
             ("colon.py", "import sys\ndef is_leader()\n", "cannot read the file"),
             ("ends.py", "print('heartbeat')\n", "node_1 exits unexpectedly\n"),
-            ("prints.py", ENDLESS_PRINTING_NODE, "Is it for another lab?"),
+            ("prints.py", ENDLESS_PRINTING_NODE, "Is it for another assignment?"),
             ("notebook.py", notebook, "the file is a notebook. Export it as a Python script"),
         ] {
             write_file(&dir, name, code);
@@ -124,9 +124,9 @@ fn exit_code_and_csv_reflect_verdicts() {
         &dir,
         &["starts,votes", "--csv", "grades.csv", "port.py"],
         3,
-        "listens on port 8000; the lab requires 1234",
+        "listens on port 8000; the assignment requires 1234",
     );
-    let findings = "starts: node_1 listens on port 8000; the lab requires 1234; votes: needs nodes that start";
+    let findings = "starts: node_1 listens on port 8000; the assignment requires 1234; votes: needs nodes that start";
     assert_eq!(read_csv(), format!("file,starts,votes,ok,findings\r\nport.py,-,-,0,{findings}\r\n"));
 }
 

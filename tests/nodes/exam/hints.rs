@@ -30,7 +30,7 @@ fn report_names_cause_of_failure() {
             "starts",
             "Which thread calls",
         ),
-        (variant("missing_module"), "starts", "the lab forbids modules that are not part of Python"),
+        (variant("missing_module"), "starts", "the assignment forbids modules that are not part of Python"),
         (variant("counts_who_answers"), "honest-answers", "or compare with the nodes that answer?"),
         (variant("needs_all_votes"), "split-vote", "what does it compare the count with?"),
         (variant("constant_timeout"), "split-vote", "Does each election use a new random timeout"),
@@ -41,9 +41,13 @@ fn report_names_cause_of_failure() {
         (
             Variant { code: heartbeat_with_term_code, ..reference_node_named("term") },
             "mid-round",
-            "the lab's call is heartbeat(ENTRY)",
+            "the assignment's call is heartbeat(ENTRY)",
         ),
-        (variant("server_greets"), "survives", "-     survives        node_1 calls port 5000; the lab requires 1234"),
+        (
+            variant("server_greets"),
+            "survives",
+            "-     survives        node_1 calls port 5000; the assignment requires 1234",
+        ),
         (
             variant_with_change("prints", excessive_printing_change),
             "dead-leader",
@@ -71,8 +75,10 @@ fn exam_warns_about_third_party_import() {
     fs::write(dir.path().join("node.py"), format!("import beside, json, os.path\n{REFERENCE_NODE}")).unwrap();
     let mut command = exam_command();
     command.current_dir(dir.path()).env("PATH", venv_bin_dir).args(["--only", "starts", "--csv", "-", "node.py"]);
-    let (result, warning) =
-        (run_to_completion(&mut command), "it imports colors: the lab forbids modules that are not part of Python");
+    let (result, warning) = (
+        run_to_completion(&mut command),
+        "it imports colors: the assignment forbids modules that are not part of Python",
+    );
     assert!(utf8(&result.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{result:?}");
     assert!(utf8(&result.stdout).ends_with(&format!("node.py,ok,1,starts: {warning}\r\n")), "{result:?}");
 }

@@ -62,8 +62,8 @@ fn each_student_directory_gets_csv_row() {
     std::os::unix::fs::symlink("Ada Example_1", dir.path().join("in/link")).unwrap();
     let (report, csv) = grade(&dir, "-", "in");
     let rows: Vec<&str> = csv.lines().skip(1).collect();
-    let no_calls_finding =
-        "starts: node_1 exits unexpectedly: the file has none of the lab's four calls. Is it for another lab?";
+    let no_calls_finding = "starts: node_1 exits unexpectedly: the file has none of the assignment's four calls. Is it \
+                            for another assignment?";
     let expected = [
         "in/Ada Example_1/node.py,ok,1,",
         "in/Ben_2,FAIL,0,starts: the folder holds no Python file",

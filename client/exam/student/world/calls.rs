@@ -69,7 +69,8 @@ impl World {
             } else {
                 &mut self.history.wrong_port_warning
             };
-            warning.get_or_insert_with(|| format!("{caller} calls port {port}; the lab requires {REQUIRED_PORT}"));
+            warning
+                .get_or_insert_with(|| format!("{caller} calls port {port}; the assignment requires {REQUIRED_PORT}"));
         }
         "refused".to_string()
     }

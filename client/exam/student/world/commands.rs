@@ -67,7 +67,7 @@ impl World {
             Instruction::Play(node, behaviour) => self.replace_with_stub(*node, *behaviour),
             Instruction::Duplicate(_) => return unsupported("a call uses a TCP connection, so it never arrives twice"),
             Instruction::Snapshot(_) => return unsupported("they have no snapshots"),
-            Instruction::Read(..) => return unsupported("the lab has no call for reading"),
+            Instruction::Read(..) => return unsupported("the assignment has no call for reading"),
             Instruction::Write(node, Command::Append { text, .. }) => {
                 self.check_running(*node)?;
                 self.call_node(Caller::Client, *node, "leader_receive_log", vec![Value::Text(text.to_string())])?;
