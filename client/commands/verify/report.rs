@@ -118,23 +118,37 @@ fn push_holes(report: &mut Report, logs: &Logs) {
     holes::summarize(logs).iter().for_each(|hole| report.push_line(&format!("hole  {hole}")));
 }
 
+/// Returns the description of `property`. The five properties in Figure 3 of the Raft paper also get their name from
+/// there. It comes last, because scripts match the start of a result line.
+fn title(property: Property) -> String {
+    let name_in_paper = match property {
+        Property::ElectionSafety => "Election Safety",
+        Property::LeaderAppendOnly => "Leader Append-Only",
+        Property::LogMatching => "Log Matching",
+        Property::LeaderCompleteness => "Leader Completeness",
+        Property::StateMachineSafety => "State Machine Safety",
+        _ => return property.to_string(),
+    };
+    format!("{property} [{name_in_paper}]")
+}
+
 fn push_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: &Verdict) {
-    let unit = property.count_unit();
+    let (title, unit) = (title(property), property.count_unit());
     match verdict {
         Verdict::Holds(count) if property == Property::Heartbeats => {
             report.push_labelled_line(
                 "PASS",
                 "32",
-                &format!("{property:<64} {unit}: {count}; intervals are not checked"),
+                &format!("{title:<63}  {unit}: {count}; intervals are not checked"),
             );
         }
-        Verdict::Holds(count) => report.push_labelled_line("PASS", "32", &format!("{property:<64} {unit}: {count}")),
+        Verdict::Holds(count) => report.push_labelled_line("PASS", "32", &format!("{title:<63}  {unit}: {count}")),
         Verdict::NotSeen => {
-            report.push_labelled_line("----", "2", &format!("{property:<64} not checked: the output has no {unit}"));
+            report.push_labelled_line("----", "2", &format!("{title:<63}  not checked: the output has no {unit}"));
         }
         Verdict::Unjudged(violation) => {
             let reason = format!("inconclusive: {}; one of these lines has no valid mark", violation.why);
-            report.push_labelled_line("----", "33", &format!("{property}: {reason}"));
+            report.push_labelled_line("----", "33", &format!("{title}: {reason}"));
             report.quote_violation(logs, violation);
         }
         Verdict::Broken(violation) => {
@@ -142,7 +156,7 @@ fn push_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: &
                 0 => String::new(),
                 more => format!(" (and {more} more)"),
             };
-            report.push_labelled_line("FAIL", "31", &format!("{property}: {}{more}", violation.why));
+            report.push_labelled_line("FAIL", "31", &format!("{title}: {}{more}", violation.why));
             report.quote_violation(logs, violation);
         }
     }

@@ -264,6 +264,18 @@ fn violation_shows_property_and_conflicting_lines() {
 }
 
 #[test]
+fn five_properties_of_the_paper_have_their_names() {
+    let results = [
+        "PASS  one leader a term (§5.2) [Election Safety] ",
+        "PASS  equal entries come after equal logs (§5.3) [Log Matching] ",
+        "PASS  a leader only appends to its log (§5.3) [Leader Append-Only] ",
+        "PASS  committed entries are the same everywhere, for good (§5.4.3) [State Machine Safety] ",
+        "PASS  a new leader has all committed entries (§5.4) [Leader Completeness] ",
+    ];
+    assert_report(&add_marks(&valid_output()), 0, &results);
+}
+
+#[test]
 fn losing_committed_entry_in_restart_is_violation() {
     let text = valid_output()
         .replace(&format!("log through 2@1 sum={}", checksum(2)), &format!("log through 1@1 sum={}", checksum(1)));
@@ -282,7 +294,11 @@ fn new_leader_lacking_committed_entry_is_violation() {
     let text = text.replace("12:00:08.004 node_2 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"\n", "");
     let text = text.replace("REPLICATED 2@1 on node_2", "REPLICATED 2@1 on node_3");
     let text = text.replace("3@2 no-op", "2@2 no-op").replace("1@1..3@2", "1@1..2@2");
-    assert_report(&add_marks(&text), 1, &["FAIL  a new leader has all committed entries"]);
+    assert_report(
+        &add_marks(&text),
+        1,
+        &["FAIL  a new leader has all committed entries (§5.4) [Leader Completeness]: "],
+    );
 }
 
 /// The check continues after a violation, so that every property gets its own verdict.
