@@ -3,7 +3,7 @@
 //!
 //! This module is optional: the rest of the client calls only the four functions that it exports. To remove it, delete
 //! this directory and remove `exam` from the default features in `Cargo.toml`. The rest of the project still builds and
-//! passes its tests, except for the repository checks in `tests/tidy.rs` and `.ci/run`, which expect this directory.
+//! passes its tests, except for the repository checks in `tests/tidy/` and `.ci/run`, which expect this directory.
 //!
 //! # Where the grading logic is
 //!
