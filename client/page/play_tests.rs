@@ -217,10 +217,8 @@ fn manual_lists_all_commands() {
 
 #[test]
 fn manual_lists_all_properties() {
-    for property in Property::ALL {
-        let row = format!("| `{}` | {property} |", property.short_name());
-        assert!(MANUAL.contains(&row), "client/docs/play.md lacks this row:\n{row}");
-    }
+    let names = Property::ALL.map(|property| format!("`{}`", property.short_name())).join(", ");
+    assert!(MANUAL.replace('\n', " ").contains(&names), "client/docs/play.md lacks these properties:\n{names}");
 }
 
 #[test]

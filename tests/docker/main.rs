@@ -171,10 +171,9 @@ server.serve_forever()
     let [exam_commands, teacher_commands] = docs.map(|doc| {
         doc.lines().filter(|line| line.starts_with("docker ") && line.contains(" raft-lab-exam ")).collect::<Vec<_>>()
     });
-    let ([build_command, ..], [portable_command, linux_command]) = (&exam_commands[..], &teacher_commands[..]) else {
+    let ([build_command, ..], [linux_command]) = (&exam_commands[..], &teacher_commands[..]) else {
         panic!("{exam_commands:?} {teacher_commands:?}")
     };
-    assert_eq!(linux_command.replace("-u \"$(id -u)\" ", ""), *portable_command);
     build_image();
     let build_output = run_in_shell(build_command, "");
     assert!(build_output.status.success(), "{build_output:?}");

@@ -174,7 +174,7 @@ fn write_until_stopped(
     Ok(acknowledged)
 }
 
-/// The faults to inject, as described in `client/docs/faults.md`. Each is used equally often.
+/// The faults to inject, as described in `client fault --help`. Each is used equally often.
 const FAULT_KINDS: [&str; 13] = [
     "cut",
     "cut --from",

@@ -1,5 +1,5 @@
 //! Tests the faults that a client can inject into node processes. Each fault must take effect, be logged, and end on
-//! time. `client/docs/faults.md` describes the fault commands. The `heal` command clears a node's network faults and
+//! time. `client fault --help` describes the fault commands. The `heal` command clears a node's network faults and
 //! resumes its timers.
 
 use std::thread;

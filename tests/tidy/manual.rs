@@ -1,11 +1,60 @@
-//! Checks the manual, which consists of all Markdown files: its length, its links and its commands.
+//! Checks the manual, which consists of all Markdown files: its length, its terms, its links and its commands.
 
 use std::collections::BTreeMap;
 use std::fs;
 
 use raft_lab::event::mark::Mark;
 
-use crate::{fail_if_any, read, read_files, root};
+use crate::{fail_if_any, read, read_files, root, words};
+
+const MAX_WORDS: usize = 15_000;
+const MAX_WORDS_PER_CELL: usize = 25;
+
+/// Pairs of the beginning of a word or phrase that the manual's prose avoids, and what to write instead.
+const AVOIDED_TERMS: [(&str, &str); 6] = [
+    ("the lab ", "the assignment, the `lab` container, or raft-lab"),
+    ("scenario", "story"),
+    ("script", "story"),
+    ("assertion", "claim"),
+    ("judge", "check"),
+    ("folder", "directory"),
+];
+
+fn pages() -> Vec<(String, String)> {
+    read_files(&["README.md", "src", "client", "tests"], &[".md"])
+}
+
+/// Counts the words as `wc -w` does.
+#[test]
+fn manual_is_short() {
+    let words: usize = pages().iter().map(|(_, text)| text.split_whitespace().count()).sum();
+    assert!(words <= MAX_WORDS, "the manual has {words} words: move details for maintainers to code comments");
+}
+
+#[test]
+fn table_cells_are_short() {
+    let mut errors = Vec::new();
+    for (path, text) in pages() {
+        let cells = text.lines().filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |"));
+        let too_long =
+            cells.flat_map(|row| row.split(" | ")).filter(|cell| cell.split_whitespace().count() > MAX_WORDS_PER_CELL);
+        errors.extend(too_long.map(|cell| format!("{path}: {cell}")));
+    }
+    fail_if_any(errors, "These table cells are too long. Move the details to a paragraph or a code comment.");
+}
+
+#[test]
+fn each_thing_has_one_name() {
+    let mut errors = Vec::new();
+    for (path, text) in pages() {
+        // Every second piece is in backticks, as a code span or a code block. Commands keep their names.
+        let prose = text.split('`').step_by(2).collect::<Vec<_>>().join(" CODE ").to_lowercase();
+        let prose = words(&prose).collect::<Vec<_>>().join(" ");
+        let found = AVOIDED_TERMS.iter().filter(|(term, _)| prose.contains(&format!(" {term}")));
+        errors.extend(found.map(|(term, replacement)| format!("{path}: {term:?}: write {replacement}")));
+    }
+    fail_if_any(errors, "The manual has another word for this.");
+}
 
 #[test]
 fn readme_is_short() {
@@ -40,7 +89,7 @@ fn readme_log_lines_are_unedited() {
 #[test]
 fn markdown_links_are_valid() {
     let mut errors = Vec::new();
-    for (path, text) in read_files(&["README.md", "src", "client", "tests"], &[".md"]) {
+    for (path, text) in pages() {
         let dir = root().join(&path).with_file_name("");
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.contains("://")) {
@@ -53,6 +102,32 @@ fn markdown_links_are_valid() {
         }
     }
     fail_if_any(errors, "The target file or heading does not exist. Fix the link.");
+}
+
+/// Messages and comments refer to a page by its path, and to a section as `"Size" in client/docs/log.md`.
+#[test]
+fn pages_and_sections_named_in_code_exist() {
+    let (mut errors, mut section_count) = (Vec::new(), 0);
+    for (path, text) in read_files(&["src", "client", "docker-compose.yml"], &[".rs", ".js", ".yml", "Dockerfile"]) {
+        // Join the lines of comments and string literals, and remove their escapes and backticks.
+        let text = text.replace(['\\', '`'], "");
+        let tokens: Vec<&str> = text.split_whitespace().filter(|token| !["//", "///", "//!"].contains(token)).collect();
+        for (index, token) in tokens.iter().enumerate() {
+            let is_page = ["client/", "src/", "tests/"].iter().any(|dir| token.starts_with(dir));
+            let Some((name, _)) = token.split_once(".md").filter(|_| is_page) else { continue };
+            let before = tokens[index.saturating_sub(20)..index].join(" ");
+            let section = before.strip_suffix("\" in").and_then(|rest| rest.rsplit('"').next());
+            section_count += usize::from(section.is_some());
+            let has_section = |page: String| {
+                let mut headings = page.lines().filter_map(|line| line.trim_start_matches('#').strip_prefix(' '));
+                section.is_none_or(|section| headings.any(|heading| heading == section))
+            };
+            let exists = fs::read_to_string(root().join(format!("{name}.md"))).is_ok_and(has_section);
+            errors.extend((!exists).then(|| format!("{path}: {name}.md {}", section.unwrap_or_default())));
+        }
+    }
+    assert!(section_count >= 7, "only {section_count} sections found: the scanner is broken");
+    fail_if_any(errors, "Keep the page or heading, because the messages of released versions may name it, too.");
 }
 
 /// Returns the anchor that GitHub generates for the Markdown heading in `line`.
