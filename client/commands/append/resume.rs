@@ -4,8 +4,12 @@
 //! sequence number. The nodes detect a retry by that number alone, so they report success even if the text differs from
 //! the stored text. To catch such a difference, the resumed command reads each entry back before it prints `ok`.
 //!
-//! New lines are checked too. The interrupted command may still be running, and may have used their sequence numbers
-//! for other text.
+//! - The last 64 lines that the session has appended are sent again, and must match their entries. If they do not, the
+//!   command fails before it appends anything. If a key's list may have changed since, it only warns.
+//! - Without `--key`, the log must contain all earlier lines, in order. With `--key`, they are not checked. So after
+//!   `--resume SESSION+N`, a restore that has lost some of the first N lines goes unnoticed.
+//! - New lines are checked too, which makes a resumed command slower. The interrupted command may still be running, and
+//!   may have used their sequence numbers for other text.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -8,6 +8,10 @@
 //! from a backup. Retrying cannot fix that. The client opens a new session only if it is certain that no unanswered
 //! change was applied, and the cluster still has the client's last committed change. Kafka's idempotent producer has
 //! the same two conditions (KIP-360).
+//!
+//! A restore is noticed only at the next change, so it goes unnoticed if the input ends first. Once the session is
+//! gone, only the last committed change is checked: a log that differs only before it passes, and so does a key that
+//! another client has since written at a higher index.
 
 use std::collections::VecDeque;
 

@@ -13,6 +13,30 @@
 //! - [`changes`]: sends a queue of writes, so that each is applied exactly once. [`change`] defines a single write.
 //! - [`question`]: sends one idempotent request, such as a read.
 //! - `log_reader`: reads the log page by page.
+//!
+//! # Retries
+//!
+//! - While a reply is pending, the client polls the status of all nodes twice per second.
+//! - It resends a write only if the leader rejects it, the connection closes, another node becomes the leader of a
+//!   newer term, or the leader looks healthy for 3 s without answering. That time is 7 s for a linearizable read, and
+//!   grows with further attempts. A leader that waits for its disk does not look healthy, so it gets no duplicates.
+//! - A retry reuses the session and the sequence number. It may add a second log entry, but the nodes apply only the
+//!   first. [`changes`] explains what happens if the session has expired, or the cluster was restored from a backup.
+//! - `--stale` moves to another node if one is not ready, busy or silent, and skips a node whose log conflicts with the
+//!   leader's. `log --follow --stale` moves to the node that has applied the most entries after a second without new
+//!   strings. `--node` never uses another node.
+//! - `client/commands/append/resume.rs` lists what `append - --resume` checks.
+//!
+//! # Timeouts
+//!
+//! - A command gives up after `--timeout` without progress. Time does not count while a reply is arriving, or while the
+//!   client is suspended (Ctrl-Z) or waits for its own input or output (`| less`).
+//! - The first attempt to reach a node may take 3 s, and each further one twice as long as the last, up to a minute. So
+//!   a slow link or name server only delays a command. `bench` and `scenario` measure time, and need a fast link.
+//! - `status`, the fault commands and local reads over HTTP must also work with a frozen node. Once another node has
+//!   answered, they wait only for a tenth of the timeout, or for the first attempt if that is longer.
+//! - A node must receive each request within 10 s (`LINE_TIMEOUT` in `src/node/limits.rs`), whatever the timeout. A
+//!   string of 64 KiB therefore needs a link of at least 7 kB/s.
 
 pub mod change;
 pub mod changes;
