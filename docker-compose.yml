@@ -11,6 +11,7 @@ x-node: &node
   # Docker forwards lookups of a stopped node's name to the upstream DNS server. Make them fail quickly.
   dns_opt: ["timeout:1", "attempts:1"]
   # By default, some engines keep all output, and others only a few MB. See "Size" in client/docs/log.md.
+  # Per node, a week of heartbeats takes 60 MB, and 50,000 short strings take up to 45 MB.
   logging: { driver: json-file, options: { max-size: "50m", max-file: "4" } }
 
 # The format of the log output, for the nodes and for `lab`.
@@ -89,7 +90,8 @@ services:
     environment: { HTTP_PORTS: "${HTTP_PORTS:-12341-12343}" }
     command: ["demo", "--at-start"]
 
-  # The target of `docker exec lab client …`. It publishes no ports, so it runs even if the ports of `web` are taken.
+  # The target of `docker exec lab client …`, which avoids the seconds that `run --rm client` takes to start. It
+  # publishes no ports, so it runs even if the ports of `web` are taken.
   #
   # Since Compose 2.39, `up` stops showing the output of a manually restarted container, so `watch --restarted` relays
   # that output. Compose 1 shows it itself, so the command skips `watch` if COMPOSE_PROJECT_NAME is unset, as it is in

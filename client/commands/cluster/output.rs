@@ -114,7 +114,7 @@ impl ClusterOutput {
 }
 
 /// Returns a path for the log file in the temporary directory. The name contains six random hexadecimal digits. The
-/// file is not deleted on exit, so that `client verify` can read it.
+/// file has no size limit and is not deleted on exit, so that `client verify` can read the whole run.
 fn random_log_path() -> PathBuf {
     let directory = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
     directory.join(format!("raft-lab-{:06x}.log", Random::from_os().next_u64() >> 40))

@@ -6,6 +6,10 @@
 //!
 //! Until a node is restarted, this module only keeps an idle connection to it. When that connection fails, the module
 //! reconnects and checks whether the node now runs in a new process.
+//!
+//! The lines come from the running node, so a node that fails to start shows nothing. Its first lines are also lost if
+//! it catches up on more than about 20,000 strings before this module reconnects (`STARTUP_HISTORY_BYTES` in
+//! `src/node/limits.rs`).
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::SyncSender;

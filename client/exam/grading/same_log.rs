@@ -1,7 +1,8 @@
 //! Checks that a student's three nodes store the same log entries. Each entry is a string.
 //!
 //! The course assignment defines no call that reads a node's log. The check therefore searches each node's memory and
-//! files for the entries (see `student/held/memory.py`).
+//! files for the entries (see `student/held/memory.py`). The search cannot tell the log from any other variable or file
+//! that contains the text, except for files that Python's `logging` writes.
 //!
 //! The check records its steps as a script that reproduces a failure. A *claim* is an assertion in that script, such as
 //! `see leader 1`.

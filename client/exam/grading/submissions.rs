@@ -1,5 +1,8 @@
 //! Finds the students' Python files that `client exam` grades. Each file implements a Raft node. A command-line
 //! argument may name a file, a directory of files, or a directory with one subdirectory per student.
+//!
+//! So that no student is overlooked, a zip archive and a student's directory without a Python file are listed too. Each
+//! gets a row in the table of grades that says why it was not tested. Other files get no row.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -174,8 +174,9 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Prepares the cluster for the story. Pauses all timers, and deposes the leader unless `keeps_leader` is set. Then
-    /// records `story_base` and `story_start_line`.
+    /// Makes the cluster behave like a new one, after [`Harness::set_up`] has removed its faults. Waits until all nodes
+    /// have caught up, pauses all timers, and deposes the leader unless `keeps_leader` is set. Then records
+    /// `story_base` and `story_start_line`.
     fn prepare(&mut self, keeps_leader: bool) -> ScenarioResult {
         self.harness.wait_until_caught_up()?;
         self.set_timers_enabled(&self.harness.running_nodes(), false)?;

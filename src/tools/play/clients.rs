@@ -117,7 +117,7 @@ impl ClientAnswer {
 }
 
 /// Formats the list stored under `key`. For [`LOG_KEY`], the list that `append` adds to, each string is preceded by its
-/// entry id.
+/// entry id. For more than 100 strings, returns only their number, so a claim cannot match them.
 pub fn format_list(store: &Store, key: &str) -> String {
     let strings: Vec<String> = match store.lists().get(key) {
         _ if key == LOG_KEY => store.strings().iter().map(|(id, text)| format!("{id} {text:?}")).collect(),

@@ -4,6 +4,9 @@
 //! it tracks the state of each node process, and compares that process's lines with those of the others, using the
 //! tables in `terms` and `cross_checks`. [`property`] lists the checked properties.
 //!
+//! Pre-votes are not checked like votes: they are not binding, so a node may grant several. A process that printed
+//! nothing cannot be checked at all.
+//!
 //! If the output of a correct cluster is reported as a violation, add it to `tests/simulation/correct_logs.rs` before
 //! changing a check.
 

@@ -6,7 +6,9 @@
 //! time of the whole cluster.
 //!
 //! Each node loads the Python package `held` before the student's file. The package lets only one thread run at a time,
-//! and reports the node as *idle* when all its threads are blocked.
+//! and reports the node as *idle* when all its threads are blocked. To keep polling loops cheap, a sleep shorter than
+//! 50 ms ends at the next multiple of 50 ms, and a busy-wait loop runs one iteration per 50 ms. Consecutive short
+//! sleeps add up correctly, unless the node sends something between them (see `held/turns.py`).
 //!
 //! - `processes` starts the nodes through `fork_server`, and stops them. `control` communicates with each process.
 //! - `scheduler` advances the nodes' clocks. `calls` routes messages over the simulated `connections`.
@@ -123,6 +125,7 @@ pub struct Limits {
 impl Limits {
     /// The limits for the web page. The size limit is low because the page displays every line.
     pub const PAGE: Limits = Limits { max_bytes: 2 * MB, max_output_writes: usize::MAX };
+    /// The limits for one check of `client exam`. A check that exceeds them is inconclusive.
     pub const EXAM: Limits = Limits { max_bytes: 64 * MB, max_output_writes: 50_000 };
 }
 
