@@ -11,6 +11,9 @@ use super::record::Owner;
 
 /// The active file is extended in steps of this size, ahead of the writes. A sync then rarely has to update the file's
 /// length, which saves a third of its time on ext4. The unused part reads as NULs, which readers ignore.
+///
+/// An extension counts towards `ulimit -f`. The system then kills the node with SIGXFSZ, without a message from the
+/// node, up to 4 MiB before its text reaches the limit.
 const EXTEND_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The largest batch for which the file is extended in advance. A larger one needs new blocks anyway.
@@ -62,6 +65,9 @@ impl ActiveFile {
 
     /// Checks that the file is still at its path, and was not overwritten. `cp` keeps the inode, and because of the
     /// trailing NULs, a copy usually has the same length too.
+    ///
+    /// The check misses an edit that keeps the length of the text. On Windows, it also misses that the file was
+    /// replaced by another of the same length, because [`FileId`] cannot tell them apart.
     pub(super) fn check(&mut self, owner: Owner) -> Result<(), CheckError> {
         let is_unchanged = self.id.check(&self.path)? == self.file_len
             && self.has_own_text(owner).map_err(|error| CheckError::io(&self.path, &error))?;

@@ -100,7 +100,7 @@ pub(crate) fn encode(LogEnd { last, sum }: LogEnd) -> String {
 }
 
 /// Like [`read`], for the contents of the file. With a wrong checksum, the entry counts only if `log` contains it, so
-/// that the node never waits for an entry that did not exist.
+/// that the node never waits for an entry that did not exist. A file without a checksum, from 0.7.0, is trusted.
 pub(crate) fn decode(bytes: &[u8], log: &Persistent) -> (Option<LogEnd>, Option<String>) {
     let Some((end, rest)) = split_first_line(bytes) else {
         return (None, (!bytes.is_empty()).then(|| "ignored: the file is damaged".to_owned()));

@@ -25,7 +25,8 @@ use crate::types::message::StoreChunk;
 const READ_BYTES: usize = 64 * 1024;
 
 /// A snapshot is synced whenever this many bytes have been written. A sync of the log has to wait for a snapshot's sync
-/// in progress. Syncing a gigabyte at once would therefore stall the log for seconds.
+/// in progress. Syncing a gigabyte at once would therefore stall the log for seconds. Even so, appends are slowest
+/// during a snapshot.
 const SYNC_BYTES: usize = 4 * 1024 * 1024;
 
 /// A file writer that syncs after every `SYNC_BYTES` bytes.

@@ -2,6 +2,9 @@
 //!
 //! The loop publishes a copy of the node's status before each disk sync. If the sync is slow, connection threads reply
 //! from that copy, so clients can tell a slow node from a frozen one.
+//!
+//! Reads and writes do wait. In an idle cluster, a write waits for one sync. In a busy one, a request may wait for
+//! five: two on the leader, two on a follower, and one more that the leader starts before it replies.
 
 use std::time::Duration;
 

@@ -353,6 +353,7 @@ impl Trust {
     /// Returns why the sender of `hello` is not trusted, or `None` if it is. `log_term` is the term of the newest entry
     /// that the sender is known to have, or 0.
     fn distrust_reason(&self, hello: &Hello, log_term: Term, log: &DiskEntries) -> Option<Distrust> {
+        // Until this node has committed its cluster id, it cannot recognize a node from another cluster.
         if hello.cluster.is_some_and(|theirs| self.identity.cluster.is_some_and(|ours| ours != theirs)) {
             return Some(Distrust::OtherCluster);
         }

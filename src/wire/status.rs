@@ -44,6 +44,7 @@ status! {
     "term=" term: Term,
     "leader=" leader: Option<NodeId>,
     "last=" last: EntryId,
+    /// After a restart, `commit` and `applied` start at the snapshot, although a `local` read may show later entries.
     "commit=" commit: Index,
     "applied=" applied: Index,
     /// The highest commit index that this node knows of.

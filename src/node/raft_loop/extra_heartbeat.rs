@@ -1,7 +1,8 @@
 //! Logs the heartbeats that a leader sends between its regular ones, mostly to confirm a read (Ongaro's thesis, §6.4).
 //!
 //! Such heartbeats also reset the followers' election timers. If they were not logged, a later message such as
-//! `no heartbeat for 6.768 s` would not match the timestamp of the last logged heartbeat.
+//! `no heartbeat for 6.768 s` would not match the timestamp of the last logged heartbeat. The chunks of a snapshot
+//! reset the timer too, but are not logged.
 
 use crate::event::EventKind;
 use crate::raft::Raft;

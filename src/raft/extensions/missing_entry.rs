@@ -76,6 +76,10 @@ impl Raft {
     }
 
     /// Ends the wait if the entry is recovered or definitely lost. Otherwise reports once that this node is waiting.
+    ///
+    /// The entry is lost if every peer has shown in a vote request that it lacks it. It is also lost if a leader has
+    /// committed another entry at its index, or an entry of a later term before it. Nodes restored from older copies
+    /// may use the entry's term again. The wait then lasts until their log reaches that index, or the next election.
     pub(in crate::raft) fn update_missing_entry(&mut self) {
         let SavedCommit::Missing(missing) = &mut self.saved_commit else { return };
         let (id, checksum, peers_lacking_it) = (missing.id, missing.checksum, missing.peers_lacking_it.len());
