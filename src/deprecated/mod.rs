@@ -1,5 +1,7 @@
 //! Items that exist only so that programs written against a release still compile: the old names of renamed methods,
 //! and code that the project no longer uses. `pace.rs` is declared as `event::pace`, its released path.
+//!
+//! A renamed type keeps its old name in its own module, with `#[doc(hidden)] pub use New as Old`.
 
 use std::{io::Read, net::TcpStream, sync::Arc, time::Duration};
 

@@ -4,6 +4,18 @@
 //! *registers* each node's disk id in a log entry, so that the cluster notices if a node loses its data. Such a node
 //! may vote again only after another entry has *readmitted* it with its new disk.
 
+// # How to add an event
+//
+// `EventKind` gets no new variant (see `wire/mod.rs`).
+//
+// 1. Where the event happens, report a variant with free text: `Client`, `Disk`, `Snapshot`, `Fault` or `Error`. For a
+//    new reason to change the role or term, use `Reason::Other`.
+// 2. If the web page must interpret the text, add its row to `notice.rs`, and its JSON to `client/page/details.rs`.
+// 3. Describe it in client/docs/log.md, unless the description of its topic covers it.
+// 4. If the algorithm reports it, add a transcript that shows the line to `tests/transcripts/`.
+//
+// Only your test checks steps 1 and 2. Nothing checks steps 3 and 4.
+
 pub(crate) mod line;
 #[doc(hidden)]
 pub mod mark;

@@ -25,6 +25,21 @@
 //! The decoder rejects messages that no correct node can send, such as an entry with a later term than the sender's, a
 //! gap between indexes, or decreasing terms.
 
+// # How to add a message between nodes
+//
+// `Body` gets no new variant (see `wire/mod.rs`). An older node closes the connection when it receives the new message.
+//
+// 1. Add a `pub(crate)` type and its text format here, and an example to `peer_tests.rs`.
+// 2. Add a variant to `OutboxItem` in `node/peers/link.rs`. In `node/peers/sender.rs`, pass it to `send`, which applies
+//    the injected faults, and add its arm to `encode`.
+// 3. In `node/connections/connection.rs`, decode it in `serve_peer`, before the call of `decode`.
+// 4. Add a variant to `Incoming` in `node/inbox.rs`, and handle it in `node/raft_loop/mod.rs`.
+// 5. If the raft loop sends it, add a method to `Network` in `node/raft_loop/io.rs`. Implement that in `node/os/mod.rs`
+//    and `tests/simulation/io.rs`.
+// 6. If the algorithm needs it, add a `pub(crate)` method to `Raft`.
+//
+// The compiler does not enforce step 3. Only your test checks it.
+
 use std::fmt::Write;
 use std::iter;
 use std::sync::Arc;
