@@ -1,9 +1,21 @@
 //! Tests `client exam`, the autograder for students' Python nodes: correct nodes must pass, and broken nodes must fail.
 //! The exam runs named checks on each node, and gives one verdict per check.
 //!
-//! `exam/good.py` is the reference node. `exam/changes.txt` defines variants of it, both broken and correct.
+//! `exam/good.py` is the reference node. `exam/changes.txt` defines variants of it, both broken and correct. The story
+//! that the exam prints below a FAIL must reproduce the failure.
 //!
 //! A seed determines the nodes' random election timeouts. Most tests pick a new seed on each run.
+//!
+//! The main submodules test the question below a FAIL (`hints`), the search for a string in a node's log (`same_log`),
+//! `client cluster FILE.py` (`cluster`), `client play FILE.py` (`virtual_time`) and an imitated macOS (`macos`).
+//!
+//! # How to add a broken student node
+//!
+//! 1. In `exam/changes.txt`, add a line `== CHECK: NAME: DESCRIPTION`. `CHECK` is the check that must catch the node.
+//! 2. Below it, write the lines of `exam/good.py` that change, as a diff. Each change must match exactly one place.
+//!    Separate changes with a blank line.
+//! 3. Run `FULL=1 cargo test --test nodes each_node_gets -- --ignored`. Without `FULL=1`, the sample may omit your
+//!    node.
 
 mod cluster;
 mod exit_codes;

@@ -1,7 +1,11 @@
 //! Hashes the state of a Raft node for the state-space search. The hash covers only the fields that affect the node's
 //! future behaviour, so the search treats two nodes with the same hash as equal.
 //!
-//! [`FIELDS`] classifies every field as hashed or ignored, and a test fails if a new field is not listed there.
+//! # How to add a node field in `src/raft`
+//!
+//! 1. Do not make it `pub`, because a released struct gets no new public field.
+//! 2. List it in [`FIELDS`] as hashed or ignored. A test fails until you do.
+//! 3. If it affects the node's behaviour in the search, also add it to `hash_state`.
 
 use std::collections::BTreeSet;
 

@@ -3,6 +3,14 @@
 //!
 //! Each log line ends with a *mark*: its line number and a checksum. A node prints a START line whenever its process
 //! starts. A *hole* is a missing or altered part of the output.
+//!
+//! `tests/transcripts/falsified_lines.rs` tests the opposite: that incorrect output is detected.
+//!
+//! # How to add a log for which `client verify` reported a false failure
+//!
+//! 1. Save it in `tests/nodes/logs`, and add it to the end of `RUNS`. It must be the complete output of one run. If the
+//!    failure came from the way the output was saved, add a row to `TRANSFORMATIONS` instead.
+//! 2. Check that `cargo test --lib correct_logs -- --include-ignored` fails, and then fix `src/tools/verify`.
 
 use std::collections::BTreeMap;
 
