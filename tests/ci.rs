@@ -1,5 +1,5 @@
-//! Tests how the CI script `.ci/run` behaves when required tools are missing. Every program that could modify the
-//! machine is replaced by a stub that only records its calls.
+//! Tests that the CI script `.ci/run` lists missing tools, and installs them only with `CI=true`. Every program that
+//! could modify the machine is replaced by a stub that only records its calls.
 #![cfg(target_os = "linux")] // .ci/run is written for Linux
 
 use std::fs;

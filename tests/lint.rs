@@ -1,5 +1,6 @@
-//! Tests `.ci/lint`, which runs the JavaScript and Python linters. It skips the older files that are named in an
-//! exclude list, and calls all other files "new". Each test adds new files to a temporary project.
+//! Tests `.ci/lint`, which runs the JavaScript and Python linters. It skips the older files in `.ci/lint-exclude.txt`,
+//! a list that may only shrink, and calls all other files "new". A new file must pass eslint or pylint. Outside
+//! `tests/`, it also needs types, which tsc or mypy checks. Each test adds new files to a temporary project.
 //!
 //! To run the tests: `cargo test --test lint -- --ignored`.
 

@@ -1,5 +1,8 @@
 //! Checks backward compatibility: the client of version 0.6.0 must compile and run with the current library. To run it:
 //! `cargo test --test old_client -- --ignored`.
+//!
+//! This covers only the items that this client uses. `tests/nodes/contract/library.rs` covers some that have moved. For
+//! the rest, the release steps in tests/README.md compare the documentation of both versions.
 
 use std::fs;
 use std::path::Path;

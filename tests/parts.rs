@@ -1,5 +1,5 @@
-//! Checks that the optional parts of the project can be deleted. The node must build without the client. The client
-//! must build without `client/exam`, the autograder for students' Python nodes.
+//! Checks that the optional parts of the project can be deleted. The node must build without `client` and `src/tools`.
+//! The client must build without `client/exam`, the autograder for students' Python nodes.
 //!
 //! To run the tests: `cargo test --test parts -- --ignored`.
 

@@ -72,7 +72,7 @@ pub fn compose_with_size(size: usize, arguments: &[&str]) -> Command {
     command
 }
 
-/// Returns a Compose command with the default timers. Set `COMPOSE=docker-compose` to use Compose 1.
+/// Returns a Compose command with the default timers. `COMPOSE` overrides the program.
 pub fn compose_with_default_timers(size: usize, arguments: &[&str]) -> Command {
     let compose_words = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
     let mut compose_words = compose_words.split(' ');

@@ -1,6 +1,9 @@
 //! End-to-end tests of the project's Docker images. They cover the Compose cluster and `client exam`, the autograder
 //! for students' Python nodes. `.ci/run` runs them with `cargo test --test docker -- --ignored`.
 //!
+//! `cluster.rs` starts the cluster, and `readme.rs` runs the commands of README.md. Set `COMPOSE=docker-compose` to use
+//! Compose 1. Do not run the browser tests at the same time; `tests/nodes/page.rs` says why.
+//!
 //! Besides the nodes, Compose starts three containers. `client` runs a demo and exits, `web` serves HTTP, and `lab`
 //! stays up so that client commands can be executed in it.
 //!

@@ -2,8 +2,9 @@
 //! or replaced by one from another cluster. At the end, all nodes must have the same log, which must contain every
 //! acknowledged string exactly once.
 //!
-//! `CHAOS_SECONDS` overrides the duration of each test. `CHAOS_SEED` repeats the random choices of a run, but not its
-//! timing.
+//! `CHAOS_SECONDS` overrides the duration of each test:
+//! `CHAOS_SECONDS=60 cargo test --profile long --test nodes chaos -- --ignored`. `CHAOS_SEED` repeats the random
+//! choices of a run, but not its timing.
 
 use std::fs;
 use std::net::SocketAddr;

@@ -1,4 +1,6 @@
-//! Backward-compatibility tests: the machine-readable interfaces of past releases must keep working.
+//! Backward-compatibility tests: the machine-readable interfaces of past releases must keep working. These are the
+//! commands, flags and exit codes (`programs`), the HTTP routes and JSON fields (`http`), the lines of the protocol
+//! (`line_protocol`), the Docker files (`compose`) and the library's old paths (`library`).
 //!
 //! Most submodules test the interfaces as released in commit cbf6e5b. `later_additions` tests the interfaces added by
 //! commit 4624594. `stories` tests the script format of `client play`, which was released later still.

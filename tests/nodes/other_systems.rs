@@ -1,4 +1,4 @@
-//! Tests how `node` and `client` handle behaviour that is specific to Windows and macOS.
+//! Tests how `node` and `client` handle the sockets, exit codes, console and limits of Windows and macOS.
 //!
 //! The tests run on Linux, where the library `other_systems/preload.rs` imitates the documented behaviour of those
 //! systems. They do not check that the imitation is accurate.

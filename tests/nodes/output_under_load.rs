@@ -1,8 +1,8 @@
 //! Tests the nodes' log output under load.
 //!
 //! A node normally prints one APPEND line and one COMMIT line for each entry. If its standard output is read too
-//! slowly, it merges the lines of several entries. `client watch` and the HTTP stream `/events` relay the output, and
-//! must either keep up or report how many lines they skip.
+//! slowly, it merges the lines of several entries. A leader whose output stays blocked must exit. `client watch` and
+//! the HTTP stream `/events` relay the output, and must either keep up or report how many lines they skip.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};

@@ -1,6 +1,6 @@
-//! Checks that the current version opens the data of every released version without loss.
+//! Checks that the current version opens the data of past releases, in every data format, without loss.
 //!
-//! `tests/released` has one directory per release, named after its commit. Each holds several fixtures. A fixture
+//! Each directory in `tests/released` is named after the commit of a release, and holds several fixtures. A fixture
 //! contains the data directories of three killed nodes, and three files with the expected results:
 //!
 //! - `log.txt`: the output of `client log`.

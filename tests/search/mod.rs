@@ -12,6 +12,12 @@
 //! - States that differ only by a permutation of the node ids are equivalent.
 //! - Duplicate messages are dropped, and so are replies that can no longer have an effect.
 //! - A state is skipped if an earlier state had the same node states and a superset of its messages.
+//!
+//! The search for violations uses three nodes. `bfs.rs` has the algorithm, `cluster_state.rs` the model of the cluster,
+//! `history.rs` the safety checks, and `state_hash.rs` the hash of a node.
+//!
+//! `LEVEL` selects levels by a prefix of their file name. To prove the minimum of the level "gone" and print its
+//! shortest story, run `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored --nocapture`.
 
 mod bfs;
 mod cluster_state;
@@ -89,8 +95,6 @@ fn no_easy_level_can_be_solved_in_fewer_moves() {
     check_levels(|_, min_moves| min_moves <= 8);
 }
 
-/// The variable `LEVEL` selects levels by a prefix of their file name. For example, to print the solution of the level
-/// "gone", run `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored --nocapture`.
 #[test]
 #[ignore = "long"]
 fn no_level_can_be_solved_in_fewer_moves() {

@@ -7,6 +7,8 @@
 //! The simulator damages a batch only if the node can detect the damage and the cluster can repair it. So the
 //! `committed` file must name the last entry of the batch, the batch must contain no vote, and all other disks must be
 //! intact.
+//!
+//! `tests/nodes/missing_entry.rs` tests such damage with real processes.
 
 use std::ops::RangeInclusive;
 

@@ -1,5 +1,7 @@
 //! Enforces the project rules that can be checked automatically. `src/lib.rs` gives the reasons for them. Each failure
 //! names the file and the fix. The checks scan the source as text, and most of them skip comments and test modules.
+//!
+//! `manual.rs` checks the manual.
 
 mod manual;
 

@@ -1,5 +1,5 @@
 //! Verifies that an external program, such as Python, is installed. A test that needs an external program is marked
-//! `#[ignore = "needs …"]`.
+//! `#[ignore = "needs …"]`, and fails if it is run without the program.
 
 use std::process::{Command, Stdio};
 

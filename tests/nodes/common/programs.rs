@@ -1,4 +1,9 @@
 //! Locates the `node` and `client` binaries, and builds commands that run them.
+//!
+//! The environment variable `PROGRAMS` names a directory with other binaries to test. `.ci/run` uses it for those of
+//! the Docker image.
+//!
+//! To start a program without the caller's settings, use [`clean_command`], not `Command::env_clear`.
 
 use std::env::{self, consts::EXE_SUFFIX};
 use std::ffi::OsStr;
@@ -9,7 +14,6 @@ use std::process::{Command, Stdio};
 const SYSTEM_VARIABLES: [&str; 3] = ["SystemRoot", "TEMP", "TMP"];
 
 /// Returns the path of the `node` or `client` binary. By default, this is the binary that Cargo built for the tests.
-/// The environment variable `PROGRAMS` selects another directory.
 pub fn binary_path(name: &str) -> String {
     let built_path = if name == "node" { env!("CARGO_BIN_EXE_node") } else { env!("CARGO_BIN_EXE_client") };
     let path_in_dir = |dir| Path::new(&dir).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
@@ -31,7 +35,7 @@ pub fn unescape_paths(text: &str) -> String {
     if cfg!(windows) { text.replace(r"\\", r"\") } else { text.to_owned() }
 }
 
-/// Returns a command that inherits only the variables that the OS needs. Use it instead of `Command::env_clear`.
+/// Returns a command that inherits only the variables that the OS needs.
 pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     command.env_clear().envs(SYSTEM_VARIABLES.iter().filter_map(|name| Some((name, env::var_os(name)?))));

@@ -2,7 +2,7 @@
 //! A *level* is a story that poses a puzzle.
 //!
 //! Users save links that encode a whole story or name a built-in one. Those links must keep working, so a story command
-//! must never change its effect.
+//! must never change its effect. Each link in `tests/released/links.txt` must still produce the same log lines.
 
 use raft_lab::text::checksum::crc32;
 

@@ -1,5 +1,9 @@
 //! Tests `client cluster FILE.py`, which runs a student's Python file as three nodes in real time. The command must
 //! report violations of the assignment's rules, and must never report a violation for a correct node.
+//!
+//! One test presses the page's buttons at random, with a sample of the correct nodes. `HONEST=<name>` selects one node,
+//! and `SEED=<number>` repeats the actions of an earlier run. To test all correct nodes, five at a time, run
+//! `HONEST=all cargo test --test nodes correct_nodes_are_never_flagged -- --ignored --nocapture`.
 
 use std::env;
 use std::fs;
@@ -234,10 +238,7 @@ fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(
     }
 }
 
-/// Runs random faults against a random sample of the correct nodes. Environment variables control the test:
-/// - `HONEST=all` tests all correct nodes, five at a time.
-/// - `HONEST=<name>` tests only the node with that name.
-/// - `SEED=<number>` repeats the random actions of an earlier run.
+/// Runs random faults against a random sample of the correct nodes.
 #[test]
 #[ignore = "long, needs python3"]
 fn correct_nodes_are_never_flagged() {

@@ -1,5 +1,11 @@
 //! Tests `client play FILE.py -`, which runs a student's Python nodes in virtual time. The client reads a *story*, a
 //! script of commands, from stdin. For example, `lab 3` starts three nodes, and `run 4s` advances their clocks by 4 s.
+//!
+//! A story must always give a node the same run. Each way of waiting in `waits.txt` must either follow virtual time or
+//! be reported with its line.
+//!
+//! A killed client must leave no Python process behind. `KILLS` sets the number of attempts:
+//! `KILLS=200 cargo test --test nodes killed_client -- --ignored`.
 
 use std::fs;
 use std::io::Write;
@@ -299,7 +305,7 @@ import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=
     }
 }
 
-/// Kills `client play` and `client exam` in turn, each after a random delay. `$KILLS` sets the number of attempts.
+/// Kills `client play` and `client exam` in turn, each after a random delay.
 #[test]
 #[ignore = "long, needs python3"]
 #[cfg(target_os = "linux")] // the processes are read from /proc

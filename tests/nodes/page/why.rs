@@ -1,7 +1,9 @@
 //! Tests the caption, the sentence at the top of the web page that explains why the cluster is in its current state.
 //!
 //! The main test runs random *stories*, which are scripts of commands such as `lab 3` (start three nodes) and
-//! `crash 1`. `why.js` compares each statement in the caption with the actual state of the nodes.
+//! `crash 1`. After each command, `why.js` compares each statement in the caption with the actual state of the nodes.
+//! It does the same for the explanation of each node and entry. `WHY_SEEDS=1000` checks more stories than the default
+//! of 75.
 
 use raft_lab::play::{Inspector, Story};
 use raft_lab::raft::Raft;
@@ -116,7 +118,6 @@ fn random_story_as_js(seed: u64) -> String {
     format!("{{story: {}, states: [{}]}}", Json::string(story.trim_end()), states.join(", "))
 }
 
-/// Set `WHY_SEEDS` to change the number of stories.
 #[test]
 #[ignore = "needs chromedriver"]
 fn caption_matches_actual_node_state() {
