@@ -1,6 +1,6 @@
 //! Tests the built-in stories and their conversion to JSON for the web page.
 //!
-//! A *story* is a script of commands such as `crash 1`. A *claim* is an assertion in a story, and a *level* is a story
+//! A *story* is a script of commands such as `stop 1`. A *claim* is an assertion in a story, and a *level* is a story
 //! that poses a puzzle. A story line that starts with `? ` is a quiz question.
 
 use std::fs;
@@ -217,8 +217,10 @@ fn manual_lists_all_commands() {
 
 #[test]
 fn manual_lists_all_properties() {
-    let names = Property::ALL.map(|property| format!("`{}`", property.short_name())).join(", ");
-    assert!(MANUAL.replace('\n', " ").contains(&names), "client/docs/play.md lacks these properties:\n{names}");
+    for property in Property::ALL {
+        let row = format!("| `{}` | {property} |", property.short_name());
+        assert!(MANUAL.contains(&row), "client/docs/play.md lacks this row:\n{row}");
+    }
 }
 
 #[test]
