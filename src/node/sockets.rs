@@ -2,6 +2,8 @@
 //!
 //! They use short timeouts, and retry. Where a timeout breaks the socket, as on Windows, the raft loop leaves all
 //! writes to other threads. Those use one long timeout, after which the connection is closed.
+//!
+//! A partial write can end inside a character, so these functions take and return bytes, not strings.
 
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -10,31 +12,36 @@ use std::time::{Duration, Instant};
 use super::limits::{CLIENT_WRITE_TIMEOUT, LOOP_WRITE_TIMEOUT, REPLY_FLUSH_BYTES, WRITE_POLL_INTERVAL};
 use crate::wire::socket;
 
-/// Writes as much of `text` as the socket accepts within [`LOOP_WRITE_TIMEOUT`], and returns the number of bytes.
-pub fn try_write(mut stream: &TcpStream, text: &str) -> io::Result<usize> {
+/// Writes as much of `bytes` as the socket accepts within [`LOOP_WRITE_TIMEOUT`], and returns the rest.
+pub fn try_write(mut stream: &TcpStream, bytes: &[u8]) -> io::Result<Vec<u8>> {
     if socket::is_timeout_fatal() {
-        return Ok(0);
+        return Ok(bytes.to_vec());
     }
-    stream.write(text.as_bytes()).or_else(|error| if is_transient(&error) { Ok(0) } else { Err(error) })
+    let count = stream.write(bytes).or_else(|error| if is_transient(&error) { Ok(0) } else { Err(error) })?;
+    Ok(bytes[count..].to_vec())
 }
 
-/// Writes all of `text`, retrying while the socket is full.
+/// Writes all of `bytes`, retrying while the socket is full.
 ///
 /// Whenever the write is incomplete, `should_retry` decides whether to continue. It receives the time since the last
 /// progress, which is zero after a partial write.
 ///
 /// The socket's write timeout must be [`LOOP_WRITE_TIMEOUT`] on entry. It is raised for the retries, and restored on
 /// success.
-pub fn write_with_retry(mut stream: &TcpStream, text: &str, should_retry: impl Fn(Duration) -> bool) -> io::Result<()> {
+pub fn write_with_retry(
+    mut stream: &TcpStream,
+    bytes: &[u8],
+    should_retry: impl Fn(Duration) -> bool,
+) -> io::Result<()> {
     if socket::is_timeout_fatal() {
         socket::set_write_timeout(stream, CLIENT_WRITE_TIMEOUT);
         // Write in pieces, so that the timeout limits a stall and not the whole transfer.
-        return text.as_bytes().chunks(REPLY_FLUSH_BYTES).try_for_each(|piece| match should_retry(Duration::ZERO) {
+        return bytes.chunks(REPLY_FLUSH_BYTES).try_for_each(|piece| match should_retry(Duration::ZERO) {
             true => stream.write_all(piece),
             false => Err(io::ErrorKind::TimedOut.into()),
         });
     }
-    let (mut rest, mut last_progress) = (text.as_bytes(), Instant::now());
+    let (mut rest, mut last_progress) = (bytes, Instant::now());
     let mut timeout_raised = false;
     while !rest.is_empty() {
         let stalled_for = match stream.write(rest) {

@@ -152,7 +152,7 @@ impl<'a> Client<'a> {
     /// Writes the buffered part of a reply that was started at `started`. Fails if the client stops reading, or reads a
     /// page too slowly while others are waiting for a permit.
     fn flush(&mut self, started: Instant) -> io::Result<()> {
-        write_with_retry(&self.conn.stream, &self.output, |stalled_for| {
+        write_with_retry(&self.conn.stream, self.output.as_bytes(), |stalled_for| {
             let has_waiters = || self.permit.as_ref().is_some_and(Permit::has_waiters);
             stalled_for < CLIENT_WRITE_TIMEOUT && (started.elapsed() <= PAGE_WRITE_TIMEOUT || !has_waiters())
         })?;

@@ -6,3 +6,5 @@ mod duplicates;
 pub mod faults;
 pub mod link;
 pub mod sender;
+#[cfg(test)]
+mod tests;

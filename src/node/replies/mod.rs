@@ -45,7 +45,7 @@ struct WriterState {
     last_answered: u64,
     /// Replies that are waiting for the reply to an earlier request.
     out_of_order: BTreeMap<u64, Reply>,
-    /// Encoded replies not yet written.
+    /// Encoded replies that no thread has started to write.
     buffer: String,
     /// Whether the connection's thread is waiting on `written`.
     has_waiter: bool,
@@ -114,14 +114,14 @@ impl ReplyWriter {
         if state.writing_in_background || state.closed || state.buffer.is_empty() {
             return true;
         }
-        match try_write(&self.stream, &state.buffer) {
-            Ok(count) if count == state.buffer.len() => self.mark_flushed(&mut state),
+        match try_write(&self.stream, state.buffer.as_bytes()) {
+            Ok(rest) if rest.is_empty() => self.mark_flushed(&mut state),
             Err(_) => self.close(&mut state),
-            Ok(count) => {
-                state.buffer.drain(..count);
+            Ok(rest) => {
+                state.buffer = String::new();
                 state.writing_in_background = true;
                 let writer = self.clone();
-                if spawn("slow-client", SMALL_STACK, move || writer.write_in_background()).is_err() {
+                if spawn("slow-client", SMALL_STACK, move || writer.write_in_background(rest)).is_err() {
                     self.close(&mut state);
                 }
                 return false;
@@ -130,25 +130,24 @@ impl ReplyWriter {
         true
     }
 
-    fn write_in_background(&self) {
-        let mut state = self.lock();
-        while !state.closed && !state.buffer.is_empty() {
-            let buffer = std::mem::take(&mut state.buffer);
-            drop(state);
+    /// Writes `bytes`, and then the replies that were buffered meanwhile.
+    fn write_in_background(&self, mut bytes: Vec<u8>) {
+        loop {
             self.gate.wait_if_paused();
-            let result = write_with_retry(&self.stream, &buffer, |stalled_for| {
+            let result = write_with_retry(&self.stream, &bytes, |stalled_for| {
                 self.gate.wait_if_paused();
                 stalled_for < CLIENT_WRITE_TIMEOUT
             });
-            state = self.lock();
+            let mut state = self.lock();
             if result.is_err() {
                 return self.close(&mut state);
             }
             if state.buffer.is_empty() {
-                self.mark_flushed(&mut state);
+                state.writing_in_background = false;
+                return self.mark_flushed(&mut state);
             }
+            bytes = std::mem::take(&mut state.buffer).into_bytes();
         }
-        state.writing_in_background = false;
     }
 
     fn mark_flushed(&self, state: &mut WriterState) {
@@ -229,22 +228,28 @@ mod tests {
         Ok(())
     }
 
+    /// The socket fills up during a write by the raft loop, usually in the middle of a character.
     #[test]
     fn slow_client_does_not_block_the_loop_or_lose_replies() -> io::Result<()> {
-        let (client, writer) = connect()?;
-        // Write until the socket buffers are full. This thread stands in for the raft loop and must not block.
-        let value = "x".repeat(60_000);
-        let mut number = 0;
-        while !writer.lock().writing_in_background {
-            number = writer.next_request_number().unwrap_or_default();
-            writer.push(number, Reply::Answer(Answer::Value(value.clone().into())));
-            writer.write();
-            assert!(number < 1000, "the socket buffers should fill up before 60 MB");
+        for value in ["語".repeat(20_000), "🙂".repeat(15_000), "я語🙂".repeat(7000)] {
+            let (client, writer) = connect()?;
+            // This thread stands in for the raft loop and must not block.
+            let send_reply = || -> io::Result<u64> {
+                let number = writer.next_request_number()?;
+                writer.push(number, Reply::Answer(Answer::Value(format!("{number} {value}").into())));
+                writer.write();
+                Ok(number)
+            };
+            while !writer.lock().writing_in_background {
+                assert!(send_reply()? < 1000, "the socket buffers should fill up before 60 MB");
+            }
+            let count = send_reply()?;
+            let reader = thread::spawn(move || BufReader::new(client).lines().collect::<io::Result<Vec<_>>>());
+            writer.wait_until_flushed()?;
+            writer.stream.shutdown(Shutdown::Both)?;
+            let lines = reader.join().expect("the reader does not panic")?;
+            assert!(lines.into_iter().eq((1..=count).map(|number| format!("value \"{number} {value}\""))));
         }
-        let reader = thread::spawn(move || BufReader::new(client).lines().map_while(Result::ok).count());
-        assert!(writer.wait_until_flushed().is_ok(), "all replies are written");
-        writer.stream.shutdown(Shutdown::Both)?;
-        assert_eq!(reader.join().unwrap_or(0) as u64, number);
         Ok(())
     }
 

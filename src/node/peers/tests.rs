@@ -1,0 +1,177 @@
+//! Runs a sender thread against a mock peer on a real socket.
+
+use std::io::Write;
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::faults::LinkFaults;
+use super::link::{Link, MIN_CONNECTION_AGE, OutboxItem, hello_line};
+use super::sender::Sender;
+use crate::node::gate::PauseGate;
+use crate::node::inbox::Incoming;
+use crate::node::limits::BACK_OFF_RANGE;
+use crate::node::queue::Queue;
+use crate::types::message::{Body, Message};
+use crate::types::{Command, Disk, DiskId, Entry, EntryId, Hello, NodeId};
+use crate::wire::lines::{Line, LineReader};
+use crate::wire::peer::decode;
+use crate::wire::socket;
+
+/// The time limit for any wait.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// A reply timeout that never expires during a test.
+const NO_REPLY_TIMEOUT: Duration = Duration::from_secs(3600);
+
+type Connection = LineReader<TcpStream>;
+
+/// Returns the hello of `node`, whose disk ID is the same number.
+pub fn hello(node: u64) -> Hello {
+    Hello { node: NodeId(node), size: 3, disk: Disk { id: DiskId(node), since: EntryId::ZERO }, cluster: None }
+}
+
+#[track_caller]
+fn wait_for<T>(description: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        match attempt() {
+            Some(result) => return result,
+            None => assert!(Instant::now() < deadline, "timed out waiting for {description}"),
+        }
+        thread::sleep(Duration::from_millis(2));
+    }
+}
+
+/// Imitates node_2. `link` is node_1's link to it.
+struct MockPeer {
+    listener: TcpListener,
+    link: Arc<Link>,
+}
+
+impl MockPeer {
+    /// Listens, and starts node_1's sender thread.
+    fn start(reply_timeout: Duration) -> MockPeer {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let link = Arc::new(Link::new(NodeId(2), &listener.local_addr().unwrap().to_string(), hello(1)));
+        let inbox = Arc::new(Queue::new(usize::MAX, usize::MAX, Incoming::weight));
+        Sender::new(link.clone(), reply_timeout, inbox, PauseGate::default()).start().unwrap();
+        MockPeer { listener, link }
+    }
+
+    /// Accepts the next connection, and reads its hello.
+    #[track_caller]
+    fn accept(&self) -> Connection {
+        let (stream, _) = wait_for("a connection", || self.listener.accept().ok());
+        stream.set_nonblocking(false).unwrap();
+        socket::set_read_timeout(&stream, Some(TIMEOUT));
+        let mut connection = LineReader::new(stream);
+        connection.read().unwrap();
+        connection
+    }
+
+    /// Completes the handshake. Then waits until the sender is idle, so that `Link::send` writes directly.
+    fn answer(&self, mut connection: Connection) -> Connection {
+        connection.stream().write_all(hello_line(&hello(2)).as_bytes()).unwrap();
+        wait_for("an idle sender", || self.link.outbox.is_idle().then_some(()));
+        connection
+    }
+
+    fn receive(&self, connection: &mut Connection) -> Message {
+        // The sender disconnects a peer that is both slow and silent.
+        self.link.record_received();
+        let Ok(Line::Complete(line)) = connection.read() else { panic!("a message is missing, or is not UTF-8") };
+        decode(line).unwrap()
+    }
+}
+
+impl Drop for MockPeer {
+    /// A sender thread never ends. Cuts its link, so that it does not connect to a later test on the same port.
+    fn drop(&mut self) {
+        self.link.set_faults(LinkFaults { outbound_cut: true, inbound_cut: true, ..LinkFaults::default() });
+    }
+}
+
+fn append_entries(term: u64, text: &str) -> Message {
+    let entries = vec![Entry { id: EntryId::new(1, 1), command: Command::Append { session: None, text: text.into() } }];
+    let body = Body::AppendEntries { prev: EntryId::ZERO, commit: 0, heartbeat: false, round: 0, entries, sum: None };
+    Message { term, body }
+}
+
+/// The socket fills up during a direct write, usually in the middle of a character.
+#[test]
+fn stalled_peer_blocks_no_send_and_receives_whole_messages() {
+    for text in ["語".repeat(5000), "🙂".repeat(3000), "я語🙂".repeat(1500)] {
+        let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+        let mut connection = peer.answer(peer.accept());
+        let (link, sent_text, (count_tx, count_rx)) = (peer.link.clone(), text.clone(), mpsc::channel());
+        // This thread stands in for the raft loop. The terms number the messages.
+        thread::spawn(move || {
+            let mut count = 0;
+            while link.outbox.is_idle() {
+                count += 1;
+                link.record_received();
+                link.send(append_entries(count, &sent_text), None);
+            }
+            link.send(append_entries(count + 1, &sent_text), None);
+            count_tx.send(count + 1)
+        });
+        for term in 1..=count_rx.recv_timeout(TIMEOUT).expect("`send` neither blocks nor panics") {
+            assert!(peer.receive(&mut connection) == append_entries(term, &text), "message {term} is wrong");
+        }
+    }
+}
+
+/// The process with disk 9 has requested a vote, but node_2 now has disk 2.
+#[test]
+fn vote_is_not_sent_to_a_process_with_a_new_disk() {
+    let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+    let vote = |term| Message { term, body: Body::RequestVoteReply { granted: true } };
+    // Votes are queued during the handshake, and written directly after it.
+    let connection = peer.accept();
+    peer.link.send(vote(1), Some(DiskId(9)));
+    peer.link.send(vote(2), Some(DiskId(2)));
+    let mut connection = peer.answer(connection);
+    peer.link.send(vote(3), Some(DiskId(9)));
+    peer.link.send(vote(4), Some(DiskId(2)));
+    assert_eq!([peer.receive(&mut connection), peer.receive(&mut connection)], [vote(2), vote(4)]);
+}
+
+#[test]
+fn reconnects_if_a_request_gets_no_reply() {
+    let peer = MockPeer::start(Duration::from_millis(100));
+    let _silent_connection = peer.answer(peer.accept());
+    peer.link.send(append_entries(1, "é"), None);
+    peer.accept();
+}
+
+/// A follower sends only replies, so no reply timeout tells it that its connection is dead.
+#[test]
+fn reconnects_if_the_peer_has_reconnected() {
+    let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+    let _dead_connection = peer.answer(peer.accept());
+    thread::sleep(MIN_CONNECTION_AGE);
+    peer.link.outbox.force_push(OutboxItem::PeerSaidHello);
+    peer.accept();
+}
+
+#[test]
+fn reconnect_delay_grows_to_its_maximum_and_no_further() {
+    let (peer, (_, max_delay)) = (MockPeer::start(NO_REPLY_TIMEOUT), BACK_OFF_RANGE);
+    // Fail many handshakes. Each `PeerSaidHello` skips the delay that follows.
+    for _ in 0..20 {
+        let _closed_on_drop = peer.accept();
+        peer.link.outbox.force_push(OutboxItem::PeerSaidHello);
+    }
+    // A busy machine makes single delays longer, so one within the range is enough.
+    let (mut connection, mut delays) = (peer.accept(), Vec::new());
+    while delays.iter().all(|delay| *delay > max_delay) {
+        assert!(delays.len() < 15, "all delays are too long: {delays:?}");
+        let failed_at = Instant::now();
+        drop(connection);
+        connection = peer.accept();
+        delays.push(failed_at.elapsed());
+    }
+    assert!(delays.iter().all(|delay| *delay >= max_delay / 2), "a delay is too short: {delays:?}");
+}
