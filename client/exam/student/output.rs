@@ -12,7 +12,16 @@ use super::network::Network;
 use super::traceback::{LineKind, PrintedException, TracebackParser};
 
 /// Longer lines are split.
-pub const MAX_LINE_BYTES: usize = 2_000;
+const MAX_LINE_BYTES: usize = 2_000;
+
+/// Returns the length of the first line of `output`, or `None` if it is unfinished. A long line is split between two
+/// characters.
+pub fn first_line_len(output: &[u8]) -> Option<usize> {
+    let head = &output[..output.len().min(MAX_LINE_BYTES)];
+    let partial_char_len = || head.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len());
+    let line_end = head.iter().position(|byte| *byte == b'\n').map(|newline| newline + 1);
+    line_end.or_else(|| (head.len() == MAX_LINE_BYTES).then(|| MAX_LINE_BYTES - partial_char_len()))
+}
 
 /// A callback for each line that a node prints. It is not called for traceback frames in Python's standard library. It
 /// is called with `None` at the end of the output.
@@ -32,14 +41,14 @@ impl OutputReader {
     /// Reads a node's output until it ends. The node runs a temporary copy of the student's file. To hide the copy from
     /// the student, `copy_path` is replaced by `original_path` in each line.
     pub fn read(&self, node: NodeId, source: impl Read, (copy_path, original_path): (&str, &str), network: &Network) {
-        let mut source = BufReader::new(source);
+        let (mut source, mut output) = (BufReader::new(source), Vec::new());
         loop {
-            let mut line = Vec::new();
             // A read error is treated as the end of the output.
-            let _ = source.by_ref().take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut line);
-            if line.is_empty() {
+            let _ = source.by_ref().take((MAX_LINE_BYTES - output.len()) as u64).read_until(b'\n', &mut output);
+            if output.is_empty() {
                 return (self.handler)(node, None);
             }
+            let line: Vec<u8> = output.drain(..first_line_len(&output).unwrap_or(output.len())).collect();
             let text = String::from_utf8_lossy(&line).replace(copy_path, original_path);
             self.handle_line(node, text.trim_end(), Path::new(original_path), network);
         }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use raft_lab::types::NodeId;
 
 use super::history::RunEvent;
-use super::output::MAX_LINE_BYTES;
+use super::output::first_line_len;
 use super::traceback::{LineKind, TracebackParser};
 
 /// The output parser for one node. Each restart of the node gets a new parser.
@@ -38,14 +38,12 @@ impl VirtualTimeOutput {
     pub fn feed(&mut self, data: &[u8]) -> Vec<RunEvent> {
         let mut text = std::mem::take(&mut self.partial_line);
         text.extend_from_slice(data);
-        let mut events = Vec::new();
-        for line in text.split_inclusive(|byte| *byte == b'\n').flat_map(|line| line.chunks(MAX_LINE_BYTES)) {
-            if line.ends_with(b"\n") || line.len() == MAX_LINE_BYTES {
-                events.extend(self.parse_line(String::from_utf8_lossy(line).trim_end()));
-            } else {
-                self.partial_line = line.to_vec();
-            }
+        let (mut events, mut rest) = (Vec::new(), &text[..]);
+        while let Some((line, after_line)) = first_line_len(rest).map(|len| rest.split_at(len)) {
+            events.extend(self.parse_line(String::from_utf8_lossy(line).trim_end()));
+            rest = after_line;
         }
+        self.partial_line = rest.to_vec();
         events
     }
 
@@ -76,5 +74,22 @@ impl VirtualTimeOutput {
             }
             LineKind::StudentCode | LineKind::LibraryCode => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_line_is_split_between_characters() {
+        let line = "語я🙂".repeat(1000);
+        let mut output = VirtualTimeOutput::new(NodeId(1), "/home".into(), "node.py".into());
+        let events = format!("{line}\n").as_bytes().chunks(700).flat_map(|data| output.feed(data)).collect::<Vec<_>>();
+        let parts: Vec<&str> = events
+            .iter()
+            .map(|event| if let RunEvent::Printed(_, text) = event { text.as_str() } else { "" })
+            .collect();
+        assert_eq!((parts.len(), parts.concat()), (5, line));
     }
 }
