@@ -112,6 +112,10 @@ impl Raft {
         if term >= MAX_NUMBER {
             return self.report_error(format!("t{term} is the highest possible term; help: start a new cluster"));
         }
+        // A leader must append an entry. Releases up to 0.8.0 stored a peer's snapshot whatever its last index was.
+        if self.log.last().index >= MAX_NUMBER {
+            return self.report_error("the log ends at the highest possible index; help: start a new cluster".into());
+        }
         // "Increment currentTerm." "Vote for self."
         self.set_term_and_vote(term + 1, Some(self.config.id));
         self.change_role(State::Candidate(Tally::new(self.config.id, self.now)), why);

@@ -55,11 +55,8 @@ impl Raft {
         if self.diverged_at.is_some() && self.discarded_snapshot == Some(meta) {
             return self.refuse_leader_log(from, meta.last, "");
         }
-        if meta.last.term > self.current_term() || offset.saturating_add(data.len() as u64) > meta.bytes {
-            return self.report_error(format!(
-                "install-snapshot from {from}: invalid chunk for the snapshot through {}; ignored",
-                meta.last
-            ));
+        if !self.validate_chunk(from, meta, offset.saturating_add(data.len() as u64)) {
+            return;
         }
         let is_known = self.incoming_snapshot.as_ref().is_some_and(|incoming| incoming.meta == meta);
         if !is_known && offset == 0 && !data.is_empty() {

@@ -16,7 +16,7 @@ use crate::text::random::Random;
 use crate::types::message::{Body, Conflict, Message, StoreChunk};
 use crate::types::{
     ClusterId, Command, Disk, DiskId, Entry, EntryId, Hello, Identity, KeyWrite, MAX_NUMBER, MAX_VALUES, NodeId,
-    Persistent, Role, SnapshotMeta, Term, Token, WriteKind,
+    Persistent, Record, Role, SnapshotMeta, Term, Token, WriteKind,
 };
 
 const NODE_2: NodeId = NodeId(2);
@@ -81,6 +81,16 @@ impl TestNode {
         node
     }
 
+    /// Returns a node that has started in term 1, with a snapshot through `index`.
+    fn with_snapshot(index: u64) -> TestNode {
+        let (mut node, last) = (TestNode::new(false), entry_id(index, 1));
+        node.disk.apply(Record::Vote { term: 1, voted_for: None }).expect("a valid record");
+        node.disk.apply(Record::Base { id: last, sum: 7 }).expect("a valid record");
+        node.snapshot = Some(SnapshotMeta { last, sum: 7, bytes: 10, crc: 7 });
+        node.restart();
+        node
+    }
+
     fn restart(&mut self) {
         self.delayed_syncs = None;
         self.raft = Raft::new(self.config.clone(), self.disk.clone(), self.snapshot, self.now).0;
@@ -95,6 +105,7 @@ impl TestNode {
             for record in unsynced.batch().iter().flat_map(|batch| &batch.records) {
                 self.disk.apply(record.clone()).expect("the node must write valid records");
             }
+            assert!(self.disk.last().index <= MAX_NUMBER, "the log file cannot store this index");
             let mut last_applied = None;
             for effect in unsynced.after_sync() {
                 if let Effect::Refuse(token, _)
@@ -289,6 +300,33 @@ fn arbitrary_peer_messages_cause_no_panic() {
         "too little coverage in {run_count} runs: {steps_as_leader} steps as leader, \
          {snapshots_installed} snapshots installed, {snapshots_taken} snapshots taken"
     );
+}
+
+#[test]
+fn snapshot_is_rejected_if_it_leaves_too_few_indexes() {
+    for (index, is_accepted) in [(MAX_NUMBER / 2, true), (MAX_NUMBER / 2 + 1, false), (MAX_NUMBER, false)] {
+        // The limit must not rise with the node's own index, or a series of snapshots could still exhaust the indexes.
+        for own_index in [1, MAX_NUMBER / 2 - 1] {
+            let meta = SnapshotMeta { last: entry_id(index, 1), sum: 7, bytes: 10, crc: 7 };
+            let chunk = message_from_node_2(Body::InstallSnapshot { meta, offset: 0, data: "語".into() });
+            let mut node = TestNode::with_snapshot(own_index);
+            let (_, unsynced) = node.raft.step(node.now, vec![chunk]).split_at_sync();
+            let is_stored = unsynced.after_sync().any(|effect| matches!(effect, Effect::StoreChunk(_)));
+            assert_eq!(is_stored, is_accepted, "a snapshot through {index}, at a node with {own_index} entries");
+        }
+    }
+}
+
+/// Earlier releases stored such snapshots.
+#[test]
+fn node_with_a_huge_stored_snapshot_leads_only_if_an_index_is_left() {
+    for (index, role) in [(MAX_NUMBER - 10, Role::Leader), (MAX_NUMBER, Role::Follower)] {
+        let (mut node, mut rng) = (TestNode::with_snapshot(index), Random::from_seed(0));
+        node.step(&mut rng, vec![Input::ElectionTimeout]);
+        let message = Message { term: 2, body: Body::RequestVoteReply { granted: true } };
+        node.step(&mut rng, vec![Input::Message { from: hello(NODE_2, DiskId(2)), message }]);
+        assert_eq!(node.raft.role(), role);
+    }
 }
 
 /// A leader keeps at most 64 MiB of uncommitted entries, measured by memory use rather than by text length. Each write
