@@ -2,18 +2,20 @@
 //! or replaced by one from another cluster. At the end, all nodes must have the same log, which must contain every
 //! acknowledged string exactly once.
 //!
-//! `CHAOS_SECONDS` overrides the duration of each test:
+//! `CHAOS_SECONDS` overrides the duration of each long test:
 //! `CHAOS_SECONDS=60 cargo test --profile long --test nodes chaos -- --ignored`. `CHAOS_SEED` repeats the random
 //! choices of a run, but not its timing.
 
 use std::fs;
 use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::retrying_client::RetryingClient;
+use crate::common::sample::multibyte_text;
 use crate::common::{TestCluster, copy_dir};
 use raft_lab::text::random::Random;
 use raft_lab::types::EntryId;
@@ -28,12 +30,31 @@ fn env_number(variable: &str) -> Option<u64> {
     Some(value.parse().unwrap_or_else(|_| panic!("{variable}: expected a number, got {value:?}")))
 }
 
+fn long_test_seconds(default: u64) -> u64 {
+    env_number("CHAOS_SECONDS").unwrap_or(default)
+}
+
+/// Each round waits for new commits, so that even a short run kills nodes in the middle of writes.
+#[test]
+fn writes_survive_a_few_random_kills_exactly_once() {
+    let mut cluster = TestCluster::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000")]);
+    run_chaos(&mut cluster, 3, |cluster, rng| {
+        let commit_index = || Some(cluster.status(cluster.leader()?)?.commit);
+        let before = cluster.wait_until("there is a leader", commit_index);
+        cluster.wait_until("more entries are committed", || commit_index().filter(|index| *index > before + 10));
+        thread::sleep(rng.duration(Duration::ZERO, Duration::from_millis(100)));
+        kill_random_nodes(cluster, rng);
+        restart_dead_nodes(cluster, |_| true);
+    });
+    cluster.assert_no_violations();
+}
+
 #[test]
 #[ignore = "long"]
 fn writes_survive_random_kills_exactly_once() {
     // The nodes take a snapshot after about ten entries.
     let mut cluster = TestCluster::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000")]);
-    let log = run_chaos(&mut cluster, 30, kill_and_restart_nodes);
+    let log = run_chaos(&mut cluster, long_test_seconds(30), kill_and_restart_nodes);
     for node in 1..=3 {
         let status = cluster.wait_until("the log is compacted", || {
             // Allow a log of three times the snapshot size. A log file starts with the entries that the snapshot does
@@ -54,7 +75,7 @@ fn writes_survive_random_kills_exactly_once() {
 fn writes_survive_random_faults_exactly_once() {
     let mut cluster = TestCluster::start(3);
     let mut injector = FaultInjector::new();
-    run_chaos(&mut cluster, 20, |cluster, rng| injector.run_round(cluster, rng));
+    run_chaos(&mut cluster, long_test_seconds(20), |cluster, rng| injector.run_round(cluster, rng));
     cluster.assert_no_violations();
 }
 
@@ -71,7 +92,7 @@ fn writes_survive_disk_replacement_exactly_once() {
     (0..5).for_each(|number| _ = other_cluster.append(&format!("of the other cluster {number}")));
     other_cluster.wait_for_equal_logs();
     (1..=3).for_each(|node| other_cluster.kill(node));
-    run_chaos(&mut TestCluster::start(3), 15, |cluster, rng| {
+    run_chaos(&mut TestCluster::start(3), long_test_seconds(15), |cluster, rng| {
         let node = 1 + rng.below(3) as usize;
         restart_dead_nodes(cluster, |_| true);
         match rng.below(3) {
@@ -115,10 +136,9 @@ fn run_briefly_on_foreign_disk(cluster: &mut TestCluster, node: usize, foreign_d
 /// exactly the acknowledged strings, and returns the log.
 fn run_chaos(
     cluster: &mut TestCluster,
-    default_seconds: u64,
+    seconds: u64,
     mut inject_faults: impl FnMut(&mut TestCluster, &mut Random),
 ) -> Vec<String> {
-    let seconds = env_number("CHAOS_SECONDS").unwrap_or(default_seconds);
     let seed = env_number("CHAOS_SEED").unwrap_or_else(|| Random::from_os().next_u64());
     println!("CHAOS_SEED={seed} CHAOS_SECONDS={seconds}");
     let mut rng = Random::from_seed(seed);
@@ -133,11 +153,15 @@ fn run_chaos(
         };
         let clients: Vec<_> = (0..CLIENTS).map(spawn_client).collect();
         let deadline = Instant::now() + Duration::from_secs(seconds);
-        while Instant::now() < deadline && !clients.iter().any(|client| client.is_finished()) {
-            inject_faults(cluster, &mut rng);
-        }
-        heal_all(cluster);
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            while Instant::now() < deadline && !clients.iter().any(|client| client.is_finished()) {
+                inject_faults(cluster, &mut rng);
+            }
+            heal_all(cluster);
+        }));
+        // Stop the clients after a failed assertion too, or the scope would wait for them forever.
         stop.store(true, Ordering::Relaxed);
+        result.unwrap_or_else(|panic| resume_unwind(panic));
         clients
             .into_iter()
             .map(|client| client.join().unwrap_or_else(|_| Err("a client panicked".to_string())))
@@ -165,12 +189,16 @@ fn write_until_stopped(
     client_index: usize,
 ) -> Result<Vec<(EntryId, String)>, String> {
     let (mut client, mut acknowledged) = (RetryingClient::new(addresses, client_index), Vec::new());
-    let put_arguments = format!("\"a\" \"{}\"", "y".repeat(200));
     while !stop.load(Ordering::Relaxed) {
-        let text = format!("client {client_index} string {}", acknowledged.len());
+        let number = acknowledged.len();
+        // Few appended strings are long, because a large state would make snapshots rare.
+        let bytes = if client_index == 0 && number % 500 == 5 { 15_000 } else { 3 + number % 20 };
+        let text = format!("client {client_index} string {number} {}", multibyte_text(bytes));
         acknowledged.push((client.append(&text, Instant::now() + RECOVERY_TIMEOUT)?, text));
-        // Also overwrite one key, to trigger frequent snapshots. This grows the log without growing the state.
-        client.write("put", &put_arguments, Instant::now() + RECOVERY_TIMEOUT)?;
+        // Also overwrite one key, to trigger frequent snapshots. This grows the log without growing the state. The raft
+        // loop sends 15 kB itself, and leaves 40 kB to the sender threads.
+        let bytes = [15_000, 40_000].get((number + client_index) % 50).copied().unwrap_or(200);
+        client.write("put", &format!("\"a\" \"{}\"", multibyte_text(bytes)), Instant::now() + RECOVERY_TIMEOUT)?;
     }
     Ok(acknowledged)
 }
@@ -281,18 +309,22 @@ fn heal_all(cluster: &mut TestCluster) {
     }
 }
 
-/// Kills one, two or all three nodes after a random delay, and then restarts some of the dead nodes.
+/// Kills nodes after a random delay, and then restarts some of the dead nodes.
 fn kill_and_restart_nodes(cluster: &mut TestCluster, rng: &mut Random) {
     thread::sleep(rng.duration(Duration::from_millis(50), Duration::from_millis(1500)));
+    kill_random_nodes(cluster, rng);
+    // Vary the downtime, so that the other nodes sometimes make progress before the restart.
+    thread::sleep(rng.duration(Duration::ZERO, Duration::from_millis(1500)));
+    restart_dead_nodes(cluster, |_| rng.below(4) > 0);
+}
+
+/// Kills one node with a probability of 70%, two with 20%, and all three with 10%.
+fn kill_random_nodes(cluster: &mut TestCluster, rng: &mut Random) {
     (1..=3).for_each(|node| reap_if_exited(cluster, node));
-    // Kill one node with a probability of 70%, two with 20%, and all three with 10%.
     for _ in 0..[3, 2, 2, 1, 1, 1, 1, 1, 1, 1][rng.below(10) as usize] {
         let running = cluster.running_nodes();
         if !running.is_empty() {
             cluster.kill(running[rng.below(running.len() as u64) as usize]);
         }
     }
-    // Vary the downtime, so that the other nodes sometimes make progress before the restart.
-    thread::sleep(rng.duration(Duration::ZERO, Duration::from_millis(1500)));
-    restart_dead_nodes(cluster, |_| rng.below(4) > 0);
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
+use crate::common::sample::multibyte_text;
 use crate::common::{TEST_TIMEOUT, TestCluster};
 use raft_lab::event::EventKind;
 use raft_lab::types::{NodeId, Role};
@@ -72,24 +73,24 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
         cluster.start_node_with(node, command);
     }
     let leader = cluster.wait_for_leader();
-    let text = "x".repeat(60_000);
-    for _ in 0..16 {
-        cluster.append(&text);
+    let texts = [20, 15_000, 60_000, 60_000, 60_000].map(multibyte_text);
+    for text in texts.iter().cycle().take(25) {
+        cluster.append(text);
     }
     // Throttle the link to 200 kB/s. A 512 KiB message then takes about 2.6 s, which is three times the maximum
     // election timeout of 800 ms.
     rate.store(200_000, Ordering::Relaxed);
     cluster.start_node(3);
-    // The log has 17 entries: the leader's no-op and the 16 strings.
-    cluster.wait_until("node_3 has caught up", || cluster.status(3).filter(|status| status.commit.max(1) >= 17));
+    // The log has 26 entries: the leader's no-op and the 25 strings.
+    cluster.wait_until("node_3 has caught up", || cluster.status(3).filter(|status| status.commit.max(1) >= 26));
     let election_lines_before = election_lines(&cluster, 3).len() + election_lines(&cluster, leader).len();
 
     // Kill whichever of nodes 1 and 2 is the follower, so that the leader needs node_3 for its majority.
     cluster.kill(3 - leader);
     let role_and_term_before = cluster.status(leader).map(|status| (status.role, status.term));
     let mut client = cluster.connect(leader)?;
-    client.send(&vec![format!("append \"{text}\""); 8].join("\n"))?;
-    for _ in 0..8 {
+    client.send(&texts.map(|text| format!("append \"{text}\"\n")).concat().repeat(3))?;
+    for _ in 0..15 {
         let reply = client.read_line()?;
         assert!(reply.starts_with("ok "), "{reply}\n{}", cluster.recent_output());
     }
@@ -107,6 +108,7 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
         cluster.recent_output()
     );
     assert_eq!(election_lines(&cluster, 3), Vec::<String>::new(), "{}", cluster.recent_output());
+    assert_eq!(cluster.wait_for_equal_logs().len(), 25 + 15);
     Ok(())
 }
 
@@ -124,7 +126,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     let leader = cluster.wait_for_leader();
     // Fill the pipe, which the test does not read yet, with long log lines. The nodes must keep sending heartbeats.
     for number in 0..60 {
-        cluster.append(&format!("{number} {}", "x".repeat(900)));
+        cluster.append(&format!("{number} {}", multibyte_text(900)));
     }
     let terms: Vec<_> = (1..=3).map(|node| cluster.status(node).map(|status| status.term)).collect();
     // Leave the output blocked for longer than the election timeout. No node may exit or change its term.

@@ -5,10 +5,12 @@
 use std::io::Write;
 use std::process::{Output, Stdio};
 use std::thread;
+use std::time::Duration;
 
 use crate::common::client_harness::{assert_gave_up, assert_success, client_command, run_client, utf8};
+use crate::common::sample::multibyte_text;
 use crate::common::web::WebServer;
-use crate::common::{TempDir, TestCluster, build_preload_library, replace_program};
+use crate::common::{TempDir, TestCluster, build_preload_library, proc_status_value, replace_program};
 
 /// The election timeout is long enough to avoid elections even if a sync takes seconds.
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "20000-25000"), ("HEARTBEAT_INTERVAL_MS", "1000")];
@@ -64,12 +66,12 @@ impl SlowDiskCluster {
             let mut command = client_command(&[&self.nodes.peer_list()], &["append", "-"]);
             let mut process =
                 command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-            process.stdin.take().unwrap().write_all(b"one\ntwo\n").unwrap();
+            process.stdin.take().unwrap().write_all(format!("{}\ntwo\n", multibyte_text(15_000)).as_bytes()).unwrap();
             process.wait_with_output().unwrap()
         };
         thread::scope(|scope| {
-            scope.spawn(|| assert_output_contains(self.run_client_command(&["append", "slow"]), "\"slow\""));
-            scope.spawn(|| assert_output_contains(self.run_client_command(&["put", "a", "cat"]), "\"cat\""));
+            scope.spawn(|| assert_output_contains(self.run_client_command(&["append", "遅い"]), "\"遅い\""));
+            scope.spawn(|| assert_output_contains(self.run_client_command(&["put", "a", "кот"]), "\"кот\""));
             scope.spawn(|| assert_output_contains(append_from_stdin(), "\"two\""));
             scope.spawn(|| web.post(1, "/keys/b", r#"{"type": "PUT", "value": "dog"}"#).expect_status(204));
             self.nodes.wait_until("a write has started", || {

@@ -7,6 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::common::client_harness::{client_command, run_client, unused_address, utf8};
+use crate::common::sample::multibyte_text;
 use crate::common::web::WebServer;
 use crate::common::{TEST_TIMEOUT, TestCluster};
 
@@ -43,7 +44,7 @@ fn start_slow_proxy(cluster: &TestCluster, delay: Duration, bytes_per_second: us
 #[ignore = "long"]
 fn commands_work_if_connecting_takes_four_seconds() {
     let cluster = TestCluster::start(1);
-    cluster.append("first");
+    cluster.append("première");
     let proxy = start_slow_proxy(&cluster, Duration::from_secs(4), 10_000_000);
     // The unused address refuses connections at once. The client must not give up then, but wait for the proxy.
     let addresses = format!("{proxy},{}", unused_address());
@@ -54,8 +55,8 @@ fn commands_work_if_connecting_takes_four_seconds() {
     };
     thread::scope(|scope| {
         scope.spawn(|| assert_output_contains(&["status", "--json"], "\"faults\":[]"));
-        scope.spawn(|| assert_output_contains(&["append", "x"], "ok "));
-        scope.spawn(|| assert_output_contains(&["log", "--stale"], "first"));
+        scope.spawn(|| assert_output_contains(&["append", "語"], "ok "));
+        scope.spawn(|| assert_output_contains(&["log", "--stale"], "première"));
         scope.spawn(|| assert_output_contains(&["fault", "1", "heal"], ""));
         for path in ["/keys/log", "/admin/status"] {
             scope.spawn(|| web.get(1, path).expect_status(200));
@@ -82,7 +83,7 @@ fn commands_work_if_connecting_takes_four_seconds() {
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
 fn long_strings_transfer_over_low_bandwidth_link() {
-    let (cluster, string) = (TestCluster::start(1), "x".repeat(60_000));
+    let (cluster, string) = (TestCluster::start(1), multibyte_text(60_000));
     let proxy = start_slow_proxy(&cluster, Duration::ZERO, 12_000);
     let expected_log: String = (0..3).map(|_| format!("{} \"{string}\"\n", cluster.append(&string))).collect();
     thread::scope(|scope| {
@@ -103,9 +104,9 @@ fn long_strings_transfer_over_low_bandwidth_link() {
 #[ignore = "long"]
 #[cfg(unix)] // a command line on Windows has at most 32,767 characters
 fn long_requests_between_short_ones_are_rarely_resent() {
-    let (cluster, string) = (TestCluster::start(1), "x".repeat(60_000));
+    let (cluster, string) = (TestCluster::start(1), multibyte_text(60_000));
     let (proxy, index_before) = (start_slow_proxy(&cluster, Duration::ZERO, 15_000), cluster.append("first").index);
-    let output = run_client(&[&proxy], &["append", &string, "a", &string, "b", &string, "c", &string]);
+    let output = run_client(&[&proxy], &["append", &string, "я", &string, "語", &string, "🙂", &string]);
     assert!(output.status.success(), "{}", utf8(&output.stderr));
     // Allow an average of two entries for each of the 7 strings. The client abandons its first connection and resends
     // its requests. The proxy still delivers some of the originals, so those requests get two entries.

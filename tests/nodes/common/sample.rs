@@ -1,5 +1,5 @@
-//! Selects the cases that a test runs. By default, a test runs a random sample. With the environment variable `FULL=1`,
-//! it runs all cases.
+//! Provides sample text, and selects the cases that a test runs. By default, a test runs a random sample. With the
+//! environment variable `FULL=1`, it runs all cases.
 
 use std::env;
 
@@ -30,4 +30,10 @@ pub fn random_subset<T>(items: impl IntoIterator<Item = T>, count: usize, seed: 
 /// Like [`random_subset`], but returns all items if `FULL=1` is set.
 pub fn sample_unless_full<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
     random_subset(items, if is_full_run() { usize::MAX } else { count }, seed)
+}
+
+/// Returns a string of `bytes` bytes, or up to three less, whose characters have 3, 2, 4 and 1 bytes.
+pub fn multibyte_text(bytes: usize) -> String {
+    let text = "語я🙂x".repeat(bytes.div_ceil(10));
+    text[..text.floor_char_boundary(bytes)].to_owned()
 }
