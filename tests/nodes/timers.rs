@@ -1,0 +1,88 @@
+//! Measures the election timer and the heartbeat timer of node processes, from their log output.
+//!
+//! A busy machine delays single ticks, so the limits apply only to the shortest timeout and to the median interval. The
+//! tests send no requests while they measure, because a request would wake a node whose timer does not.
+
+use std::time::Duration;
+
+use raft_lab::event::{Event, EventKind, Reason};
+
+use crate::common::TestCluster;
+
+/// Starts a node without the short timers of the other tests.
+fn start_with_default_timers(cluster: &mut TestCluster, node: usize) {
+    let mut command = cluster.node_command(node);
+    command.env_remove("ELECTION_TIMEOUT_MS").env_remove("HEARTBEAT_INTERVAL_MS");
+    cluster.start_node_with(node, command);
+}
+
+/// Waits for `count` + 1 events of the node that satisfy `predicate`, and returns the milliseconds between them.
+fn intervals(cluster: &TestCluster, node: usize, count: usize, predicate: fn(&Event) -> bool) -> Vec<u128> {
+    let events = cluster.wait_until("the timer has fired often enough", || {
+        let events: Vec<Event> = cluster.events(node).into_iter().filter(predicate).collect();
+        (events.len() > count).then_some(events)
+    });
+    // Timestamps wrap at midnight.
+    let day = Duration::from_secs(86_400);
+    events.windows(2).take(count).map(|pair| (pair[1].at + day - pair[0].at).as_millis() % day.as_millis()).collect()
+}
+
+#[test]
+fn default_election_timeout_is_6_to_10_seconds() {
+    let mut cluster = TestCluster::new_stopped(3, &[]);
+    (1..=3).for_each(|node| start_with_default_timers(&mut cluster, node));
+    let shortest = cluster.wait_until("an election timer has fired", || {
+        let timeouts = cluster.all_events().into_iter().filter_map(|event| match event.fact {
+            EventKind::State { why: Reason::NoHeartbeat { quiet }, .. } => Some(quiet),
+            _ => None,
+        });
+        timeouts.min()
+    });
+    assert!((6000..=10_000).contains(&shortest.as_millis()), "{}", cluster.recent_output());
+}
+
+#[test]
+fn default_heartbeat_interval_is_2_seconds() {
+    let mut cluster = TestCluster::new_stopped(3, &[]);
+    (1..=3).for_each(|node| start_with_default_timers(&mut cluster, node));
+    cluster.start_first_election();
+    let is_heartbeat = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
+    let mut intervals = intervals(&cluster, cluster.wait_for_leader(), 3, is_heartbeat);
+    intervals.sort();
+    assert!((1500..=2500).contains(&intervals[1]), "the median is wrong: {intervals:?} ms");
+}
+
+#[test]
+fn election_timeouts_are_random_within_their_range() {
+    // Only one node of each cluster runs, so it repeats its pre-vote. Unlike an election, that needs no disk sync.
+    let clusters = [(); 2].map(|()| {
+        let mut cluster =
+            TestCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "200-400"), ("HEARTBEAT_INTERVAL_MS", "50")]);
+        cluster.start_node(1);
+        cluster
+    });
+    let is_timeout = |event: &Event| matches!(event.fact, EventKind::AskedAgain { .. });
+    let [first, second] = clusters.each_ref().map(|cluster| intervals(cluster, 1, 12, is_timeout));
+    for timeouts in [&first, &second] {
+        let (shortest, longest) = (timeouts.iter().min().unwrap(), timeouts.iter().max().unwrap());
+        // Timestamps are rounded to milliseconds.
+        assert!((199..400).contains(shortest), "the minimum is wrong: {timeouts:?} ms");
+        assert!(longest - shortest > 30, "a node repeats its timeout: {timeouts:?} ms");
+    }
+    // Correct nodes fail these checks for randomness in less than one of a million runs.
+    let different = first.iter().zip(&second).filter(|(a, b)| a.abs_diff(**b) > 15).count();
+    assert!(different >= 3, "two nodes have the same timeouts: {first:?}, {second:?} ms");
+}
+
+#[test]
+#[cfg(target_os = "linux")] // thread names are read from /proc
+fn listener_and_timers_have_their_own_threads() {
+    let cluster = TestCluster::start(1);
+    for name in ["listener", "election-timer", "heartbeat"] {
+        cluster.wait_until(&format!("the thread {name} runs"), || {
+            let threads = std::fs::read_dir(format!("/proc/{}/task", cluster.pid(1))).ok()?.flatten();
+            let mut names = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("comm")).ok());
+            names.find(|found| found.trim_end() == name)
+        });
+    }
+}
