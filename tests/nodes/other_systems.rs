@@ -1,4 +1,5 @@
-//! Tests how `node` and `client` handle the sockets, exit codes, console and limits of Windows and macOS.
+//! Tests how `node` and `client` handle the sockets, exit codes, console and limits of Windows and macOS, and rare
+//! results of system calls on any system.
 //!
 //! The tests run on Linux, where the library `other_systems/preload.rs` imitates the documented behaviour of those
 //! systems. They do not check that the imitation is accurate.
@@ -11,6 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::common::sample::multibyte_text;
 use crate::common::terminal::Terminal;
 use crate::common::{
     SLOW_TIMERS, TEST_TIMEOUT, TempDir, TestCluster, VERY_SLOW_TIMERS, build_preload_library, clean_command,
@@ -40,21 +42,20 @@ impl ImitatedSystem {
 
     /// Returns a command that runs `client` on the imitated system.
     ///
-    /// `client` and `start_cluster` always use the binaries that Cargo built for this test, even if `$PROGRAMS` selects
+    /// `client` and `node` always use the binaries that Cargo built for this test, even if `$PROGRAMS` selects
     /// others. Other binaries may ignore `RAFT_LAB_WINDOWS_SOCKETS`, or be linked statically and so ignore
     /// `LD_PRELOAD`.
     fn client(&self) -> Command {
         self.preload_into(clean_command(env!("CARGO_BIN_EXE_client")))
     }
 
+    fn node(&self, cluster: &TestCluster, node: usize) -> Command {
+        self.preload_into(replace_program(env!("CARGO_BIN_EXE_node"), &[], &cluster.node_command(node)))
+    }
+
     fn start_cluster(&self) -> TestCluster {
         let mut cluster = TestCluster::new_stopped(3, &SLOW_TIMERS);
-        for node in 1..=3 {
-            cluster.start_node_with(
-                node,
-                self.preload_into(replace_program(env!("CARGO_BIN_EXE_node"), &[], &cluster.node_command(node))),
-            );
-        }
+        (1..=3).for_each(|node| cluster.start_node_with(node, self.node(&cluster, node)));
         cluster.start_first_election();
         cluster
     }
@@ -138,13 +139,53 @@ fn windows_stopped_node_is_reported_as_connection_refused() {
     assert!(offline_line.contains("refused"), "{offline_line}");
 }
 
+/// Every write to a socket, a pipe or a file is partial, and ends inside a character if it can.
+#[test]
+fn partial_writes_lose_no_bytes() {
+    let system = ImitatedSystem::new("partial-writes");
+    let mut cluster = system.start_cluster();
+    let texts = [3, 100, 15_000, 60_000].map(multibyte_text);
+    texts.iter().for_each(|text| drop(system.run_client(&cluster, &["append", text])));
+    let log = cluster.wait_for_equal_logs();
+    assert!(log.iter().map(|line| line.split('"').nth(1)).eq(texts.iter().map(|text| Some(&**text))));
+    assert!(system.run_client(&cluster, &["log"]).lines().eq(&log));
+    for node in 1..=3 {
+        cluster.wait_for_log_lines(node, &texts[1], 2);
+        assert_eq!(cluster.take_exit_status(node), None, "{}", cluster.recent_output());
+    }
+    cluster.assert_no_violations();
+    (1..=3).for_each(|node| cluster.kill(node));
+    (1..=3).for_each(|node| cluster.start_node(node));
+    cluster.start_first_election();
+    assert!(cluster.wait_for_equal_logs() == log, "the files have lost bytes");
+}
+
+#[test]
+fn timers_ignore_the_system_clock() {
+    let (system, mut cluster) = (ImitatedSystem::new("stopped-clock"), TestCluster::new_stopped(3, &[]));
+    (1..=3).for_each(|node| cluster.start_node_with(node, system.node(&cluster, node)));
+    cluster.wait_for_log_lines(cluster.wait_for_leader(), " HEARTBEAT ", 3);
+}
+
+/// In Docker, the name of a node does not resolve until its container runs.
+#[test]
+fn nodes_connect_once_their_names_resolve() {
+    let (system, mut cluster) = (ImitatedSystem::new("late-names"), TestCluster::new_stopped(3, &[]));
+    for node in 1..=3 {
+        let mut command = system.node(&cluster, node);
+        command.env("PEERS", cluster.peer_list().replace("127.0.0.1", "node.invalid"));
+        cluster.start_node_with(node, command);
+    }
+    cluster.wait_for_leader();
+}
+
 #[test]
 fn ipv6_only_host_name_is_reported() {
     let (system, mut cluster) = (ImitatedSystem::new("ipv6-only"), TestCluster::new_stopped(1, &SLOW_TIMERS));
     let port = cluster.address(1).port();
     let output = system.client().env("CLUSTER", format!("node.invalid:{port}")).arg("status").output().unwrap();
     assert!(String::from_utf8_lossy(&output.stdout).contains("--listen a node listens on 0.0.0.0"), "{output:?}");
-    let mut node = system.preload_into(replace_program(env!("CARGO_BIN_EXE_node"), &[], &cluster.node_command(1)));
+    let mut node = system.node(&cluster, 1);
     node.env("PEERS", format!("1=node.invalid:{port}")).env_remove("LISTEN");
     cluster.start_node_with(1, node);
     cluster.wait_for_log_lines(1, &format!("listens on 0.0.0.0:{port}, which is IPv4; help: set --listen"), 1);

@@ -1,16 +1,18 @@
-//! A library for `LD_PRELOAD` that imitates behaviours of Windows and macOS on Linux. `$IMITATE` is a comma-separated
-//! list of the behaviours to enable, such as `windows,slow-refusal`.
+//! A library for `LD_PRELOAD` that imitates behaviours of Windows and macOS on Linux, and rare results of system calls.
+//! `$IMITATE` is a comma-separated list of the behaviours to enable, such as `windows,slow-refusal`.
 //!
 //! The library needs unsafe code, which Cargo.toml forbids, so `other_systems.rs` compiles it directly with `rustc`.
 
-use std::ffi::{CStr, c_char, c_void};
+use std::ffi::{CStr, c_char, c_long, c_void};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 use std::{env, io, thread};
 
+const CLOCK_REALTIME: i32 = 0;
 const EACCES: i32 = 13;
 const EAGAIN: i32 = 11;
+const EAI_NONAME: i32 = -2;
 const EINVAL: i32 = 22;
 const F_GETFL: i32 = 3;
 const O_APPEND: i32 = 0o2000;
@@ -94,8 +96,24 @@ fn with_timed_out_check(fd: i32, call: impl FnOnce() -> isize) -> isize {
     result
 }
 
+/// Returns how many of `count` bytes a write accepts. A partial write ends inside a character, if there is one that has
+/// several bytes, and otherwise in the middle.
+fn accepted_count(bytes: *const u8, count: usize) -> usize {
+    if count < 2 || !imitates("partial-writes") {
+        return count;
+    }
+    // SAFETY: the caller of the write passes `count` valid bytes.
+    let bytes = unsafe { std::slice::from_raw_parts(bytes, count) };
+    let is_continuation_byte = |at: &usize| bytes[*at] & 0xc0 == 0x80;
+    (count / 2..count).chain(1..count / 2).find(is_continuation_byte).unwrap_or(count / 2)
+}
+
+interpose!(fn write(fd: i32, bytes: *const u8, count: usize) -> isize = |original| {
+    original(fd, bytes, accepted_count(bytes, count))
+});
+
 interpose!(fn send(fd: i32, bytes: *const u8, count: usize, flags: i32) -> isize = |original| {
-    with_timed_out_check(fd, || original(fd, bytes, count, flags))
+    with_timed_out_check(fd, || original(fd, bytes, accepted_count(bytes, count), flags))
 });
 
 interpose!(fn recv(fd: i32, bytes: *mut u8, count: usize, flags: i32) -> isize = |original| {
@@ -144,8 +162,23 @@ interpose!(fn isatty(fd: i32) -> i32 = |original| {
     original(fd)
 });
 
-// Imitates a network in which every host name has only an IPv6 address.
+// Imitates a system clock that is set back all the time. `time` holds the seconds and the nanoseconds.
+interpose!(fn clock_gettime(clock: i32, time: *mut [c_long; 2]) -> i32 = |original| {
+    let result = original(clock, time);
+    if clock == CLOCK_REALTIME && imitates("stopped-clock") {
+        *time = [1_800_000_000, 0];
+    }
+    result
+});
+
+static LOOKUP_COUNT: AtomicUsize = AtomicUsize::new(0);
+
+// Imitates a network in which every host name has only an IPv6 address, or in which the first lookups fail.
 interpose!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *const u8, out: *mut u8) -> i32 = |original| {
+    if imitates("late-names") {
+        let is_known = LOOKUP_COUNT.fetch_add(1, Relaxed) >= 8;
+        return if is_known { original(c"127.0.0.1".as_ptr(), port, hints, out) } else { EAI_NONAME };
+    }
     original(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, out)
 });
 
