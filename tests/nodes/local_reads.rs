@@ -243,3 +243,14 @@ fn reading_conflicting_log_requires_node_flag() {
         &["conflicts with the leader's; use --node"],
     );
 }
+
+/// The client sends all requests at once. The delay keeps each `put` uncommitted until the next `get` has arrived.
+#[test]
+fn pipelined_read_sees_the_earlier_writes_of_its_connection() {
+    let cluster = TestCluster::start_two_of_three();
+    let leader = cluster.wait_for_leader();
+    assert_eq!(cluster.inject_fault(leader, &format!("delay {} 100ms", 3 - leader)).unwrap(), "ok fault");
+    let replies = cluster.request(leader, "put \"a\" \"猫\"\nget \"a\" local\nput \"a\" \"犬\"\nget \"a\"").unwrap();
+    let values: Vec<_> = replies.iter().filter_map(|line| line.strip_prefix("value ")).collect();
+    assert_eq!(values, ["\"猫\"", "\"犬\""], "{replies:?}");
+}

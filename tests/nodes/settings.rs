@@ -152,6 +152,20 @@ fn node_exits_when_stdin_closes() {
     assert_eq!(cluster.stop(1).code(), Some(0));
 }
 
+/// The lines of 1,000 appends do not fit into the pipe, which the test reads only after it has closed standard input.
+#[test]
+fn node_prints_pending_lines_before_it_exits() {
+    let cluster = TestCluster::new_stopped(1, &[]);
+    let mut node = cluster.node_command(1).spawn().unwrap();
+    cluster.wait_until("the node leads", || cluster.status(1).filter(|status| status.commit > 0));
+    cluster.request(1, &"append \"語\"\n".repeat(1000)).unwrap();
+    drop(node.stdin.take());
+    // Give a node that does not wait for the reader time to exit.
+    std::thread::sleep(std::time::Duration::from_millis(300));
+    let output = String::from_utf8(node.wait_with_output().unwrap().stdout).unwrap();
+    assert_eq!(output.lines().filter(|line| line.contains(" COMMIT ") && line.contains('語')).count(), 1000);
+}
+
 /// A *mark* is the line number and checksum at the end of a log line, such as `#17zena`. `MARKS=off` removes the marks
 /// from standard output. A client that subscribes to the log lines with `watch` must still receive them.
 #[test]

@@ -148,6 +148,27 @@ fn long_sync_is_reported_as_slow_disk_not_as_node_failure() {
     assert!(cluster.nodes.request(cluster.leader, "session").unwrap()[0].starts_with("session "));
 }
 
+/// While the raft loop waits for the disk, requests pile up in its inbox. Once that holds 16 MiB, the node must stop
+/// reading them.
+#[test]
+fn requests_during_a_long_sync_use_bounded_memory() {
+    let cluster = SlowDiskCluster::start();
+    let (nodes, leader) = (&cluster.nodes, cluster.leader);
+    cluster.set_sync_delay_ms(100_000);
+    let mut client = nodes.connect_or_fail(leader);
+    client.send("append \"語\"").unwrap();
+    nodes.wait_until("a sync has started", || {
+        (nodes.request(leader, "disk").ok()? != ["disk syncing=0.0"]).then_some(())
+    });
+    let initial_kib = proc_status_value(nodes, leader, "VmRSS");
+    // Send up to 60 MB, until a write times out.
+    let request = format!("append \"{}\"", "x".repeat(60_000));
+    client.stream.set_write_timeout(Some(Duration::from_millis(500))).unwrap();
+    let sent = (0..1000).take_while(|_| client.send(&request).is_ok()).count();
+    let grown_kib = proc_status_value(nodes, leader, "VmRSS").saturating_sub(initial_kib);
+    assert!(grown_kib < 32 * 1024, "memory grew by {grown_kib} KiB for {sent} requests");
+}
+
 /// The client keeps up to 64 requests in flight. The test pauses the leader and makes the requests large, so that the
 /// socket buffers fill up and the client blocks while sending. No string may be appended twice as a result.
 #[test]
@@ -164,7 +185,7 @@ fn paused_leader_receives_each_string_once() {
     // Use control characters to enlarge the requests: each one is escaped to several bytes on the wire.
     (0..64).for_each(|_| writeln!(input, "{}", "\u{1}".repeat(60_000)).unwrap());
     drop(input);
-    thread::sleep(std::time::Duration::from_secs(8));
+    thread::sleep(Duration::from_secs(8));
     cluster.resume_all(&[1]);
     assert_success(&process.wait_with_output().unwrap(), "");
     assert_eq!(cluster.status(1).unwrap().last.index, index_before + 64);
