@@ -15,6 +15,10 @@ use crate::event::{EntryText, Event, EventKind, Span};
 use crate::types::sum::{Content, chain};
 use crate::types::{EntryId, Index, NodeId, Term};
 
+/// The maximum number of terms that [`Terms::id_at`] walks back through. Almost any line can start a walk, so without a
+/// limit the time would be quadratic. Only an entry that is followed by this many terms in one log is out of reach.
+const MAX_TERMS_WALKED: usize = 100;
+
 /// The index of a term's first entry and the entry before it, which are the same in every log.
 #[derive(Debug)]
 struct TermStart {
@@ -58,8 +62,13 @@ impl Terms {
         self.leaders.get(&term).filter(|(leader, _)| *leader == node).map(|(_, line)| line)
     }
 
-    /// Records that `first` is the first entry of its term and directly follows `prev`. Checks that all logs agree.
+    /// Records that `first` is the first entry of its term and directly follows `prev`. Checks that the term does
+    /// not decrease, and that all logs agree.
     pub fn record_term_start(&mut self, line: &SharedEvent, first: EntryId, prev: EntryId) -> Option<Violation> {
+        if first.term < prev.term {
+            let why = format!("{first} comes after {prev}, but the terms in a log never decrease");
+            return Some(Violation { property: Property::LogMatching, earlier: None, event: line.clone(), why });
+        }
         let new_start = || TermStart { first: first.index, prev, line: line.clone() };
         let start = self.starts.entry(first.term).or_insert_with(new_start);
         if (start.first, start.prev) != (first.index, prev) {
@@ -76,12 +85,12 @@ impl Terms {
     /// Returns the ID of the entry at `index` in the log ending with `end`, if known.
     pub fn id_at(&self, end: EntryId, index: Index) -> Option<EntryId> {
         let mut id = end;
-        while index < id.index {
-            match self.starts.get(&id.term) {
-                Some(start) if index < start.first => id = start.prev,
-                Some(_) => id.index = index,
-                None => return None,
+        for _ in 0..MAX_TERMS_WALKED {
+            if id.index <= index {
+                break;
             }
+            let start = self.starts.get(&id.term)?;
+            id = if index < start.first { start.prev } else { EntryId::new(index, id.term) };
         }
         (id.index == index).then_some(id)
     }

@@ -4,11 +4,18 @@
 //! `check_properties` runs the checker. Its verdict is `Broken` for a proven violation, and `Unjudged` for one that
 //! depends on a line without a valid mark.
 
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Duration;
+
 use super::*;
 use crate::event::mark::Marker;
-use crate::test_util::{assert_linear_time, cpu_time};
+use crate::test_util::{assert_linear_time, case_count, cpu_time};
+use crate::text::random::Random;
 use crate::text::round_trip_tests::corrupt;
 use crate::tools::verify::property::Property;
+use crate::tools::verify::terms::Terms;
+use crate::types::EntryId;
 
 const START: &str = "12:00:00.000 node_1 t0  FOLLOWER  START      node_1 of 3, settings, new disk 9f3a01c2d4e5f607";
 const HEARTBEAT: &str = "12:00:09.000 node_1 t1  FOLLOWER  HEARTBEAT  received from leader node_2";
@@ -127,9 +134,54 @@ fn memory_is_bounded_and_time_is_linear() {
     });
 }
 
+/// Returns the marked output of a follower that starts with the entries up to `2@1`, appends one entry for each of
+/// `terms`, and commits `2@1`.
+fn follower_output(terms: &[u64]) -> String {
+    let line = |text: String| format!("12:00:00.000 node_1 t99999 FOLLOWER  {text}");
+    let start = "START      node_1 of 3, settings, log through 2@1 sum=00000001, disk 9f3a01c2d4e5f607".to_owned();
+    let appends =
+        terms.iter().zip(3..).map(|(term, index)| format!("APPEND     {index}@{term} \"ü\" from leader node_2"));
+    let commit = "COMMIT     2@1 \"世界\"".to_owned();
+    let lines: Vec<String> = [start].into_iter().chain(appends).chain([commit]).map(line).collect();
+    with_marks(&lines.iter().map(String::as_str).collect::<Vec<_>>()).join("\n")
+}
+
+#[test]
+fn first_decreasing_term_in_a_log_is_a_violation() {
+    for seed in 0..case_count(60) {
+        let mut random = Random::from_seed(seed);
+        let terms: Vec<u64> = (0..=random.below(5)).map(|_| 1 + random.below(4)).collect();
+        println!("seed {seed}: terms {terms:?}");
+        let (logs, (sender, receiver)) = (read(&[&follower_output(&terms)]), mpsc::channel());
+        thread::spawn(move || _ = sender.send(check_properties(&logs)));
+        let verdicts = receiver.recv_timeout(Duration::from_secs(30)).expect("the check must end").verdicts;
+        let violating_line = match &verdicts[&Property::LogMatching] {
+            Verdict::Broken(violation) => Some(violation.line),
+            _ => None,
+        };
+        // Line 0 is START, so the second term of the pair at `position` is on line `position + 2`.
+        assert_eq!(violating_line, terms.windows(2).position(|pair| pair[0] > pair[1]).map(|position| position + 2));
+    }
+}
+
+/// The check of each new term searches the log backwards for the last committed entry.
+#[test]
+fn time_is_linear_in_the_number_of_terms() {
+    let line = Arc::new(HEARTBEAT.parse().unwrap());
+    assert_linear_time(|size| {
+        let mut terms = Terms::default();
+        terms.record_commit(&line, EntryId::new(1, 1));
+        let started = cpu_time();
+        for n in 2..150 * size as u64 {
+            assert_eq!(terms.record_term_start(&line, EntryId::new(n, n), EntryId::new(n - 1, n - 1)), None);
+        }
+        cpu_time() - started
+    });
+}
+
 #[test]
 fn malformed_input_does_not_panic() {
-    let mut random = crate::text::random::Random::from_seed(1);
+    let mut random = Random::from_seed(1);
     let start = &with_marks(&[START])[0];
     let samples =
         [START, start, HEARTBEAT, "12:00:09.000 node_1 t1  LEADER    COMMIT     9@1 \"a\"", "\x1b[3", "node_1 | "];
