@@ -101,22 +101,33 @@ fn find_typical_run(lines: &[LogLine]) -> Observation {
     Observation::Seen { description, lines: vec![election_line, commit] }
 }
 
+/// For each line, returns the position of the next election that is won in a later term.
+fn next_elections(lines: &[LogLine]) -> Vec<Option<usize>> {
+    let mut next = vec![None; lines.len()];
+    // The elections after the current line whose term exceeds that of all nearer ones, from the farthest to the nearest.
+    let mut ahead: Vec<usize> = Vec::new();
+    for (position, line) in lines.iter().enumerate().rev() {
+        let later_term_count = ahead.partition_point(|i| lines[*i].event.term > line.event.term);
+        next[position] = ahead[..later_term_count].last().copied();
+        if is_election_win(line) {
+            ahead.truncate(later_term_count);
+            ahead.push(position);
+        }
+    }
+    next
+}
+
 /// Looks for a leader that stops, followed by an election in a later term. The new leader must have been running from
 /// the old leader's stop until the election. This excludes a restart of the whole cluster.
 fn find_dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation {
-    let elections: Vec<usize> = (0..lines.len()).filter(|i| is_election_win(&lines[*i])).collect();
-    let next_election = |process: &ProcessSpan| {
-        let term = lines[process.last].event.term;
-        let later = &elections[elections.partition_point(|i| *i <= process.last)..];
-        later.iter().copied().find(|i| lines[*i].event.term > term)
-    };
+    let next_elections = next_elections(lines);
     let ended_as_leader = |process: &&ProcessSpan| lines[process.last].event.role == Role::Leader;
     // Count a leader as stopped only if it restarts, or if another election follows. Otherwise its output may have
     // ended merely because the recording ended.
     let stopped_leaders: Vec<(&ProcessSpan, Option<usize>)> = processes
         .iter()
         .filter(ended_as_leader)
-        .map(|process| (process, next_election(process)))
+        .map(|process| (process, next_elections[process.last]))
         .filter(|(process, election)| election.is_some() || process.next.is_some())
         .collect();
     let process_starts: BTreeSet<(NodeId, usize)> =
@@ -338,4 +349,22 @@ fn find_dead_follower(lines: &[LogLine], processes: &[ProcessSpan]) -> Observati
     let [follower, _, leader] = evidence.map(|line| &lines[line].event);
     let description = format!("{} was down, and {} stayed the leader of t{}", follower.node, leader.node, leader.term);
     Observation::Seen { description, lines: evidence.to_vec() }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_lab::verify::logs::LogReader;
+
+    use super::*;
+
+    #[test]
+    fn next_election_is_the_nearest_one_of_a_later_term() {
+        let election = |(term, millis): (Term, u32)| {
+            format!("12:00:00.{millis:03} node_1 t{term}  LEADER    STATE      candidate -> leader: 2 of 3 votes\n")
+        };
+        let text: String = [2, 1, 2, 4, 3, 5].into_iter().zip(0..).map(election).collect();
+        let mut reader = LogReader::new();
+        reader.read("läuft.log", text.as_bytes()).unwrap();
+        assert_eq!(next_elections(&reader.finish().lines), [Some(3), Some(2), Some(3), Some(5), Some(5), None]);
+    }
 }
