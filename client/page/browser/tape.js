@@ -41,7 +41,11 @@
       line.hit = 0;
       for (const [name, first, last] of line.shows || []) {
         if (!this.shown.has(name)) this.shown.set(name, []);
-        this.shown.get(name).push({ first, last, line });
+        // `join` takes the newest range that begins early enough, so it never takes an older one that begins no
+        // earlier than this one. Without those the list is sorted.
+        const list = this.shown.get(name);
+        while (list.at(-1)?.first >= first) list.pop();
+        list.push({ first, last, line });
       }
       this.join(line);
       this.early.forEach((one) => this.join(one));
@@ -51,7 +55,13 @@
 
     join(line) {
       for (const [name, at] of line.needs || []) {
-        const cause = (this.shown.get(name) || []).findLast((one) => one.first <= at);
+        const list = this.shown.get(name) || [];
+        let [low, high] = [0, list.length];
+        while (low < high) {
+          const middle = (low + high) >> 1;
+          if (list[middle].first <= at) low = middle + 1; else high = middle;
+        }
+        const cause = list[low - 1];
         // A cause stands above its effect.
         if (!cause || cause.last < at || cause.line.n >= line.n || line.causes.includes(cause.line)) continue;
         line.causes.push(cause.line);
