@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use raft_lab::play::{self, Score};
+use raft_lab::text::checksum::crc32;
 use raft_lab::text::shorten;
 
 use super::mail;
@@ -22,6 +23,9 @@ use crate::terminal::width::display_width;
 const DELIMITERS: [char; 16] = [' ', '\t', ',', ';', ':', '"', '\'', '<', '>', '(', ')', '[', ']', '|', '=', '\u{a0}'];
 /// The maximum width of the name column. A row with a longer name is not aligned.
 const MAX_NAME_WIDTH: usize = 30;
+/// The maximum number of characters shown of a name. A name is repeated for each of its links, so without a limit the
+/// output could grow with the square of the input.
+const MAX_NAME_CHARS: usize = 256;
 
 /// A student's name and solution link.
 struct Submission {
@@ -104,7 +108,8 @@ fn find_submissions(text: &str) -> Vec<Submission> {
         let name = surrounding_text
             .into_iter()
             .map(|text| extract_name(&mail::decode_name(text, is_quoted_printable)))
-            .find(|name| !name.is_empty());
+            .find(|name| !name.is_empty())
+            .map(abbreviate_name);
         if fragments.is_empty() {
             let earlier_name = name.and_then(|name| pending_name.replace(name));
             submissions.extend(earlier_name.map(|name| Submission { name, fragment: None }));
@@ -234,6 +239,14 @@ fn extract_name(text: &str) -> String {
     let name = text.split('<').enumerate().map(text_after_tag).collect::<Vec<_>>().join(" ");
     let name = name.replace("HYPERLINK", "").replace(|c: char| c.is_control() || "\"[]".contains(c), " ");
     name.trim_matches(|c| DELIMITERS.contains(&c) || "+-@_&".contains(c)).to_string()
+}
+
+/// Replaces the end of an overlong name by a checksum, so that names with the same beginning still differ.
+fn abbreviate_name(name: String) -> String {
+    match name.char_indices().nth(MAX_NAME_CHARS) {
+        Some((end, _)) => format!("{}… {:08x}", &name[..end], crc32(0, name.as_bytes())),
+        None => name,
+    }
 }
 
 #[cfg(test)]
@@ -408,6 +421,18 @@ mod tests {
         }
         let table = format_table(&text, true);
         assert!(table.starts_with("name,level,moves,fewest,result\r\ns1,nobody-wins,,3,"), "{table}");
+    }
+
+    #[test]
+    fn very_long_names_are_abbreviated_but_stay_distinct() {
+        let (long, longest_kept) = ("Zoë 李".repeat(2000), "ü".repeat(256));
+        let text = format!("{long}1 #story.a #story.b\n{long}2\n#story.a #story.b\n{longest_kept} #story.a");
+        let names: Vec<String> = names_and_results(&text).into_iter().map(|(name, _)| name).collect();
+        assert!(names[0].starts_with("Zoë 李Zoë") && names[0] == names[1] && names[1] != names[2]);
+        assert_eq!(names[4], longest_kept);
+        for as_csv in [false, true] {
+            assert!(format_table(&text, as_csv).len() < long.len());
+        }
     }
 
     #[test]
