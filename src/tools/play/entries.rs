@@ -120,7 +120,10 @@ impl Entries {
     /// Returns the id of the entry at `index` in any log that contains `last`.
     fn id_at(&self, index: Index, last: EntryId) -> EntryId {
         let mut term = last.term;
-        while let Some(before) = self.before_term.get(&term).filter(|before| before.index >= index) {
+        // A story can plant a bug in the nodes, so do not assume that the terms in a log increase.
+        while let Some(before) =
+            self.before_term.get(&term).filter(|before| before.index >= index && before.term < term)
+        {
             term = before.term;
         }
         EntryId { index, term }
