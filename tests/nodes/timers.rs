@@ -9,11 +9,15 @@ use raft_lab::event::{Event, EventKind, Reason};
 
 use crate::common::TestCluster;
 
-/// Starts a node without the short timers of the other tests.
-fn start_with_default_timers(cluster: &mut TestCluster, node: usize) {
-    let mut command = cluster.node_command(node);
-    command.env_remove("ELECTION_TIMEOUT_MS").env_remove("HEARTBEAT_INTERVAL_MS");
-    cluster.start_node_with(node, command);
+/// Starts three nodes without the short timers of the other tests.
+fn start_with_default_timers() -> TestCluster {
+    let mut cluster = TestCluster::new_stopped(3, &[]);
+    for node in 1..=3 {
+        let mut command = cluster.node_command(node);
+        command.env_remove("ELECTION_TIMEOUT_MS").env_remove("HEARTBEAT_INTERVAL_MS");
+        cluster.start_node_with(node, command);
+    }
+    cluster
 }
 
 /// Waits for `count` + 1 events of the node that satisfy `predicate`, and returns the milliseconds between them.
@@ -27,29 +31,24 @@ fn intervals(cluster: &TestCluster, node: usize, count: usize, predicate: fn(&Ev
     events.windows(2).take(count).map(|pair| (pair[1].at + day - pair[0].at).as_millis() % day.as_millis()).collect()
 }
 
+/// Uses one cluster for each timer, so that the two waits overlap.
 #[test]
-fn default_election_timeout_is_6_to_10_seconds() {
-    let mut cluster = TestCluster::new_stopped(3, &[]);
-    (1..=3).for_each(|node| start_with_default_timers(&mut cluster, node));
-    let shortest = cluster.wait_until("an election timer has fired", || {
-        let timeouts = cluster.all_events().into_iter().filter_map(|event| match event.fact {
-            EventKind::State { why: Reason::NoHeartbeat { quiet }, .. } => Some(quiet),
+fn default_timers_are_those_of_the_assignment() {
+    let (without_leader, with_leader) = (start_with_default_timers(), start_with_default_timers());
+    with_leader.start_first_election();
+    let is_heartbeat = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
+    let mut heartbeats = intervals(&with_leader, with_leader.wait_for_leader(), 3, is_heartbeat);
+    heartbeats.sort();
+    assert!((1500..=2500).contains(&heartbeats[1]), "the median interval is not 2 s: {heartbeats:?} ms");
+
+    let shortest = without_leader.wait_until("an election timer has fired", || {
+        let timeouts = without_leader.all_events().into_iter().filter_map(|event| match event.fact {
+            EventKind::State { why: Reason::NoHeartbeat { quiet }, .. } => Some(quiet.as_millis()),
             _ => None,
         });
         timeouts.min()
     });
-    assert!((6000..=10_000).contains(&shortest.as_millis()), "{}", cluster.recent_output());
-}
-
-#[test]
-fn default_heartbeat_interval_is_2_seconds() {
-    let mut cluster = TestCluster::new_stopped(3, &[]);
-    (1..=3).for_each(|node| start_with_default_timers(&mut cluster, node));
-    cluster.start_first_election();
-    let is_heartbeat = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
-    let mut intervals = intervals(&cluster, cluster.wait_for_leader(), 3, is_heartbeat);
-    intervals.sort();
-    assert!((1500..=2500).contains(&intervals[1]), "the median is wrong: {intervals:?} ms");
+    assert!((6000..=10_000).contains(&shortest), "the shortest timeout is not 6 to 10 s: {shortest} ms");
 }
 
 #[test]
