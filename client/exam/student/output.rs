@@ -72,3 +72,23 @@ impl OutputReader {
         unpoisoned(self.last_line.lock()).clone()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+
+    use super::*;
+
+    #[test]
+    fn long_line_is_split_between_characters() {
+        let Ok(network) = Network::open() else { panic!("no free port") };
+        let line = "語".repeat(1000);
+        for (end, shown_end) in [(&b"\n"[..], ""), (b"", ""), (b"\xe8\xaa", "\u{fffd}")] {
+            let (sender, parts) = channel();
+            let reader = OutputReader::new(Box::new(move |_, part| drop(sender.send(part.map(str::to_owned)))));
+            reader.read(NodeId(1), line.as_bytes().chain(end), ("copy.py", "node.py"), &network);
+            let parts: Vec<String> = parts.try_iter().flatten().collect();
+            assert_eq!(parts, ["語".repeat(666), "語".repeat(334) + shown_end]);
+        }
+    }
+}
