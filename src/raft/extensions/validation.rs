@@ -9,8 +9,8 @@ use crate::types::{Entry, EntryId, Hello, Index, MAX_NUMBER, NodeId, SnapshotMet
 /// How many terms a message may be ahead of this node. Even at one election per millisecond, a node must be offline for
 /// more than ten days to lag that far. Accepting a larger jump could exhaust the terms ([`MAX_NUMBER`]).
 const MAX_TERM_JUMP: Term = 1_000_000_000;
-/// The highest last index of a snapshot that a node accepts. Only a snapshot lets a log skip indexes, so this leaves
-/// the other half for new entries. At a million entries per second, a cluster needs 140 years to get here.
+/// The highest last index of a snapshot that a node accepts. Only a snapshot lets a log skip indexes, so one message
+/// could otherwise exhaust them. At a million entries per second, a cluster needs 140 years to reach this limit.
 const MAX_SNAPSHOT_INDEX: Index = MAX_NUMBER / 2;
 
 impl Raft {
@@ -55,13 +55,17 @@ impl Raft {
     /// Returns true if the chunk ends within its snapshot, and the snapshot's last entry is plausible.
     pub(in crate::raft) fn validate_chunk(&mut self, leader: NodeId, meta: SnapshotMeta, chunk_end: u64) -> bool {
         let last = meta.last;
-        let is_valid = last.term <= self.current_term() && last.index <= MAX_SNAPSHOT_INDEX && chunk_end <= meta.bytes;
-        if !is_valid {
-            self.report_error(format!(
-                "install-snapshot from {leader}: invalid chunk for the snapshot through {last}; ignored"
-            ));
-        }
-        is_valid
+        let problem = if last.index > MAX_SNAPSHOT_INDEX {
+            "impossibly high index"
+        } else if last.term > self.current_term() || chunk_end > meta.bytes {
+            "invalid chunk"
+        } else {
+            return true;
+        };
+        self.report_error(format!(
+            "install-snapshot from {leader}: {problem} for the snapshot through {last}; ignored"
+        ));
+        false
     }
 
     /// Returns false if `body` replies to an AppendEntries that this leader cannot have sent, because its index or its
