@@ -150,7 +150,7 @@ fn partial_writes_lose_no_bytes() {
     assert!(log.iter().map(|line| line.split('"').nth(1)).eq(texts.iter().map(|text| Some(&**text))));
     assert!(system.run_client(&cluster, &["log"]).lines().eq(&log));
     for node in 1..=3 {
-        cluster.wait_for_log_lines(node, &texts[1], 2);
+        cluster.wait_for_log_lines(node, &format!("\"{}\"", texts[1]), 2);
         assert_eq!(cluster.take_exit_status(node), None, "{}", cluster.recent_output());
     }
     cluster.assert_no_violations();

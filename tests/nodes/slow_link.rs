@@ -44,7 +44,8 @@ fn start_slow_proxy(cluster: &TestCluster, delay: Duration, bytes_per_second: us
 #[ignore = "long"]
 fn commands_work_if_connecting_takes_four_seconds() {
     let cluster = TestCluster::start(1);
-    cluster.append("première");
+    let first = multibyte_text(1000);
+    cluster.append(&first);
     let proxy = start_slow_proxy(&cluster, Duration::from_secs(4), 10_000_000);
     // The unused address refuses connections at once. The client must not give up then, but wait for the proxy.
     let addresses = format!("{proxy},{}", unused_address());
@@ -56,7 +57,7 @@ fn commands_work_if_connecting_takes_four_seconds() {
     thread::scope(|scope| {
         scope.spawn(|| assert_output_contains(&["status", "--json"], "\"faults\":[]"));
         scope.spawn(|| assert_output_contains(&["append", "語"], "ok "));
-        scope.spawn(|| assert_output_contains(&["log", "--stale"], "première"));
+        scope.spawn(|| assert_output_contains(&["log", "--stale"], &first));
         scope.spawn(|| assert_output_contains(&["fault", "1", "heal"], ""));
         for path in ["/keys/log", "/admin/status"] {
             scope.spawn(|| web.get(1, path).expect_status(200));

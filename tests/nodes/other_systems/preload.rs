@@ -162,7 +162,7 @@ interpose!(fn isatty(fd: i32) -> i32 = |original| {
     original(fd)
 });
 
-// Imitates a system clock that is set back all the time. `time` holds the seconds and the nanoseconds.
+// Imitates a system clock that stands still. `time` holds the seconds and the nanoseconds.
 interpose!(fn clock_gettime(clock: i32, time: *mut [c_long; 2]) -> i32 = |original| {
     let result = original(clock, time);
     if clock == CLOCK_REALTIME && imitates("stopped-clock") {
