@@ -104,7 +104,8 @@ fn find_typical_run(lines: &[LogLine]) -> Observation {
 /// For each line, returns the position of the next election that is won in a later term.
 fn next_elections(lines: &[LogLine]) -> Vec<Option<usize>> {
     let mut next = vec![None; lines.len()];
-    // The elections after the current line whose term exceeds that of all nearer ones, from the farthest to the nearest.
+    // The positions of later elections, nearest last, with decreasing terms. An election is dropped once a nearer one
+    // has the same or a higher term.
     let mut ahead: Vec<usize> = Vec::new();
     for (position, line) in lines.iter().enumerate().rev() {
         let later_term_count = ahead.partition_point(|i| lines[*i].event.term > line.event.term);

@@ -41,8 +41,8 @@
       line.hit = 0;
       for (const [name, first, last] of line.shows || []) {
         if (!this.shown.has(name)) this.shown.set(name, []);
-        // `join` takes the newest range that begins early enough, so it never takes an older one that begins no
-        // earlier than this one. Without those the list is sorted.
+        // Keep the list sorted by `first`, for the binary search in `join`. An older range that starts at or after
+        // this one can never be chosen again, so drop it.
         const list = this.shown.get(name);
         while (list.at(-1)?.first >= first) list.pop();
         list.push({ first, last, line });
