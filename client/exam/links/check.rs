@@ -9,7 +9,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use raft_lab::play::{self, Score};
 use raft_lab::text::checksum::crc32;
-use raft_lab::text::shorten;
+use raft_lab::text::{cut, shorten};
 
 use super::mail;
 use crate::exam::csv;
@@ -243,10 +243,8 @@ fn extract_name(text: &str) -> String {
 
 /// Replaces the end of an overlong name by a checksum, so that names with the same beginning still differ.
 fn abbreviate_name(name: String) -> String {
-    match name.char_indices().nth(MAX_NAME_CHARS) {
-        Some((end, _)) => format!("{}… {:08x}", &name[..end], crc32(0, name.as_bytes())),
-        None => name,
-    }
+    let shown = cut(&name, MAX_NAME_CHARS);
+    if shown == name { name } else { format!("{shown} {:08x}", crc32(0, name.as_bytes())) }
 }
 
 #[cfg(test)]
