@@ -197,7 +197,11 @@ fn write_until_stopped(
         acknowledged.push((client.append(&text, Instant::now() + RECOVERY_TIMEOUT)?, text));
         // Also overwrite one key, to trigger frequent snapshots. This grows the log without growing the state. The raft
         // loop sends 15 kB itself, and leaves 40 kB to the sender threads.
-        let bytes = [15_000, 40_000].get((number + client_index) % 50).copied().unwrap_or(200);
+        let bytes = match (number + client_index) % 50 {
+            0 => 15_000,
+            1 => 40_000,
+            _ => 200,
+        };
         client.write("put", &format!("\"a\" \"{}\"", multibyte_text(bytes)), Instant::now() + RECOVERY_TIMEOUT)?;
     }
     Ok(acknowledged)
