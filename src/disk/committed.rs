@@ -14,7 +14,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
-use super::directory::{self, DataDir};
+use super::directory::DataDir;
 use super::error::{DiskError, IoContext};
 use super::log_text::{LogEnd, checksum_up_to};
 use super::ownership::{CheckError, FileId};
@@ -80,14 +80,13 @@ fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// Removes the file if it holds a saved commit, and then returns a message for the operator. Call this when the log is
-/// lost, before a new log is written. Otherwise a crash could leave the stale file next to the new log.
+/// lost, and sync the directory before a new log is written. Otherwise a crash could leave the stale file next to it.
 pub(super) fn discard(dir: &DataDir) -> Result<Option<String>, DiskError> {
     let path = dir.join(FILE_NAME);
     let Some((LogEnd { last, .. }, _)) = split_first_line(&read_bytes(&path).unwrap_or_default()) else {
         return Ok(None);
     };
     dir.remove(&path)?;
-    directory::sync(dir)?;
     Ok(Some(format!(
         "{}: discarded: it names entry {last}, but the log is gone, so this is a new disk",
         path.display()
