@@ -1,0 +1,79 @@
+//! The result of a power loss, and the check that a node recovers from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use super::disk::Image;
+use crate::disk::files_tests::names;
+use crate::disk::log_text::checksum_up_to;
+use crate::disk::tests::{CLUSTER_SIZE, NODE, TempDir};
+use crate::disk::{DiskError, Opened, open, sync};
+use crate::types::Persistent;
+
+/// The data directory within an image. It has two levels, so that a new node must create and sync a parent too.
+pub const DATA_DIR: &str = "new/data";
+
+/// Takes the place of a [`summary`] for a directory that has no log yet.
+const NEW_DISK: &str = "a new disk";
+
+/// Describes the persistent state, regardless of how much of the log is in a snapshot.
+pub fn summary(state: &Persistent) -> String {
+    let Persistent { current_term, voted_for, identity, .. } = state;
+    let (last, sum) = (state.last(), checksum_up_to(state, None, state.last()));
+    format!("term {current_term}, vote {voted_for:?}, log through {last} sum={sum:08x}, {identity:?}")
+}
+
+/// The files that a power loss has left, and what the node had promised until then.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Crash {
+    pub image: Image,
+    /// The summaries of the states that recovery may find.
+    pub allowed: BTreeSet<String>,
+}
+
+impl Crash {
+    /// Returns a disk on which no node has run yet.
+    pub fn empty() -> Crash {
+        let allowed = [NEW_DISK.to_owned(), summary(&Persistent::default())].into();
+        Crash { image: Image::Directory(BTreeMap::new()), allowed }
+    }
+
+    /// Returns a disk with these files in its data directory. It must keep the state that they have now.
+    pub fn with_files(files: &Image) -> Crash {
+        let dir = TempDir::new();
+        files.write(&dir.0.join(DATA_DIR));
+        let image = Image::read(&dir.0);
+        Crash { image, allowed: [summary(&open_without_syncs(&dir.0.join(DATA_DIR)).unwrap().persistent)].into() }
+    }
+
+    #[track_caller]
+    pub fn assert_allows(&self, opened: &Opened) {
+        let state = if opened.new_disk { NEW_DISK.to_owned() } else { summary(&opened.persistent) };
+        assert!(self.allowed.contains(&state), "recovered {state} from {self:#?}");
+        let is_commit_in_log = opened.committed.is_none_or(|end| end.last.index <= opened.persistent.last().index);
+        assert!(is_commit_in_log, "the file `committed` is ahead of the log in {self:#?}");
+    }
+
+    /// Asserts that the image opens with an allowed state, that every removed file is reported, and that nothing is
+    /// left to repair. Returns whether this startup has repaired anything.
+    pub fn assert_recovers(&self) -> bool {
+        let root = TempDir::new();
+        self.image.write(&root.0);
+        let dir = root.0.join(DATA_DIR);
+        let names_before = if dir.exists() { names(&dir) } else { BTreeSet::new() };
+        let open = || {
+            let opened = open_without_syncs(&dir).unwrap_or_else(|error| panic!("{error}, in {self:#?}"));
+            self.assert_allows(&opened);
+            opened.notes.join("\n")
+        };
+        let (notes, names_after) = (open(), names(&dir));
+        assert!(names_before.difference(&names_after).all(|name| notes.contains(name)), "{notes}, in {self:#?}");
+        assert!(!names_after.iter().any(|name| name.ends_with(".tmp")), "{names_after:?} are left of {self:#?}");
+        assert_eq!(open(), "", "the second startup of {self:#?}");
+        !notes.is_empty()
+    }
+}
+
+fn open_without_syncs(dir: &Path) -> Result<Opened, DiskError> {
+    sync::with_mock(|_| Ok(()), || open(dir, NODE, CLUSTER_SIZE))
+}

@@ -1,0 +1,113 @@
+//! Tests that `src/disk` syncs everything that it must, and in the right order.
+//!
+//! A *workload* runs the real code (`node.rs`) on a model of a disk (`disk.rs`). At each sync, and after each call, the
+//! test cuts the power, and collects every *image* of the files that this can leave. Each image must open (`crash.rs`).
+//! It must have the term, vote and log of the last call that has returned, or those of the call in progress.
+//!
+//! Recovery writes too, so the power also fails during the restart after a power loss, and after a failed sync.
+
+mod crash;
+mod disk;
+mod node;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use self::crash::Crash;
+use self::disk::Image;
+use self::node::{Node, sample_entry};
+use super::files_tests::identity;
+use super::tests::vote;
+use super::{DiskError, LogEnd, Wal, committed};
+use crate::types::{EntryId, Record};
+
+type Workload = fn(&mut Node) -> Result<(), DiskError>;
+
+fn start_and_append(node: &mut Node) -> Result<(), DiskError> {
+    let wal = &mut node.start()?;
+    node.append_next(wal)
+}
+
+/// Creates a disk, and replaces the end of its log.
+fn write_log(node: &mut Node) -> Result<Wal, DiskError> {
+    let mut wal = node.start()?;
+    node.append(&mut wal, &[vote(1, 1), identity()])?;
+    node.append(&mut wal, &[1, 2, 3, 4, 5].map(|index| sample_entry(index, 1)))?;
+    node.append(&mut wal, &[vote(2, 2), Record::Truncate { from: 5 }, sample_entry(5, 2)])?;
+    Ok(wal)
+}
+
+fn take_snapshots(node: &mut Node) -> Result<(), DiskError> {
+    let wal = &mut write_log(node)?;
+    node.take_snapshot(wal, 3)?;
+    // This snapshot is never written, as on a full disk. The next one has an earlier base, as after a restart.
+    node.rotate(wal, 6)?;
+    node.take_snapshot(wal, 5)?;
+    node.append_next(wal)
+}
+
+fn install_snapshots(node: &mut Node) -> Result<(), DiskError> {
+    let wal = &mut write_log(node)?;
+    node.rotate(wal, 2)?;
+    // The log already contains the last entry of the first snapshot, and conflicts with the second.
+    node.install(wal, &[], 3)?;
+    node.install(wal, &[vote(3, 3), Record::Truncate { from: 5 }, sample_entry(5, 3), sample_entry(6, 3)], 6)?;
+    node.append_next(wal)
+}
+
+/// Checks every power loss during `workload`, and during the restart after a power loss or a failed sync.
+fn assert_survives_power_loss(start: &Crash, workload: Workload) {
+    let mut node = Node::after(start);
+    workload(&mut node).unwrap();
+    let mut second_crashes = BTreeSet::new();
+    for crash in &node.crashes {
+        let was_repaired = crash.assert_recovers();
+        if was_repaired {
+            let mut restarted = Node::after(crash);
+            start_and_append(&mut restarted).unwrap();
+            second_crashes.extend(restarted.crashes);
+        }
+    }
+    // This also covers `kill -9`, which leaves the same data in the page cache.
+    for number in 1..=node.disk.sync_count() {
+        let mut failing = Node::after(start);
+        failing.disk.fail_sync(number);
+        assert!(workload(&mut failing).is_err(), "the error of sync {number} was ignored");
+        start_and_append(&mut failing).unwrap();
+        second_crashes.extend(failing.crashes);
+    }
+    second_crashes.difference(&node.crashes).for_each(|crash| _ = crash.assert_recovers());
+    println!("{} syncs, {} crashes", node.disk.sync_count(), second_crashes.union(&node.crashes).count());
+}
+
+#[test]
+fn own_snapshots() {
+    assert_survives_power_loss(&Crash::empty(), take_snapshots);
+}
+
+#[test]
+fn snapshots_from_the_leader() {
+    assert_survives_power_loss(&Crash::empty(), install_snapshots);
+}
+
+/// Returns data directories of format 1: with a snapshot, with two log files, and with a file `format` that says 2.
+fn format_1_directories() -> [Crash; 3] {
+    let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/98df1f8");
+    ["letters-snapshots", "sealed", "marked"]
+        .map(|name| Crash::with_files(&Image::read(&release.join(name).join("node_1"))))
+}
+
+#[test]
+fn upgrade_from_format_1() {
+    for start in format_1_directories() {
+        assert_survives_power_loss(&start, start_and_append);
+    }
+}
+
+/// The file `committed` must be gone before the new log exists. Otherwise the node would wait for the entry in it.
+#[test]
+fn new_disk_after_a_lost_log() {
+    let committed = committed::encode(LogEnd { last: EntryId::new(3, 1), sum: 0 });
+    let files = Image::Directory([("committed".to_owned(), Image::File(committed.into()))].into());
+    assert_survives_power_loss(&Crash { image: Crash::with_files(&files).image, ..Crash::empty() }, start_and_append);
+}
