@@ -1,4 +1,5 @@
-//! Tests of recovery from a crash at every point of log compaction, and of corruption that no crash can cause.
+//! Tests of recovery from a new log file that is torn at any byte, and of corruption that no crash can cause.
+//! `tests/power_loss` covers crashes between the steps of log compaction.
 //!
 //! - *Rotating* starts a new log file, and returns a job that writes a snapshot to a temporary file. The snapshot's
 //!   last entry is the *base*. The log file's header is followed by the *opening batch*: a base record, the vote, the
@@ -12,7 +13,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use super::files_tests::{History, chunks, receive, sample_log, wait_for_files};
+use super::files_tests::{History, receive, sample_log, wait_for_files};
 use super::log_text::Corruption;
 use super::tests::{CLUSTER_SIZE, NODE, OWNER, TempDir, encode_log, entry, read_trimmed, recover, vote};
 use super::{Owner, Receiver, Wal, open};
@@ -38,19 +39,6 @@ fn with_file(files: &Files, name: &str, bytes: &[u8]) -> Files {
     let mut files = files.clone();
     files.insert(name.to_owned(), bytes.to_vec());
     files
-}
-
-/// Returns every state that a crash can leave while the `garbage` files are being deleted in any order.
-fn partial_deletions(files: &Files, garbage: &[&str]) -> Vec<Files> {
-    let subsets = 0..1_u32 << garbage.len();
-    let remaining_files = |subset: u32| {
-        let mut files = files.clone();
-        for (bit, name) in garbage.iter().enumerate().filter(|(bit, _)| subset & (1 << bit) != 0) {
-            assert!(files.remove(*name).is_some(), "{bit}: {name}");
-        }
-        files
-    };
-    subsets.map(remaining_files).collect()
 }
 
 /// Returns possible contents of a new file after a crash during one write: every prefix of `bytes`, and copies with
@@ -139,16 +127,13 @@ fn rotated_log(dir: &TempDir, published: bool) -> (Wal, History, u64) {
 }
 
 #[test]
-fn recovers_from_any_crash_during_rotate_and_publish() {
+fn recovers_from_any_torn_write_during_rotate() {
     for published in [false, true] {
         let dir = TempDir::new();
         let (mut wal, history, base) = rotated_log(&dir, published);
         let before = files(&dir.0);
-        let pending = history.rotate(&mut wal, 8).unwrap().write_temp_file().unwrap();
-        let after = files(&dir.0);
-        let (new_wal, snapshot) = (&after["wal.3"], &after["snapshot.3.tmp"]);
-
-        // A crash while the new file is written.
+        history.rotate(&mut wal, 8).unwrap();
+        let new_wal = &read_trimmed(&wal.active.path);
         for (i, variant) in torn_writes(new_wal).iter().enumerate() {
             let crash_point = format!("rotate, {i}: {} of {} bytes", variant.len(), new_wal.len());
             let crashed_files = with_file(&before, "wal.3", variant);
@@ -159,19 +144,6 @@ fn recovers_from_any_crash_during_rotate_and_publish() {
                 let is_reported = notes.iter().any(|note| note.contains("wal.3: removed an incomplete file"));
                 assert_eq!((is_reported, notes.len()), (variant != new_wal, discard.len()), "{crash_point}: {notes:?}");
             }
-        }
-        // A crash while the snapshot is written.
-        let rotated = with_file(&before, "wal.3", new_wal);
-        for len in [0, 1, snapshot.len() / 2, snapshot.len()] {
-            assert_opens(&with_file(&rotated, "snapshot.3.tmp", &snapshot[..len]), &history, base, "make");
-        }
-        // A crash after the rename, while the old files are deleted.
-        wal.publish(pending).unwrap().unwrap();
-        let garbage: &[&str] = if published { &["wal.2", "snapshot.2"] } else { &["wal.1", "wal.2"] };
-        for variant in partial_deletions(&with_file(&rotated, "snapshot.3", snapshot), garbage) {
-            let crash_point = format!("publish: {:?}", variant.keys());
-            assert_recovers(&variant, &history, 8, &crash_point);
-            assert_opens(&variant, &history, 8, &crash_point);
         }
     }
 }
@@ -214,20 +186,13 @@ fn rotation_after_restart_may_use_an_earlier_base() {
         for state in torn_writes(&after["wal.4"]) {
             assert_recovers(&with_file(&before, "wal.4", &state), &history, 3, "rotate");
         }
-        assert_opens(&with_file(&after, "snapshot.2", &before["snapshot.2"]), &history, 3, "made");
-        wal.publish(pending).unwrap().unwrap();
-        let published =
-            with_file(&with_file(&before, "wal.4", &after["wal.4"]), "snapshot.4", &after["snapshot.4.tmp"]);
-        for state in
-            partial_deletions(&with_file(&published, "snapshot.2", b"rotten"), &["snapshot.2", "wal.2", "wal.3"])
-        {
-            assert_opens(&state, &history, base, "published");
-        }
+        // A crash after the rename, before the old files are deleted.
+        assert_opens(&with_file(&after, "snapshot.4", &after["snapshot.4.tmp"]), &history, base, "published");
     }
 }
 
 #[test]
-fn recovers_from_any_crash_during_install() {
+fn recovers_from_any_torn_write_during_install() {
     for published in [false, true] {
         let dir = TempDir::new();
         let (mut wal, old, base) = rotated_log(&dir, published);
@@ -243,16 +208,6 @@ fn recovers_from_any_crash_during_install() {
         let new_wal = read_trimmed(&wal.active.path);
         assert_eq!(wal.log_bytes(), new_wal.len() as u64);
 
-        // A crash while the snapshot is received.
-        for chunk in chunks(meta, &text, 100) {
-            assert_opens(
-                &with_file(&before, "received.1.tmp", &text.as_bytes()[..chunk.offset as usize]),
-                &old,
-                base,
-                "receive",
-            );
-        }
-        // A crash while the new file is written, or before the snapshot is renamed.
         let received = with_file(&before, "received.1.tmp", text.as_bytes());
         for (i, state) in torn_writes(&new_wal).iter().enumerate() {
             let crash_point = format!("install, {i}: {} of {} bytes", state.len(), new_wal.len());
@@ -261,14 +216,6 @@ fn recovers_from_any_crash_during_install() {
             if i % 97 == 0 || *state == new_wal {
                 assert_opens(&crashed_files, &old, base, &crash_point);
             }
-        }
-        // A crash after the rename, while the old files are deleted.
-        let installed = with_file(&with_file(&before, "wal.3", &new_wal), "snapshot.3", text.as_bytes());
-        let garbage: &[&str] = if published { &["wal.2", "snapshot.2"] } else { &["wal.1", "wal.2"] };
-        for state in partial_deletions(&installed, garbage) {
-            let crash_point = format!("installed: {:?}", state.keys());
-            assert_recovers(&state, &new, 10, &crash_point);
-            assert_opens(&state, &new, 10, &crash_point);
         }
     }
 }
@@ -279,8 +226,7 @@ fn crash_while_installing_a_redundant_snapshot_loses_nothing() {
     let dir = TempDir::new();
     let (mut wal, history) = sample_log(&dir);
     let before = files(&dir.0);
-    let (meta, text) = history.snapshot(6);
-    let incoming = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
+    let incoming = receive(&mut Receiver::new(&dir.0), history.snapshot(6));
     wal.install(&history.opening_records(6), incoming).unwrap();
     let new_wal = read_trimmed(&wal.active.path);
     for state in torn_writes(&new_wal) {
@@ -288,18 +234,6 @@ fn crash_while_installing_a_redundant_snapshot_loses_nothing() {
         let state = with_file(&before, "wal.2", &state);
         assert_eq!(assert_recovers(&state, &history, 0, "install").is_empty(), is_complete);
     }
-    assert_opens(
-        &with_file(&with_file(&before, "wal.2", &new_wal), "received.1.tmp", text.as_bytes()),
-        &history,
-        0,
-        "install",
-    );
-    assert_opens(
-        &with_file(&with_file(&before, "wal.2", &new_wal), "snapshot.2", text.as_bytes()),
-        &history,
-        6,
-        "installed",
-    );
 }
 
 #[test]
