@@ -25,7 +25,7 @@ pub fn remove_dir_all(path: &Path) -> io::Result<()> {
     retry(IN_USE_TIMEOUT, is_in_use, || fs::remove_dir_all(path))
 }
 
-fn is_in_use(error: &io::Error) -> bool {
+pub(crate) fn is_in_use(error: &io::Error) -> bool {
     cfg!(windows) && error.raw_os_error().is_some_and(|code| IN_USE_CODES.contains(&code))
 }
 

@@ -30,7 +30,7 @@ use crate::types::{Disk, EntryId, Identity, NodeId, Record};
 
 /// The format version that this program writes.
 pub const FORMAT: u64 = 2;
-const FILE_NAME: &str = "format";
+pub(super) const FILE_NAME: &str = "format";
 
 const V1_SNAPSHOT_PREFIX: &str = "snapshot 1 ";
 const V1_RECORD_PREFIX: &str = "peer ";

@@ -1,10 +1,12 @@
-//! Tests node processes whose data directory is deleted, moved, overwritten or made inaccessible while they run.
+//! Tests node processes whose data directory is deleted, moved, overwritten or made inaccessible.
 
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, chown, symlink};
 use std::path::Path;
 
-use crate::common::{SLOW_TIMERS, TempDir, TestCluster, copy_dir};
+use crate::common::{
+    SLOW_TIMERS, TempDir, TestCluster, as_user, copy_dir, copy_program, replace_program, unprivileged_user,
+};
 use crate::disk::wait_for_error_exit;
 
 /// Asserts that the node exits with an error that names `change`, such as "overwritten", and logs the error once.
@@ -76,4 +78,26 @@ fn inaccessible_directory_only_postpones_snapshots() {
     set_link(&link, target.path());
     cluster.wait_for_log_lines(1, "SNAPSHOT   made", 1);
     assert_eq!(cluster.log_lines_with(1, " ERROR ").len(), 1, "{}", cluster.recent_output());
+}
+
+/// This happens after `sudo -u` in a subdirectory of a private home directory.
+#[test]
+fn relative_directory_opens_below_an_inaccessible_ancestor() {
+    let (mut cluster, user, home) = (TestCluster::new_stopped(1, &[]), unprivileged_user(), TempDir::new());
+    let working_dir = home.path().join("lab");
+    fs::create_dir(&working_dir).unwrap();
+    // Copy the binary, because the unprivileged user may have no access to the build directory.
+    copy_program("node", &working_dir.join("node"));
+    [home.path(), &working_dir].iter().for_each(|dir| chown(dir, user, None).unwrap());
+    // The first start creates the data directory, and the second opens it.
+    for count in 1..=2 {
+        let mut command =
+            replace_program("sh", &["-c", r#"chmod 0 .. && exec ./node "$@""#, "sh"], &cluster.node_command(1));
+        command.current_dir(&working_dir).env("DATA_DIR", "data");
+        cluster.start_node_with(1, as_user(user, command));
+        cluster.append("語");
+        assert_eq!(cluster.wait_for_equal_logs().len(), count);
+        cluster.kill(1);
+        fs::set_permissions(home.path(), fs::Permissions::from_mode(0o700)).unwrap();
+    }
 }

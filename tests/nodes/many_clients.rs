@@ -5,15 +5,15 @@
 use std::fs;
 use std::io::{BufRead, ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::os::unix::{fs::chown, process::CommandExt};
+use std::os::unix::fs::chown;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness, copy_program, proc_status_value,
-    replace_program, with_resource_limit,
+    Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, as_user, client_harness, copy_program, proc_status_value,
+    replace_program, unprivileged_user, with_resource_limit,
 };
 use crate::lab_client::{SET_5_CALL, read_rpc_response};
 
@@ -257,27 +257,19 @@ fn start_with_file_limit(cluster: &mut TestCluster, node: usize, limit: &str) {
 #[test]
 #[ignore = "needs prlimit"]
 fn node_reports_reaching_thread_limit() {
-    // The thread limit does not apply to root. If the test runs as root, it starts the node as another user.
-    const UNPRIVILEGED_UID: u32 = 61_234;
-    let user = Command::new("true").uid(UNPRIVILEGED_UID).status().is_ok().then_some(UNPRIVILEGED_UID);
-    let as_user = |mut command: Command| {
-        if let Some(user) = user {
-            command.uid(user);
-        }
-        command
-    };
+    let user = unprivileged_user();
     let mut cluster = TestCluster::new_stopped(3, &RELAXED_TIMERS);
     let (command, data_dir) = (cluster.node_command(1), cluster.data_dir(1));
     // Copy the binary, because the unprivileged user may have no access to the build directory.
     let binary_copy = data_dir.with_file_name("node");
     copy_program("node", &binary_copy);
     fs::create_dir_all(&data_dir).and_then(|()| chown(&data_dir, user, None)).unwrap();
-    let node_command = as_user(replace_program(&binary_copy.display().to_string(), &[], &command));
+    let node_command = as_user(user, replace_program(&binary_copy.display().to_string(), &[], &command));
     cluster.start_node_with(1, node_command);
     (2..=3).for_each(|node| cluster.start_node(node));
     cluster.wait_for_log_lines(1, " connected: ", 2);
     let pid = cluster.pid(1).to_string();
-    let prlimit_status = as_user(Command::new("prlimit")).args(["--nproc=1:1", "--pid", &pid]).status();
+    let prlimit_status = as_user(user, Command::new("prlimit")).args(["--nproc=1:1", "--pid", &pid]).status();
     assert!(prlimit_status.is_ok_and(|status| status.success()));
     cluster.kill(2);
     cluster.start_node(2);

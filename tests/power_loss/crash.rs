@@ -46,14 +46,6 @@ impl Crash {
         Crash { image, allowed: [summary(&open_without_syncs(&dir.0.join(DATA_DIR)).unwrap().persistent)].into() }
     }
 
-    #[track_caller]
-    pub fn assert_allows(&self, opened: &Opened) {
-        let state = if opened.new_disk { NEW_DISK.to_owned() } else { summary(&opened.persistent) };
-        assert!(self.allowed.contains(&state), "recovered {state} from {self:#?}");
-        let is_commit_in_log = opened.committed.is_none_or(|end| end.last.index <= opened.persistent.last().index);
-        assert!(is_commit_in_log, "the file `committed` is ahead of the log in {self:#?}");
-    }
-
     /// Asserts that the image opens with an allowed state, that every removed file is reported, and that nothing is
     /// left to repair. Returns whether this startup has repaired anything.
     pub fn assert_recovers(&self) -> bool {
@@ -63,13 +55,16 @@ impl Crash {
         let names_before = if dir.exists() { names(&dir) } else { BTreeSet::new() };
         let open = || {
             let opened = open_without_syncs(&dir).unwrap_or_else(|error| panic!("{error}, in {self:#?}"));
-            self.assert_allows(&opened);
+            let state = if opened.new_disk { NEW_DISK.to_owned() } else { summary(&opened.persistent) };
+            assert!(self.allowed.contains(&state), "recovered {state} from {self:#?}");
+            let is_commit_in_log = opened.committed.is_none_or(|end| opened.persistent.has(end.last));
+            assert!(is_commit_in_log, "the file `committed` is ahead of the log in {self:#?}");
             opened.notes.join("\n")
         };
         let (notes, names_after) = (open(), names(&dir));
         assert!(names_before.difference(&names_after).all(|name| notes.contains(name)), "{notes}, in {self:#?}");
         assert!(!names_after.iter().any(|name| name.ends_with(".tmp")), "{names_after:?} are left of {self:#?}");
-        assert_eq!(open(), "", "the second startup of {self:#?}");
+        assert!(notes.is_empty() || open().is_empty(), "the second startup repairs {self:#?} again");
         !notes.is_empty()
     }
 }

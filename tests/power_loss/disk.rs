@@ -61,10 +61,12 @@ impl std::fmt::Debug for Image {
     }
 }
 
-/// Returns the name and path of each entry of a directory. Omits `lock`, whose contents are unused.
+/// Returns the name and path of each entry of a directory. Omits `lock` and an empty `committed`, which make no
+/// difference to recovery, and would each double the number of images.
 fn entries(dir: &Path) -> impl Iterator<Item = (String, PathBuf)> {
     let entries = fs::read_dir(dir).unwrap().map(Result::unwrap);
-    entries.map(|entry| (entry.file_name().into_string().unwrap(), entry.path())).filter(|(name, _)| name != "lock")
+    let entries = entries.map(|entry| (entry.file_name().into_string().unwrap(), entry.path()));
+    entries.filter(|(name, path)| name != "lock" && !(name == "committed" && path.metadata().unwrap().len() == 0))
 }
 
 fn read_bytes(file: &File) -> Vec<u8> {

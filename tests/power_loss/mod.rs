@@ -13,12 +13,12 @@ mod node;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use self::crash::Crash;
-use self::disk::Image;
+use self::crash::{Crash, DATA_DIR, summary};
+use self::disk::{Disk, Image};
 use self::node::{Node, sample_entry};
 use super::files_tests::identity;
-use super::tests::vote;
-use super::{DiskError, LogEnd, Wal, committed};
+use super::tests::{CLUSTER_SIZE, NODE, vote};
+use super::{DiskError, LogEnd, Wal, committed, open};
 use crate::types::{EntryId, Record};
 
 type Workload = fn(&mut Node) -> Result<(), DiskError>;
@@ -110,4 +110,18 @@ fn new_disk_after_a_lost_log() {
     let committed = committed::encode(LogEnd { last: EntryId::new(3, 1), sum: 0 });
     let files = Image::Directory([("committed".to_owned(), Image::File(committed.into()))].into());
     assert_survives_power_loss(&Crash { image: Crash::with_files(&files).image, ..Crash::empty() }, start_and_append);
+}
+
+/// A backup can be taken at any step of a snapshot. Nothing is promised about its copy until the node has started.
+#[test]
+fn restored_backup_is_durable_after_startup() {
+    let mut node = Node::after(&Crash::empty());
+    take_snapshots(&mut node).unwrap();
+    for backup in node.crashes.iter().chain(&format_1_directories()) {
+        let disk = Disk::unsynced(&backup.image);
+        let (opened, _) = disk.run(|| open(&disk.path().join(DATA_DIR), NODE, CLUSTER_SIZE).unwrap());
+        for image in disk.now().cut_power() {
+            Crash { image, allowed: [summary(&opened.persistent)].into() }.assert_recovers();
+        }
+    }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::crash::{Crash, DATA_DIR, summary};
-use super::disk::{Disk, Image, Moment};
+use super::disk::{Disk, Moment};
 use crate::disk::files_tests::{History, chunks, wait_for_files};
 use crate::disk::tests::{CLUSTER_SIZE, NODE, entry, vote};
 use crate::disk::{DiskError, Received, SnapshotJob, Wal, open};
@@ -35,11 +35,9 @@ impl Node {
 
     /// Opens the data directory. The state that it recovers must be durable when this returns.
     pub fn start(&mut self) -> Result<Wal, DiskError> {
-        let before = Crash { image: Image::read(&self.disk.path()), allowed: self.allowed.clone() };
         let (result, moments) = self.disk.run(|| open(&self.dir, NODE, CLUSTER_SIZE));
         self.cut_power(&moments);
         let opened = result?;
-        before.assert_allows(&opened);
         self.history = History(opened.persistent);
         self.acknowledge();
         Ok(opened.wal)

@@ -42,7 +42,7 @@ pub use programs::{
     binary_path, clean_command, copy_program, replace_program, shorten_client_path, temp_dir_env, unescape_paths,
 };
 #[cfg(unix)]
-pub use unix::send_signal;
+pub use unix::{as_user, send_signal, unprivileged_user};
 
 /// The time limit for any wait in a test. It is generous, because a machine that runs many builds and tests is slow.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(30);

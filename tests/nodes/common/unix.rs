@@ -1,5 +1,6 @@
 //! Helpers that pause, resume and signal processes. They are available only on Unix.
 
+use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::atomic::Ordering;
 
@@ -55,4 +56,18 @@ impl TestCluster {
         send_signal(signal, &nodes.iter().map(|node| self.pid(*node)).collect::<Vec<_>>());
         nodes.iter().for_each(|node| self.nodes[*node - 1].paused.store(signal == "STOP", Ordering::Relaxed));
     }
+}
+
+/// Returns the id of a user without privileges if the test runs as root, to whom permissions and limits do not apply.
+pub fn unprivileged_user() -> Option<u32> {
+    const UID: u32 = 61_234;
+    Command::new("true").uid(UID).status().is_ok().then_some(UID)
+}
+
+/// Makes `command` run as `user`, if there is one.
+pub fn as_user(user: Option<u32>, mut command: Command) -> Command {
+    if let Some(user) = user {
+        command.uid(user);
+    }
+    command
 }

@@ -1,0 +1,59 @@
+//! Tests of a startup at which a file or directory cannot be synced. `tests/power_loss` covers real errors of a sync.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+
+use super::files_tests::{History, sample_log, wait_for_files};
+use super::tests::TempDir;
+
+/// Creates a directory with a snapshot through entry 5. Also returns the paths of the files that startup only reads.
+fn directory_with_snapshot() -> (TempDir, History, [PathBuf; 2]) {
+    let dir = TempDir::new();
+    let (mut wal, history) = sample_log(&dir);
+    let snapshot = history.rotate(&mut wal, 5).unwrap().write_temp_file().unwrap();
+    wal.publish(snapshot).unwrap();
+    wait_for_files(&dir.0, &["snapshot.2", "wal.2"]);
+    let paths = ["snapshot.2", "format"].map(|name| dir.0.join(name));
+    (dir, history, paths)
+}
+
+#[test]
+fn read_only_snapshot_and_format_open() {
+    let (dir, history, paths) = directory_with_snapshot();
+    for path in paths {
+        let mut permissions = File::open(&path).unwrap().metadata().unwrap().permissions();
+        permissions.set_readonly(true);
+        fs::set_permissions(path, permissions).unwrap();
+    }
+    history.assert_recovered(&dir.open().unwrap(), 5);
+}
+
+#[test]
+#[cfg(windows)] // share modes
+fn snapshot_and_format_open_while_another_program_reads_them() {
+    use std::os::windows::fs::OpenOptionsExt;
+
+    const FILE_SHARE_READ: u32 = 1;
+    let (dir, history, paths) = directory_with_snapshot();
+    let _readers = paths.map(|path| File::options().read(true).share_mode(FILE_SHARE_READ).open(path).unwrap());
+    history.assert_recovered(&dir.open().unwrap(), 5);
+}
+
+/// Opens `dir`, while each sync of `path` fails with `EINVAL`.
+#[cfg(unix)] // inodes
+fn open_without_sync_of(dir: &TempDir, path: PathBuf) -> Result<super::Opened, super::DiskError> {
+    let mock = move |file: &File| match super::ownership::FileId::of(file, &path).unwrap().check(&path) {
+        Ok(_) => Err(std::io::Error::from_raw_os_error(22)),
+        Err(_) => Ok(()),
+    };
+    super::sync::with_mock(mock, || dir.open())
+}
+
+#[test]
+#[cfg(unix)] // inodes
+fn unsupported_sync_is_skipped_for_what_the_node_only_reads() {
+    let (dir, history, paths) = directory_with_snapshot();
+    for path in paths.into_iter().chain([dir.0.join("..")]) {
+        history.assert_recovered(&open_without_sync_of(&dir, path).unwrap(), 5);
+    }
+}
