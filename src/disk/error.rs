@@ -84,9 +84,13 @@ impl DiskError {
             ErrorKind::IsADirectory | ErrorKind::NotADirectory | ErrorKind::AlreadyExists => {
                 "move the existing file or directory away, or choose another directory with --data-dir"
             }
-            ErrorKind::InvalidInput | ErrorKind::Unsupported => {
+            ErrorKind::InvalidInput | ErrorKind::Unsupported if path.exists() && !path.is_file() && !path.is_dir() => {
                 "expected a regular file that supports fsync; move it away, or choose another directory with \
                  --data-dir"
+            }
+            ErrorKind::InvalidInput | ErrorKind::Unsupported => {
+                "the file system does not support this operation, as on some shared folders and network drives; \
+                 choose a local directory with --data-dir"
             }
             _ => "check the disk and the kernel log, then restart the node; no acknowledged data is lost",
         };
