@@ -10,6 +10,11 @@ use std::path::Path;
 
 use super::error::{DiskError, IoContext};
 
+/// The file that a running node holds locked. It has no contents, and every startup creates it if it is missing.
+pub(super) const LOCK_FILE: &str = "lock";
+
+const DELETED: &str = "deleted or moved";
+
 #[derive(Debug)]
 pub(crate) enum CheckError {
     /// The files no longer belong to this node. It must exit.
@@ -20,14 +25,18 @@ pub(crate) enum CheckError {
 
 impl CheckError {
     pub(super) fn lost(path: &Path, how: &str) -> CheckError {
-        let help = "stop the nodes before you delete, move or restore their data. See \"Files that change while a node \
-                    runs\" in client/docs/data.md";
+        let advice = if how == DELETED && path.ends_with(LOCK_FILE) {
+            "if nothing else was deleted, start the node again; otherwise see"
+        } else {
+            "stop the nodes before you delete, move or restore their data. See"
+        };
+        let help = format!("{advice} \"Files that change while a node runs\" in client/docs/data.md");
         CheckError::Lost(DiskError::new(path, format!("the file was {how} while the node was running"), help))
     }
 
     pub(super) fn io(path: &Path, error: &io::Error) -> CheckError {
         if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) {
-            return CheckError::lost(path, "deleted or moved");
+            return CheckError::lost(path, DELETED);
         }
         let help = "make the data directory accessible again, because the node needs it for snapshots";
         CheckError::Inconclusive(DiskError::new(path, format!("cannot check the file: {error}"), help))

@@ -44,6 +44,18 @@ fn node_recovers_after_its_directory_is_moved_back() {
 }
 
 #[test]
+fn restart_recovers_everything_if_only_the_lock_is_deleted() {
+    let mut cluster = TestCluster::start(1);
+    cluster.append("kept");
+    let log_before = cluster.wait_for_equal_logs();
+    fs::remove_file(cluster.data_dir(1).join("lock")).unwrap();
+    let error = wait_for_error_exit(&mut cluster, 1);
+    assert!(error.contains("help: if nothing else was deleted, start the node again; otherwise see"), "{error}");
+    cluster.start_node(1);
+    assert_eq!(cluster.wait_for_equal_logs(), log_before);
+}
+
+#[test]
 fn node_exits_if_backup_overwrites_its_files() {
     let (mut cluster, backup) = (TestCluster::start(1), TempDir::new());
     cluster.append("old");
