@@ -53,6 +53,13 @@ pub(super) fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }
 
+/// Returns whether the file or its file system does not support the operation.
+pub(super) fn is_unsupported(error: &io::Error) -> bool {
+    // `ENOTSUP` of macOS, for which std has no `ErrorKind`.
+    let is_enotsup = cfg!(target_os = "macos") && error.raw_os_error() == Some(45);
+    is_enotsup || matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported)
+}
+
 /// Returns the error for a corrupt log file in `dir`. If another version of the program wrote the file (`is_foreign`),
 /// the advice is to run that version.
 pub(super) fn corrupt(dir: &Path, corruption: &Corruption) -> DiskError {
@@ -84,11 +91,11 @@ impl DiskError {
             ErrorKind::IsADirectory | ErrorKind::NotADirectory | ErrorKind::AlreadyExists => {
                 "move the existing file or directory away, or choose another directory with --data-dir"
             }
-            ErrorKind::InvalidInput | ErrorKind::Unsupported if path.exists() && !path.is_file() && !path.is_dir() => {
+            _ if is_unsupported(error) && path.metadata().is_ok_and(|file| !file.is_file() && !file.is_dir()) => {
                 "expected a regular file that supports fsync; move it away, or choose another directory with \
                  --data-dir"
             }
-            ErrorKind::InvalidInput | ErrorKind::Unsupported => {
+            _ if is_unsupported(error) => {
                 "the file system does not support this operation, as on some shared folders and network drives; \
                  choose a local directory with --data-dir"
             }
