@@ -26,7 +26,7 @@ pub(crate) enum CheckError {
 impl CheckError {
     pub(super) fn lost(path: &Path, how: &str) -> CheckError {
         let advice = if how == DELETED && path.ends_with(LOCK_FILE) {
-            "if nothing else was deleted, start the node again; otherwise see"
+            "if nothing else was deleted or moved, start the node again; otherwise see"
         } else {
             "stop the nodes before you delete, move or restore their data. See"
         };
