@@ -17,11 +17,12 @@ fn directory_with_snapshot() -> (TempDir, History, [PathBuf; 2]) {
     (dir, history, paths)
 }
 
+/// Windows cannot sync a read-only file.
 #[test]
 fn read_only_snapshot_and_format_open() {
     let (dir, history, paths) = directory_with_snapshot();
     for path in paths {
-        let mut permissions = File::open(&path).unwrap().metadata().unwrap().permissions();
+        let mut permissions = fs::metadata(&path).unwrap().permissions();
         permissions.set_readonly(true);
         fs::set_permissions(path, permissions).unwrap();
     }

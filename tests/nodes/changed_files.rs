@@ -101,10 +101,11 @@ fn relative_directory_opens_below_an_inaccessible_ancestor() {
     // Copy the binary, because the unprivileged user may have no access to the build directory.
     copy_program("node", &working_dir.join("node"));
     [home.path(), &working_dir].iter().for_each(|dir| chown(dir, user, None).unwrap());
-    // The first start creates the data directory, and the second opens it.
+    // The first start creates the data directory, and the second opens it. Without `env`, bash would run the binary by
+    // its absolute path.
     for count in 1..=2 {
         let mut command =
-            replace_program("sh", &["-c", r#"chmod 0 .. && exec ./node "$@""#, "sh"], &cluster.node_command(1));
+            replace_program("sh", &["-c", r#"chmod 0 .. && exec env ./node "$@""#, "sh"], &cluster.node_command(1));
         command.current_dir(&working_dir).env("DATA_DIR", "data");
         cluster.start_node_with(1, as_user(user, command));
         cluster.append("語");

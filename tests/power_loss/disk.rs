@@ -5,7 +5,7 @@
 //! For a file, that is its bytes. For a directory, it is its names, so a new or renamed file needs a sync of both.
 //!
 //! A power loss leaves an [`Image`], in which each name has either version, independently of all others. Each file has
-//! either version too, or a torn mix of them.
+//! either version too, or a torn mix of them. `fsync` and `fdatasync` have the same effect.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -149,6 +149,7 @@ fn file_images(old: &[u8], new: &[u8]) -> BTreeSet<Image> {
     let middle = start.midpoint(new.len());
     let first_half = new[..middle].to_vec();
     let second_half = [&new[..start], &vec![0; middle - start], &new[middle..]].concat();
+    // The file has become shorter, but only its new bytes have reached the disk, and not its new length.
     let not_truncated = [new, old.get(new.len()..).unwrap_or_default()].concat();
     [old.to_vec(), new.to_vec(), first_half, second_half, not_truncated].map(Image::File).into()
 }

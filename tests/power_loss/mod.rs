@@ -55,7 +55,7 @@ fn install_snapshots(node: &mut Node) -> Result<(), DiskError> {
     node.append_next(wal)
 }
 
-/// Checks every power loss during `workload`, and during the restart after a power loss or a failed sync.
+/// Checks every power loss during `workload`, during a restart that repairs files, and after a failed sync.
 fn assert_survives_power_loss(start: &Crash, workload: Workload) {
     let mut node = Node::after(start);
     workload(&mut node).unwrap();
@@ -68,7 +68,7 @@ fn assert_survives_power_loss(start: &Crash, workload: Workload) {
             second_crashes.extend(restarted.crashes);
         }
     }
-    // This also covers `kill -9`, which leaves the same data in the page cache.
+    // Fail each sync in turn. The node then restarts with its unsynced data still in the page cache, as after a kill.
     for number in 1..=node.disk.sync_count() {
         let mut failing = Node::after(start);
         failing.disk.fail_sync(number);
@@ -77,7 +77,6 @@ fn assert_survives_power_loss(start: &Crash, workload: Workload) {
         second_crashes.extend(failing.crashes);
     }
     second_crashes.difference(&node.crashes).for_each(|crash| _ = crash.assert_recovers());
-    println!("{} syncs, {} crashes", node.disk.sync_count(), second_crashes.union(&node.crashes).count());
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::disk::tests::{CLUSTER_SIZE, NODE, entry, vote};
 use crate::disk::{DiskError, Received, SnapshotJob, Wal, open};
 use crate::types::Record;
 
-/// Returns an entry. All have the same length, so that a new batch can end exactly where a line of a torn one begins.
+/// Returns an entry of a fixed length, so that the leftover lines of a torn batch still parse after a later append.
 pub fn sample_entry(index: u64, term: u64) -> Record {
     entry(index, term, "語ü")
 }
@@ -36,7 +36,7 @@ impl Node {
     /// Opens the data directory. The state that it recovers must be durable when this returns.
     pub fn start(&mut self) -> Result<Wal, DiskError> {
         let (result, moments) = self.disk.run(|| open(&self.dir, NODE, CLUSTER_SIZE));
-        self.cut_power(&moments);
+        self.record_crashes(&moments);
         let opened = result?;
         self.history = History(opened.persistent);
         self.acknowledge();
@@ -82,17 +82,17 @@ impl Node {
     fn call<T>(&mut self, call: impl FnOnce(&History) -> Result<T, DiskError>) -> Result<T, DiskError> {
         self.allowed.insert(summary(&self.history.0));
         let (result, moments) = self.disk.run(|| call(&self.history));
-        self.cut_power(&moments);
+        self.record_crashes(&moments);
         result.inspect(|_| self.acknowledge())
     }
 
-    /// Allows only `self.history` from now on, and cuts the power.
+    /// Records that a call has returned. From now on, every crash must recover `self.history`.
     fn acknowledge(&mut self) {
         self.allowed = [summary(&self.history.0)].into();
-        self.cut_power(&[self.disk.now()]);
+        self.record_crashes(&[self.disk.now()]);
     }
 
-    fn cut_power(&mut self, moments: &[Moment]) {
+    fn record_crashes(&mut self, moments: &[Moment]) {
         let images = moments.iter().flat_map(Moment::cut_power);
         self.crashes.extend(images.map(|image| Crash { image, allowed: self.allowed.clone() }));
     }
