@@ -21,12 +21,14 @@ fn directory_with_snapshot() -> (TempDir, History, [PathBuf; 2]) {
 #[test]
 fn read_only_snapshot_and_format_open() {
     let (dir, history, paths) = directory_with_snapshot();
-    for path in paths {
-        let mut permissions = fs::metadata(&path).unwrap().permissions();
-        permissions.set_readonly(true);
-        fs::set_permissions(path, permissions).unwrap();
-    }
-    history.assert_recovered(&dir.open().unwrap(), 5);
+    let writable = fs::metadata(&paths[0]).unwrap().permissions();
+    let mut read_only = writable.clone();
+    read_only.set_readonly(true);
+    paths.iter().for_each(|path| fs::set_permissions(path, read_only.clone()).unwrap());
+    let result = dir.open();
+    // Otherwise the directory cannot be removed under Wine.
+    paths.iter().for_each(|path| fs::set_permissions(path, writable.clone()).unwrap());
+    history.assert_recovered(&result.unwrap(), 5);
 }
 
 #[test]
