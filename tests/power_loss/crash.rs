@@ -1,6 +1,7 @@
 //! The result of a power loss, and the check that a node recovers from it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::Path;
 
 use super::disk::Image;
@@ -8,6 +9,7 @@ use crate::disk::files_tests::names;
 use crate::disk::log_text::checksum_up_to;
 use crate::disk::tests::{CLUSTER_SIZE, NODE, TempDir};
 use crate::disk::{DiskError, Opened, open, sync};
+use crate::store::{Store, snapshot};
 use crate::types::Persistent;
 
 /// The data directory within an image. It has two levels, so that a new node must create and sync a parent too.
@@ -16,11 +18,14 @@ pub const DATA_DIR: &str = "new/data";
 /// Takes the place of a [`summary`] for a directory that has no log yet.
 const NEW_DISK: &str = "a new disk";
 
-/// Describes the persistent state, regardless of how much of the log is in a snapshot.
-pub fn summary(state: &Persistent) -> String {
-    let Persistent { current_term, voted_for, identity, .. } = state;
-    let (last, sum) = (state.last(), checksum_up_to(state, None, state.last()));
-    format!("term {current_term}, vote {voted_for:?}, log through {last} sum={sum:08x}, {identity:?}")
+/// Describes a node's state, regardless of how much of the log is in a snapshot. `store` is the state machine of that
+/// snapshot.
+pub fn summary(state: &Persistent, store: &Store) -> String {
+    let Persistent { current_term, voted_for, identity, entries, .. } = state;
+    let (last, sum, mut store) = (state.last(), checksum_up_to(state, None, state.last()), store.clone());
+    entries.iter().for_each(|entry| _ = store.apply(entry));
+    let crc = snapshot::write(&store, last, sum, &mut io::sink()).unwrap().crc;
+    format!("term {current_term}, vote {voted_for:?}, log through {last} sum={sum:08x}, store {crc:08x}, {identity:?}")
 }
 
 /// The files that a power loss has left, and what the node had promised until then.
@@ -34,7 +39,7 @@ pub struct Crash {
 impl Crash {
     /// Returns a disk on which no node has run yet.
     pub fn empty() -> Crash {
-        let allowed = [NEW_DISK.to_owned(), summary(&Persistent::default())].into();
+        let allowed = [NEW_DISK.to_owned(), summary(&Persistent::default(), &Store::new())].into();
         Crash { image: Image::Directory(BTreeMap::new()), allowed }
     }
 
@@ -43,7 +48,8 @@ impl Crash {
         let dir = TempDir::new();
         files.write(&dir.0.join(DATA_DIR));
         let image = Image::read(&dir.0);
-        Crash { image, allowed: [summary(&open_without_syncs(&dir.0.join(DATA_DIR)).unwrap().persistent)].into() }
+        let opened = open_without_syncs(&dir.0.join(DATA_DIR)).unwrap();
+        Crash { image, allowed: [summary(&opened.persistent, &opened.store)].into() }
     }
 
     /// Asserts that the image opens with an allowed state, that every removed file is reported, and that nothing is
@@ -55,7 +61,7 @@ impl Crash {
         let names_before = if dir.exists() { names(&dir) } else { BTreeSet::new() };
         let open = || {
             let opened = open_without_syncs(&dir).unwrap_or_else(|error| panic!("{error}, in {self:#?}"));
-            let state = if opened.new_disk { NEW_DISK.to_owned() } else { summary(&opened.persistent) };
+            let state = if opened.new_disk { NEW_DISK.to_owned() } else { summary(&opened.persistent, &opened.store) };
             assert!(self.allowed.contains(&state), "recovered {state} from {self:#?}");
             let is_commit_in_log = opened.committed.is_none_or(|end| opened.persistent.has(end.last));
             assert!(is_commit_in_log, "the file `committed` is ahead of the log in {self:#?}");

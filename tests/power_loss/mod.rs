@@ -2,7 +2,7 @@
 //!
 //! A *workload* runs the real code (`node.rs`) on a model of a disk (`disk.rs`). At each sync, and after each call, the
 //! test cuts the power, and collects every *image* of the files that this can leave. Each image must open (`crash.rs`).
-//! It must have the term, vote and log of the last call that has returned, or those of the call in progress.
+//! It must have the term, vote, log and store of the last call that has returned, or those of the call in progress.
 //!
 //! Recovery writes too, so the power also fails during the restart after a power loss, and after a failed sync.
 
@@ -120,7 +120,7 @@ fn restored_backup_is_durable_after_startup() {
         let disk = Disk::unsynced(&backup.image);
         let (opened, _) = disk.run(|| open(&disk.path().join(DATA_DIR), NODE, CLUSTER_SIZE).unwrap());
         for image in disk.now().cut_power() {
-            Crash { image, allowed: [summary(&opened.persistent)].into() }.assert_recovers();
+            Crash { image, allowed: [summary(&opened.persistent, &opened.store)].into() }.assert_recovers();
         }
     }
 }

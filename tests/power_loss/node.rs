@@ -8,6 +8,7 @@ use super::disk::{Disk, Moment};
 use crate::disk::files_tests::{History, chunks, wait_for_files};
 use crate::disk::tests::{CLUSTER_SIZE, NODE, entry, vote};
 use crate::disk::{DiskError, Received, SnapshotJob, Wal, open};
+use crate::store::Store;
 use crate::types::Record;
 
 /// Returns an entry of a fixed length, so that the leftover lines of a torn batch still parse after a later append.
@@ -20,6 +21,8 @@ pub struct Node {
     dir: PathBuf,
     /// The state that the last call has written, or has tried to write.
     history: History,
+    /// The state machine before the first entry of `history`.
+    store: Store,
     /// The summaries of the states that a power loss may leave now.
     allowed: BTreeSet<String>,
     pub crashes: BTreeSet<Crash>,
@@ -30,7 +33,7 @@ impl Node {
     pub fn after(crash: &Crash) -> Node {
         let disk = Disk::new(&crash.image);
         let (dir, allowed) = (disk.path().join(DATA_DIR), crash.allowed.clone());
-        Node { disk, dir, history: History::default(), allowed, crashes: BTreeSet::new() }
+        Node { disk, dir, history: History::default(), store: Store::new(), allowed, crashes: BTreeSet::new() }
     }
 
     /// Opens the data directory. The state that it recovers must be durable when this returns.
@@ -38,7 +41,7 @@ impl Node {
         let (result, moments) = self.disk.run(|| open(&self.dir, NODE, CLUSTER_SIZE));
         self.record_crashes(&moments);
         let opened = result?;
-        self.history = History(opened.persistent);
+        (self.history, self.store) = (History(opened.persistent), opened.store);
         self.acknowledge();
         Ok(opened.wal)
     }
@@ -80,7 +83,7 @@ impl Node {
 
     /// Runs a call that must make `self.history` durable. Until it returns, the previous state is allowed too.
     fn call<T>(&mut self, call: impl FnOnce(&History) -> Result<T, DiskError>) -> Result<T, DiskError> {
-        self.allowed.insert(summary(&self.history.0));
+        self.allowed.insert(summary(&self.history.0, &self.store));
         let (result, moments) = self.disk.run(|| call(&self.history));
         self.record_crashes(&moments);
         result.inspect(|_| self.acknowledge())
@@ -88,7 +91,7 @@ impl Node {
 
     /// Records that a call has returned. From now on, every crash must recover `self.history`.
     fn acknowledge(&mut self) {
-        self.allowed = [summary(&self.history.0)].into();
+        self.allowed = [summary(&self.history.0, &self.store)].into();
         self.record_crashes(&[self.disk.now()]);
     }
 
