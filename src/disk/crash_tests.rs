@@ -113,7 +113,7 @@ fn assert_recovers(files: &Files, history: &History, base: u64, crash_point: &st
 
 /// Writes a log, rotates it at entry 3, optionally publishes the snapshot, and appends two entries. Also returns the
 /// last index of the published snapshot, or 0.
-fn rotated_log(dir: &TempDir, published: bool) -> (Wal, History, u64) {
+pub(super) fn rotated_log(dir: &TempDir, published: bool) -> (Wal, History, u64) {
     let (mut wal, mut history) = sample_log(dir);
     let pending = history.rotate(&mut wal, 3).unwrap().write_temp_file().unwrap();
     if published {

@@ -3,16 +3,14 @@
 use std::fs::{self, File};
 use std::path::PathBuf;
 
-use super::files_tests::{History, sample_log, wait_for_files};
+use super::crash_tests::rotated_log;
+use super::files_tests::History;
 use super::tests::TempDir;
 
-/// Creates a directory with a snapshot through entry 5. Also returns the paths of the files that startup only reads.
+/// Creates a directory with a snapshot through entry 3. Also returns the paths of the files that startup only reads.
 fn directory_with_snapshot() -> (TempDir, History, [PathBuf; 2]) {
     let dir = TempDir::new();
-    let (mut wal, history) = sample_log(&dir);
-    let snapshot = history.rotate(&mut wal, 5).unwrap().write_temp_file().unwrap();
-    wal.publish(snapshot).unwrap();
-    wait_for_files(&dir.0, &["snapshot.2", "wal.2"]);
+    let (_, history, _) = rotated_log(&dir, true);
     let paths = ["snapshot.2", "format"].map(|name| dir.0.join(name));
     (dir, history, paths)
 }
@@ -28,7 +26,7 @@ fn read_only_snapshot_and_format_open() {
     let result = dir.open();
     // Otherwise the directory cannot be removed under Wine.
     paths.iter().for_each(|path| fs::set_permissions(path, writable.clone()).unwrap());
-    history.assert_recovered(&result.unwrap(), 5);
+    history.assert_recovered(&result.unwrap(), 3);
 }
 
 #[test]
@@ -39,7 +37,7 @@ fn snapshot_and_format_open_while_another_program_reads_them() {
     const FILE_SHARE_READ: u32 = 1;
     let (dir, history, paths) = directory_with_snapshot();
     let _readers = paths.map(|path| File::options().read(true).share_mode(FILE_SHARE_READ).open(path).unwrap());
-    history.assert_recovered(&dir.open().unwrap(), 5);
+    history.assert_recovered(&dir.open().unwrap(), 3);
 }
 
 /// Opens `dir`, while each sync of `path` fails with `EINVAL`.
@@ -57,7 +55,7 @@ fn open_without_sync_of(dir: &TempDir, path: PathBuf) -> Result<super::Opened, s
 fn unsupported_sync_is_skipped_for_what_the_node_only_reads() {
     let (dir, history, paths) = directory_with_snapshot();
     for path in paths.into_iter().chain([dir.0.join("..")]) {
-        history.assert_recovered(&open_without_sync_of(&dir, path).unwrap(), 5);
+        history.assert_recovered(&open_without_sync_of(&dir, path).unwrap(), 3);
     }
 }
 
