@@ -7,7 +7,7 @@
 //! concurrent runs cannot overwrite each other's output.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process;
 
@@ -56,6 +56,21 @@ struct NewFile {
     path: PathBuf,
     file: File,
     existed: bool,
+}
+
+impl NewFile {
+    /// If the contents are not plain ASCII, returns a destination that replaces them with a copy that starts with a BOM.
+    fn with_bom(&mut self) -> io::Result<Option<Destination>> {
+        // Read through the descriptor that holds the lock. On an SMB share, the lock blocks all other descriptors.
+        self.file.rewind()?;
+        let text = io::read_to_string(&self.file)?;
+        let (path, locked_file) = (self.path.clone(), self.file.try_clone()?);
+        Ok((!text.is_ascii()).then(|| Destination::Existing {
+            path,
+            locked_file,
+            new_contents: format!("{BOM}{text}"),
+        }))
+    }
 }
 
 impl Drop for NewFile {
@@ -142,8 +157,11 @@ impl OutputWriter {
                 new_contents.insert(0, BOM);
                 Ok(())
             }
-            Destination::New(NewFile { path, .. }) => fs::read_to_string(&path)
-                .and_then(|text| if text.is_ascii() { Ok(()) } else { replace_file(path, &format!("{BOM}{text}")) }),
+            Destination::New(new_file) => new_file.with_bom().map(|replacement| {
+                if let Some(replacement) = replacement {
+                    self.destination = replacement;
+                }
+            }),
             _ => Ok(()),
         };
         result.map_err(|error| write_failure(self.flag, &self.display_name, &error))
@@ -152,7 +170,7 @@ impl OutputWriter {
     /// Completes the output. If an existing file is being replaced, writes the buffered text.
     pub fn finish(self) -> Result<(), Failure> {
         if let Destination::Existing { path, locked_file, new_contents } = self.destination {
-            // Close the file first, because Windows cannot replace an open file.
+            // Close the file first, because Windows and SMB shares cannot replace an open file.
             drop(locked_file);
             replace_file(&path, &new_contents).map_err(|error| write_failure(self.flag, &self.display_name, &error))?;
         }

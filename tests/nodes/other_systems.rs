@@ -9,8 +9,8 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{env, thread};
 
 use crate::common::sample::multibyte_text;
 use crate::common::terminal::Terminal;
@@ -264,6 +264,29 @@ fn windows_client_refuses_to_write_locked_file() {
     other_writer.lock().unwrap();
     let output = windows.client().args(["columns", "run.log", "--html"]).arg(&page).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("is being written by another process"), "{output:?}");
+}
+
+/// A name that is not ASCII makes the exam rewrite its new table with a byte order mark.
+#[test]
+#[ignore = "needs python3"]
+fn exam_writes_csv_on_smb_share() {
+    let share = ImitatedSystem::new("smb");
+    for (name, table, start) in
+        [("a.py", "a.csv", "file"), ("é.py", "b.csv", "\u{feff}file"), ("a.py", "b.csv", "file")]
+    {
+        fs::write(share.dir.path().join(name), "").unwrap();
+        let arguments = ["exam", "--only", "starts", "--csv", table, name];
+        let output = share
+            .client()
+            .env("PATH", env::var_os("PATH").unwrap())
+            .current_dir(share.dir.path())
+            .args(arguments)
+            .output()
+            .unwrap();
+        let csv = fs::read_to_string(share.dir.path().join(table)).unwrap();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert!(csv.starts_with(&format!("{start},starts,ok,findings\r\n{name},FAIL,")), "{csv}");
+    }
 }
 
 #[test]

@@ -15,6 +15,9 @@ const EAGAIN: i32 = 11;
 const EAI_NONAME: i32 = -2;
 const EINVAL: i32 = 22;
 const F_GETFL: i32 = 3;
+const LOCK_NB: i32 = 4;
+const LOCK_SH: i32 = 1;
+const LOCK_UN: i32 = 8;
 const O_APPEND: i32 = 0o2000;
 const O_NONBLOCK: i32 = 0o4000;
 const O_WRONLY: i32 = 1;
@@ -137,11 +140,27 @@ interpose!(fn flock(fd: i32, operation: i32) -> i32 = |original| {
 // On Windows, a directory cannot be opened as a file. This behaviour has its own name in `$IMITATE`, so that tests can
 // enable it for the client alone. A node that is built for Linux must open directories to sync them.
 interpose!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |original| {
-    if !imitates("no-open-directory") || !Path::new(&*CStr::from_ptr(path).to_string_lossy()).is_dir() {
-        return original(path, flags, mode);
+    if imitates("no-open-directory") && Path::new(&*CStr::from_ptr(path).to_string_lossy()).is_dir() {
+        *__errno_location() = EACCES;
+        return -1;
     }
-    *__errno_location() = EACCES;
-    -1
+    let fd = original(path, flags, mode);
+    // On an SMB share, a lock is mandatory: all other descriptors of the file are unusable. Here, opening one fails.
+    if fd >= 0 && imitates("smb") && (flock(fd, LOCK_SH | LOCK_NB) != 0 || flock(fd, LOCK_UN) != 0) {
+        close(fd);
+        *__errno_location() = EACCES;
+        return -1;
+    }
+    fd
+});
+
+// On an SMB share, a locked file cannot be replaced.
+interpose!(fn rename(from: *const c_char, to: *const c_char) -> i32 = |original| {
+    if imitates("smb") && close(open64(to, 0, 0)) != 0 && Path::new(&*CStr::from_ptr(to).to_string_lossy()).exists() {
+        *__errno_location() = EACCES;
+        return -1;
+    }
+    original(from, to)
 });
 
 static IS_READING_STDIN: AtomicBool = AtomicBool::new(false);
