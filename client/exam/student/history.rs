@@ -45,6 +45,8 @@ pub struct RecordedCall {
     pub ended_at: Option<f64>,
     /// `None` if the call is still pending, or ended without a response.
     pub response: Option<MethodResponse>,
+    /// Where the student's code raised an exception, such as `line 45, in heartbeat`. Known only in virtual time.
+    pub exception_location: Option<String>,
 }
 
 #[derive(Clone, Copy)]
@@ -98,8 +100,12 @@ pub struct History {
     pub nodes: BTreeMap<NodeId, NodeState>,
     /// The time of each node's most recent start.
     pub started_at: BTreeMap<NodeId, f64>,
+    /// The nodes whose program has ended by itself since their last start. Recorded only in virtual time.
+    pub exited_nodes: BTreeSet<NodeId>,
     /// For each node, the last time that one of its threads died from an exception.
     pub thread_died_at: BTreeMap<NodeId, f64>,
+    /// The exceptions that the nodes have printed, with their times. Recorded only in virtual time.
+    pub exceptions: Vec<(f64, NodeId, PrintedException)>,
     /// The events with their times, in order. [`PageWriter`](super::page_writer::PageWriter) drains them.
     pub events: Vec<(f64, RunEvent)>,
     /// The time of the last node start, node stop or injected fault. For a pause, this is the end of the pause.
@@ -121,6 +127,8 @@ pub struct History {
     pub call_bytes: usize,
     /// The times at which a node tried to resolve the name of an unreachable node.
     pub failed_lookup_times: Vec<f64>,
+    /// The first node that tried to reach a host which is not a node, and that host. Recorded only in virtual time.
+    pub unknown_host: Option<(NodeId, String)>,
     /// Set if a node calls a port other than 1234 on which the callee does not listen.
     pub wrong_port_warning: Option<String>,
     /// Set if the nodes exchange data in a way that is not recorded, such as through a shared file.
@@ -144,7 +152,7 @@ impl History {
         // A reply expires relative to the end of its call. Search three times as far back, to include slow calls.
         let recent_calls =
             self.calls.iter().rev().take_while(|call| call.at > started_at.max(now - 3.0 * IS_LEADER_TTL));
-        let mut recent_polls = recent_calls.filter(|call| call.to == node && call.request.method == "is_leader");
+        let mut recent_polls = recent_calls.filter(|call| call.to == node && call.is_leader_poll());
         let latest_poll =
             recent_polls.find(|call| call.ended_at.is_some_and(|ended_at| ended_at > now - IS_LEADER_TTL))?;
         let is_serving = matches!(self.nodes.get(&node), Some(NodeState::Serving(_)));
@@ -155,6 +163,11 @@ impl History {
     pub fn leaders(&self, now: f64) -> Vec<NodeId> {
         let nodes = self.started_at.keys().copied();
         nodes.filter(|node| self.latest_leader_poll(*node, now).is_some_and(RecordedCall::returned_truthy)).collect()
+    }
+
+    /// Returns a node that has ended by itself, and that no stub has replaced.
+    pub fn exited_node(&self) -> Option<NodeId> {
+        self.exited_nodes.iter().copied().find(|node| matches!(self.nodes.get(node), Some(NodeState::Stopped)))
     }
 
     /// Records a node start, a node stop or an injected fault.
@@ -202,14 +215,23 @@ impl RecordedCall {
     pub fn exception_message(&self) -> Option<String> {
         let Some(MethodResponse::Fault(reason)) = &self.response else { return None };
         let (method, to) = (&self.request.method, self.to);
-        Some(match self.from {
-            _ if self.returned_none() => format!("{method}() of {to} returns nothing: it must return True or False"),
+        Some(match self.exception_summary() {
+            Some(exception) => format!("{method}() of {to} raises {exception}"),
+            None if self.returned_none() => format!("{method}() of {to} returns nothing: it must return True or False"),
             // Python's server sends this fault if the node has not registered the method.
-            Caller::Node(from) if reason.contains("is not supported") => {
-                format!("{from} calls {method}(), which {to} does not have")
-            }
-            _ => format!("{method}() of {to} raises an exception"),
+            None if reason.contains("is not supported") => format!("{to} has not registered {method}()"),
+            None => format!("{method}() of {to} raises an exception"),
         })
+    }
+
+    /// Returns the exception that the student's code has raised, such as `KeyError (line 45, in heartbeat)`.
+    pub fn exception_summary(&self) -> Option<String> {
+        let location = self.exception_location.as_ref()?;
+        Some(format!("{} ({location})", self.response_text().split(": ").next()?))
+    }
+
+    pub fn is_leader_poll(&self) -> bool {
+        self.request.method == "is_leader"
     }
 
     pub fn is_vote_request(&self) -> bool {
@@ -218,7 +240,7 @@ impl RecordedCall {
 
     /// Every call between nodes counts as a heartbeat, except vote requests and `is_leader()`.
     pub fn is_heartbeat(&self) -> bool {
-        !self.is_vote_request() && self.request.method != "is_leader"
+        !self.is_vote_request() && !self.is_leader_poll()
     }
 
     /// Returns true if only a leader makes this kind of call.

@@ -20,7 +20,7 @@ pub mod page_writer;
 pub mod processes;
 pub mod rules;
 pub mod stopwatch;
-mod traceback;
+pub mod traceback;
 mod virtual_time_output;
 pub mod world;
 

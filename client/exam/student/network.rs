@@ -282,7 +282,8 @@ impl Network {
             history.call_bytes = 0;
         }
         let (at, number) = (self.clock.now(), history.calls.last().map_or(0, |call| call.number + 1));
-        let recorded_call = RecordedCall { number, at, from, to, request, ended_at: None, response: None };
+        let recorded_call =
+            RecordedCall { number, at, from, to, request, ended_at: None, response: None, exception_location: None };
         history.calls.push(recorded_call.clone());
         history.events.push((at, RunEvent::CallStarted(number)));
         recorded_call

@@ -60,6 +60,7 @@ fn find_violations(script: &str) -> Vec<String> {
         };
         let number = history.calls.len();
         history.calls.push(RecordedCall {
+            exception_location: None,
             number,
             at: now,
             from,

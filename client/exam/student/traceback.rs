@@ -29,6 +29,20 @@ pub struct PrintedException {
     pub ends_thread: bool,
 }
 
+impl PrintedException {
+    /// Returns the exception without its message, such as `KeyError (line 45, in beats)`.
+    pub fn summary(&self) -> &str {
+        self.text.split(": ").next().unwrap_or_default()
+    }
+}
+
+/// Returns true if the text starts with an exception that a call to a stopped node, or to a wrong address, raises.
+pub fn is_network_error(text: &str) -> bool {
+    ["socket.", "Connection", "TimeoutError", "http.client.RemoteDisconnected"]
+        .iter()
+        .any(|name| text.starts_with(name))
+}
+
 /// The classification of a line in a node's output.
 #[derive(Debug, PartialEq, Eq)]
 pub enum LineKind {
@@ -129,11 +143,12 @@ impl TracebackParser {
     }
 }
 
-/// Returns true if `path` is the student's file, or a module under the same directory. Python's own files do not count,
-/// even if Python is installed under that directory.
+/// Returns true if `path` is the student's file, or a module under the same directory. The files of Python and of the
+/// exam do not count, even if they are under that directory.
 fn is_student_code(path: &Path, student_file: &Path) -> bool {
     let relative = student_file.parent().and_then(|dir| path.strip_prefix(dir).ok());
-    let is_library_component = |component: &str| component.starts_with("python3") || component == "lab_network.py";
+    let is_library_component =
+        |component: &str| component.starts_with("python3") || ["lab_network.py", "held"].contains(&component);
     relative
         .is_some_and(|relative| !relative.iter().any(|component| is_library_component(&component.to_string_lossy())))
 }

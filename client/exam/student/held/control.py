@@ -3,7 +3,6 @@
 A message is one line of words. If its last word is a length, that many bytes follow. While the node
 is idle, the controller sends it what has arrived, and then how far its time may pass.
 """
-import io
 import os
 import signal
 import sys
@@ -26,7 +25,7 @@ class Control:                          # pylint: disable=too-many-instance-attr
         self.stream: Any = None
         self.rest = b''
         self.heard = 0
-        self.streams: List[Any] = []        # standard output and standard error
+        self.flush: Callable[[], None] = lambda: None   # sends the output that is still buffered
         # A lock that is held while the process waits for the controller.
         self.waits: Any = None
         # The function for each message.
@@ -82,8 +81,7 @@ class Control:                          # pylint: disable=too-many-instance-attr
     def idle(self, due: Optional[float]) -> None:
         """All threads wait. Returns when time may pass, or when something has arrived."""
         due_at = '-' if due is None else due
-        for stream in self.streams:
-            io.TextIOWrapper.flush(stream)
+        self.flush()
         words = self.ask('idle', turns.now, due_at, int(turns.called), int(turns.did))
         while words[0] != 'go':
             turns.looks = True

@@ -148,6 +148,10 @@ def calls(word: str, other: int, *port: int) -> List[str]:
     return answer
 
 
+def report_unknown(host: Any) -> None:
+    control.say('unknown', re.sub(r'\s', '?', str(host))[:60])
+
+
 def resolve(host: Any) -> Any:
     """The address of a running node. Other addresses stay as they are."""
     other = number(host)
@@ -156,6 +160,8 @@ def resolve(host: Any) -> Any:
     is_address = re.fullmatch(r'[0-9.]+|[0-9a-fA-F:]*:[0-9a-fA-F:.]*', str(host))
     if not other and (host in (None, '', 'localhost') or is_address):
         return host
+    if not other:
+        report_unknown(host)
     raise sockets.gaierror(sockets.EAI_NONAME, 'Name or service not known')
 
 
@@ -299,6 +305,8 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
         if self._flies:
             return
         other = who(host)
+        if not other:
+            report_unknown(host)
         answer = calls('call', other, port) if other else ['refused']
         if answer[0] == 'gone':
             raise OSError(errno.EHOSTUNREACH, 'No route to host')

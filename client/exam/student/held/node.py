@@ -4,13 +4,14 @@ import builtins
 import gc
 import os
 import sys
+import threading
 import traceback
 from importlib import machinery
 from importlib.util import decode_source, find_spec
 from types import ModuleType
 from typing import Any, List
 
-from held import processes, waits
+from held import output, processes, waits
 from held.control import control
 from held.turns import turns
 
@@ -75,10 +76,12 @@ def beside(folder: str) -> Any:
 
 
 def report(kind: Any, error: Any, trace: Any) -> None:
-    """Prints an exception without the lines of this folder."""
+    """Prints an exception without the lines of this folder, also if the program has closed or replaced sys.stderr."""
     while trace and trace.tb_frame.f_code.co_filename.startswith((HERE, '<string>', ast.__file__)):
         trace = trace.tb_next
-    traceback.print_exception(kind, error, trace)
+    stream = output.standard_error()
+    print(f'Exception in thread {threading.current_thread().name}:', file=stream)     # it was not caught
+    traceback.print_exception(kind, error, trace, file=stream)
 
 
 def live(port: str, token: str, node: str, *rest: str) -> None:
@@ -97,6 +100,10 @@ def live(port: str, token: str, node: str, *rest: str) -> None:
     module.__file__, module.__builtins__ = file, builtins
     sys.modules['__main__'] = sys.modules['__mp_main__'] = module
     sys.argv, sys.excepthook = [file, node], report
+    if hasattr(threading, 'excepthook'):    # from Python 3.8 on. It prints to sys.stderr, which may be gone
+        hook = threading.excepthook
+        threading.excepthook = lambda given: (
+            hook(given) if given[0] is SystemExit or output.buffers_output(sys.stderr) else report(*given[:3]))
     sys.path[:0] = ALLOWED[:0] = [home, folder]
     sys.path_hooks.insert(0, beside(folder))
     sys.path_importer_cache.clear()

@@ -1,55 +1,16 @@
-"""Output, random numbers and other processes of the node. What cannot be held ends the story."""
+"""Random numbers and other processes of the node. What cannot be held ends the story."""
 # The functions here replace those of Python's modules, and have their names.
 # pylint: disable=missing-function-docstring, import-outside-toplevel
-import io
 import os
 import random
 import sys
 from typing import Any, Callable, List, Tuple
 
 from held import memory, network
+from held import faults, output     # after `network`, because xmlrpc imports modules that copy socket.socket
 from held.control import control
-from held.turns import LOOK, TURNS, Task, real, turns
+from held.turns import LOOK, Task, real, turns
 from held.waits import put
-
-
-PRINTS = TURNS // 200               # how many turns a print takes
-
-
-class Output(io.RawIOBase):
-    """Standard output and standard error: each write goes to the controller at once."""
-    def write(self, data: Any) -> int:
-        control.say('prints', turns.now, len(data), data=bytes(data))
-        return len(data)
-
-    def fileno(self) -> int:
-        return 1
-
-    def writable(self) -> bool:
-        return True
-
-
-class Standard(io.TextIOWrapper):
-    """sys.stdout and sys.stderr. Reports the first flush: a container shows no line before one."""
-    flushes = False
-
-    def write(self, text: str) -> int:
-        turns.turn(PRINTS)
-        return super().write(text)
-
-    def flush(self) -> None:
-        if not Standard.flushes:
-            Standard.flushes = True
-            control.say('flushes')
-        super().flush()
-
-    def reconfigure(self, **named: Any) -> None:
-        self.flush()                # the program asks for line buffering, or for none
-        super().reconfigure(**named)
-
-
-def write(file: int, data: Any) -> int:
-    return Output().write(data) if file in (1, 2) else int(real.write(file, data))
 
 
 class SeededRandom:
@@ -191,11 +152,8 @@ def hold(seed: str) -> None:
         def __getattr__(self, name: str) -> Any:
             return getattr(self.real, name)
 
-    for name, errors in ('stdout', 'strict'), ('stderr', 'backslashreplace'):
-        raw: Any = Output()
-        text = Standard(raw, 'utf-8', errors, line_buffering=True)
-        put(sys, **{name: text, f'__{name}__': text})
-        control.streams.append(text)
+    output.begin()
+    faults.begin()
     put(_multiprocessing, SemLock=SemLock)
     if sys.version_info < (3, 14):      # the default in the lab's container. On macOS it is 'spawn'
         put(getattr(multiprocessing.context, '_default_context'), _default_context=multiprocessing.get_context('fork'))
@@ -206,7 +164,7 @@ def hold(seed: str) -> None:
     put(subprocess.Popen, __init__=refuse('subprocess.Popen'))
     for name in 'posix_spawn', 'posix_spawnp', 'forkpty', 'execv', 'execve':
         put(os, **{name: refuse('os.' + name)})
-    put(os, write=write, fork=fork, waitpid=waitpid, wait=lambda: waitpid(-1, 0),
+    put(os, fork=fork, waitpid=waitpid, wait=lambda: waitpid(-1, 0),
         urandom=SeededRandom.urandom)
     put(random.Random, seed=seed_of)
     put(random, seed=getattr(random, '_inst').seed, _urandom=SeededRandom.urandom)

@@ -11,6 +11,7 @@
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::play::{Direction, StubBehaviour};
+use raft_lab::text::plain;
 use raft_lab::types::NodeId;
 
 use super::connections::{DatagramPorts, InFlightMessage, MessageKind, REQUIRED_PORT, SimulatedConnection};
@@ -21,6 +22,11 @@ use crate::exam::student::http_message::HttpMessage;
 /// Represents bytes that are not XML-RPC as a call, for display.
 fn bytes_as_call(method: &str, bytes: &[u8]) -> MethodCall {
     MethodCall { method: method.to_string(), params: vec![Value::Text(String::from_utf8_lossy(bytes).into_owned())] }
+}
+
+/// Reads the comment that `held/faults.py` adds to a fault.
+fn exception_location(body: &[u8]) -> Option<String> {
+    Some(plain(str::from_utf8(body).ok()?.split_once("<!-- raised in ")?.1.split_once(" -->")?.0))
 }
 
 /// Returns the ID by which the caller's process refers to its end of the connection.
@@ -149,6 +155,7 @@ impl World {
         let response = MethodResponse::read(&message.body).unwrap_or_else(|_| raw_response());
         let caller_closed = connection.requests.is_closed;
         self.record_response(call_number, Some(response), Some((to, at)));
+        self.history.calls[call_number].exception_location = exception_location(&message.body);
         let Caller::Node(from) = from else { return Ok(()) };
         if caller_closed {
             return Ok(());
@@ -213,7 +220,16 @@ impl World {
         local_time: Option<(NodeId, f64)>,
     ) -> usize {
         let (at, number) = (self.next_event_time(local_time), self.history.calls.len());
-        self.history.calls.push(RecordedCall { number, at, from, to, request, ended_at: None, response: None });
+        self.history.calls.push(RecordedCall {
+            number,
+            at,
+            from,
+            to,
+            request,
+            ended_at: None,
+            response: None,
+            exception_location: None,
+        });
         // For the autograder's own calls, the web page shows only the response, so omit the start event.
         if from != Caller::Examiner {
             self.history.events.push((at, RunEvent::CallStarted(number)));

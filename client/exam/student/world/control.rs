@@ -84,8 +84,11 @@ pub enum ProcessMessage {
     Idle { now: f64, next_timer: Option<f64>, has_called_peer: bool, made_progress: bool },
     /// Data written to standard output or standard error.
     Output { at: f64, data: Vec<u8> },
-    /// The process has flushed its output. In a container, only flushed lines appear immediately.
-    Flushed,
+    /// True if the process has printed without flushing, and false once it flushes. In a container, only flushed lines
+    /// appear immediately.
+    OutputBuffered(bool),
+    /// The process has tried to reach this host, which is not a node.
+    UnknownHost(String),
     /// A request to resolve another node's name and, if a port is given, to connect to that port.
     Resolve(NodeId, Option<u16>),
     /// The process listens on `port`. `is_local` is true if it listens only on localhost.
@@ -189,7 +192,8 @@ fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
             made_progress: made_progress == "1",
         },
         ["prints", at, _] => ProcessMessage::Output { at: at.parse().ok()?, data },
-        ["flushes"] => ProcessMessage::Flushed,
+        ["buffers", is_buffered] => ProcessMessage::OutputBuffered(is_buffered == "1"),
+        ["unknown", host] => ProcessMessage::UnknownHost(host.to_string()),
         ["seek", target] => ProcessMessage::Resolve(node(target)?, None),
         ["call", target, port] => ProcessMessage::Resolve(node(target)?, Some(port.parse().ok()?)),
         ["serves", port, kind, scope] => {

@@ -19,7 +19,8 @@ macro_rules! embed_modules {
 /// The path and source code of each module of the Python package `held`, which implements virtual time. Each node loads
 /// the package before the student's file.
 const VIRTUAL_TIME_MODULES: &[(&str, &str)] = embed_modules! {
-    "__init__.py" "control.py" "fork_server.py" "memory.py" "network.py" "node.py" "processes.py" "turns.py" "waits.py"
+    "__init__.py" "control.py" "faults.py" "fork_server.py" "memory.py" "network.py" "node.py" "output.py"
+    "processes.py" "turns.py" "waits.py"
 };
 /// Python runs this script at startup. It enables virtual time in any new interpreter that a node spawns with
 /// `multiprocessing`.

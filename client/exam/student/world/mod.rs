@@ -92,7 +92,7 @@ pub struct VirtualTimeNode {
     /// Maps `(port, is_udp)` to the ID of the process that serves the port.
     ports: BTreeMap<(u16, bool), u32>,
     start_count: u64,
-    has_flushed: bool,
+    is_output_buffered: bool,
     /// True if the node has accepted a connection on port 1234, which the assignment requires.
     pub has_accepted_connection: bool,
     /// The number of extra ticks that the node may still use to answer a call.
@@ -226,9 +226,9 @@ impl World {
         self.nodes.get(&id)?.ports.keys().find(|(_, is_udp)| !is_udp).map(|(other_port, _)| *other_port)
     }
 
-    /// Returns true if no node has flushed its output. In a container, unflushed lines would appear late.
+    /// Returns true if a node prints, but never flushes. In a container, its lines would appear late.
     pub fn is_output_buffered(&self) -> bool {
-        !self.nodes.values().any(|node| node.has_flushed)
+        self.nodes.values().any(|node| node.is_output_buffered)
     }
 
     pub fn leaders(&self) -> Vec<NodeId> {
@@ -277,10 +277,13 @@ impl World {
     }
 
     fn record_output_event(&mut self, id: NodeId, now: f64, event: RunEvent) {
-        let ends_thread = matches!(&event, RunEvent::Raised(_, exception) if exception.ends_thread);
+        let exception = if let RunEvent::Raised(_, exception) = &event { Some(exception.clone()) } else { None };
         self.record(id, now, event);
-        if ends_thread {
-            self.history.thread_died_at.insert(id, self.counters.last_event_at);
+        if let Some(exception) = exception {
+            if exception.ends_thread {
+                self.history.thread_died_at.insert(id, self.counters.last_event_at);
+            }
+            self.history.exceptions.push((self.counters.last_event_at, id, exception));
         }
     }
 }

@@ -76,6 +76,10 @@ impl StudentPlayer {
         self.world.file = file;
     }
 
+    pub fn world(&self) -> &World {
+        &self.world
+    }
+
     /// Gives `client exam` direct access to the simulated cluster.
     pub fn world_mut(&mut self) -> &mut World {
         // The caller may change the cluster. Clear the version, so that the next story starts from scratch.

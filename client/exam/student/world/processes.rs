@@ -67,6 +67,7 @@ impl World {
         let output = Some(VirtualTimeOutput::new(id, node_dir, self.file.clone()));
         *self.node(id) = VirtualTimeNode { now, start_count, processes, output, ..VirtualTimeNode::default() };
         self.history.nodes.insert(id, NodeState::Starting);
+        self.history.exited_nodes.remove(&id);
         Ok(())
     }
 

@@ -100,6 +100,7 @@ impl World {
         let is_alive = is_alive?;
         // When the main process exits, the whole node stops, as a container would.
         if !is_alive && index == 0 {
+            self.history.exited_nodes.insert(id);
             self.stop(id);
         } else if !is_alive {
             node.processes.remove(index);
@@ -132,7 +133,8 @@ impl World {
                     self.charge_bytes(data.len())?;
                     self.record_output_bytes(id, at, &data);
                 }
-                ProcessMessage::Flushed => self.node(id).has_flushed = true,
+                ProcessMessage::OutputBuffered(is_buffered) => self.node(id).is_output_buffered = is_buffered,
+                ProcessMessage::UnknownHost(host) => _ = self.history.unknown_host.get_or_insert((id, plain(&host))),
                 ProcessMessage::Accepted => self.node(id).has_accepted_connection = true,
                 ProcessMessage::Imported(module) => _ = self.history.external_imports.insert(plain(&module)),
                 // Connection N has the endpoints 2N (caller) and 2N + 1 (callee).
