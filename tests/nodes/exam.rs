@@ -6,8 +6,9 @@
 //!
 //! A seed determines the nodes' random election timeouts. Most tests pick a new seed on each run.
 //!
-//! The main submodules test the question below a FAIL (`hints`), the search for a string in a node's log (`same_log`),
-//! `client cluster FILE.py` (`cluster`), `client play FILE.py` (`virtual_time`) and an imitated macOS (`macos`).
+//! The main submodules test the question below a FAIL (`hints`), unfinished nodes (`stages`), the search for a string in
+//! a node's log (`same_log`), a node's output streams (`output`), `client cluster FILE.py` (`cluster`),
+//! `client play FILE.py` (`virtual_time`) and an imitated macOS (`macos`).
 //!
 //! # How to add a broken student node
 //!
@@ -21,7 +22,9 @@ mod cluster;
 mod exit_codes;
 mod hints;
 mod macos;
+mod output;
 mod same_log;
+mod stages;
 mod submissions;
 mod virtual_time;
 

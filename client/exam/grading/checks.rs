@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::result::{CheckError, CheckResult};
-use super::{same_log, single_node, startup, three_nodes, votes};
+use super::{output, same_log, single_node, startup, three_nodes, votes};
 use crate::exam::student::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub const CHECKS: [Check; 15] = [
     check(CheckGroup::Advanced, "one-follower", single_node::check_commit_with_one_follower),
     check(CheckGroup::Advanced, "mid-round", single_node::check_append_during_heartbeats),
     check(CheckGroup::Advanced, "survives", three_nodes::check_survives_failed_calls),
-    check(CheckGroup::Advanced, "output", three_nodes::check_event_output),
+    check(CheckGroup::Advanced, "output", output::check_event_output),
     check(CheckGroup::Ungraded, "old-term", votes::check_old_term_denied),
     check(CheckGroup::Ungraded, "alone", three_nodes::check_no_leader_when_alone),
 ];
@@ -77,7 +77,7 @@ impl CheckOutcome {
     pub fn grade(&self) -> Grade {
         match &self.result {
             Ok(_) => Grade::Ok,
-            Err(CheckError::Inconclusive(_)) => Grade::Inconclusive,
+            Err(CheckError::Inconclusive(..)) => Grade::Inconclusive,
             Err(CheckError::Fail(_)) if self.check.group == CheckGroup::Ungraded => Grade::Note,
             Err(CheckError::Fail(_)) => Grade::Fail,
         }

@@ -1,12 +1,16 @@
 //! `client exam`: grades a student's Python file by running it as three nodes and checking the calls between them.
 //!
 //! - `submissions` finds the files to grade, and `queue` runs the checks on a thread pool.
-//! - `checks` lists the checks. `startup`, `three_nodes`, `same_log`, `votes` and `single_node` implement them.
+//! - `checks` lists the checks. `startup`, `three_nodes`, `same_log`, `votes`, `single_node` and `output` implement
+//!   them.
 //! - `trial` controls the nodes during a check. It records each step in a *story*, a script that can be replayed.
+//! - `problem` finds the first step of the protocol that is missing or broken.
 //! - `story` shortens the story of a failed check.
 //! - `result` defines the result of a check, and `report` formats the results.
 
 mod checks;
+mod output;
+mod problem;
 mod queue;
 mod report;
 mod result;
@@ -38,7 +42,7 @@ use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, combine_exit_codes, print_stdout_or_stderr};
 
 /// The version of the checks. Increment it with every change that can alter a student's results.
-const EXAM_VERSION: u32 = 5;
+const EXAM_VERSION: u32 = 6;
 const CSV_FILE: OutputFileKind =
     OutputFileKind { flag: "--csv", description: "a table of client exam", has_expected_format: report::is_exam_csv };
 const HTML_FILE: OutputFileKind = OutputFileKind {

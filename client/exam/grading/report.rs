@@ -3,10 +3,12 @@
 //!
 //! A *story* is a script of commands that reproduces a failed check in `client play`.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 
 use super::checks::{Check, CheckGroup, CheckOutcome, Grade};
+use super::problem::explain;
 use super::result::{CheckError, CheckFailure};
 use crate::exam::csv;
 use crate::stories::link;
@@ -34,11 +36,15 @@ pub fn format_report(file: &str, results: &[CheckOutcome]) -> String {
 /// Returns the one-line summary for a file, and the exit code: 0 (ok), 1 (failed) or 3 (inconclusive).
 pub fn summary_and_exit_code(results: &[CheckOutcome]) -> (String, u8) {
     let (failed, total) = (count_grades(results, |grade| grade == Grade::Fail), count_grades(results, |_| true));
-    let (text, exit_code) = match count_grades(results, |grade| grade == Grade::Inconclusive) {
-        _ if failed > 0 => (format!("{failed} of {total} checks failed"), 1),
+    let passed = count_grades(results, |grade| grade == Grade::Ok);
+    let (text, exit_code) = match total - passed - failed {
+        0 if failed > 0 => (format!("{passed} passed, {failed} of {total} checks failed"), 1),
+        inconclusive if failed > 0 => {
+            (format!("{passed} passed, {inconclusive} inconclusive, {failed} of {total} checks failed"), 1)
+        }
         0 if total == 0 => ("only notes, which never count".to_string(), 0),
         0 => ("all ok".to_string(), 0),
-        _ => (format!("no FAIL; {}", format_inconclusive(results)), 3),
+        _ => (format!("{passed} passed, no FAIL; {}", format_inconclusive(results)), 3),
     };
     let warnings = results.iter().filter_map(|outcome| outcome.warning.as_deref());
     (warnings.fold(text, |text, warning| format!("{text}; {warning}")), exit_code)
@@ -46,19 +52,26 @@ pub fn summary_and_exit_code(results: &[CheckOutcome]) -> (String, u8) {
 
 /// Lists the inconclusive checks, grouped by reason: `inconclusive: votes, majority (REASON); output (REASON)`.
 fn format_inconclusive(results: &[CheckOutcome]) -> String {
-    let mut checks_by_reason: Vec<(&str, Vec<&str>)> = Vec::new();
-    for CheckOutcome { check, result, .. } in
-        results.iter().filter(|outcome| outcome.check.group != CheckGroup::Ungraded)
-    {
-        let Err(CheckError::Inconclusive(reason)) = result else { continue };
-        match checks_by_reason.iter_mut().find(|(known_reason, _)| known_reason == reason) {
-            Some((_, checks)) => checks.push(check.name),
-            None => checks_by_reason.push((reason, vec![check.name])),
-        }
-    }
+    let graded = results.iter().filter(|outcome| outcome.check.group != CheckGroup::Ungraded);
+    let checks_by_reason = group_by_key(graded.filter_map(|outcome| match &outcome.result {
+        Err(CheckError::Inconclusive(reason, _)) => Some((reason, outcome.check.name)),
+        _ => None,
+    }));
     let reasons: Vec<_> =
         checks_by_reason.iter().map(|(reason, checks)| format!("{} ({reason})", checks.join(", "))).collect();
     format!("inconclusive: {}", reasons.join("; "))
+}
+
+/// Groups the values by key, in the order in which the keys first appear.
+fn group_by_key<K: PartialEq, V>(pairs: impl Iterator<Item = (K, V)>) -> Vec<(K, Vec<V>)> {
+    let mut groups: Vec<(K, Vec<V>)> = Vec::new();
+    for (key, value) in pairs {
+        match groups.iter_mut().find(|(known_key, _)| *known_key == key) {
+            Some((_, values)) => values.push(value),
+            None => groups.push((key, vec![value])),
+        }
+    }
+    groups
 }
 
 /// Counts the checks whose grade satisfies `predicate`. Checks in [`CheckGroup::Ungraded`] are excluded.
@@ -66,8 +79,9 @@ fn count_grades(results: &[CheckOutcome], predicate: impl Fn(Grade) -> bool) -> 
     results.iter().filter(|outcome| outcome.check.group != CheckGroup::Ungraded && predicate(outcome.grade())).count()
 }
 
+/// Formats one row per check. Each problem is named once, below the first row that has it.
 fn format_table(results: &[CheckOutcome]) -> String {
-    let (mut text, mut last_heading) = (String::new(), "");
+    let (mut text, mut last_heading, mut shown_causes) = (String::new(), "", BTreeSet::new());
     let failed_to_start = |first: &CheckOutcome| first.check.group == CheckGroup::Startup && first.grade() != Grade::Ok;
     let shown_results = if results.first().is_some_and(failed_to_start) { &results[..1] } else { results };
     for outcome @ CheckOutcome { check, result, .. } in shown_results {
@@ -80,11 +94,11 @@ fn format_table(results: &[CheckOutcome]) -> String {
             text.push_str(heading);
             last_heading = heading;
         }
-        let message = match result {
-            Ok(message) | Err(CheckError::Inconclusive(message)) => message,
-            Err(CheckError::Fail(failure)) => &failure.message,
-        };
+        let (message, problem) = result.as_ref().map_or_else(CheckError::finding, |message| (&**message, None));
         let _ = writeln!(text, "  {:<4}  {:<15} {message}", outcome.grade(), check.name);
+        if let Some(problem) = problem.filter(|problem| shown_causes.insert(problem.cause())) {
+            let _ = writeln!(text, "{:8}first problem: {}", "", problem.text);
+        }
     }
     if shown_results.len() < results.len() {
         text.push_str("  -     the others      need nodes that start\n");
@@ -92,15 +106,21 @@ fn format_table(results: &[CheckOutcome]) -> String {
     text
 }
 
-/// Describes each failed check. A description lists the relevant calls in chronological order, the violated rule, a
-/// hint, and the command that replays the failure.
+/// Describes the first failed check of each cause. A description lists the relevant calls in chronological order, the
+/// violated rule, a hint, the command that replays the failure, and the other checks with that cause.
 fn format_failures(results: &[CheckOutcome], file: &str) -> String {
     let mut text = String::new();
-    for outcome @ CheckOutcome { check, result, .. } in results {
-        let Err(CheckError::Fail(failure)) = result else { continue };
-        let CheckFailure { rule, message, evidence, story, .. } = &**failure;
+    let failures = results.iter().filter_map(|outcome| match &outcome.result {
+        Err(CheckError::Fail(failure)) => Some((failure.cause(), (outcome, &**failure))),
+        _ => None,
+    });
+    for (_, failures) in group_by_key(failures) {
+        let (outcome @ CheckOutcome { check, .. }, CheckFailure { rule, message, evidence, problem, story, .. }) =
+            failures[0];
         let _ = writeln!(text, "\n{}  {}: {message}", outcome.grade(), check.name);
         let width = evidence.iter().map(|entry| entry.text.chars().count()).max().unwrap_or(0).min(70);
+        let mut evidence = evidence.clone();
+        evidence.sort_by(|a, b| a.at.total_cmp(&b.at));
         for entry in evidence {
             let line = format!("{:8.3}  {:<width$}", entry.at, entry.text);
             let _ = match entry.remark {
@@ -113,9 +133,14 @@ fn format_failures(results: &[CheckOutcome], file: &str) -> String {
                 remark => writeln!(text, "{line}  ◀ {remark}"),
             };
         }
+        text.extend(problem.iter().map(|problem| format!("  First problem: {}\n", problem.text)));
         let rule_source = if check.group == CheckGroup::Ungraded { "Raft" } else { "The assignment" };
         let _ = writeln!(text, "  {rule_source}: {rule}");
         text.push_str(&replay_command(file, story).map_or(String::new(), |command| format!("  See it: {command}\n")));
+        let other_checks: Vec<&str> = failures[1..].iter().map(|(outcome, _)| outcome.check.name).collect();
+        if !other_checks.is_empty() {
+            let _ = writeln!(text, "  The same problem: {}", other_checks.join(", "));
+        }
     }
     text
 }
@@ -174,11 +199,10 @@ pub fn is_exam_csv(text: &str) -> bool {
 pub fn csv_row(checks: &[&Check], results: &[CheckOutcome], file: &str) -> String {
     let findings = results.iter().flat_map(|outcome| {
         let finding = match &outcome.result {
-            Err(CheckError::Fail(failure)) if outcome.grade() == Grade::Fail => Some(&failure.message),
-            Err(CheckError::Inconclusive(reason)) => Some(reason),
+            Err(error) if outcome.grade() != Grade::Note => Some(explain(error.finding())),
             _ => None,
         };
-        finding.into_iter().chain(&outcome.warning).map(|finding| format!("{}: {finding}", outcome.check.name))
+        finding.into_iter().chain(outcome.warning.clone()).map(|finding| format!("{}: {finding}", outcome.check.name))
     });
     let findings = findings.collect::<Vec<_>>().join("; ");
     let ok_count = count_grades(results, |grade| grade == Grade::Ok).to_string();

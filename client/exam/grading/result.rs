@@ -1,6 +1,7 @@
 //! Defines the result of one check of the autograder, which tests the Raft nodes that students write in Python for a
 //! course assignment.
 
+use super::problem::Problem;
 use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::StoryError;
@@ -13,8 +14,8 @@ pub type CheckResult = Result<String, CheckError>;
 #[derive(Debug)]
 pub enum CheckError {
     Fail(Box<CheckFailure>),
-    /// The check could neither pass nor fail. Contains the reason.
-    Inconclusive(String),
+    /// The check could neither pass nor fail. Contains the reason, and the problem behind it if one was found.
+    Inconclusive(String, Option<Problem>),
 }
 
 /// Describes how the student's node violates a rule of the assignment.
@@ -25,6 +26,8 @@ pub struct CheckFailure {
     /// A description of the incorrect behaviour.
     pub message: String,
     pub evidence: Vec<EvidenceLine>,
+    /// The first broken step of the protocol, if one was found. `rule` and `evidence` already include it.
+    pub problem: Option<Problem>,
     /// The lines of a script for `client play` that reproduces the failure. Empty if there is no such script.
     ///
     /// The last line is usually an assertion that fails. It is omitted if `client play` detects the violation without
@@ -34,23 +37,59 @@ pub struct CheckFailure {
     pub page: Json,
 }
 
+impl CheckError {
+    /// Returns what the check has observed, and the problem behind it.
+    pub fn finding(&self) -> (&str, Option<&Problem>) {
+        match self {
+            CheckError::Fail(failure) => (&failure.message, failure.problem.as_ref()),
+            CheckError::Inconclusive(reason, problem) => (reason, problem.as_ref()),
+        }
+    }
+
+    /// Adds the problem to a failure, and replaces the failure's rule with that of the problem.
+    pub fn with_problem(mut self, problem: Option<Problem>) -> CheckError {
+        if let (CheckError::Fail(failure), Some(problem)) = (&mut self, problem) {
+            let is_new = |line: &&EvidenceLine| failure.evidence.iter().all(|known| known.text != line.text);
+            let new_lines: Vec<_> = problem.evidence.iter().filter(is_new).cloned().collect();
+            failure.evidence.extend(new_lines);
+            (failure.rule, failure.problem) = (problem.rule, Some(problem));
+        }
+        self
+    }
+
+    /// Converts a failure that another check is responsible for. `prefix` precedes its message.
+    pub fn into_inconclusive(self, prefix: &str) -> CheckError {
+        match self {
+            CheckError::Fail(failure) => CheckError::Inconclusive(format!("{prefix}{}", failure.message), None),
+            inconclusive => inconclusive,
+        }
+    }
+}
+
+impl CheckFailure {
+    /// Two failures with the same cause need the same explanation.
+    pub fn cause(&self) -> (&'static str, &str) {
+        self.problem.as_ref().map_or((self.rule, ""), Problem::cause)
+    }
+}
+
 pub fn fail<T>(
     rule: &'static str,
     message: String,
     evidence: Vec<EvidenceLine>,
     story: Vec<String>,
 ) -> Result<T, CheckError> {
-    Err(CheckError::Fail(Box::new(CheckFailure { rule, message, evidence, story, page: Json::Null })))
+    Err(CheckError::Fail(Box::new(CheckFailure { rule, message, evidence, problem: None, story, page: Json::Null })))
 }
 
 pub fn inconclusive<T>(reason: impl Into<String>) -> Result<T, CheckError> {
-    Err(CheckError::Inconclusive(reason.into()))
+    Err(CheckError::Inconclusive(reason.into(), None))
 }
 
 impl From<StoryError> for CheckError {
     fn from(error: StoryError) -> CheckError {
         let (StoryError::InvalidLine(reason) | StoryError::InvalidRun(reason)) = error;
-        CheckError::Inconclusive(reason.trim_start_matches(StoryError::INVALID_RUN_PREFIX).to_string())
+        CheckError::Inconclusive(reason.trim_start_matches(StoryError::INVALID_RUN_PREFIX).to_string(), None)
     }
 }
 
@@ -58,7 +97,8 @@ impl RecordedCall {
     /// Returns an inconclusive result, giving as the reason that this call does not follow the assignment's protocol.
     pub fn inconclusive_as_custom_call<T>(&self) -> Result<T, CheckError> {
         inconclusive(format!(
-            "its nodes communicate in a way that the exam cannot trace: {self}; {}",
+            "its nodes communicate in a way that the exam cannot trace: {}; {}",
+            self.to_string().trim_start(),
             self.expected_signature()
         ))
     }

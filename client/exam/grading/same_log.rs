@@ -22,7 +22,7 @@ const TEST_ENTRIES: [&str; 2] = ["SET 7193", "ADD 4816"];
 
 // Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
 const RULE_SEND_EACH_ENTRY: &str = "All running nodes keep the same log. The leader sends each string to all followers.
-  The second string arrived right after the first. Does it replace the first at the leader before each follower has that one?";
+  A string may arrive right after another. Does it replace the first at the leader before each follower has that one?";
 const RULE_FOLLOWER_STORES: &str = "All running nodes keep the same log. A follower stores each string that it gets.
   What does heartbeat() do with its entry? Which line adds it to the follower's log?";
 const RULE_NO_OVERWRITE: &str = "All running nodes keep the same log. A follower stores each string that it gets.
@@ -39,7 +39,7 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
     for text in TEST_ENTRIES {
         let call = trial.append_with_retries(leader, text)?;
         if !call.returned_truthy() {
-            return trial.inconclusive(format!("the client does not get True for \"{text}\""));
+            return trial.inconclusive_with_problem(&format!("the client does not get True for \"{text}\""));
         }
         trial.record_claim(&format!("see client: append \"{text}\" ok"))?;
         calls.push(call);
@@ -72,7 +72,7 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
         Some(index) => {
             trial.inconclusive(format!("no node has the text \"{}\", in memory or in a file", TEST_ENTRIES[index]))
         }
-        None => Ok("all three nodes keep two strings that arrive back to back".to_string()),
+        None => Ok("all three nodes keep both strings".to_string()),
     }
 }
 
@@ -80,7 +80,7 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
 fn wait_and_find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckError> {
     trial.wait_for_replication()?;
     if let Some(node) = trial.exited_node() {
-        return trial.inconclusive(format!("{node} exited unexpectedly"));
+        return trial.inconclusive_with_problem(&format!("{node} is down"));
     }
     let mut holders_by_entry = [Vec::new(), Vec::new()];
     for node in ALL_NODES {
@@ -120,5 +120,5 @@ fn fail_logs_differ(
     let evidence = calls.map(|call| call.evidence_line("")).chain(memory_lines).collect();
     let message = format!("the client gets True for \"{text}\"; {holder} keeps it, but {non_holder} does not");
     let claims = format!("see {}: has \"{text}\"\nsee {}: has \"{text}\"", holder.0, non_holder.0);
-    trial.fail(rule, message, evidence, &claims)
+    trial.fail_with_problem(rule, message, evidence, &claims)
 }

@@ -10,12 +10,13 @@
 
 use raft_lab::types::NodeId;
 
-use super::result::{CheckError, CheckResult, evidence_lines};
+use super::problem::RULE_BECOME_LEADER;
+use super::result::{CheckError, CheckResult, evidence_lines, inconclusive};
 use super::startup::start_serving_nodes;
 use super::trial::{LEADER_WAIT_SECS, TEST_ENTRY, Trial};
-use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, inconclusive_if_custom_vote_reply, wait_for_vote_requests};
+use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, unless_custom_vote_reply, wait_for_vote_requests};
 use crate::exam::student::history::RecordedCall;
-use crate::exam::student::rules::{EvidenceLine, RULE_MAJORITY};
+use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
 
 const STUB_NODES: [NodeId; 2] = [NodeId(2), NodeId(3)];
@@ -26,10 +27,11 @@ const ELECTIONS_TO_LOSE: usize = 3;
 const SECS_BEFORE_ROUND: f64 = 0.03;
 /// The maximum number of `timer` commands that [`advance_to_phase`] executes to make the leader send a heartbeat.
 const MAX_TIMER_COMMANDS: usize = 5;
+/// The number of times that [`append_until_sent`] offers the entry.
+const MAX_APPENDS: usize = 3;
+const NO_STRING_SENT: &str = "the check needs a leader that sends strings";
 
 // Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
-const RULE_RETRY_ELECTION: &str = "An election that nobody wins is followed by another one, after a new random timeout.
-  What restarts the election timer after a lost election?";
 const RULE_ONE_FOLLOWER_SUFFICES: &str =
     "Two of three are a majority: the leader and one follower. Nodes may stop, and the others continue.
   How many answers does the leader require before it commits, and does it count itself?";
@@ -39,7 +41,7 @@ const RULE_SEND_TO_ALL_FOLLOWERS: &str = "The leader sends each committed string
 /// Checks that the node becomes the leader with two votes of three, but not with only its own.
 pub fn check_majority_election(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
-    let refused_requests = wait_for_vote_requests(&mut trial, 0.0)?;
+    wait_for_vote_requests(&mut trial, 0.0)?;
     // Let the node lose several elections. It votes for itself in each, and must not add up its votes across elections.
     for _ in 0..ELECTIONS_TO_LOSE {
         trial.sleep(1.5)?;
@@ -55,19 +57,15 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
     let since = trial.now();
     // Wait for node_2's vote only. With that vote and its own, the node has a majority and need not ask node_3.
     let is_granted = |call: &RecordedCall| call.is_vote_request() && call.returned_truthy();
-    if !trial.wait_during_election(|trial| !trial.calls_since(since, is_granted).is_empty())? {
-        inconclusive_if_custom_vote_reply(&mut trial)?;
-        let message =
-            format!("after a lost election, {STUDENT_NODE} starts no new one for {:.0} s", trial.leader_wait_secs());
-        return trial.fail(RULE_RETRY_ELECTION, message, evidence_lines(&refused_requests[..2], ""), "see leader");
-    }
+    let has_vote = trial.wait_during_election(|trial| !trial.calls_since(since, is_granted).is_empty())?;
     // Allow time for the node to become the leader, because some students' nodes count their votes only after a delay.
-    if !trial.wait_until(LEADER_WAIT_SECS, |trial| trial.leaders() == [STUDENT_NODE])? {
-        inconclusive_if_custom_vote_reply(&mut trial)?;
+    if !(has_vote && trial.wait_until(LEADER_WAIT_SECS, |trial| trial.leaders() == [STUDENT_NODE])?) {
+        let message = format!("node_2 would vote for node_1, but after {:.0} s no node leads", trial.now() - since);
         let leader_line = trial.latest_leader_poll(STUDENT_NODE).map(|call| call.evidence_line("this must be True"));
         let vote_lines = evidence_lines(trial.calls_since(since, is_granted), "two votes including its own");
-        let message = format!("{STUDENT_NODE} has two of three votes, but does not lead");
-        return trial.fail(RULE_MAJORITY, message, vote_lines.into_iter().chain(leader_line).collect(), "see leader");
+        let evidence = vote_lines.into_iter().chain(leader_line).collect();
+        let failure = trial.fail_with_problem(RULE_BECOME_LEADER, message, evidence, "see leader");
+        return unless_custom_vote_reply(&mut trial, failure);
     }
     Ok("leads with two votes of three, not with one".to_string())
 }
@@ -78,7 +76,8 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     let heartbeat_count =
         |trial: &Trial| trial.calls_since(0.0, |call| call.is_heartbeat() && call.ended_at.is_some()).len();
     if !trial.wait_during_election(|trial| trial.leaders() == [STUDENT_NODE] && heartbeat_count(trial) >= 2)? {
-        return trial.inconclusive("it does not lead even with all votes");
+        let result = trial.inconclusive_with_problem("the check needs a leader that sends heartbeats");
+        return unless_custom_vote_reply(&mut trial, result);
     }
     match trial.calls_since(0.0, RecordedCall::is_heartbeat)[0] {
         heartbeat if heartbeat.is_custom() => heartbeat.inconclusive_as_custom_call(),
@@ -86,53 +85,74 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     }
 }
 
+/// Appends [`TEST_ENTRY`]. Retries if the leader neither sends it nor returns True, because the assignment allows a
+/// temporary False. A leader that ignores each entry makes the check inconclusive: it never returns a wrong True, but
+/// only because it never returns True.
+fn append_until_sent(trial: &mut Trial) -> Result<RecordedCall, CheckError> {
+    for _ in 0..MAX_APPENDS {
+        let client_call = trial.append(STUDENT_NODE, TEST_ENTRY)?;
+        if client_call.returned_truthy()
+            || trial.wait_until(trial.max_heartbeat_interval(), |trial| trial.has_sent(TEST_ENTRY))?
+        {
+            return Ok(client_call);
+        }
+    }
+    trial.inconclusive_with_problem(NO_STRING_SENT)
+}
+
 /// Checks that the leader does not return True for an append if both followers reject the entry or are stopped.
 pub fn check_no_ack_without_replication(world: &mut World) -> CheckResult {
     // Run both scenarios. Report a failure in either one, even if the other is inconclusive.
     match (check_with_rejecting_followers(world), check_with_stopped_followers(world)) {
         (Err(failure @ CheckError::Fail(_)), _) | (_, Err(failure @ CheckError::Fail(_))) => Err(failure),
-        (rejecting_result, stopped_result) => rejecting_result
-            .and(stopped_result)
-            .map(|()| "no True if both followers refuse, or are stopped".to_string()),
+        (rejecting_result, stopped_result) => match (rejecting_result?, stopped_result?.exception_summary()) {
+            (true, _) => Ok("no True if both followers refuse, or are stopped".to_string()),
+            (false, None) => Ok("no True if both followers are stopped".to_string()),
+            // An exception does not show that the leader looks at the followers' answers.
+            (false, Some(exception)) => inconclusive(format!("without followers, the client gets {exception}")),
+        },
     }
 }
 
-fn check_with_rejecting_followers(world: &mut World) -> Result<(), CheckError> {
+/// Returns false if the leader ignores the rejections, but may do so.
+fn check_with_rejecting_followers(world: &mut World) -> Result<bool, CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.wait_between_heartbeats()?;
     // Replace both followers with `full` stubs, which reject every entry.
     trial.execute("play 2 full")?;
     trial.execute("play 3 full")?;
-    let client_call = trial.append(STUDENT_NODE, TEST_ENTRY)?;
+    let client_call = append_until_sent(&mut trial)?;
     // Let the heartbeats in flight complete, because `check_unreplicated_ack` ignores an entry with a pending call.
     trial.sleep(1.0)?;
-    let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) else { return Ok(()) };
+    let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) else {
+        return Ok(!client_call.returned_truthy());
+    };
     trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
-    // Report the violation only if the student's own `heartbeat()` can return False. Otherwise, the student's followers
-    // never reject an entry, so the leader need not handle a rejection.
-    match trial.rejects_heartbeat(STUDENT_NODE)? {
+    // If the student's own `heartbeat()` never returns False, the leader need not handle a rejection.
+    match !trial.has_sent(TEST_ENTRY) || trial.rejects_heartbeat(STUDENT_NODE)? {
         true => trial.fail_with_violation(violation),
-        false => Ok(()),
+        false => Ok(false),
     }
 }
 
-fn check_with_stopped_followers(world: &mut World) -> Result<(), CheckError> {
+/// Returns the client's first call.
+fn check_with_stopped_followers(world: &mut World) -> Result<RecordedCall, CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.execute("crash 2 3")?;
-    // Append once immediately, and once more after the leader has had time to detect that its heartbeats fail.
-    for text in [TEST_ENTRY, "ADD 1"] {
+    let append = |trial: &mut Trial, text| {
         let client_call = trial.append(STUDENT_NODE, text)?;
-        if let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) {
-            return trial.fail_with_violation(violation);
+        match trial.world.history.check_unreplicated_ack(&client_call) {
+            Some(violation) => trial.fail_with_violation(violation),
+            None => Ok(client_call),
         }
-        if text == TEST_ENTRY {
-            trial.wait_for_replication()?;
-        }
-        if client_call.ended_at.is_none() || trial.leaders() != [STUDENT_NODE] {
-            break;
-        }
+    };
+    // Append once immediately, and once more after the leader has had time to detect that its heartbeats fail.
+    let first_call = append(&mut trial, TEST_ENTRY)?;
+    trial.wait_for_replication()?;
+    if first_call.ended_at.is_some() && trial.leaders() == [STUDENT_NODE] {
+        append(&mut trial, "ADD 1")?;
     }
-    Ok(())
+    Ok(first_call)
 }
 
 /// Checks that the leader returns True for an append while one follower is stopped.
@@ -142,20 +162,24 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
     trial.execute("crash 3")?;
     trial.wait_for_replication()?;
     if trial.exited_node().is_some() {
-        let message = "one of two followers is stopped, and the leader exits";
-        return trial.fail(RULE_ONE_FOLLOWER_SUFFICES, message, Vec::new(), "see leader");
+        let message = "node_3 is stopped, and node_1 does not stay the leader";
+        return trial.fail_with_problem(RULE_ONE_FOLLOWER_SUFFICES, message, Vec::new(), "see leader");
     }
     let client_call = trial.append_with_retries(STUDENT_NODE, TEST_ENTRY)?;
     if !client_call.returned_truthy() {
-        let reply_line = client_call.evidence_line("node_3 is stopped, two of three have it: this must be True");
+        let reply_line = client_call.evidence_line("two of three nodes run: this must be True");
         let reply_line = EvidenceLine { at: client_call.ended_at.unwrap_or(client_call.at), ..reply_line };
         let evidence =
             [evidence_lines(trial.calls_since(0.0, |call| call.contains_text(TEST_ENTRY)), ""), vec![reply_line]]
                 .concat();
-        let message = "one follower accepted the string, but the client does not get True";
-        return trial.fail(RULE_ONE_FOLLOWER_SUFFICES, message, evidence, "see client: append \"SET 5\" ok");
+        let (message, claim) =
+            ("node_3 is stopped, and the client does not get True", "see client: append \"SET 5\" ok");
+        return trial.fail_with_problem(RULE_ONE_FOLLOWER_SUFFICES, message, evidence, claim);
     }
-    Ok("node_3 is stopped, node_2 accepts the string: True".to_string())
+    match trial.wait_until(trial.replication_secs(), |trial| trial.has_sent(TEST_ENTRY))? {
+        true => Ok("node_3 is stopped, and the client gets True".to_string()),
+        false => trial.inconclusive_with_problem(NO_STRING_SENT),
+    }
 }
 
 /// The moment at which the client appends an entry, relative to a round of heartbeats. A round has two heartbeats, one
@@ -170,25 +194,22 @@ enum RoundPhase {
 /// Appends an entry in each [`RoundPhase`]. If the leader returns True, checks that both followers receive the entry.
 pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
     let mut trial = start_as_leader(world)?;
-    for (phase, text) in [
+    let appends = [
         (RoundPhase::BeforeFirstHeartbeat, "ADD 1"),
         (RoundPhase::BetweenHeartbeats, "ADD 2"),
         (RoundPhase::AfterSecondHeartbeat, "ADD 3"),
-    ] {
+    ];
+    for (phase, text) in appends {
         trial.wait_for_replication()?;
         let (since, is_leader) = (trial.now(), trial.leaders() == [STUDENT_NODE]);
-        match is_leader && advance_to_phase(&mut trial, phase)? {
-            true => {}
-            false if text == "ADD 1" => return trial.inconclusive("no heartbeat arrives"),
-            // The leader stopped working after an earlier append. Do not fail here, because another check covers this
-            // case.
-            false => break,
+        if !(is_leader && advance_to_phase(&mut trial, phase)?) {
+            return trial.inconclusive_with_problem("the check needs a leader that keeps sending heartbeats");
         }
         let client_call = trial.append(STUDENT_NODE, text)?;
         let lacks_entry = |trial: &Trial, node: &NodeId| {
             trial.calls_since(since, |call| call.to == *node && call.contains_text(text)).is_empty()
         };
-        let timeout = 2.0 * trial.max_heartbeat_interval() + 1.0;
+        let timeout = trial.replication_secs();
         if !client_call.returned_truthy()
             || trial.wait_until(timeout, |trial| !STUB_NODES.iter().any(|node| lacks_entry(trial, node)))?
         {
@@ -197,10 +218,15 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
         trial.inconclusive_if_entry_encoded(since, text)?;
         let node_without_entry = STUB_NODES.into_iter().find(|node| lacks_entry(&trial, node)).unwrap_or(STUDENT_NODE);
         let round_lines = evidence_lines(trial.calls_since(since, |_| true), "");
-        let evidence = [round_lines, vec![client_call.evidence_line("the examiner chose this moment")]].concat();
-        let message = format!("the client gets True for \"{text}\", but {node_without_entry} never receives it");
+        let evidence = [round_lines, vec![client_call.evidence_line("the exam chose this moment")]].concat();
+        let message = format!("the client gets True for \"{text}\", but {node_without_entry} does not receive it");
         let claims = format!("see client: append \"{text}\" ok\nsee {}: \"{text}\"", node_without_entry.0);
-        return trial.fail(RULE_SEND_TO_ALL_FOLLOWERS, message, evidence, &claims);
+        return trial.fail_with_problem(RULE_SEND_TO_ALL_FOLLOWERS, message, evidence, &claims);
+    }
+    // A leader may refuse strings during a round, but must take them at other times.
+    if !appends.iter().any(|(_, text)| trial.has_sent(text)) {
+        trial.wait_between_heartbeats()?;
+        append_until_sent(&mut trial)?;
     }
     Ok("a string in the middle of a heartbeat round reaches both, or gets no True".to_string())
 }

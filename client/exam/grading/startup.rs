@@ -6,10 +6,11 @@
 use std::fs;
 use std::path::Path;
 
+use super::problem::Problem;
 use super::result::{CheckError, CheckResult, fail, inconclusive};
 use super::submissions::is_zip;
 use super::trial::Trial;
-use crate::exam::student::history::{Caller, NodeState, RecordedCall};
+use crate::exam::student::history::{Caller, NodeState};
 use crate::exam::student::rules::{RULE_SERVE_ON_PORT, STDLIB_ONLY_HINT};
 use crate::exam::student::world::World;
 
@@ -36,7 +37,7 @@ pub fn check_nodes_start(world: &mut World) -> CheckResult {
     match (Trial::start(world, &[]).and_then(|mut trial| wait_until_serving(&mut trial)), hint) {
         // Prefer the hint to an inconclusive result. For example, a program for a different assignment may use a
         // feature that the simulator does not support. The hint then names the real problem.
-        (Err(CheckError::Inconclusive(_)), Some(message)) => {
+        (Err(CheckError::Inconclusive(..)), Some(message)) => {
             fail(RULE_SERVE_ON_PORT, message, Vec::new(), vec!["lab 3".to_string()])
         }
         (result, _) => result,
@@ -47,10 +48,8 @@ pub fn check_nodes_start(world: &mut World) -> CheckResult {
 /// calls. If they do not, the result is inconclusive, because [`check_nodes_start`] reports that failure.
 pub fn start_serving_nodes<'a>(world: &'a mut World, setup_commands: &[&str]) -> Result<Trial<'a>, CheckError> {
     let mut trial = Trial::start(world, setup_commands)?;
-    match wait_until_serving(&mut trial) {
-        Err(CheckError::Fail(_)) => inconclusive("a node does not start"),
-        result => result.map(|_| trial),
-    }
+    wait_until_serving(&mut trial).map_err(|error| error.into_inconclusive(""))?;
+    Ok(trial)
 }
 
 /// Waits until all running nodes answer `is_leader()`.
@@ -74,13 +73,13 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
         Some(NodeState::Starting) if let Some(port) = trial.world.any_tcp_port(node) => {
             return inconclusive(format!("{node} listens on port {port}; the assignment requires 1234"));
         }
-        Some(NodeState::Starting) => (RULE_SERVE_ON_PORT, "does not answer is_leader(): it never opens port 1234"),
-        _ if !accepts_connections => (
-            RULE_ACCEPT_CONNECTIONS,
-            "does not answer is_leader(): port 1234 is open, but nothing calls serve_forever()",
-        ),
-        _ if last_request.is_some_and(RecordedCall::returned_none) => {
-            (RULE_SERVE_ON_PORT, "returns nothing from is_leader(): it must return True or False")
+        Some(NodeState::Starting) => (RULE_SERVE_ON_PORT, "does not answer is_leader(): port 1234 is not open"),
+        _ if !accepts_connections => {
+            (RULE_ACCEPT_CONNECTIONS, "does not answer is_leader(): port 1234 is open, but accepts no connection")
+        }
+        _ if let Some(Problem { rule, text, evidence, .. }) = last_request.and_then(Problem::of_call) => {
+            let hint = diagnose_startup(trial.world, "").map_or(String::new(), |hint| format!(": {hint}"));
+            return trial.fail(rule, text + &hint, evidence, "see leader");
         }
         _ => (RULE_SERVE_ON_PORT, "does not answer is_leader()"),
     };

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use raft_lab::types::NodeId;
 
+use super::problem::{Problem, explain};
 use super::result::CheckFailure;
 use crate::exam::student::history::LineRef;
 use crate::exam::student::page_writer::verdict_json;
@@ -53,17 +54,18 @@ fn is_claim(line: &str) -> bool {
     line.starts_with("see ") || line.starts_with("never ")
 }
 
-/// Returns true if the story still reproduces the failure: either the same violation is detected, or only the last
-/// claim fails.
+/// Returns true if the story still reproduces the failure: it has the same first problem, and either the same violation
+/// is detected, or only the last claim fails.
 fn reproduces(player: &mut StudentPlayer, story: &[String], failure: &CheckFailure) -> bool {
     player.run_story(&story.join("\n"));
+    let is_same_problem = |problem: Problem| problem.cause() == failure.cause();
+    let has_same_problem = failure.problem.is_none() || Problem::find(player.world()).is_some_and(is_same_problem);
     let run = &player.results;
     match &run.failed_claims[..] {
-        _ if run.error.is_some() => false,
+        _ if run.error.is_some() || !has_same_problem => false,
         [] => {
             let mut violations = run.violations().iter().map(|(violation, _)| violation);
-            violations
-                .any(|violation| violation.rule == failure.rule && failure.message.starts_with(&violation.message))
+            violations.any(|violation| violation.rule == failure.rule && violation.message == failure.message)
         }
         [(line, _)] => *line == story.len(),
         _ => false,
@@ -83,7 +85,7 @@ pub fn saved_page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Js
         let line = EvidenceLine { at, text: String::new(), remark: "", page_line: Some(LineRef { lane, at, text }) };
         violations.push(page_writer.violation_json(&Violation {
             rule: failure.rule,
-            message: failure.message.clone(),
+            message: explain((&failure.message, failure.problem.as_ref())),
             evidence: vec![line],
         }));
     }

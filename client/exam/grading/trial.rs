@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use raft_lab::http::xml_rpc::Value;
 use raft_lab::play::{Instruction, Members};
-use raft_lab::text::{plain, quote};
+use raft_lab::text::quote;
 use raft_lab::types::NodeId;
 
+use super::problem::Problem;
 use super::result::{CheckError, fail, inconclusive};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RecordedCall, RunEvent};
@@ -55,7 +56,7 @@ impl<'a> Trial<'a> {
         self.record_elapsed_time()?;
         // The parser needs the current cluster size. It is 0 until the first command has started the three nodes.
         let members = Members(if self.story.is_empty() { 0 } else { 3 });
-        let instruction = Instruction::read(line, members, &[]).map_err(CheckError::Inconclusive)?;
+        let instruction = Instruction::read(line, members, &[]).or_else(inconclusive)?;
         match &instruction {
             Instruction::Crash(nodes) => self.inactive_nodes.extend(nodes),
             Instruction::Restart(nodes) => self.inactive_nodes.retain(|node| !nodes.contains(node)),
@@ -64,7 +65,7 @@ impl<'a> Trial<'a> {
         }
         self.story.push(line.to_string());
         match (self.world.execute(&instruction), self.exited_node()) {
-            (Err(StoryError::InvalidLine(_)), Some(node)) => inconclusive(format!("{node} exited unexpectedly")),
+            (Err(StoryError::InvalidLine(_)), Some(node)) => self.inconclusive_with_problem(&format!("{node} is down")),
             (result, _) => Ok(result?),
         }
     }
@@ -179,6 +180,11 @@ impl<'a> Trial<'a> {
         Ok(last_call)
     }
 
+    /// Returns true if a node has passed `text` on, or may have done so in an encoded form.
+    pub fn has_sent(&self, text: &str) -> bool {
+        self.world.history.may_have_sent(0.0.., text)
+    }
+
     pub fn request_vote(&mut self, voter: NodeId, term: i64, candidate: u64) -> Result<RecordedCall, CheckError> {
         self.execute(&format!("vote {} {term} {candidate}", voter.0))?;
         self.wait_for_response(10.0)
@@ -194,8 +200,7 @@ impl<'a> Trial<'a> {
     /// Waits up to `timeout` for the reply to the latest call that the check has made. Ignores calls between nodes, and
     /// the periodic `is_leader()` polls.
     fn wait_for_response(&mut self, timeout: f64) -> Result<RecordedCall, CheckError> {
-        let is_external_call =
-            |call: &&RecordedCall| !matches!(call.from, Caller::Node(_)) && call.request.method != "is_leader";
+        let is_external_call = |call: &&RecordedCall| !matches!(call.from, Caller::Node(_)) && !call.is_leader_poll();
         let index = self.world.history.calls.iter().rposition(|call| is_external_call(&call)).unwrap_or_default();
         self.wait_until(timeout, |trial| trial.world.history.calls[index].ended_at.is_some())?;
         Ok(self.world.history.calls[index].clone())
@@ -223,8 +228,7 @@ impl<'a> Trial<'a> {
     }
 
     pub fn exited_node(&self) -> Option<NodeId> {
-        let has_exited = |node: &NodeId| matches!(self.world.history.nodes.get(node), Some(NodeState::Stopped) | None);
-        self.active_nodes().into_iter().find(has_exited)
+        self.world.history.exited_node()
     }
 
     pub fn other_nodes(&self, node: NodeId) -> Vec<NodeId> {
@@ -258,10 +262,14 @@ impl<'a> Trial<'a> {
         self.calls_since(self.now() - 40.0, RecordedCall::is_heartbeat).into_iter().filter_map(gap).collect()
     }
 
-    /// Waits for two heartbeat intervals plus a margin, so that pending entries are replicated. Call this before
-    /// stopping a node, because the assignment promises that no node is stopped during replication.
+    /// Returns the time that a leader may take to replicate an entry: two heartbeat intervals plus a margin.
+    pub fn replication_secs(&self) -> f64 {
+        2.0 * self.max_heartbeat_interval() + 1.0
+    }
+
+    /// Call this before stopping a node, because the assignment promises that no node is stopped during replication.
     pub fn wait_for_replication(&mut self) -> Result<(), CheckError> {
-        self.sleep(2.0 * self.max_heartbeat_interval() + 1.0)
+        self.sleep(self.replication_secs())
     }
 
     /// Waits until the leader is between two rounds of heartbeats. Checks call this before an append, so that a race
@@ -299,7 +307,7 @@ impl<'a> Trial<'a> {
 
     /// Makes the check inconclusive if the nodes use their own protocol. They either communicate through a channel that
     /// is not recorded, such as a shared file, or call a method that the stubs do not implement.
-    fn inconclusive_if_custom_protocol(&self) -> Result<(), CheckError> {
+    pub fn inconclusive_if_custom_protocol(&self) -> Result<(), CheckError> {
         let history = &self.world.history;
         let is_to_stub = |call: &&RecordedCall| matches!(history.nodes.get(&call.to), Some(NodeState::Stub(_)));
         match history.calls.iter().filter(is_to_stub).find(|call| !call.is_assignment_method()) {
@@ -318,6 +326,12 @@ impl<'a> Trial<'a> {
         inconclusive(reason)
     }
 
+    /// Like [`Self::inconclusive`], for something that did not happen. Adds the first [`Problem`], if there is one.
+    pub fn inconclusive_with_problem<T>(&self, reason: &str) -> Result<T, CheckError> {
+        self.inconclusive_if_custom_protocol()?;
+        Err(CheckError::Inconclusive(reason.to_string(), Problem::find(self.world)))
+    }
+
     /// Returns a failure for `rule`. If the nodes use their own protocol, returns an inconclusive result instead.
     ///
     /// The lines of `claims` are added to the end of the story, and the last one must fail on replay. `claims` may be
@@ -331,17 +345,22 @@ impl<'a> Trial<'a> {
     ) -> Result<T, CheckError> {
         self.inconclusive_if_custom_protocol()?;
         self.record_elapsed_time()?;
-        let (mut message, exited) = (message.into(), self.exited_node());
-        // Add a likely cause to the message: a node has exited, or a node calls the wrong port.
-        let extra_cause = exited.filter(|node| !message.starts_with(&format!("{node} exits")));
-        let extra_cause = extra_cause.map(|node| format!("{node} exited unexpectedly"));
-        if let Some(extra_cause) = extra_cause.or_else(|| self.world.history.wrong_port_warning.clone()) {
-            message = format!("{message}: {extra_cause}");
-        }
+        let exited = self.exited_node();
         evidence.extend(self.find_last_exception(|node| exited.is_none_or(|exited| exited == node)));
-        evidence.sort_by(|a, b| a.at.total_cmp(&b.at));
         let claims = claims.lines().map(str::to_string);
-        fail(rule, message, evidence, self.story.iter().cloned().chain(claims).collect())
+        fail(rule, message.into(), evidence, self.story.iter().cloned().chain(claims).collect())
+    }
+
+    /// Like [`Self::fail`], for something that did not happen. If the run has a [`Problem`], its rule replaces `rule`.
+    pub fn fail_with_problem<T>(
+        &mut self,
+        rule: &'static str,
+        message: impl Into<String>,
+        evidence: Vec<EvidenceLine>,
+        claims: &str,
+    ) -> Result<T, CheckError> {
+        let result = self.fail(rule, message, evidence, claims);
+        result.map_err(|error| error.with_problem(Problem::find(self.world)))
     }
 
     /// Like [`Self::fail`], for a violation that `rules.rs` has detected.
@@ -363,22 +382,14 @@ impl<'a> Trial<'a> {
 
     /// Returns the last exception printed by a node that satisfies `filter`.
     pub fn find_last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<EvidenceLine> {
-        self.find_last_output(|event| match event {
-            RunEvent::Raised(node, exception) if filter(*node) => Some((*node, exception.text.clone())),
-            _ => None,
-        })
+        let (at, node, exception) = self.world.history.exceptions.iter().rfind(|(_, node, _)| filter(*node))?;
+        Some(EvidenceLine::printed(*at, *node, &exception.text))
     }
 
     pub fn last_printed_line(&self, target: NodeId) -> Option<EvidenceLine> {
-        self.find_last_output(|event| match event {
-            RunEvent::Printed(node, text) if *node == target => Some((*node, text.clone())),
+        self.world.history.events.iter().rev().find_map(|(at, event)| match event {
+            RunEvent::Printed(node, text) if *node == target => Some(EvidenceLine::printed(*at, *node, text)),
             _ => None,
         })
-    }
-
-    fn find_last_output(&self, find: impl Fn(&RunEvent) -> Option<(NodeId, String)>) -> Option<EvidenceLine> {
-        let mut events = self.world.history.events.iter().rev();
-        let (at, (node, text)) = events.find_map(|(at, event)| Some((*at, find(event)?)))?;
-        Some(EvidenceLine { at, text: format!("{node} prints: {}", plain(&text)), remark: "", page_line: None })
     }
 }

@@ -11,6 +11,7 @@
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
+use super::problem::Problem;
 use super::result::{CheckError, CheckResult};
 use super::startup::start_serving_nodes;
 use super::trial::{LEADER_WAIT_SECS, Trial};
@@ -34,11 +35,20 @@ const RULE_REJECT_OLD_TERM: &str = "A vote for an older term is refused.
 fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<RecordedCall, CheckError> {
     let call = trial.request_vote(STUDENT_NODE, term, candidate)?;
     match &call.response {
-        // An exception or a missing reply counts as a denied vote.
         None | Some(MethodResponse::Value(Value::Nil | Value::Bool(_) | Value::Int(_)) | MethodResponse::Fault(_)) => {
             Ok(call)
         }
         _ => call.inconclusive_as_custom_call(),
+    }
+}
+
+/// Makes the check inconclusive if the call has neither granted nor denied the vote. None counts as a denial, because a
+/// candidate treats it as one.
+fn expect_answer(trial: &Trial, call: &RecordedCall) -> Result<(), CheckError> {
+    match call.exception_message() {
+        Some(message) if !call.returned_none() => trial.inconclusive(message),
+        _ if call.response.is_none() => trial.inconclusive(format!("{} gets no answer", call.request_text())),
+        _ => Ok(()),
     }
 }
 
@@ -48,24 +58,23 @@ fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckE
     let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
     let first_vote = request_vote(&mut trial, 5, 2)?;
     if first_vote.returned_truthy() {
-        Ok((trial, first_vote))
-    } else {
-        trial.inconclusive(format!("no first vote: {first_vote}"))
+        return Ok((trial, first_vote));
     }
+    let denial = || format!("it grants no first vote: {} = {}", first_vote.request_text(), first_vote.response_text());
+    trial.inconclusive(first_vote.exception_message().unwrap_or_else(denial))
 }
 
-/// Sends a test vote request, and makes the check inconclusive if the reply does not have the form that the assignment
-/// specifies. Call this just before [`Trial::fail`], to avoid failing a node that uses its own protocol.
-pub fn inconclusive_if_custom_vote_reply(trial: &mut Trial) -> Result<(), CheckError> {
-    if trial.exited_node().is_some() {
-        return Ok(());
-    }
-    trial.without_recording(|trial| {
+/// Returns `result`, unless the nodes vote in their own way, which the stubs cannot imitate. To find out, sends a vote
+/// request. That changes the node's state, so the check must end here.
+pub fn unless_custom_vote_reply<T>(trial: &mut Trial, result: Result<T, CheckError>) -> Result<T, CheckError> {
+    if trial.exited_node().is_none() {
         // 99 is an arbitrary high term.
         request_vote(trial, 99, 2)?;
-        // Some nodes send their vote later, in a separate call. Wait for that call, so that `Trial::fail` detects it.
-        trial.sleep(1.0)
-    })
+        // Some nodes send their vote later, in a separate call.
+        trial.sleep(1.0)?;
+        trial.inconclusive_if_custom_protocol()?;
+    }
+    result
 }
 
 /// Makes the check inconclusive if the term is not the first parameter of the node's own vote requests. The checks call
@@ -107,14 +116,13 @@ fn check_before_election(world: &mut World) -> CheckResult {
             let evidence =
                 vec![first_vote.evidence_line(""), second_vote.evidence_line(""), new_term_vote.evidence_line(remark)];
             let claim = format!("see 1: {} = True", new_term_vote.request_text());
-            return trial.fail(
-                RULE_VOTE_IN_NEW_TERM,
-                format!("{STUDENT_NODE} does not vote in term {term}"),
-                evidence,
-                &claim,
-            );
+            let message = format!("{STUDENT_NODE} does not vote in term {term}");
+            let result = trial.fail(RULE_VOTE_IN_NEW_TERM, message, evidence, &claim);
+            let problem = Problem::of_call(&new_term_vote).filter(|_| !new_term_vote.returned_none());
+            return result.map_err(|error| error.with_problem(problem));
         }
     }
+    expect_answer(&trial, &second_vote)?;
     // Next, check that a candidate does not vote for another node in its own term. Wait for the node's election, in
     // which it stays a candidate because both stubs deny their votes.
     let since = trial.now();
@@ -125,8 +133,9 @@ fn check_before_election(world: &mut World) -> CheckResult {
     };
     // Give the candidate time to finish counting its votes.
     trial.sleep(1.0)?;
-    request_vote(&mut trial, *term, 2)?;
+    let rival_vote = request_vote(&mut trial, *term, 2)?;
     expect_no_double_vote(&mut trial)?;
+    expect_answer(&trial, &rival_vote)?;
     Ok("one vote per term; a candidate votes for itself".to_string())
 }
 
@@ -168,7 +177,8 @@ pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<Recor
     match trial.wait_during_election(|trial| Vec::len(&requests(trial)) >= 2)? {
         true => Ok(requests(trial)),
         false => {
-            trial.inconclusive(format!("it does not ask both others for a vote in {:.0} s", trial.leader_wait_secs()))
+            let reason = format!("it does not ask both others for a vote in {:.0} s", trial.leader_wait_secs());
+            trial.inconclusive_with_problem(&reason)
         }
     }
 }
@@ -185,5 +195,6 @@ pub fn check_old_term_denied(world: &mut World) -> CheckResult {
         let message = format!("{STUDENT_NODE} votes in term 3 after term 5");
         return trial.fail(RULE_REJECT_OLD_TERM, message, evidence, "never 1: request_vote(3, 3) = True");
     }
+    expect_answer(&trial, &old_term_vote)?;
     Ok("no vote for an older term".to_string())
 }

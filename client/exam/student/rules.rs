@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeFrom;
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
+use raft_lab::text::plain;
 use raft_lab::types::NodeId;
 
 use super::history::{Caller, History, LineRef, NodeState, RecordedCall};
@@ -28,7 +29,7 @@ const RULE_KEEP_VOTE: &str = "One vote per term. A second candidate in the same 
   A heartbeat arrived between the two requests. Does heartbeat() clear the stored vote, or call something that does?";
 const RULE_SELF_VOTE: &str = "A candidate votes for itself: that is its one vote in this term.
   Does request_vote() look at the vote that the node gave to itself? Is that vote cleared when the election ends?";
-pub const RULE_MAJORITY: &str = "A candidate becomes the leader with a majority: two of three votes, including its own.
+const RULE_MAJORITY: &str = "A candidate becomes the leader with a majority: two of three votes, including its own.
   Which answers of request_vote() does the candidate count, and what does it compare the count with?";
 const RULE_ACK_AFTER_COMMIT: &str =
     "The client gets True only when the entry is committed: when a majority has accepted it.
@@ -43,7 +44,7 @@ pub const RULE_RETURN_VALUE: &str = "Each of the assignment's four methods retur
 const RULE_ELECTION_TIMEOUT: &str = "A node that gets no heartbeat for 6 to 10 s starts an election.
   Has a thread died from an exception, or does it wait for something that never comes?";
 pub const RULE_REPLICATE: &str = "The leader sends each string to all running followers. Then the client gets True.
-  Which heartbeat carries the pending entry, and to whom?";
+  Which heartbeat carries the string, and to whom? Does leader_receive_log() return or wait for a lock before that?";
 
 pub const STDLIB_ONLY_HINT: &str = "the assignment forbids modules that are not part of Python";
 
@@ -56,6 +57,12 @@ pub struct EvidenceLine {
     pub remark: &'static str,
     /// The corresponding line on the web page.
     pub page_line: Option<LineRef>,
+}
+
+impl EvidenceLine {
+    pub fn printed(at: f64, node: NodeId, text: &str) -> EvidenceLine {
+        EvidenceLine { at, text: format!("{node} prints: {}", plain(text)), remark: "", page_line: None }
+    }
 }
 
 /// A violated rule, with the calls that show the violation.
@@ -168,7 +175,7 @@ impl History {
         let calls = self.calls_since_start(node)?;
         let is_sent_to_peer = |call: &&RecordedCall| call.from == Caller::Node(node) && call.to != node;
         let confirms_leadership =
-            |call: &RecordedCall| call.to == node && call.request.method == "is_leader" && call.returned_truthy();
+            |call: &RecordedCall| call.to == node && call.is_leader_poll() && call.returned_truthy();
         // Find the first call that shows the node acting as the leader.
         let leadership_call = calls
             .clone()
@@ -222,6 +229,11 @@ impl History {
     pub fn find_opaque_call(&self, time_range: RangeFrom<f64>, text: &str) -> Option<&RecordedCall> {
         let custom_call = self.peer_calls(time_range.clone()).find(|call| call.is_custom())?;
         (!self.peer_calls(time_range).any(|call| call.contains_text(text))).then_some(custom_call)
+    }
+
+    /// Returns true if a call in the time range contains `text`, or may contain it in encoded form.
+    pub fn may_have_sent(&self, time_range: RangeFrom<f64>, text: &str) -> bool {
+        self.peer_calls(time_range).any(|call| call.contains_text(text) || call.is_custom())
     }
 
     /// Returns the calls between two different nodes that started in the time range.

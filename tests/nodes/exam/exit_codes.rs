@@ -139,7 +139,7 @@ fn node_that_floods_heartbeats_is_still_checked() {
         &dir,
         &["typical-run", "calls.py"],
         1,
-        "heartbeat() of node_2 returns nothing: it must return True",
+        "heartbeat() of node_1 returns nothing: it must return True",
     );
 }
 

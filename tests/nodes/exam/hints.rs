@@ -24,7 +24,7 @@ fn report_names_cause_of_failure() {
         "              time.sleep(0.02)\n+             for _ in range(30): print(); time.sleep(0.001)";
     // Each case has a node, the name of the exam check to run, and the text that the report must contain.
     let cases = [
-        (variant("open_not_served"), "starts", "port 1234 is open, but nothing calls serve_forever()"),
+        (variant("open_not_served"), "starts", "port 1234 is open, but accepts no connection"),
         (
             variant_with_change("late", "          server.register_instance(node)\n+         node.run()"),
             "starts",

@@ -1,0 +1,92 @@
+//! Checks that a student's nodes print a line for each kind of event. The wording does not matter. Times are in virtual
+//! seconds.
+
+use std::ops::Range;
+
+use raft_lab::types::NodeId;
+
+use super::result::{CheckError, CheckResult};
+use super::startup::start_serving_nodes;
+use super::three_nodes::{expect_append, start_with_leader};
+use super::trial::{TEST_ENTRY, Trial};
+use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE};
+use crate::exam::student::ALL_NODES;
+use crate::exam::student::history::RecordedCall;
+use crate::exam::student::rules::{EvidenceLine, RULE_REPLICATE};
+use crate::exam::student::world::World;
+
+/// The time after a call within which a line counts as a report of that call.
+const PRINT_DELAY: f64 = 1.5;
+
+// The rule has two lines: a requirement of the assignment, and a hint in the form of a question.
+const RULE_OUTPUT: &str =
+    "The output shows all major events: elections, vote requests, heartbeats, entries. The wording is up to you.
+  Print a line for each of these events, also in request_vote() and heartbeat().";
+const BUFFERED_OUTPUT_HINT: &str = ". In a container its output is buffered: use print(…, flush=True)";
+
+pub fn check_event_output(world: &mut World) -> CheckResult {
+    // First, test the output for votes and elections. Both peers are stubs that deny their votes, so node_1 only
+    // receives a vote request and loses an election. Any line that it prints must be about one of these two events.
+    let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
+    let vote_call = trial.request_vote(STUDENT_NODE, 5, 2)?;
+    trial.sleep(PRINT_DELAY)?;
+    trial.wait_during_election(|trial| !trial.calls_since(0.0, RecordedCall::is_vote_request).is_empty())?;
+    trial.sleep(PRINT_DELAY)?;
+    let mut unlogged_events: Vec<(&str, EvidenceLine)> = Vec::new();
+    if !callee_has_printed(&trial, &vote_call) {
+        unlogged_events.push(("no line shows a vote request", vote_call.evidence_line("node_1 prints nothing")));
+    }
+    // A candidate may print its line shortly before it sends the request.
+    if let Some(request) = trial.calls_since(0.0, RecordedCall::is_vote_request).first()
+        && !has_printed(&trial, STUDENT_NODE, request.at - 0.5..request.at + PRINT_DELAY)
+    {
+        unlogged_events.push(("no line shows an election", request.evidence_line("node_1 prints nothing")));
+    }
+    let single_node_story = (!unlogged_events.is_empty()).then(|| trial.story());
+
+    // Second, test the output for heartbeats and entries, with all three nodes running.
+    let (mut trial, leader) = start_with_leader(world, &[])?;
+    let has_held_election = !trial.calls_since(0.0, |call| call.is_vote_request() || call.is_custom()).is_empty();
+    expect_append(&mut trial, leader, TEST_ENTRY, "", RULE_REPLICATE)?;
+    trial.sleep(trial.max_heartbeat_interval())?;
+    let heartbeats = trial.calls_since(0.0, RecordedCall::is_heartbeat);
+    if !heartbeats.iter().any(|call| callee_has_printed(&trial, call)) {
+        unlogged_events.extend(
+            heartbeats
+                .first()
+                .map(|heartbeat| ("no line shows a heartbeat", heartbeat.evidence_line("no follower prints anything"))),
+        );
+    }
+    let has_printed_entry =
+        |node: &&NodeId| trial.has_printed(|source, _, text| source == **node && text.contains(TEST_ENTRY));
+    if ALL_NODES.iter().filter(has_printed_entry).count() < 2 {
+        let call = trial.calls_since(0.0, |call| call.contains_text(TEST_ENTRY)).first().copied();
+        unlogged_events.extend(
+            call.map(|call| ("fewer than two nodes print the string", call.evidence_line("both must print it"))),
+        );
+    }
+    if unlogged_events.is_empty() {
+        let hint = if trial.world.is_output_buffered() { BUFFERED_OUTPUT_HINT } else { "" };
+        return match has_held_election {
+            true => Ok(format!("each kind of event prints a line{hint}")),
+            false => trial.inconclusive(format!("{leader} leads without an election")),
+        };
+    }
+    let (events, evidence): (Vec<&str>, Vec<EvidenceLine>) = unlogged_events.into_iter().unzip();
+    let message = events.join(", and ");
+    let comment = format!("# {message}");
+    let mut result = trial.fail(RULE_OUTPUT, message, evidence, &comment);
+    // If the first trial found missing output, attach its story instead of the second trial's.
+    if let (Err(CheckError::Fail(failure)), Some(single_node_story)) = (&mut result, single_node_story) {
+        failure.story = [single_node_story, vec![comment]].concat();
+    }
+    result
+}
+
+fn callee_has_printed(trial: &Trial, call: &RecordedCall) -> bool {
+    has_printed(trial, call.to, call.at..call.at + PRINT_DELAY)
+}
+
+fn has_printed(trial: &Trial, node: NodeId, times: Range<f64>) -> bool {
+    trial.has_printed(|source, at, _| source == node && times.contains(&at))
+}

@@ -1,0 +1,311 @@
+//! Explains why something that a check expects has not happened. Goes through the steps of the protocol in order, and
+//! finds the first one that the recorded calls show to be missing or broken:
+//!
+//! 1. The nodes keep running, and their methods return an answer.
+//! 2. A candidate requests votes, gets one, and leads.
+//! 3. The leader sends heartbeats, they prevent new elections, and it stays the leader.
+//! 4. The leader takes a string from the client and sends it, and a follower accepts it.
+//!
+//! Each text states only what was recorded. Guesses about the student's code belong in the hints, as questions.
+
+use raft_lab::http::xml_rpc::{MethodResponse, Value};
+use raft_lab::types::NodeId;
+
+use crate::exam::student::history::{Caller, History, NodeState, RecordedCall};
+use crate::exam::student::rules::{EvidenceLine, RULE_REPLICATE, RULE_RETURN_VALUE};
+use crate::exam::student::traceback::is_network_error;
+use crate::exam::student::world::World;
+
+/// The shortest and the longest election timeout of the assignment, in seconds. The first allows for a call's duration.
+const MIN_TIMEOUT: f64 = 5.5;
+const MAX_TIMEOUT: f64 = 10.0;
+/// Each node's `is_leader()` is polled at least once in this many seconds.
+const POLL_INTERVAL: f64 = 1.1;
+/// The time that a node gets to answer a vote request, or to send its first heartbeat, in seconds.
+const GRACE_PERIOD: f64 = 3.0;
+
+// Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
+const RULE_KEEP_RUNNING: &str = "A node runs until it is stopped.
+  What ends the program: a call of exit(), or the end of the main thread?";
+const RULE_NO_EXCEPTION: &str = "A node keeps its timers running, and answers each call.
+  An exception skips the code after it, and ends its thread unless it is caught. Why does that line raise one?";
+pub const RULE_TOLERATE_CRASHES: &str = "Nodes may go offline at any time, and the others continue.
+  A call to a stopped node raises an exception. What does the calling thread do next?";
+const RULE_RETURN_BOOL: &str = "is_leader() returns True or False.
+  Python's `if` treats any non-empty string as True. Does the method return the state, or compare it?";
+const RULE_ADDRESSES: &str = "A node reaches the others at http://node_1:1234 to http://node_3:1234.
+  Which URL does ServerProxy get?";
+const RULE_START_ELECTION: &str =
+    "A node that gets no heartbeat for 6 to 10 s starts an election, and calls request_vote() of the others.
+  What starts the election timer, and what happens when it fires? Does an `except` hide an error?";
+const RULE_RETRY_ELECTION: &str = "Without a leader, each node starts a new election after a new random timeout.
+  What restarts the election timer after a lost election, and after a heartbeat? Does each election call both others?";
+const RULE_GRANT_VOTE: &str = "A node grants its vote to the first candidate of a newer term.
+  Does the candidate increase its term? When does request_vote() return True, and does it wait for a lock?";
+pub const RULE_BECOME_LEADER: &str = "A candidate becomes the leader with two of three votes, including its own.
+  Which answers does it count, and what does it compare the count with? Does is_leader() see the result?";
+const RULE_IS_LEADER: &str = "Only the leader sends heartbeats, and its is_leader() returns True.
+  Which variable does is_leader() read, and what changes it?";
+const RULE_SEND_HEARTBEATS: &str = "The leader calls heartbeat() of both followers every 2 s.
+  What starts the heartbeats when a node wins, and what repeats them, also after a failed call?";
+const RULE_RESET_TIMER: &str = "A follower starts an election only after 6 to 10 s without a heartbeat.
+  Does heartbeat() reset the election timer, and does the timer's thread see that?";
+const RULE_STOP_TIMER: &str = "The leader starts no election.
+  What stops the election timer when a node wins?";
+pub const RULE_STABLE_LEADER: &str = "The leader stays the leader while it is running, even if a follower stops.
+  What makes it a follower again? What happens after a failed call?";
+const RULE_ACCEPT_STRING: &str = "A follower accepts the leader's string, and returns True.
+  When does heartbeat() return False, and does it wait for a lock?";
+
+/// A step of the protocol that is missing or broken.
+#[derive(Clone, Debug)]
+pub struct Problem {
+    pub rule: &'static str,
+    pub text: String,
+    /// Distinguishes problems with the same rule: the exception with its line, or the method that failed. Often empty.
+    source: String,
+    pub evidence: Vec<EvidenceLine>,
+}
+
+impl Problem {
+    fn new(rule: &'static str, text: impl Into<String>, evidence: impl IntoIterator<Item = EvidenceLine>) -> Problem {
+        Problem { rule, text: text.into(), source: String::new(), evidence: evidence.into_iter().collect() }
+    }
+
+    /// Returns the first problem of the run so far, if there is one.
+    pub fn find(world: &World) -> Option<Problem> {
+        let run = Run { history: &world.history, since: world.history.last_disruption_at, now: world.now() };
+        let has_leader = run.has_had_leader();
+        run.exit()
+            .or_else(|| run.string_from_is_leader())
+            // A fault only denies a vote, so it does no harm once there is a leader.
+            .or_else(|| run.failed_call(|call| !(has_leader && call.is_vote_request())))
+            .or_else(|| if has_leader { run.heartbeats().or_else(|| run.replication()) } else { run.election() })
+    }
+
+    /// Returns the problem of a call that raised an exception, or returned None to a server that cannot send it.
+    pub fn of_call(call: &RecordedCall) -> Option<Problem> {
+        let (text, evidence) = (call.exception_message()?, vec![call.evidence_line("")]);
+        Some(match call.exception_summary() {
+            Some(source) => Problem { rule: rule_for_exception(&source), text, source, evidence },
+            None => Problem { rule: RULE_RETURN_VALUE, text, source: call.request.method.clone(), evidence },
+        })
+    }
+
+    /// Identifies the problem across checks, in which it may affect different nodes at different times.
+    pub fn cause(&self) -> (&'static str, &str) {
+        (self.rule, &self.source)
+    }
+}
+
+/// Formats what a check has observed, and the problem behind it, as one line.
+pub fn explain((observation, problem): (&str, Option<&Problem>)) -> String {
+    problem.map_or(observation.to_string(), |problem| format!("{observation}; first problem: {}", problem.text))
+}
+
+fn rule_for_exception(summary: &str) -> &'static str {
+    if is_network_error(summary) { RULE_TOLERATE_CRASHES } else { RULE_NO_EXCEPTION }
+}
+
+struct Run<'a> {
+    history: &'a History,
+    /// The time at which a node last started or stopped. A step that worked before then may be broken now.
+    since: f64,
+    now: f64,
+}
+
+impl Run<'_> {
+    fn exit(&self) -> Option<Problem> {
+        let node = self.history.exited_node()?;
+        Some(self.with_exception(Problem::new(RULE_KEEP_RUNNING, format!("{node} exits"), None)))
+    }
+
+    /// Ignores the client's calls, which belong to a later step, and the exam's own vote requests.
+    fn failed_call(&self, predicate: impl Fn(&RecordedCall) -> bool) -> Option<Problem> {
+        let is_relevant = |call: &&RecordedCall| matches!(call.from, Caller::Node(_)) || call.is_leader_poll();
+        self.history.calls.iter().filter(is_relevant).filter(|call| predicate(call)).find_map(Problem::of_call)
+    }
+
+    fn string_from_is_leader(&self) -> Option<Problem> {
+        let is_string = |call: &&RecordedCall| matches!(call.response, Some(MethodResponse::Value(Value::Text(_))));
+        let poll = self.history.calls.iter().filter(|call| call.is_leader_poll()).find(is_string)?;
+        let text = format!("is_leader() of {} returns a string", poll.to);
+        Some(Problem::new(RULE_RETURN_BOOL, text, [poll.evidence_line("this must be True or False")]))
+    }
+
+    /// A node that has never reached another one does not count, whatever its `is_leader()` returns.
+    fn has_had_leader(&self) -> bool {
+        let mut calls = self.history.calls.iter().filter(|call| call.at >= self.since);
+        calls.any(|call| call.is_leader_poll() && call.returned_truthy())
+            && self.history.peer_calls(0.0..).next().is_some()
+    }
+
+    fn election(&self) -> Option<Problem> {
+        let calls = self.history.peer_calls(self.since..);
+        if calls.clone().any(RecordedCall::is_custom) {
+            return None;
+        }
+        if let Some(heartbeat) = calls.clone().find(|call| call.implies_leadership()) {
+            let text = format!("{} sends a heartbeat, but is_leader() does not return True", heartbeat.calling_node()?);
+            return Some(Problem::new(RULE_IS_LEADER, text, [heartbeat.evidence_line("")]));
+        }
+        let requests = calls.filter(|call| call.is_vote_request());
+        if let Some(vote) = requests.clone().find(|call| call.returned_truthy()) {
+            let text = format!("{} gets a vote, but does not lead", vote.calling_node()?);
+            let evidence = [vote.evidence_line("two votes including its own")];
+            return Some(self.with_exception(Problem::new(RULE_BECOME_LEADER, text, evidence)));
+        }
+        // A stub may refuse its vote, and so may a node that became a candidate at the same time.
+        let may_refuse = |call: &RecordedCall| {
+            let is_rival = |own: &RecordedCall| own.from == Caller::Node(call.to) && (own.at - call.at).abs() < 1.0;
+            matches!(self.history.nodes.get(&call.to), Some(NodeState::Stub(_))) || requests.clone().any(is_rival)
+        };
+        if let Some(request) = requests.clone().find(|call| call.at < self.now - GRACE_PERIOD && !may_refuse(call)) {
+            return Some(Problem::new(RULE_GRANT_VOTE, "no vote request gets True", [request.evidence_line("")]));
+        }
+        let last_request = self.history.peer_calls(0.0..).filter(|call| call.is_vote_request()).last();
+        let (rule, text) = match last_request {
+            Some(request) if request.at >= f64::midpoint(self.since, self.now) => return None,
+            Some(_) => (RULE_RETRY_ELECTION, "no further vote request reaches another node"),
+            None if self.history.failed_lookup_times.is_empty() => {
+                (RULE_START_ELECTION, "no vote request reaches another node")
+            }
+            None => (RULE_RETRY_ELECTION, "no vote request reaches a running node"),
+        };
+        Some(self.missing_call(rule, text, last_request.map(|call| call.evidence_line("the last request"))))
+    }
+
+    fn heartbeats(&self) -> Option<Problem> {
+        // A leader that hangs in `leader_receive_log()` may stop its heartbeats too, but that is only a consequence.
+        let pending_append = self.client_calls().find(|call| call.ended_at.is_none());
+        let end = pending_append.map_or(self.now, |call| call.at);
+        let requests = self.history.peer_calls(self.since..).filter(|call| call.is_vote_request() && call.at < end);
+        let running_nodes = self.history.nodes.iter().filter(|(_, state)| !matches!(state, NodeState::Stopped));
+        // Stubs start no elections, so also look for a node that has waited too long at the end.
+        (requests.clone().find_map(|request| self.needless_election(request)))
+            .or_else(|| running_nodes.clone().find_map(|(node, _)| self.missing_heartbeat(*node, end, MAX_TIMEOUT)))
+            .or_else(|| self.history.calls.iter().find_map(|call| self.needless_step_down(call)))
+    }
+
+    /// Explains a vote request that was sent although there was a leader.
+    fn needless_election(&self, request: &RecordedCall) -> Option<Problem> {
+        let (candidate, poll) = (request.calling_node()?, self.leader_poll_before(request.at)?);
+        let (rule, text, earlier_call) = match self.last_heartbeat(candidate, request.at) {
+            _ if poll.to == candidate => (RULE_STOP_TIMER, format!("{candidate} leads, and starts an election"), poll),
+            Some(heartbeat) if request.at - heartbeat.at < MIN_TIMEOUT => {
+                let text =
+                    format!("{candidate} starts an election {:.1} s after a heartbeat", request.at - heartbeat.at);
+                (RULE_RESET_TIMER, text, heartbeat)
+            }
+            _ => return self.missing_heartbeat(candidate, request.at, MIN_TIMEOUT),
+        };
+        Some(Problem::new(rule, text, [earlier_call.evidence_line(""), request.evidence_line("a needless election")]))
+    }
+
+    /// Detects that `poll` is a leader's first False, although nothing has challenged the leader since its last True.
+    fn needless_step_down(&self, poll: &RecordedCall) -> Option<Problem> {
+        let (node, is_false) = (poll.to, poll.is_leader_poll() && poll.response.is_some() && !poll.returned_truthy());
+        let last_true = self.leader_poll_before(poll.at).filter(|earlier| is_false && earlier.to == node)?;
+        let is_challenge = |call: &RecordedCall| call.to == node || !call.is_heartbeat() || !call.is_accepted();
+        let calls = self.history.peer_calls(last_true.at - POLL_INTERVAL..).take_while(|call| call.at < poll.at);
+        let mut calls = calls.filter(|call| call.ended_at.is_none_or(|ended_at| ended_at > last_true.at));
+        let evidence = [last_true.evidence_line(""), poll.evidence_line("this must be True")];
+        let text = format!("{node} stops leading, although no other node calls it");
+        (!calls.any(is_challenge)).then(|| Problem::new(RULE_STABLE_LEADER, text, evidence))
+    }
+
+    /// Detects that another node leads at the time `at`, but `follower` has had no heartbeat for `limit` seconds.
+    fn missing_heartbeat(&self, follower: NodeId, at: f64, limit: f64) -> Option<Problem> {
+        let (poll, heartbeat) = (self.leader_poll_before(at - GRACE_PERIOD)?, self.last_heartbeat(follower, at));
+        let started_at = self.history.started_at.get(&follower).copied().unwrap_or_default();
+        let (leader, gap) = (poll.to, at - heartbeat.map_or(started_at, |call| call.at.max(started_at)));
+        if leader == follower || gap < limit || self.leader_poll_before(at)?.to != leader {
+            return None;
+        }
+        let text = match self.history.peer_calls(0.0..).any(RecordedCall::is_heartbeat) {
+            true => format!("{leader} leads, but {follower} gets no heartbeat for {gap:.0} s"),
+            false => format!("{leader} leads, but sends no heartbeat"),
+        };
+        let evidence = heartbeat.map(|call| call.evidence_line("its last heartbeat"));
+        Some(self.missing_call(RULE_SEND_HEARTBEATS, &text, evidence.into_iter().chain([poll.evidence_line("")])))
+    }
+
+    fn last_heartbeat(&self, follower: NodeId, before: f64) -> Option<&RecordedCall> {
+        let calls = self.history.peer_calls(0.0..).filter(|call| call.is_heartbeat() && call.to == follower);
+        calls.filter(|call| call.ended_at.is_some_and(|ended_at| ended_at < before)).last()
+    }
+
+    /// Returns a call of `is_leader()` that returned True just before the time `at`.
+    fn leader_poll_before(&self, at: f64) -> Option<&RecordedCall> {
+        let calls = &self.history.calls[..self.history.calls.partition_point(|call| call.at < at)];
+        let mut recent_calls = calls.iter().rev().take_while(|call| call.at >= self.since.max(at - POLL_INTERVAL));
+        recent_calls.find(|call| call.is_leader_poll() && call.returned_truthy())
+    }
+
+    fn client_calls(&self) -> impl Iterator<Item = &RecordedCall> + Clone {
+        self.history.calls.iter().filter(|call| call.from == Caller::Client && call.at >= self.since)
+    }
+
+    fn replication(&self) -> Option<Problem> {
+        if let Some(problem) = self.client_calls().find_map(Problem::of_call) {
+            return Some(problem);
+        }
+        // A node that is no longer the leader rightly ignores the string.
+        let is_to_leader =
+            |call: &&RecordedCall| self.leader_poll_before(call.at).is_some_and(|poll| poll.to == call.to);
+        let append = self.client_calls().find(is_to_leader)?;
+        if let Some(MethodResponse::Value(Value::Nil)) = append.response {
+            let text = format!("leader_receive_log() of {} returns None", append.to);
+            return Some(Problem::new(RULE_RETURN_VALUE, text, [append.evidence_line("")]));
+        }
+        let texts = self.client_calls().filter_map(RecordedCall::appended_text);
+        if !texts.clone().any(|text| self.history.may_have_sent(append.at.., text)) {
+            let text = "no call to a follower contains the string";
+            return Some(self.missing_call(RULE_REPLICATE, text, [append.evidence_line("")]));
+        }
+        let has_string = |call: &&RecordedCall| texts.clone().any(|text| call.contains_text(text));
+        let mut calls = self.history.peer_calls(append.at..).filter(has_string);
+        let refusal = calls.clone().next().filter(|_| !calls.any(RecordedCall::is_accepted))?;
+        Some(Problem::new(RULE_ACCEPT_STRING, "no follower accepts the string", [refusal.evidence_line("")]))
+    }
+
+    /// Builds the problem for a call that was not made. Adds an exception or a wrong address, if there is one.
+    fn missing_call(
+        &self,
+        rule: &'static str,
+        text: &str,
+        evidence: impl IntoIterator<Item = EvidenceLine>,
+    ) -> Problem {
+        let problem = self.with_exception(Problem::new(rule, text, evidence));
+        match self.wrong_address() {
+            // A wrong address explains a network error, but no other exception.
+            Some(address) if problem.rule != RULE_NO_EXCEPTION => {
+                Problem::new(RULE_ADDRESSES, format!("{text}: {address}"), problem.evidence)
+            }
+            _ => problem,
+        }
+    }
+
+    fn wrong_address(&self) -> Option<String> {
+        let history = self.history;
+        let unknown_host =
+            history.unknown_host.iter().map(|(node, host)| format!("{node} calls the unknown host {host}"));
+        let own_call = history.calls.iter().find(|call| call.from == Caller::Node(call.to));
+        let own_call = own_call.filter(|_| history.peer_calls(0.0..).next().is_none());
+        let own_call = own_call.map(|call| format!("{} calls only itself", call.to));
+        unknown_host.chain(history.wrong_port_warning.clone()).chain(own_call).next()
+    }
+
+    /// Adds the most serious exception that a node has printed. A correct node may print the network errors that it
+    /// catches, so these do not count.
+    fn with_exception(&self, mut problem: Problem) -> Problem {
+        let exceptions = self.history.exceptions.iter().map(|(at, node, exception)| {
+            ((exception.ends_thread, !is_network_error(&exception.text)), *at, *node, exception)
+        });
+        let exceptions = exceptions.filter(|(severity, ..)| *severity > (false, false));
+        let Some((_, at, node, exception)) = exceptions.max_by_key(|(severity, ..)| *severity) else { return problem };
+        let source = exception.summary().to_string();
+        problem.evidence.push(EvidenceLine::printed(at, node, &exception.text));
+        Problem { rule: rule_for_exception(&source), text: format!("{}: {source}", problem.text), source, ..problem }
+    }
+}

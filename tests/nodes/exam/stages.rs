@@ -1,0 +1,203 @@
+//! Tests what `client exam`, the autograder for students' Python nodes, tells a student whose node is unfinished.
+//!
+//! `stages.txt` contains a node at every stage of its development. A line that ends with `#+PART` exists once the
+//! student has written that part, and a line with `#-PART` exists until then.
+
+use std::fs;
+
+use super::{
+    PARALLEL_EXAMS, Variant, collect_failures, exam_command, find_reproduction_error, reference_node_named, run_exam,
+    run_to_completion,
+};
+use crate::common::TempDir;
+use crate::common::client_harness::utf8;
+use crate::common::sample::{sample_unless_full, test_seed};
+
+/// The parts in the order in which the student writes them. Each adds only correct code.
+const PARTS: [&str; 12] =
+    ["answers", "timer", "asks", "catches", "grants", "counts", "beats", "hears", "takes", "sends", "stores", "acks"];
+const NO_SLIP: (&str, &str) = ("", "");
+
+/// Returns the node with all parts up to `last_part`, and with one text replaced by another.
+fn stage(last_part: &'static str, (old, new): (&str, &str)) -> Variant {
+    let written = &PARTS[..=PARTS.iter().position(|part| *part == last_part).unwrap()];
+    let exists = |line: &&str| {
+        let is_written = |tag: &str| written.contains(&&tag[2..]);
+        line.split(' ')
+            .all(|tag| !(tag.starts_with("#+") && !is_written(tag) || tag.starts_with("#-") && is_written(tag)))
+    };
+    let code: String = include_str!("stages.txt").lines().filter(exists).map(|line| format!("{line}\n")).collect();
+    assert!(old.is_empty() || code.matches(old).count() == 1, "{old:?} must occur exactly once");
+    Variant { code: code.replace(old, new), ..reference_node_named(last_part) }
+}
+
+/// A node, the check that it fails, the first problem, and a part of the hint. `LINE` stands for the line of the slip.
+type Case = (&'static str, (&'static str, &'static str), &'static str, &'static str, &'static str);
+
+const ELECTION_CASES: [Case; 12] = [
+    ("hears", ("return state == 'leader'", "return state"), "typical-run", "returns a string", "or compare it"),
+    ("timer", NO_SLIP, "typical-run", "no vote request reaches another node\n", "What starts the election timer"),
+    (
+        "hears",
+        ("in term {term}", "in term {срок}"),
+        "typical-run",
+        "node: NameError (line LINE, in election)",
+        "that line",
+    ),
+    ("hears", ("//node_{n}", "//node{n}"), "typical-run", "calls the unknown host node", "Which URL"),
+    ("hears", ("//node_{n}", "//10.0.0.{n}"), "typical-run", "calls the unknown host 10.0.0.", "Which URL"),
+    ("hears", ("//node_{n}", "//localhost"), "typical-run", "calls only itself", "Which URL"),
+    ("hears", (":{PORT}'", "'"), "typical-run", "calls port 80", "Which URL"),
+    ("catches", NO_SLIP, "typical-run", "returns nothing", "without a return"),
+    ("hears", ("True  # granted", "False"), "typical-run", "no vote request gets True", "When does request_vote()"),
+    ("grants", NO_SLIP, "typical-run", "gets a vote, but does not lead", "Which answers does it count"),
+    (
+        "hears",
+        ("return state == 'leader'", "return False"),
+        "typical-run",
+        "but is_leader() does not",
+        "Which variable",
+    ),
+    ("acks", ("except Exception", "except KeyError"), "dead-leader", "socket.gaierror (line ", "to a stopped node"),
+];
+const LEADER_CASES: [Case; 10] = [
+    (
+        "acks",
+        ("print(f'node {n} is offline')", "globals().update(state='')"),
+        "one-follower",
+        "stops leading",
+        "failed",
+    ),
+    ("counts", NO_SLIP, "dead-leader", "leads, but sends no heartbeat\n", "What starts the heartbeats"),
+    ("hears", ("time.sleep(1.9)", "return"), "dead-leader", "gets no heartbeat for ", "what repeats them"),
+    (
+        "hears",
+        ("sending heartbeat {entry}", "{e}"),
+        "dead-leader",
+        "heartbeat: NameError (line LINE, in send)",
+        "that line",
+    ),
+    (
+        "hears",
+        ("got heartbeat {entry}", "{e}"),
+        "typical-run",
+        "raises NameError (line LINE, in heartbeat)",
+        "that line",
+    ),
+    (
+        "acks",
+        ("reset_timer()  # after a heartbeat", ""),
+        "dead-leader",
+        " s after a heartbeat",
+        "Does heartbeat() reset",
+    ),
+    ("acks", ("state != 'leader' and ", ""), "split-vote", "leads, and starts an election", "What stops the election"),
+    (
+        "acks",
+        ("sends {string}", "{s}"),
+        "typical-run",
+        "raises NameError (line LINE, in leader_receive_log)",
+        "that line",
+    ),
+    ("takes", NO_SLIP, "typical-run", "no call to a follower contains the string", "Which heartbeat carries"),
+    (
+        "acks",
+        ("True  # accepted", "not entry"),
+        "typical-run",
+        "no follower accepts the string",
+        "When does heartbeat()",
+    ),
+];
+
+/// Asserts that the report names the problem and its hint, and that its link replays the failure.
+fn assert_first_problems(cases: &[Case]) {
+    let failures = collect_failures(cases, PARALLEL_EXAMS, |(last_part, slip, check, problem, hint)| {
+        let node = stage(last_part, *slip);
+        let slip_line = 1 + node.code.lines().position(|line| line.contains(slip.1)).unwrap();
+        let problem = problem.replace("LINE", &slip_line.to_string());
+        let report = run_exam([&node], &[check], "").report;
+        let explanation = report.split_once("\n  First problem: ").unwrap_or_default().1;
+        let (problem_line, rest) = explanation.split_at(explanation.find('\n').map_or(0, |end| end + 1));
+        if !problem_line.contains(&problem) || !rest.contains(hint) {
+            return Some(format!("expected {problem:?} and {hint:?} in:\n{report}"));
+        }
+        find_reproduction_error(&node.code, explanation, "")
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+#[ignore = "long, needs python3"]
+fn report_names_first_problem_of_election() {
+    assert_first_problems(&ELECTION_CASES);
+}
+
+#[test]
+#[ignore = "long, needs python3"]
+fn report_names_first_problem_of_leader() {
+    assert_first_problems(&LEADER_CASES);
+}
+
+/// Each node would pass its checks by doing nothing, or by crashing.
+#[test]
+#[ignore = "long, needs python3"]
+fn check_without_positive_observation_is_inconclusive() {
+    let ignores_strings = ("log(string):\n    pass", "log(string):\n    return False");
+    let crashes_on_denial = ("return False                                                #+grants", "return Fasle");
+    let leads_from_start = ("= 'follower', 0, {}", "= ['follower', 'leader'][ME == 1], 0, {}");
+    let cases = [
+        (stage("timer", NO_SLIP), &["alone"][..]),
+        (stage("hears", ("time.sleep(1.9)", "return")), &["split-vote", "mid-round"]),
+        (stage("hears", ignores_strings), &["honest-answers", "mid-round"]),
+        (stage("takes", NO_SLIP), &["one-follower"]),
+        (stage("stores", ("except Exception", "except KeyError")), &["honest-answers"]),
+        (stage("acks", crashes_on_denial), &["votes", "old-term"]),
+        (stage("acks", leads_from_start), &["output"]),
+    ];
+    let failures = collect_failures(&cases, PARALLEL_EXAMS, |(node, checks)| {
+        let verdicts = run_exam([node], checks, "");
+        (verdicts.checks_with("-").len() != checks.len()).then_some(verdicts.report)
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// Compares two consecutive stages, or all of them with `FULL=1`.
+#[test]
+#[ignore = "long, needs python3"]
+fn correct_code_never_costs_a_check() {
+    let mut parts = sample_unless_full(PARTS.windows(2), 1, test_seed()).concat();
+    parts.dedup();
+    let verdicts = run_exam(&parts.iter().map(|part| stage(part, NO_SLIP)).collect::<Vec<_>>(), &[], "");
+    for pair in verdicts.rows.windows(2) {
+        let is_lost = |(before, after): (&String, &String)| before == "ok" && after != "ok";
+        assert!(!pair[0].1.iter().zip(&pair[1].1).any(is_lost), "{}", verdicts.report);
+    }
+}
+
+/// The node has two problems: `heartbeat()` and `leader_receive_log()` return nothing.
+#[test]
+#[ignore = "needs python3"]
+fn report_explains_each_cause_once_and_saves_every_failure() {
+    let dir = TempDir::new();
+    fs::write(dir.path().join("узел.py"), stage("beats", NO_SLIP).code).unwrap();
+    let checks = "starts,typical-run,dead-leader,honest-answers,one-follower,output";
+    let arguments = ["--only", checks, "--csv", "-", "--save", "pages", "узел.py"];
+    let output = run_to_completion(exam_command().current_dir(dir.path()).args(arguments));
+    let (report, csv) = (utf8(&output.stderr), utf8(&output.stdout));
+    let lines_after = |prefix: &str| report.lines().filter_map(|line| line.strip_prefix(prefix)).collect::<Vec<_>>();
+    assert_eq!(lines_after("узел.py: "), ["1 passed, 1 inconclusive, 4 of 6 checks failed"], "{report}");
+    assert_eq!(lines_after("  The same problem: "), ["dead-leader, output"], "{report}");
+    let counts = ["  FAIL  ", "        first problem: ", "FAIL  ", "  See it: "].map(|start| lines_after(start).len());
+    assert_eq!(counts, [4, 2, 2, 2], "{report}");
+    assert_eq!(csv.matches("; first problem: ").count(), 5, "{csv}");
+    assert_eq!(fs::read_dir(dir.path().join("pages")).unwrap().count(), 4, "{report}");
+}
+
+/// The exception does no harm, because the leader ignores the answer to an empty heartbeat.
+#[test]
+#[ignore = "needs python3"]
+fn passed_check_mentions_exception_in_method() {
+    let verdicts = run_exam([&stage("acks", ("True  # accepted", "bool(entry) or 1 / 0"))], &["typical-run"], "");
+    assert_eq!(verdicts.verdict("acks", "typical-run"), "ok");
+    assert!(verdicts.report.contains("raises ZeroDivisionError (line "), "{}", verdicts.report);
+}
