@@ -47,13 +47,13 @@ pub const RULE_BECOME_LEADER: &str = "A candidate becomes the leader with two of
 const RULE_IS_LEADER: &str = "Only the leader sends heartbeats, and its is_leader() returns True.
   Which variable does is_leader() read, and what changes it?";
 const RULE_SEND_HEARTBEATS: &str = "The leader calls heartbeat() of both followers every 2 s.
-  What starts the heartbeats when a node wins, and what repeats them, also after a failed call?";
+  What starts the heartbeats when a node wins, and what repeats them? Does an `except` hide an error?";
 const RULE_RESET_TIMER: &str = "A follower starts an election only after 6 to 10 s without a heartbeat.
   Does heartbeat() reset the election timer, and does the timer's thread see that?";
 const RULE_STOP_TIMER: &str = "The leader starts no election.
   What stops the election timer when a node wins?";
 pub const RULE_STABLE_LEADER: &str = "The leader stays the leader while it is running, even if a follower stops.
-  What makes it a follower again? What happens after a failed call?";
+  What makes it a follower again: a failed call, or a heartbeat that it sends to itself?";
 const RULE_ACCEPT_STRING: &str = "A follower accepts the leader's string, and returns True.
   When does heartbeat() return False, and does it wait for a lock?";
 
@@ -147,7 +147,14 @@ impl Run<'_> {
         }
         if let Some(heartbeat) = calls.clone().find(|call| call.implies_leadership()) {
             let text = format!("{} sends a heartbeat, but is_leader() does not return True", heartbeat.calling_node()?);
-            return Some(Problem::new(RULE_IS_LEADER, text, [heartbeat.evidence_line("")]));
+            // If `is_leader()` has worked before, the node has probably led too briefly for a poll to see it.
+            let has_led = self.history.calls.iter().any(|call| call.is_leader_poll() && call.returned_truthy());
+            let rule = if has_led || self.own_heartbeat().is_some() { RULE_STABLE_LEADER } else { RULE_IS_LEADER };
+            return Some(Problem::new(
+                rule,
+                text,
+                self.own_heartbeat().into_iter().chain([heartbeat.evidence_line("")]),
+            ));
         }
         let requests = calls.filter(|call| call.is_vote_request());
         if let Some(vote) = requests.clone().find(|call| call.returned_truthy()) {
@@ -210,8 +217,14 @@ impl Run<'_> {
         let calls = self.history.peer_calls(last_true.at - POLL_INTERVAL..).take_while(|call| call.at < poll.at);
         let mut calls = calls.filter(|call| call.ended_at.is_none_or(|ended_at| ended_at > last_true.at));
         let evidence = [last_true.evidence_line(""), poll.evidence_line("this must be True")];
+        let evidence = evidence.into_iter().chain(self.own_heartbeat());
         let text = format!("{node} stops leading, although no other node calls it");
         (!calls.any(is_challenge)).then(|| Problem::new(RULE_STABLE_LEADER, text, evidence))
+    }
+
+    fn own_heartbeat(&self) -> Option<EvidenceLine> {
+        let call = self.history.calls.iter().find(|call| call.from == Caller::Node(call.to) && call.is_heartbeat())?;
+        Some(call.evidence_line("to itself"))
     }
 
     /// Detects that another node leads at the time `at`, but `follower` has had no heartbeat for `limit` seconds.
@@ -280,7 +293,7 @@ impl Run<'_> {
         match self.wrong_address() {
             // A wrong address explains a network error, but no other exception.
             Some(address) if problem.rule != RULE_NO_EXCEPTION => {
-                Problem::new(RULE_ADDRESSES, format!("{text}: {address}"), problem.evidence)
+                Problem::new(RULE_ADDRESSES, format!("{text}; {address}"), problem.evidence)
             }
             _ => problem,
         }
@@ -288,8 +301,13 @@ impl Run<'_> {
 
     fn wrong_address(&self) -> Option<String> {
         let history = self.history;
-        let unknown_host =
-            history.unknown_host.iter().map(|(node, host)| format!("{node} calls the unknown host {host}"));
+        // An unknown host is harmless if the node has stopped, or reaches the others too, as with `range(4)`.
+        let is_harmless = |at: f64, node| {
+            !matches!(history.nodes.get(&node), Some(NodeState::Serving(_)))
+                || history.peer_calls(at - 1.0..).any(|call| call.from == Caller::Node(node))
+        };
+        let unknown_host = history.unknown_host.iter().filter(|(at, node, _)| !is_harmless(*at, *node));
+        let unknown_host = unknown_host.map(|(_, node, host)| format!("{node} looks for the unknown host {host}"));
         let own_call = history.calls.iter().find(|call| call.from == Caller::Node(call.to));
         let own_call = own_call.filter(|_| history.peer_calls(0.0..).next().is_none());
         let own_call = own_call.map(|call| format!("{} calls only itself", call.to));
@@ -306,6 +324,11 @@ impl Run<'_> {
         let Some((_, at, node, exception)) = exceptions.max_by_key(|(severity, ..)| *severity) else { return problem };
         let source = exception.summary().to_string();
         problem.evidence.push(EvidenceLine::printed(at, node, &exception.text));
-        Problem { rule: rule_for_exception(&source), text: format!("{}: {source}", problem.text), source, ..problem }
+        Problem {
+            rule: rule_for_exception(&source),
+            text: format!("{}; the code raises {source}", problem.text),
+            source,
+            ..problem
+        }
     }
 }

@@ -60,7 +60,7 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
     let has_vote = trial.wait_during_election(|trial| !trial.calls_since(since, is_granted).is_empty())?;
     // Allow time for the node to become the leader, because some students' nodes count their votes only after a delay.
     if !(has_vote && trial.wait_until(LEADER_WAIT_SECS, |trial| trial.leaders() == [STUDENT_NODE])?) {
-        let message = format!("node_2 would vote for node_1, but after {:.0} s no node leads", trial.now() - since);
+        let message = format!("node_2 would vote for node_1, which does not lead in {:.0} s", trial.now() - since);
         let leader_line = trial.latest_leader_poll(STUDENT_NODE).map(|call| call.evidence_line("this must be True"));
         let vote_lines = evidence_lines(trial.calls_since(since, is_granted), "two votes including its own");
         let evidence = vote_lines.into_iter().chain(leader_line).collect();
@@ -114,7 +114,7 @@ pub fn check_no_ack_without_replication(world: &mut World) -> CheckResult {
     }
 }
 
-/// Returns false if the leader ignores the rejections, but may do so.
+/// Returns false if the run proves nothing: the leader raises an exception, or ignores the rejections and may do so.
 fn check_with_rejecting_followers(world: &mut World) -> Result<bool, CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.wait_between_heartbeats()?;
@@ -125,7 +125,7 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<bool, CheckError>
     // Let the heartbeats in flight complete, because `check_unreplicated_ack` ignores an entry with a pending call.
     trial.sleep(1.0)?;
     let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) else {
-        return Ok(!client_call.returned_truthy());
+        return Ok(!client_call.returned_truthy() && client_call.exception_location.is_none());
     };
     trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
     // If the student's own `heartbeat()` never returns False, the leader need not handle a rejection.

@@ -158,8 +158,8 @@ pub fn check_typical_run(world: &mut World) -> CheckResult {
     Ok(format!("{leader} leads after {elapsed:.1} s{remarks}; \"SET 5\" and \"ADD 1\" reach both followers"))
 }
 
-/// Describes what does not fail the check, but is worth knowing: timing that differs from the assignment's, and an
-/// exception in a method. Returns an empty string if there is nothing.
+/// Describes what does not fail the check, but is worth knowing: timing that differs from the assignment's, and
+/// exceptions. Returns an empty string if there is nothing.
 fn remarks(trial: &Trial) -> String {
     let timeout = trial.observed_election_timeout().filter(|seconds| !EXPECTED_ELECTION_TIMEOUT.contains(seconds));
     let timeout = timeout.map(|seconds| format!("first election timeout {seconds:.1} s, the assignment's 6 to 10 s"));
@@ -170,8 +170,14 @@ fn remarks(trial: &Trial) -> String {
         .filter(|gap| !EXPECTED_HEARTBEAT_INTERVAL.contains(gap));
     let gap = gap.map(|gap| format!("heartbeats {gap:.1} s apart, the assignment's 2 s"));
     let exception = trial.world.history.calls.iter().find(|call| call.exception_location.is_some());
-    let remarks: Vec<String> =
-        timeout.into_iter().chain(gap).chain(exception.and_then(RecordedCall::exception_message)).collect();
+    let fatal_exception = trial.world.history.exceptions.iter().find(|(_, _, exception)| exception.ends_thread);
+    let remarks = [
+        timeout,
+        gap,
+        exception.and_then(RecordedCall::exception_message),
+        fatal_exception.map(|(_, node, exception)| format!("{} ends a thread of {node}", exception.summary())),
+    ];
+    let remarks: Vec<String> = remarks.into_iter().flatten().collect();
     if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join("; ")) }
 }
 

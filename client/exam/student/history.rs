@@ -127,8 +127,8 @@ pub struct History {
     pub call_bytes: usize,
     /// The times at which a node tried to resolve the name of an unreachable node.
     pub failed_lookup_times: Vec<f64>,
-    /// The first node that tried to reach a host which is not a node, and that host. Recorded only in virtual time.
-    pub unknown_host: Option<(NodeId, String)>,
+    /// The latest attempt of a node to reach a host that is not a node, with its time. Recorded only in virtual time.
+    pub unknown_host: Option<(f64, NodeId, String)>,
     /// Set if a node calls a port other than 1234 on which the callee does not listen.
     pub wrong_port_warning: Option<String>,
     /// Set if the nodes exchange data in a way that is not recorded, such as through a shared file.
@@ -219,7 +219,10 @@ impl RecordedCall {
             Some(exception) => format!("{method}() of {to} raises {exception}"),
             None if self.returned_none() => format!("{method}() of {to} returns nothing: it must return True or False"),
             // Python's server sends this fault if the node has not registered the method.
-            None if reason.contains("is not supported") => format!("{to} has not registered {method}()"),
+            None if reason.contains("is not supported") => match self.from {
+                Caller::Node(from) => format!("{from} calls {method}(), which {to} does not have"),
+                _ => format!("{to} does not have {method}()"),
+            },
             None => format!("{method}() of {to} raises an exception"),
         })
     }

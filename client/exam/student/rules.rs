@@ -40,7 +40,7 @@ const RULE_COMMIT_NEEDS_FOLLOWER: &str =
 pub const RULE_SERVE_ON_PORT: &str = "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
   What does python3 FILE 1 print, in a terminal?";
 pub const RULE_RETURN_VALUE: &str = "Each of the assignment's four methods returns an answer.
-  Which path through the method ends with an exception, or without a return? Does the call match its signature?";
+  Which path ends with an exception, or without a return? Is the method registered, and does the call match it?";
 const RULE_ELECTION_TIMEOUT: &str = "A node that gets no heartbeat for 6 to 10 s starts an election.
   Has a thread died from an exception, or does it wait for something that never comes?";
 pub const RULE_REPLICATE: &str = "The leader sends each string to all running followers. Then the client gets True.

@@ -41,11 +41,11 @@ const ELECTION_CASES: [Case; 12] = [
         "hears",
         ("in term {term}", "in term {срок}"),
         "typical-run",
-        "node: NameError (line LINE, in election)",
+        "raises NameError (line LINE, in election)",
         "that line",
     ),
-    ("hears", ("//node_{n}", "//node{n}"), "typical-run", "calls the unknown host node", "Which URL"),
-    ("hears", ("//node_{n}", "//10.0.0.{n}"), "typical-run", "calls the unknown host 10.0.0.", "Which URL"),
+    ("hears", ("//node_{n}", "//node{n}"), "typical-run", "looks for the unknown host node", "Which URL"),
+    ("hears", ("//node_{n}", "//10.0.0.{n}"), "typical-run", "looks for the unknown host 10.0.0.", "Which URL"),
     ("hears", ("//node_{n}", "//localhost"), "typical-run", "calls only itself", "Which URL"),
     ("hears", (":{PORT}'", "'"), "typical-run", "calls port 80", "Which URL"),
     ("catches", NO_SLIP, "typical-run", "returns nothing", "without a return"),
@@ -60,7 +60,15 @@ const ELECTION_CASES: [Case; 12] = [
     ),
     ("acks", ("except Exception", "except KeyError"), "dead-leader", "socket.gaierror (line ", "to a stopped node"),
 ];
-const LEADER_CASES: [Case; 10] = [
+const LEADER_CASES: [Case; 12] = [
+    (
+        "counts",
+        ("in (1, 2, 3)", "in range(4)"),
+        "dead-leader",
+        "but sends no heartbeat\n",
+        "What starts the heartbeats",
+    ),
+    ("acks", ("entry) for n in OTHERS", "entry) for n in (1, 2, 3)"), "typical-run", "sends a heartbeat", "to itself"),
     (
         "acks",
         ("print(f'node {n} is offline')", "globals().update(state='')"),
@@ -74,7 +82,7 @@ const LEADER_CASES: [Case; 10] = [
         "hears",
         ("sending heartbeat {entry}", "{e}"),
         "dead-leader",
-        "heartbeat: NameError (line LINE, in send)",
+        "heartbeat; the code raises NameError (line LINE, in send)",
         "that line",
     ),
     (
@@ -151,6 +159,7 @@ fn check_without_positive_observation_is_inconclusive() {
         (stage("hears", ignores_strings), &["honest-answers", "mid-round"]),
         (stage("takes", NO_SLIP), &["one-follower"]),
         (stage("stores", ("except Exception", "except KeyError")), &["honest-answers"]),
+        (stage("acks", ("not any(answers)", "not any(answres)")), &["honest-answers"]),
         (stage("acks", crashes_on_denial), &["votes", "old-term"]),
         (stage("acks", leads_from_start), &["output"]),
     ];
@@ -193,11 +202,19 @@ fn report_explains_each_cause_once_and_saves_every_failure() {
     assert_eq!(fs::read_dir(dir.path().join("pages")).unwrap().count(), 4, "{report}");
 }
 
-/// The exception does no harm, because the leader ignores the answer to an empty heartbeat.
+/// The exceptions do no harm: the leader ignores the answer to an empty heartbeat, and the thread has nothing to do.
 #[test]
 #[ignore = "needs python3"]
-fn passed_check_mentions_exception_in_method() {
-    let verdicts = run_exam([&stage("acks", ("True  # accepted", "bool(entry) or 1 / 0"))], &["typical-run"], "");
-    assert_eq!(verdicts.verdict("acks", "typical-run"), "ok");
-    assert!(verdicts.report.contains("raises ZeroDivisionError (line "), "{}", verdicts.report);
+fn passed_check_mentions_exception() {
+    for (slip, remark) in [
+        (("True  # accepted", "bool(entry) or 1 / 0"), "raises ZeroDivisionError (line "),
+        (("print('I am the leader')", "Timer(1, lambda: 1 / 0).start()"), "in <lambda>) ends a thread of node_"),
+    ] {
+        let verdicts = run_exam([&stage("acks", slip)], &["typical-run"], "");
+        assert!(
+            verdicts.verdict("acks", "typical-run") == "ok" && verdicts.report.contains(remark),
+            "{}",
+            verdicts.report
+        );
+    }
 }

@@ -76,12 +76,11 @@ def beside(folder: str) -> Any:
 
 
 def report(kind: Any, error: Any, trace: Any) -> None:
-    """Prints an exception without the lines of this folder, also if the program has closed or replaced sys.stderr."""
+    """Prints an uncaught exception without the lines of this folder, also if the program has closed or replaced sys.stderr."""
     while trace and trace.tb_frame.f_code.co_filename.startswith((HERE, '<string>', ast.__file__)):
         trace = trace.tb_next
-    stream = output.standard_error()
-    print(f'Exception in thread {threading.current_thread().name}:', file=stream)     # it was not caught
-    traceback.print_exception(kind, error, trace, file=stream)
+    lines = [f'Exception in thread {threading.current_thread().name}:\n', *traceback.format_exception(kind, error, trace)]
+    output.send(''.join(lines).encode(errors='backslashreplace'))
 
 
 def live(port: str, token: str, node: str, *rest: str) -> None:

@@ -29,13 +29,15 @@ def is_output(descriptor: int) -> bool:
     return os.path.samestat(os.fstat(descriptor), DEVICE_STATUS)
 
 
-def write(descriptor: int, data: Any) -> int:
-    """Replaces `os.write`."""
-    if not is_output(descriptor):
-        return int(real.write(descriptor, data))
-    data = bytes(data)
+def send(data: bytes) -> int:
+    """Sends output to the controller, and returns its length."""
     control.say('prints', turns.now, len(data), data=data)
     return len(data)
+
+
+def write(descriptor: int, data: Any) -> int:
+    """Replaces `os.write`."""
+    return send(bytes(data)) if is_output(descriptor) else int(real.write(descriptor, data))
 
 
 class Buffers:
@@ -138,22 +140,18 @@ def open_file(file: Any, mode: str = 'r', buffering: int = -1, encoding: Any = N
     return raw if isinstance(stream, io.RawIOBase) else Buffer(raw)
 
 
-def standard_error() -> Text:
-    """A new stream for standard error."""
-    return Text(Buffer(Output(2, 'w')), 'utf-8', 'backslashreplace', line_buffering=True)
-
-
 def begin() -> None:
     """Replaces the standard streams, and the functions that open or write them."""
     device = os.open(DEVICE, os.O_WRONLY)
     for descriptor in 1, 2:
         os.dup2(device, descriptor)
     os.close(device)
-    stdout, stderr = Text(Buffer(Output(1, 'w')), 'utf-8'), standard_error()
+    stdout = Text(Buffer(Output(1, 'w')), 'utf-8')
+    stderr = Text(Buffer(Output(2, 'w')), 'utf-8', 'backslashreplace', line_buffering=True)
     put(sys, stdout=stdout, __stdout__=stdout, stderr=stderr, __stderr__=stderr)
     put(io, open=open_file, FileIO=Output)
     put(builtins, open=io.open)
-    put(os, write=write)
+    put(os, write=write, writev=lambda descriptor, parts: write(descriptor, b''.join(parts)))
     control.flush = buffers.empty_all
 
 

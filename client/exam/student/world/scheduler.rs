@@ -134,7 +134,7 @@ impl World {
                     self.record_output_bytes(id, at, &data);
                 }
                 ProcessMessage::OutputBuffered(is_buffered) => self.node(id).is_output_buffered = is_buffered,
-                ProcessMessage::UnknownHost(host) => _ = self.history.unknown_host.get_or_insert((id, plain(&host))),
+                ProcessMessage::UnknownHost(host) => self.history.unknown_host = Some((self.now(), id, plain(&host))),
                 ProcessMessage::Accepted => self.node(id).has_accepted_connection = true,
                 ProcessMessage::Imported(module) => _ = self.history.external_imports.insert(plain(&module)),
                 // Connection N has the endpoints 2N (caller) and 2N + 1 (callee).
