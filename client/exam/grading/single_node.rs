@@ -109,7 +109,9 @@ pub fn check_no_ack_without_replication(world: &mut World) -> CheckResult {
             (true, _) => Ok("no True if both followers refuse, or are stopped".to_string()),
             (false, None) => Ok("no True if both followers are stopped".to_string()),
             // An exception does not show that the leader looks at the followers' answers.
-            (false, Some(exception)) => inconclusive(format!("without followers, the client gets {exception}")),
+            (false, Some(exception)) => {
+                inconclusive(format!("without followers, leader_receive_log() raises {exception}"))
+            }
         },
     }
 }

@@ -284,7 +284,7 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
     let is_from_leader = |call: &RecordedCall| call.calling_node() == Some(leader);
     let is_heartbeat = |call: &RecordedCall| call.is_heartbeat() && is_from_leader(call);
     if !trial.wait_during_election(|trial| !trial.calls_since(stable_since, is_heartbeat).is_empty())? {
-        return trial.inconclusive_with_problem("the elections stop, but no heartbeat prevents them");
+        return trial.inconclusive_with_problem(&format!("the elections stop, but {leader} then sends no heartbeat"));
     }
     let last_request = trial.calls_since(0.0, |call| call.is_vote_request() && is_from_leader(call)).pop();
     let last_term = last_request.and_then(|call| call.request.params.first()).map_or(term.clone(), Value::to_string);
