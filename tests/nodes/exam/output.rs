@@ -11,6 +11,7 @@ const IMPORTS: &str = "import codecs, functools, io, logging, os, sys, threading
 const STREAMS: [(&str, bool); 20] = [
     ("sys.stdout = os.fdopen(sys.stdout.fileno(), 'w', 1)", false),
     ("sys.stdout = open(1, 'w', encoding='utf-8')", true),
+    ("logging.warning('starting')", true),
     ("sys.stdout = io.TextIOWrapper(open(1, 'wb', 0), 'utf-8', write_through=True)", false),
     ("sys.stdout = io.TextIOWrapper(io.FileIO(1, 'w'), 'utf-8')", true),
     ("sys.stdout = io.TextIOWrapper(sys.stdout.buffer, 'utf-8', line_buffering=True)", false),
@@ -26,7 +27,6 @@ const STREAMS: [(&str, bool); 20] = [
     ("print = functools.partial(print, file=os.fdopen(sys.stderr.fileno(), 'w', 1, 'utf-8'))", false),
     ("def print(text): os.write(1, text.encode() + b'\\n')", false),
     ("logging.basicConfig(format='%(message)s'); print = logging.warning", false),
-    ("logging.warning('starting')", true),
     ("getattr(sys.stdout, 'reconfigure', lambda **_: 0)(encoding='utf-8')", true),
     ("def flush():\n    while not time.sleep(1): sys.stdout.flush()\nthreading.Thread(target=flush).start()", false),
 ];
@@ -50,7 +50,7 @@ fn each_stream_delivers_its_lines_on_time() {
 #[test]
 #[ignore = "long, needs python3"]
 fn only_buffered_output_gets_hint() {
-    let streams = [&STREAMS[..2], &sample_unless_full(STREAMS[2..].to_vec(), 3, test_seed())].concat();
+    let streams = [&STREAMS[..3], &sample_unless_full(STREAMS[3..].to_vec(), 2, test_seed())].concat();
     let failures = collect_failures(&streams, PARALLEL_EXAMS, |(setup, is_buffered)| {
         let verdicts = run_exam([&node_with(setup)], &["output"], "");
         let is_right =
