@@ -174,12 +174,15 @@ server.serve_forever()
     let [exam_commands, teacher_commands] = docs.map(|doc| {
         doc.lines().filter(|line| line.starts_with("docker ") && line.contains(" raft-lab-exam ")).collect::<Vec<_>>()
     });
-    let ([build_command, ..], [linux_command]) = (&exam_commands[..], &teacher_commands[..]) else {
+    let ([student_command, build_command, ..], [linux_command]) = (&exam_commands[..], &teacher_commands[..]) else {
         panic!("{exam_commands:?} {teacher_commands:?}")
     };
     build_image();
     let build_output = run_in_shell(build_command, "");
     assert!(build_output.status.success(), "{build_output:?}");
+    let student_command = student_command.replace("node_JaneDoe.py", "--only votes good.py");
+    let student_output = run_in_shell(&student_command, &dir.display().to_string());
+    assert!(String::from_utf8_lossy(&student_output.stdout).contains("good.py: all ok"), "{student_output:?}");
     let exam_output =
         run_in_shell(&linux_command.replace("--csv", "--only votes --csv"), &work_dir.display().to_string());
     let grades = fs::read_to_string(work_dir.join("grades.csv")).unwrap_or_default();
