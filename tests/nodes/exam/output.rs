@@ -38,7 +38,8 @@ fn node_with(setup: &str) -> Variant {
 #[test]
 #[ignore = "long, needs python3"]
 fn each_stream_delivers_its_lines_on_time() {
-    let failures = collect_failures(&STREAMS, PARALLEL_EXAMS, |(setup, _)| {
+    let streams = sample_unless_full(STREAMS.to_vec(), 6, test_seed());
+    let failures = collect_failures(&streams, PARALLEL_EXAMS, |(setup, _)| {
         let code = format!("{IMPORTS}{setup}\ntime.sleep(7)\nprint('голос')\ntime.sleep(9)\n");
         let output = play_story(&code, "lab 3\nrun 3s", false);
         let is_on_time = output.lines().any(|line| line.contains(":07.0") && line.ends_with("node_3 prints голос"));

@@ -117,9 +117,11 @@ const LEADER_CASES: [Case; 12] = [
     ),
 ];
 
-/// Asserts that the report names the problem and its hint, and that its link replays the failure.
+/// Asserts that the report names the problem and its hint, and that its link replays the failure. Tests three of the
+/// cases, or all of them with `FULL=1`.
 fn assert_first_problems(cases: &[Case]) {
-    let failures = collect_failures(cases, PARALLEL_EXAMS, |(last_part, slip, check, problem, hint)| {
+    let cases = sample_unless_full(cases.to_vec(), 3, test_seed());
+    let failures = collect_failures(&cases, PARALLEL_EXAMS, |(last_part, slip, check, problem, hint)| {
         let node = stage(last_part, *slip);
         let slip_line = 1 + node.code.lines().position(|line| line.contains(slip.1)).unwrap();
         let problem = problem.replace("LINE", &slip_line.to_string());
@@ -163,6 +165,7 @@ fn check_without_positive_observation_is_inconclusive() {
         (stage("acks", crashes_on_denial), &["votes", "old-term"]),
         (stage("acks", leads_from_start), &["output"]),
     ];
+    let cases = sample_unless_full(cases.to_vec(), 3, test_seed());
     let failures = collect_failures(&cases, PARALLEL_EXAMS, |(node, checks)| {
         let verdicts = run_exam([node], checks, "");
         (verdicts.checks_with("-").len() != checks.len()).then_some(verdicts.report)
