@@ -231,9 +231,9 @@ impl History {
         (!self.peer_calls(time_range).any(|call| call.contains_text(text))).then_some(custom_call)
     }
 
-    /// Returns true if a call in the time range contains `text`, or may contain it in encoded form.
+    /// Returns true if a call in the time range contains `text`, or is a custom heartbeat, which may encode it.
     pub fn may_have_sent(&self, time_range: RangeFrom<f64>, text: &str) -> bool {
-        self.peer_calls(time_range).any(|call| call.contains_text(text) || call.is_custom())
+        self.peer_calls(time_range).any(|call| call.contains_text(text) || (call.is_heartbeat() && call.is_custom()))
     }
 
     /// Returns the calls between two different nodes that started in the time range.

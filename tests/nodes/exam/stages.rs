@@ -173,6 +173,15 @@ fn check_without_positive_observation_is_inconclusive() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
+/// A custom call may contain the string in an encoded form, but a vote request never does.
+#[test]
+#[ignore = "needs python3"]
+fn custom_vote_request_does_not_count_as_sent_string() {
+    let node = stage("hears", ("term, ME) for", "term, ME, len(log)) for"));
+    let verdicts = run_exam([&node], &["honest-answers", "mid-round"], "");
+    assert_eq!(verdicts.checks_with("-").len(), 2, "{}", verdicts.report);
+}
+
 /// Compares two consecutive stages, or all of them with `FULL=1`.
 #[test]
 #[ignore = "long, needs python3"]
