@@ -78,8 +78,7 @@ impl Problem {
         let has_leader = run.has_had_leader();
         run.exit()
             .or_else(|| run.string_from_is_leader())
-            // A fault only denies a vote, so it does no harm once there is a leader.
-            .or_else(|| run.failed_call(|call| !(has_leader && call.is_vote_request())))
+            .or_else(|| run.failed_call(has_leader))
             .or_else(|| if has_leader { run.heartbeats().or_else(|| run.replication()) } else { run.election() })
     }
 
@@ -121,9 +120,11 @@ impl Run<'_> {
     }
 
     /// Ignores the client's calls, which belong to a later step, and the exam's own vote requests.
-    fn failed_call(&self, predicate: impl Fn(&RecordedCall) -> bool) -> Option<Problem> {
+    fn failed_call(&self, has_leader: bool) -> Option<Problem> {
         let is_relevant = |call: &&RecordedCall| matches!(call.from, Caller::Node(_)) || call.is_leader_poll();
-        self.history.calls.iter().filter(is_relevant).filter(|call| predicate(call)).find_map(Problem::of_call)
+        // A failed vote request only denies a vote, so it does no harm once there is a leader.
+        let is_harmful = |call: &&RecordedCall| !(has_leader && call.is_vote_request());
+        self.history.calls.iter().filter(is_relevant).filter(is_harmful).find_map(Problem::of_call)
     }
 
     fn string_from_is_leader(&self) -> Option<Problem> {
@@ -136,8 +137,7 @@ impl Run<'_> {
     /// A node that has never reached another one does not count, whatever its `is_leader()` returns.
     fn has_had_leader(&self) -> bool {
         let mut calls = self.history.calls.iter().filter(|call| call.at >= self.since);
-        calls.any(|call| call.is_leader_poll() && call.returned_truthy())
-            && self.history.peer_calls(0.0..).next().is_some()
+        calls.any(RecordedCall::confirms_leadership) && self.history.peer_calls(0.0..).next().is_some()
     }
 
     fn election(&self) -> Option<Problem> {
@@ -148,13 +148,10 @@ impl Run<'_> {
         if let Some(heartbeat) = calls.clone().find(|call| call.implies_leadership()) {
             let text = format!("{} sends a heartbeat, but is_leader() does not return True", heartbeat.calling_node()?);
             // If `is_leader()` has worked before, the node has probably led too briefly for a poll to see it.
-            let has_led = self.history.calls.iter().any(|call| call.is_leader_poll() && call.returned_truthy());
+            let has_led = self.history.calls.iter().any(RecordedCall::confirms_leadership);
             let rule = if has_led || self.own_heartbeat().is_some() { RULE_STABLE_LEADER } else { RULE_IS_LEADER };
-            return Some(Problem::new(
-                rule,
-                text,
-                self.own_heartbeat().into_iter().chain([heartbeat.evidence_line("")]),
-            ));
+            let evidence = self.own_heartbeat().into_iter().chain([heartbeat.evidence_line("")]);
+            return Some(Problem::new(rule, text, evidence));
         }
         let requests = calls.filter(|call| call.is_vote_request());
         if let Some(vote) = requests.clone().find(|call| call.returned_truthy()) {
@@ -170,6 +167,7 @@ impl Run<'_> {
         if let Some(request) = requests.clone().find(|call| call.at < self.now - GRACE_PERIOD && !may_refuse(call)) {
             return Some(Problem::new(RULE_GRANT_VOTE, "no vote request gets True", [request.evidence_line("")]));
         }
+        // The checks wait for at least three timeouts, so a working timer fires in the second half of that time.
         let last_request = self.history.peer_calls(0.0..).filter(|call| call.is_vote_request()).last();
         let (rule, text) = match last_request {
             Some(request) if request.at >= f64::midpoint(self.since, self.now) => return None,
@@ -252,7 +250,7 @@ impl Run<'_> {
     fn leader_poll_before(&self, at: f64) -> Option<&RecordedCall> {
         let calls = &self.history.calls[..self.history.calls.partition_point(|call| call.at < at)];
         let mut recent_calls = calls.iter().rev().take_while(|call| call.at >= self.since.max(at - POLL_INTERVAL));
-        recent_calls.find(|call| call.is_leader_poll() && call.returned_truthy())
+        recent_calls.find(|call| call.confirms_leadership())
     }
 
     fn client_calls(&self) -> impl Iterator<Item = &RecordedCall> + Clone {

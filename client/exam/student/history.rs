@@ -237,6 +237,10 @@ impl RecordedCall {
         self.request.method == "is_leader"
     }
 
+    pub fn confirms_leadership(&self) -> bool {
+        self.is_leader_poll() && self.returned_truthy()
+    }
+
     pub fn is_vote_request(&self) -> bool {
         self.request.method == "request_vote"
     }

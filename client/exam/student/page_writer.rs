@@ -209,7 +209,7 @@ impl PageWriter {
         self.appended_strings.extend(call.appended_text().map(str::to_string));
         self.appended_strings.drain(..self.appended_strings.len().saturating_sub(MAX_TRACKED_STRINGS));
         self.push_client_line(call, WriteState::Pending);
-        let Some(from) = call.calling_node().filter(|_| call.request.method != "is_leader") else { return };
+        let Some(from) = call.calling_node().filter(|_| !call.is_leader_poll()) else { return };
         let LineRef { at, text, .. } = call.request_line(from);
         if self.should_skip_repeat(from, RepeatKind::Call, &text, at) {
             return;
@@ -252,7 +252,7 @@ impl PageWriter {
 
     fn on_call_ended(&mut self, call: &RecordedCall) {
         let exception = call.exception_message();
-        if call.request.method == "is_leader" && exception.is_none() {
+        if call.is_leader_poll() && exception.is_none() {
             // Nodes are polled every second, so show the reply only when the node becomes the leader.
             if call.returned_truthy() && std::mem::replace(&mut self.lane_mut(call.to).role, "LEADER") != "LEADER" {
                 let LineRef { at, text, .. } = call.response_line();

@@ -174,8 +174,7 @@ impl History {
     pub fn check_minority_leader(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
         let is_sent_to_peer = |call: &&RecordedCall| call.from == Caller::Node(node) && call.to != node;
-        let confirms_leadership =
-            |call: &RecordedCall| call.to == node && call.is_leader_poll() && call.returned_truthy();
+        let confirms_leadership = |call: &RecordedCall| call.to == node && call.confirms_leadership();
         // Find the first call that shows the node acting as the leader.
         let leadership_call = calls
             .clone()

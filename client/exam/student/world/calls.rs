@@ -382,7 +382,7 @@ impl World {
             .values()
             .filter(|connection| connection.to == node)
             .flat_map(|connection| &connection.pending_calls);
-        open_calls.any(|call| self.history.calls[*call].request.method != "is_leader")
+        open_calls.any(|call| !self.history.calls[*call].is_leader_poll())
     }
 
     /// Returns the peer from which `node` is awaiting a response.
