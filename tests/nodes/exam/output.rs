@@ -11,7 +11,7 @@ const IMPORTS: &str = "import codecs, functools, io, logging, os, sys, threading
 const STREAMS: [(&str, bool); 20] = [
     ("sys.stdout = os.fdopen(sys.stdout.fileno(), 'w', 1)", false),
     ("sys.stdout = open(1, 'w', encoding='utf-8')", true),
-    ("logging.warning('starting')", true),
+    ("print('starting'); logging.warning('started')", true),
     ("sys.stdout = io.TextIOWrapper(open(1, 'wb', 0), 'utf-8', write_through=True)", false),
     ("sys.stdout = io.TextIOWrapper(io.FileIO(1, 'w'), 'utf-8')", true),
     ("sys.stdout = io.TextIOWrapper(sys.stdout.buffer, 'utf-8', line_buffering=True)", false),
