@@ -11,9 +11,18 @@ use raft_lab::verify::logs::{LogReader, Logs, MAX_LINES, Unreadable};
 use crate::terminal::container;
 use crate::terminal::output::Failure;
 
+const CHECK_COMMAND: &str = "docker compose logs | docker exec -i lab client verify -";
+const SAVE_COMMAND: &str = "docker compose logs | docker compose run --rm -T client columns --raw - > run.log";
+/// The start of the command that runs the client on files in the current directory.
+const MOUNT_COMMAND: &str = r#"docker run --rm -l com.docker.compose.project -v "${PWD}:/w" -w /w raft-lab client"#;
+
 /// Reads and parses the named files. The name `-` means standard input.
 pub fn read_saved_logs(names: &[String]) -> Result<Logs, Failure> {
-    let mut reader = LogReader::new();
+    Ok(read_files(LogReader::new(), names)?.finish())
+}
+
+/// Passes the named files to `reader`, and returns it.
+pub fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, Failure> {
     for (index, name) in names.iter().enumerate() {
         if names[..index].contains(name) {
             return Err(Failure::Usage(format!("{name} is given twice")));
@@ -21,8 +30,13 @@ pub fn read_saved_logs(names: &[String]) -> Result<Logs, Failure> {
         let result = if name == "-" {
             reader.read("(stdin)", io::stdin().lock())
         } else {
-            let read_error =
-                |error| Failure::Usage(format!("cannot read {name}: {}", container::explain_file_error(&error)));
+            let read_error = |error| {
+                let hint = format!("To mount the current directory: {MOUNT_COMMAND} …");
+                Failure::Usage(format!(
+                    "cannot read {name}: {}",
+                    container::explain_file_error_with_hint(&error, &hint)
+                ))
+            };
             if Path::new(name).is_dir() {
                 return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
             }
@@ -30,7 +44,7 @@ pub fn read_saved_logs(names: &[String]) -> Result<Logs, Failure> {
         };
         result.map_err(to_failure)?;
     }
-    Ok(reader.finish())
+    Ok(reader)
 }
 
 fn to_failure(error: Unreadable) -> Failure {
@@ -43,7 +57,6 @@ fn to_failure(error: Unreadable) -> Failure {
 
 /// Formats the error for input that has no valid log lines, and suggests a fix.
 pub fn no_lines_error(logs: &Logs) -> String {
-    let save_command = "docker compose logs --no-color > run.log";
     // `run_on` locates text whose newlines were lost, and `holes` locates missing or damaged lines.
     let problem = match (logs.run_on, logs.holes.first()) {
         (Some(place), _) => {
@@ -54,13 +67,14 @@ pub fn no_lines_error(logs: &Logs) -> String {
         }
         (None, None) => {
             return format!(
-                "{} contains no log lines. Save the log output with `{save_command}`. Do this before you run \
-                 `docker compose down` or restart with new settings: both discard the output",
+                "{} contains no log lines. Save the log output with `{SAVE_COMMAND}`, or check it with \
+                 `{CHECK_COMMAND}`. Do this before you run `docker compose down` or restart with new settings: both \
+                 discard the output",
                 logs.files.join(", ")
             );
         }
     };
-    format!("{problem}; save the log output with `{save_command}`")
+    format!("{problem}; save the log output with `{SAVE_COMMAND}`")
 }
 
 /// Summarises logs that contain several runs of the cluster, for example as `2 runs, the second from run.log:153`.

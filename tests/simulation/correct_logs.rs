@@ -59,7 +59,7 @@ use Expected::{NoViolation, Verified};
 type Transformation = fn(&[&str], &mut Random) -> Vec<String>;
 
 /// Each row has a label, the expected result and the transformation. Labels such as `tac` name a shell command.
-const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
+const TRANSFORMATIONS: [(&str, Expected, Transformation); 42] = [
     ("unchanged", Verified, |lines, _| vec![join_lines(lines)]),
     ("cat twice", Verified, |lines, _| vec![join_lines(&[lines, lines].concat())]),
     ("the same file twice", Verified, |lines, _| vec![join_lines(lines), join_lines(lines)]),
@@ -83,6 +83,12 @@ const TRANSFORMATIONS: [(&str, Expected, Transformation); 40] = [
     ("newlines to spaces", Verified, |lines, _| vec![lines.join(" ")]),
     ("newlines deleted", Verified, |lines, _| vec![lines.concat()]),
     ("a comment after each line", Verified, |lines, _| map_lines(lines, |line| format!("{line}  ◀ why \"now\"?"))),
+    ("a viewer's prefix with a time and the container's name", Verified, |lines, _| {
+        map_lines(lines, |line| format!("23:59:59.999 {} | {}", node_name(line), strip_compose_prefix(line)))
+    }),
+    ("ellipses in a pipe of PowerShell 5", Verified, |lines, _| {
+        map_lines(lines, |line| line.replace("\"… ", "\"??? ").replace(" … ", " ??? "))
+    }),
     ("email quoting", Verified, |lines, _| map_lines(lines, |line| format!("> {line}"))),
     ("a clock 2 h ahead after a START line", Verified, |lines, rng| shift_clock_after_start(lines, 2, rng)),
     ("a clock 22 h ahead after a START line", Verified, |lines, rng| shift_clock_after_start(lines, 22, rng)),
@@ -263,14 +269,17 @@ fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> boo
     vec![add_marks(&lines.iter().enumerate().map(shift_line).collect::<String>())]
 }
 
+fn read_files(mut reader: LogReader, files: &[String]) -> LogReader {
+    for (file_index, file) in files.iter().enumerate() {
+        reader.read(&format!("{file_index}.log"), file.as_bytes()).unwrap();
+    }
+    reader
+}
+
 /// Checks the files as one call of `client verify` would. Returns the parsed output of each cluster run that they
 /// contain, or an error if the result is not `expected`.
 pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, String> {
-    let mut reader = LogReader::new();
-    for (file_index, file) in files.iter().enumerate() {
-        reader.read(&format!("{file_index}.log"), file.as_bytes()).map_err(|error| format!("{error:?}"))?;
-    }
-    let runs = reader.finish().split();
+    let runs = read_files(LogReader::new(), files).finish().split();
     for logs in &runs {
         let result = check_properties(logs);
         // A truncated last line (`CutOff`) is normal for a killed process, so it does not count as a lost line.
@@ -341,6 +350,18 @@ fn transformed_logs_show_no_violation_for_all_runs() {
             (0..RUNS.len()).for_each(|run_index| check_transformation(&[run_index], transformation, &mut rng));
             check_transformation(&[[0, 1], [1, 4], [5, 2], [3, 0]][seed as usize % 4], transformation, &mut rng);
         }
+    }
+}
+
+/// The text that `client columns --raw` prints must be as complete as its input, and have as many lines.
+#[test]
+fn saved_text_gives_the_same_result() {
+    let summarize = |logs: Logs| (logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. })), logs.lines.len());
+    let mut rng = Random::from_seed(4);
+    for (index, (label, _, transform)) in TRANSFORMATIONS.into_iter().enumerate() {
+        let files = transform(&node_lines(RUNS[index % RUNS.len()]), &mut rng);
+        let (logs, text) = read_files(LogReader::keeping_text(), &files).finish_with_text();
+        assert_eq!(summarize(read_files(LogReader::new(), &[text]).finish()), summarize(logs), "{label}");
     }
 }
 

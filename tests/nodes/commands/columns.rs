@@ -1,5 +1,5 @@
-//! Tests the error handling of `client columns`, which shows log output with one column for each node. The tests of the
-//! layout are in `client/commands/columns/tests.rs`.
+//! Tests the error handling and `--raw` of `client columns`, which shows log output with one column for each node. The
+//! tests of the layout are in `client/commands/columns/tests.rs`.
 
 use std::fs;
 use std::process::Stdio;
@@ -81,4 +81,72 @@ fn columns_exits_successfully_when_stdout_is_closed() {
     drop(child.stdout.take());
     let output = child.wait_with_output().unwrap();
     assert_eq!((output.status.code(), utf8(&output.stderr)), (Some(0), ""));
+}
+
+/// The saved output of a correct run, in which nodes are restarted.
+const RUN: &str = include_str!("../logs/lab.log");
+
+fn save_raw(input: &str) -> String {
+    let dir = TempDir::new();
+    let log = dir.path().join("run.log");
+    fs::write(&log, input).unwrap();
+    let output = run_columns(&["--raw", log.to_str().unwrap()]);
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    utf8(&output.stdout).to_owned()
+}
+
+fn verify_exit_code(input: &str) -> Option<i32> {
+    super::verify::run_verify(&["-"], input).0
+}
+
+/// Returns the nodes' lines in [`RUN`] without prefixes, grouped by node as `docker compose logs` prints them.
+fn lines_by_node() -> Vec<&'static str> {
+    let mut lines =
+        Vec::from_iter(RUN.lines().filter_map(|line| Some(line.strip_prefix("node_")?.split_once("| ")?.1)));
+    lines.sort_by_key(|line| line.split(' ').nth(1));
+    lines
+}
+
+#[test]
+fn raw_prints_each_line_once_in_order_without_prefix_or_colour() {
+    let lines = lines_by_node();
+    let with_prefix = |prefix: &str| String::from_iter(lines.iter().map(|line| format!("{prefix}{line}\x1b[0m\r\n")));
+    let input =
+        format!("Attaching to lab\n{}{}", with_prefix("\x1b[36mnode_1  |\x1b[0m \x1b[2m"), with_prefix("lab  | "));
+    let saved = save_raw(&input);
+    let mut saved_lines = Vec::from_iter(saved.lines());
+    assert!(saved_lines.is_sorted_by_key(|line| &line[..8]), "{saved}");
+    saved_lines.sort_by_key(|line| line.split(' ').nth(1));
+    assert_eq!(saved_lines, lines);
+    assert_eq!(verify_exit_code(&saved), Some(0));
+}
+
+#[test]
+fn raw_keeps_damaged_lines_so_that_verify_gives_the_same_result() {
+    let lines = lines_by_node();
+    let last = lines.iter().rposition(|line| line.contains(" node_1 t")).unwrap();
+    let restart = lines.iter().position(|line| line.contains(" START ") && line.contains("log through")).unwrap();
+    let partial_line = &lines[restart - 1][..30];
+    for (index, damaged, exit_code) in [
+        (last, lines[last].replacen(" t", " ü", 1), 3),
+        (last, lines[last].replacen(" t", " t9", 1), 3),
+        (last, lines[last][..30].to_owned(), 0),
+        (last - 1, lines[last - 1][..30].to_owned(), 3),
+        (0, lines[0].replace("START", "“START”"), 3),
+        // The node was killed in the middle of a line.
+        (restart, format!("{partial_line}{}", lines[restart]), 0),
+    ] {
+        let input = [&lines[..index], &[&*damaged], &lines[index + 1..]].concat().join("\n");
+        let saved = save_raw(&input);
+        let expected = if index == restart { format!("{partial_line}\n{}", lines[restart]) } else { damaged };
+        assert!(format!("\n{saved}").contains(&format!("\n{expected}\n")), "{expected} is not in\n{saved}");
+        assert_eq!([verify_exit_code(&input), verify_exit_code(&saved)], [Some(exit_code); 2], "{expected}");
+    }
+}
+
+#[test]
+fn raw_rejects_filters() {
+    for flag in ["--from=12:00", "--to=12:00", "--no-heartbeats", "--html=-"] {
+        assert_failure(&run_columns(&["--raw", flag, "-"]), 2, &[" cannot be used with --raw"]);
+    }
 }

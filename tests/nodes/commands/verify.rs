@@ -85,7 +85,7 @@ fn valid_output() -> String {
 }
 
 /// Runs `client verify` with `input` as standard input. Returns the exit code, stdout and stderr.
-fn run_verify(arguments: &[&str], input: &str) -> (Option<i32>, String, String) {
+pub fn run_verify(arguments: &[&str], input: &str) -> (Option<i32>, String, String) {
     let mut command = clean_command(binary_path("client"));
     command.arg("verify").args(arguments);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -332,6 +332,30 @@ fn missing_or_altered_lines_are_reported_with_location() {
     assert_report(&partial_output[..partial_output.len() - 15], 3, &expected);
     let altered_output = full_output.replacen("COMMIT     2@1 \"SET 5\"", "COMMIT     2@1 \"***\"", 1);
     assert_report(&altered_output, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
+}
+
+/// Windows PowerShell 5 decodes output with the console's code page, and puts `?` into a pipe for non-ASCII text.
+#[test]
+fn ellipses_that_powershell_has_garbled_are_restored() {
+    let plain = valid_output().replace("12:00:17.003 node_1 t2  FOLLOWER  COMMIT     1@1 no-op\n", "").replace(
+        "t2  FOLLOWER  COMMIT     2@1 \"SET 5\"",
+        &format!("t2  FOLLOWER  COMMIT     1@1..2@1 2 entries no-op … \"SET 5\" sum={}", checksum(2)),
+    ) + "12:00:19.000 node_2 t2  LEADER    CLIENT     put \"a ? b\"… \"c\" … failed\n";
+    let marked = add_marks(&plain);
+    // The code pages are 437, 775, 866, 932, 936 and 1252. The last two cases are pipes.
+    for garbled in ["ΓÇª ", "ŌĆ” ", "тАж ", "窶ｦ ", "鈥?", "â€¦ ", "??? ", "? "] {
+        assert_report(&marked.replace("… ", garbled), 0, &["checked 14 of 14 properties\n"]);
+        assert_report(&plain.replace("… ", garbled), 0, &["; lines without a valid mark may be"]);
+    }
+    // A repaired line must match its mark. Only other non-ASCII text points to PowerShell.
+    let edited = marked.replace("… ", "??? ").replace("2 entries no-op", "2 entries \"x\"");
+    assert!(!assert_report(&edited, 3, &["may have been altered"]).contains("cmd /c"));
+    let marked = add_marks(&(plain + "12:00:19.000 node_2 t2  LEADER    CLIENT     get \"grün\" failed\n"));
+    assert!(!assert_report(&marked, 0, &[]).contains("cmd /c"));
+    for garbled in ["├╝", "??"] {
+        let report = assert_report(&marked.replace('ü', garbled), 3, &[]);
+        assert!(report.lines().last().is_some_and(|line| line.contains("inside cmd /c")), "{report}");
+    }
 }
 
 /// The example lines in the manual are an excerpt from an actual run. `verify` must report them as incomplete, but not

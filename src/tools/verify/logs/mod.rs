@@ -16,9 +16,11 @@ mod judge;
 mod live;
 mod merged;
 mod ordering;
+mod original;
 mod parsed;
 mod processes;
 mod reader;
+mod repair;
 mod strip;
 #[cfg(test)]
 mod tests;

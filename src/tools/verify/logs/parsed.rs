@@ -26,6 +26,8 @@ pub struct ParsedLine {
     /// `None` if the text is not a valid event.
     pub event: Option<Event>,
     pub mark: Option<MarkInfo>,
+    /// The text, including the mark. It is empty unless the reader keeps texts.
+    pub text: Box<str>,
 }
 
 /// The process and sequence number decoded from a line's mark.

@@ -76,9 +76,7 @@ struct Position {
 
 /// Groups `items` by process. Also returns the holes (missing or damaged lines) and the number of duplicates.
 pub fn group(items: Vec<ParsedLine>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
-    let (mut placements, marked_count, duplicates) = place_verified(&items);
-    keep_one_parse(&items, &mut placements);
-    place_unverified(&items, &mut placements, marked_count);
+    let (placements, marked_count, duplicates) = place_all(&items);
     let mut lines: BTreeMap<usize, Vec<(Position, ParsedLine)>> = BTreeMap::new();
     for (placement, item) in placements.into_iter().zip(items) {
         if let Placement::Placed(position) = placement {
@@ -88,6 +86,27 @@ pub fn group(items: Vec<ParsedLine>) -> (Vec<ProcessLines>, Vec<Hole>, usize) {
     let mut holes = Vec::new();
     let build = |(index, lines)| build_process(lines, index < marked_count, &mut holes);
     (lines.into_iter().map(build).collect(), holes, duplicates)
+}
+
+/// Returns the indexes of each process's lines in `items`, in order. Includes damaged lines, but no duplicates.
+pub fn line_indexes(items: &[ParsedLine]) -> Vec<Vec<usize>> {
+    let mut lines = Vec::new();
+    for (index, placement) in place_all(items).0.into_iter().enumerate() {
+        if let Placement::Placed(position) = placement {
+            lines.push((position, index));
+        }
+    }
+    lines.sort();
+    let processes = lines.chunk_by(|(a, _), (b, _)| a.process == b.process);
+    processes.map(|lines| lines.iter().map(|(_, index)| *index).collect()).collect()
+}
+
+/// Returns the placement of each item, the number of processes with marks, and the number of duplicates.
+fn place_all(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
+    let (mut placements, marked_count, duplicates) = place_verified(items);
+    keep_one_parse(items, &mut placements);
+    place_unverified(items, &mut placements, marked_count);
+    (placements, marked_count, duplicates)
 }
 
 /// Places each line with a valid mark and drops its duplicates, leaving all other lines unverified. Also returns the

@@ -4,13 +4,15 @@
 //! mark is therefore accepted at any position in a file. If a terminal has wrapped a line, its fragments are rejoined
 //! until they end with a mark. Older releases, and nodes with `MARKS=off`, write no marks.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, BufRead, BufReader, Read};
 
 use super::encoding::{self, FileKind};
 use super::merged::Logs;
-use super::parsed::{FilePlace, MarkInfo, ParsedLine};
+use super::original::OriginalTexts;
+use super::parsed::{FilePlace, Hole, MarkInfo, ParsedLine};
+use super::repair::{may_stay_garbled, normalize_punctuation, restore_ellipses};
 use super::strip::{contains_second_line, find_embedded_start, is_relayed, parse_line_head, strip};
 use super::{clusters, processes};
 use crate::event::Event;
@@ -67,11 +69,21 @@ pub struct LogReader {
     /// Unmarked lines of the `lab` container. They are parsed last, because only its position orders an unmarked line,
     /// and Compose may print these copies before a node's earlier lines.
     relayed: Vec<(FilePlace, String)>,
+    /// The lines whose characters a wrong encoding may have changed beyond repair.
+    maybe_garbled: BTreeSet<FilePlace>,
+    /// Whether to keep the text of each line, which takes more memory.
+    keeps_text: bool,
 }
 
 impl LogReader {
     pub fn new() -> LogReader {
         LogReader::default()
+    }
+
+    /// Creates a reader for [`LogReader::finish_with_text`].
+    #[doc(hidden)]
+    pub fn keeping_text() -> LogReader {
+        LogReader { keeps_text: true, ..LogReader::default() }
     }
 
     /// Reads `input` to the end. `name` identifies the file in reports.
@@ -138,11 +150,29 @@ impl LogReader {
     /// Adds an already parsed line. `text` includes the mark, if there is one.
     pub fn add_event(&mut self, text: &str, event: &Event) {
         let place = FilePlace { file: 0, line: self.items.len() + 1, part: 0 };
-        let Some((text, mark)) = Mark::split(text) else {
-            return self.push_unmarked(place, event.node, Some(event.clone()), text);
-        };
-        let mark = Some(MarkInfo::new(text, mark));
-        self.items.push(ParsedLine { place, node: event.node, event: Some(event.clone()), mark });
+        match Mark::split(text).map(|(unmarked, mark)| MarkInfo::new(unmarked, mark)) {
+            None => self.push_unmarked(place, event.node, Some(event.clone()), text),
+            mark => self.push(place, event.node, Some(event.clone()), mark, text),
+        }
+    }
+
+    /// Like [`LogReader::finish`], but also returns whether a wrong encoding may be the cause of a changed line.
+    #[doc(hidden)]
+    pub fn finish_and_check_encoding(mut self) -> (Logs, bool) {
+        let maybe_garbled = std::mem::take(&mut self.maybe_garbled);
+        let logs = self.finish();
+        let is_garbled = |hole: &Hole| matches!(hole, Hole::Changed { place, .. } if maybe_garbled.contains(place));
+        let has_garbled_line = logs.holes.iter().any(is_garbled);
+        (logs, has_garbled_line)
+    }
+
+    /// Like [`LogReader::finish`], but also returns the text of the nodes' lines, in order and including damaged lines.
+    #[doc(hidden)]
+    pub fn finish_with_text(mut self) -> (Logs, String) {
+        let texts = OriginalTexts::take_from(&mut self.items);
+        let logs = self.finish();
+        let text = texts.join_in_order_of(&logs);
+        (logs, text)
     }
 
     /// Merges and orders all lines read so far.
@@ -166,6 +196,7 @@ impl LogReader {
         if start.is_some() || parse_line_head(&text).is_some() {
             let (truncated_line, text) = text.split_at(start.unwrap_or(0));
             self.abandon_pending();
+            self.maybe_garbled.extend(may_stay_garbled(text).then_some(place));
             self.parse_unmarked(place, truncated_line);
             self.pending =
                 Some(PendingLine { place, fragments: vec![(text.to_owned(), width)], is_relayed: is_relayed(raw) });
@@ -202,7 +233,8 @@ impl LogReader {
         let mut candidates: Vec<String> = Vec::new();
         for width in [max_width, max_width + 1, self.max_line_width] {
             let text = join_fragments(fragments, width);
-            for text in [normalize_punctuation(&text), Some(text)].into_iter().flatten() {
+            let repairs = [normalize_punctuation(&text), restore_ellipses(&text)];
+            for text in [text].into_iter().chain(repairs.into_iter().flatten()) {
                 if Mark::split(&text).is_some() && !candidates.contains(&text) {
                     candidates.push(text);
                 }
@@ -217,16 +249,13 @@ impl LogReader {
         }
     }
 
-    fn push_marked(&mut self, place: FilePlace, text: &str) {
-        let (Some(node), Some((text, mark))) = (parse_line_head(text), Mark::split(text)) else { return };
-        let mark_info = MarkInfo::new(text, mark);
-        match self.items.last_mut() {
-            // This parse differs from the previous one only in spacing, which the mark does not cover. Keep whichever
-            // is a valid event.
-            Some(last) if (last.place, last.mark) == (place, Some(mark_info)) => {
-                last.event = last.event.take().or_else(|| Event::read(text));
-            }
-            _ => self.items.push(ParsedLine { place, node, event: Event::read(text), mark: Some(mark_info) }),
+    fn push_marked(&mut self, place: FilePlace, line: &str) {
+        let (Some(node), Some((text, mark))) = (parse_line_head(line), Mark::split(line)) else { return };
+        let mark = Some(MarkInfo::new(text, mark));
+        // Two parses may differ only in spacing, which the mark does not cover. Keep the first that is a valid event.
+        self.items.pop_if(|last| (last.place, last.mark) == (place, mark) && last.event.is_none());
+        if self.items.last().is_none_or(|last| (last.place, last.mark) != (place, mark)) {
+            self.push(place, node, Event::read(text), mark, line.trim_end());
         }
     }
 
@@ -240,7 +269,7 @@ impl LogReader {
 
     fn parse_unmarked(&mut self, place: FilePlace, text: &str) {
         let Some(node) = parse_line_head(text) else { return };
-        let event = Event::read(text);
+        let event = Event::read(text).or_else(|| Event::read(&restore_ellipses(text)?));
         if event.is_none() && contains_second_line(text) {
             self.lost_newlines_at.get_or_insert(place);
         }
@@ -253,8 +282,13 @@ impl LogReader {
         if event.is_some() && !self.unmarked_hashes.insert(hasher.finish()) {
             self.repeated += 1;
         } else {
-            self.items.push(ParsedLine { place, node, event, mark: None });
+            self.push(place, node, event, None, text);
         }
+    }
+
+    fn push(&mut self, place: FilePlace, node: NodeId, event: Option<Event>, mark: Option<MarkInfo>, text: &str) {
+        let text = if self.keeps_text { text.into() } else { Box::default() };
+        self.items.push(ParsedLine { place, node, event, mark, text });
     }
 }
 
@@ -267,16 +301,4 @@ fn join_fragments(fragments: &[(String, usize)], width: usize) -> String {
         text.extend(std::iter::repeat_n(' ', padding.min(MAX_LINE_BYTES)));
     }
     text
-}
-
-/// Reverts an editor's typographic quotes and non-breaking spaces to ASCII. Returns `None` if there are none.
-fn normalize_punctuation(text: &str) -> Option<String> {
-    let normalize = |c| match c {
-        '\u{a0}' => ' ',
-        '“' | '”' | '„' | '«' | '»' => '"',
-        '‘' | '’' => '\'',
-        c => c,
-    };
-    let changed = text.chars().any(|c| normalize(c) != c);
-    changed.then(|| text.chars().map(normalize).collect())
 }

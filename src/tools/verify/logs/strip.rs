@@ -30,6 +30,9 @@ pub fn strip(line: &str) -> Cow<'_, str> {
 
 /// Returns the offset at which the node's line begins, after any prefix added by Compose, docker, kubectl, journald,
 /// `grep -n`, `ts` or quoting with `> `. Text inside a quoted string is never treated as the start of a line.
+///
+/// A log viewer's prefix may also consist of a time and a node's name, so a match that continues with a term is
+/// preferred. A match without one is a truncated or damaged line.
 fn prefix_len(line: &str) -> usize {
     let is_digit = |offset: usize| line.as_bytes().get(offset).is_some_and(u8::is_ascii_digit);
     let is_line_start = |offset: &usize| {
@@ -41,13 +44,19 @@ fn prefix_len(line: &str) -> usize {
     // `Strings::step` returns whether the scan is inside a quoted string.
     let mut quote_state = Strings::default();
     let is_unquoted = |offset: &usize| *offset == 0 || !quote_state.step(line.as_bytes()[offset - 1]);
-    (0..line.len()).filter(is_unquoted).find(is_line_start).unwrap_or(0)
+    let has_term = |offset: &usize| {
+        let term = line[*offset..].split_whitespace().nth(2).and_then(|word| word.strip_prefix('t'));
+        term.is_some_and(|digits| digits.starts_with(|c: char| c.is_ascii_digit()))
+    };
+    let mut starts = (0..line.len()).filter(is_unquoted).filter(is_line_start).peekable();
+    let first = starts.peek().copied();
+    starts.find(has_term).or(first).unwrap_or(0)
 }
 
 /// Returns whether the line has Compose's prefix for the `lab` container, which repeats the lines of restarted nodes.
 pub(super) fn is_relayed(line: &str) -> bool {
-    line.split_once('|')
-        .is_some_and(|(prefix, _)| without_colors(prefix).trim_start_matches('\u{feff}').trim() == "lab")
+    let prefix = line.split_once('|').map(|(prefix, _)| prefix).filter(|prefix| !prefix.contains('"'));
+    prefix.is_some_and(|prefix| without_colors(prefix).split([' ', '\t', '\u{feff}']).any(|word| word == "lab"))
 }
 
 /// Returns whether a second log line begins within `text`.
@@ -93,7 +102,7 @@ pub fn find_embedded_start(text: &str) -> Option<usize> {
     (is_start && Event::read(text).is_none() && !text[..offset].ends_with('"')).then_some(offset)
 }
 
-/// Returns the node if `text` begins like a log line: `12:00:00.001 node_1 t…`.
+/// Returns the node if `text` begins like a log line: `12:00:00.001 node_1 t…`. `12:00:00.001 node_1 |` is a prefix.
 pub fn parse_line_head(text: &str) -> Option<NodeId> {
     let pattern = "00:00:00.000";
     let (time, rest) = text.split_at_checked(pattern.len())?;
@@ -101,5 +110,6 @@ pub fn parse_line_head(text: &str) -> Option<NodeId> {
     if !time.bytes().zip(pattern.bytes()).all(matches_shape) || !rest.starts_with(char::is_whitespace) {
         return None;
     }
-    node_id(rest.split_whitespace().next()?)
+    let mut words = rest.split_whitespace();
+    node_id(words.next()?).filter(|_| words.next() != Some("|"))
 }

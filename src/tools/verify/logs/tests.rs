@@ -44,11 +44,20 @@ fn unmarked_copies_from_the_lab_container_do_not_affect_the_order() {
     let lines = [START, HEARTBEAT, restart, &HEARTBEAT.replace("09.", "21."), &HEARTBEAT.replace("09.", "23.")];
     let expected = events(&read(&[&lines.join("\n")]));
     assert_eq!(expected, lines);
-    for position in 0..=4 {
+    for (position, time) in (0..=4).flat_map(|position| [(position, ""), (position, "13:00:00.000 ")]) {
         // Only the `lab` container has the last line.
-        let mut file: Vec<String> = lines[..4].iter().map(|line| format!("node_1  | {line}\n")).collect();
-        file.splice(position..position, lines[2..].iter().map(|line| format!("lab     | {line}\n")));
+        let mut file: Vec<String> = lines[..4].iter().map(|line| format!("{time}node_1  | {line}\n")).collect();
+        file.splice(position..position, lines[2..].iter().map(|line| format!("{time}lab     | {line}\n")));
         assert_eq!(events(&read(&[&file.concat()])), expected, "copies at line {position}");
+    }
+}
+
+#[test]
+fn prefix_with_a_time_and_a_container_name_is_removed() {
+    let lines = with_marks(&[START, HEARTBEAT]);
+    for prefix in ["13:00:00.000 node_1 ", "2026-01-31 13:00:00.000 node_2  | ", "13:00:00.000\tnode_1\tstdout\t"] {
+        let logs = read(&[&format!("{prefix}{}\n13:00:00.000 node_1 | other output\n{prefix}{}", lines[0], lines[1])]);
+        assert_eq!((events(&logs), logs.holes), (vec![START.to_owned(), HEARTBEAT.to_owned()], vec![]), "{prefix}");
     }
 }
 
