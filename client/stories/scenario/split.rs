@@ -4,13 +4,16 @@
 //! before any request is delivered. Each voter is assigned to one candidate and receives that candidate's request
 //! first, which spreads the votes evenly. The old leader receives no request. Without its vote, no candidate reaches a
 //! majority.
+//!
+//! Afterwards, only the candidates' timers run, so that one of them wins the next election.
 
 use std::time::{Duration, Instant};
 
 use raft_lab::play::Story;
-use raft_lab::types::{NodeId, majority};
+use raft_lab::types::{NodeId, Term, majority};
+use raft_lab::wire::fault::{Fault, Held};
 
-use super::harness::{Harness, ScenarioError};
+use super::harness::{Harness, ScenarioError, ScenarioResult};
 use super::interpreter::Interpreter;
 use super::narrator::Narrator;
 use super::nodes::ScenarioNodes;
@@ -31,7 +34,7 @@ struct SplitVote {
     voters: Vec<NodeId>,
 }
 
-/// Forces a split vote in a running cluster, removes the injected faults, and waits until a leader is elected. If
+/// Forces a split vote in a running cluster, waits until a leader is elected, and removes the injected faults. If
 /// `requested_candidates` is empty, all running followers become candidates.
 pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: Narrator) -> Result<(), Failure> {
     let split = SplitVote::assign_roles(options, requested_candidates)?;
@@ -46,36 +49,68 @@ pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: 
     // value 0 means that the harness did not stop the node itself.
     harness.stopped_nodes =
         harness.running_nodes().into_iter().filter(|node| !is_running(node)).map(|node| (node, 0)).collect();
-    let result = Interpreter::run_story(&story, &mut harness);
-    // Remove the faults even if the story failed, so that the cluster keeps working.
-    let heal_result = harness.heal();
-    let to_failure = |error| match error {
-        ScenarioError::CheckFailed(reason) => Failure::Failed(reason),
-        ScenarioError::CannotRun(failure) => failure,
-    };
-    // `run_story` returns the term before the story. Add 1 to get the term of the split vote.
-    let split_term = result.map_err(|error| match error {
+    let result = split.run(&story, &mut harness, options);
+    if result.is_err() {
+        // Keep the cluster working. Ignore a second error, so that it does not hide the first.
+        let _ = harness.heal();
+    }
+    let summary = result.map_err(|error| match error {
         ScenarioError::CheckFailed(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
             let start_hint = options.runner().start_hint(&Vec::from_iter(harness.stopped_nodes.keys().copied()));
             Failure::Failed(format!("split-vote: too few followers are running to win a pre-vote; help: {start_hint}"))
         }
-        error => to_failure(error),
-    })? + 1;
-    heal_result?;
-    let started_at = Instant::now();
-    let elected =
-        harness.wait_for("the next leader", &|harness| harness.leader().filter(|(_, term)| *term > split_term));
-    let (leader, next_term) = elected.map_err(to_failure)?;
-    // Do not reword the "Split vote in term" message: its format is stable across releases, and scripts may parse it.
-    harness.narrator.print(&format!(
-        "\nSplit vote in term {split_term}: {} voted for themselves, and none got a majority.\n\
-         {leader} leads t{next_term}, {:.1} s later: look for STATE candidate -> leader\n",
-        join_nodes(&split.candidates),
-        started_at.elapsed().as_secs_f64()
-    ))
+        ScenarioError::CheckFailed(reason) => Failure::Failed(reason),
+        ScenarioError::CannotRun(failure) => failure,
+    })?;
+    harness.narrator.print(&summary)
 }
 
 impl SplitVote {
+    /// Splits the vote, and lets the cluster elect a leader. Returns the last lines of the command's output.
+    fn run(&self, story: &RunnableStory, harness: &mut Harness, options: &Options) -> ScenarioResult<String> {
+        // `run_story` returns the term before the story. Add 1 to get the term of the split vote.
+        let split_term = Interpreter::run_story(story, harness)? + 1;
+        let started_at = Instant::now();
+        let (leader, next_term) = self.elect_leader(harness, split_term, options.timeout)?;
+        // Do not reword the "Split vote in term" message: it is stable across releases, and scripts may parse it.
+        Ok(format!(
+            "\nSplit vote in term {split_term}: {} voted for themselves, and none got a majority.\n\
+             {leader} leads t{next_term}, {:.1} s later: look for STATE candidate -> leader\n",
+            join_nodes(&self.candidates),
+            started_at.elapsed().as_secs_f64()
+        ))
+    }
+
+    /// Removes all faults, and returns the next leader and its term. The timers of all nodes except the candidates stay
+    /// paused until a candidate has won, but no longer than `timeout`.
+    fn elect_leader(
+        &self,
+        harness: &mut Harness,
+        split_term: Term,
+        timeout: Duration,
+    ) -> ScenarioResult<(NodeId, Term)> {
+        let others = Vec::from_iter(self.voters.iter().copied().chain(self.leader));
+        let heal = |nodes: &[NodeId]| Vec::from_iter(nodes.iter().map(|node| (*node, vec![Fault::Heal])));
+        let release_messages = |node: &NodeId| {
+            let peers = harness.options.cluster.others(*node).map(|(peer, _)| peer).collect();
+            (*node, vec![Fault::Held { what: Held::Flow, peers }])
+        };
+        harness.narrator.print_comment("Next: all messages are delivered, and only the candidates' timers run.")?;
+        harness.send_faults(&Vec::from_iter(others.iter().map(release_messages)))?;
+        harness.send_faults(&heal(&self.candidates))?;
+        let next_leader = |harness: &Harness| harness.leader().filter(|(_, term)| *term > split_term);
+        let deadline = Instant::now() + timeout.min(harness.options.timeout);
+        // Polling ends at the deadline, so that the wait does not fail.
+        let winner = harness.wait_for("a candidate to win", &|harness| {
+            Some(next_leader(harness)).filter(|winner| winner.is_some() || Instant::now() >= deadline)
+        })?;
+        if winner.is_none() {
+            harness.narrator.print_comment("No candidate has won in time. Next: the timers of all nodes run.")?;
+        }
+        harness.send_faults(&heal(&others))?;
+        winner.map_or_else(|| harness.wait_for("the next leader", &next_leader), Ok)
+    }
+
     fn assign_roles(options: &Options, requested_candidates: &[NodeId]) -> Result<SplitVote, Failure> {
         let polled = poll_all(options);
         let leader = find_leader_status(statuses_of(&polled)).map(|status| status.node);

@@ -286,6 +286,52 @@ fn split_vote_stops_no_node_and_logs_few_faults() {
     }
 }
 
+/// Starts a cluster that node_1 leads. Its election timeout is much shorter than that of its followers.
+fn cluster_with_impatient_leader(follower_timeout_ms: &str) -> TestCluster {
+    let mut cluster = TestCluster::new_stopped(3, &[("PRE_VOTE", "off")]);
+    for node in 1..=3 {
+        let mut command = cluster.node_command(node);
+        command.env("ELECTION_TIMEOUT_MS", if node == 1 { "400-800" } else { follower_timeout_ms });
+        cluster.start_node_with(node, command);
+    }
+    cluster.wait_until_all_nodes_trusted();
+    cluster
+}
+
+fn assert_no_faults(cluster: &TestCluster) {
+    let status = expect_success(cluster, &["status", "--json"]);
+    assert_eq!(status.replace(' ', "").matches("\"faults\":[]").count(), cluster.size(), "{status}");
+}
+
+#[test]
+fn one_of_the_candidates_wins_after_the_split_vote() {
+    let cluster = cluster_with_impatient_leader("2500-4000");
+    let old_leader = cluster.wait_for_leader();
+    let stdout = expect_success(&cluster, &["split-vote"]);
+    assert!(stdout.contains(" leads t") && !stdout.contains(&format!("node_{old_leader} leads t")), "{stdout}");
+    assert_no_faults(&cluster);
+    cluster.assert_no_violations();
+}
+
+#[test]
+fn split_vote_can_be_interrupted_and_accepts_any_leader_after_the_timeout() {
+    let cluster = cluster_with_impatient_leader("100000-200000");
+    let mut command = clean_command(binary_path("client"));
+    let mut child =
+        command.env("CLUSTER", cluster.peer_list()).arg("split-vote").stdout(Stdio::null()).spawn().unwrap();
+    [2, 3].into_iter().for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
+    child.kill().and_then(|()| child.wait()).unwrap();
+    let status = expect_success(&cluster, &["status"]);
+    assert!(status.contains("\nnode_1: timer off: ") && status.contains("until you run `client heal`"), "{status}");
+    expect_success(&cluster, &["heal"]);
+    assert_no_faults(&cluster);
+
+    cluster.append("after the interruption");
+    let stdout = expect_success(&cluster, &["--timeout=2", "split-vote"]);
+    assert!(stdout.contains("No candidate has won in time") && stdout.contains("\nnode_1 leads t"), "{stdout}");
+    assert_no_faults(&cluster);
+}
+
 #[test]
 #[ignore = "long"]
 fn split_vote_needs_majority_of_followers() {
