@@ -11,6 +11,7 @@ use raft_lab::wire::client::Request;
 
 use crate::net::leader::ClusterConnection;
 use crate::terminal::options::Options;
+use crate::terminal::output::Failure;
 
 /// Finds the leader, and caches the result.
 #[derive(Default)]
@@ -19,6 +20,17 @@ pub struct LeaderSearch {
     cached: Option<(Instant, Result<String, NoAnswer>)>,
     /// The full error message if the last search failed. It includes the state of each node and a `help:` line.
     pub full_error: Option<String>,
+}
+
+/// Waits for a leader, for example during the first election, and tells the user if that takes long.
+pub fn wait_for_leader(options: &Options) -> Result<(), Failure> {
+    find_leader(&mut ClusterConnection::new(options, Target::Leader))
+}
+
+/// Finds the leader by reading past the end of the log, which returns no entries. A follower redirects the read, and a
+/// leader answers it only if it can reach a majority.
+fn find_leader(connection: &mut ClusterConnection) -> Result<(), Failure> {
+    connection.run(&mut IdempotentRequest::page(Request::Log { from: MAX_NUMBER, local: false })).map(drop)
 }
 
 impl LeaderSearch {
@@ -35,10 +47,7 @@ impl LeaderSearch {
         }
         let mut connection = ClusterConnection::new(&Options { timeout, ..options.clone() }, Target::Leader);
         connection.is_quiet = true;
-        // Find the leader by reading past the end of the log, which returns no entries. A follower redirects the read,
-        // and a leader answers it only if it can reach a majority.
-        let result = connection.run(&mut IdempotentRequest::page(Request::Log { from: MAX_NUMBER, local: false }));
-        self.full_error = result.err().map(|failure| failure.message().to_string());
+        self.full_error = find_leader(&mut connection).err().map(|failure| failure.message().to_string());
         let mut problems = connection.route.endpoints().all.iter().filter_map(|endpoint| endpoint.problem.clone());
         let result = match &self.full_error {
             None => Ok(connection.route.address().unwrap_or_default().to_string()),
