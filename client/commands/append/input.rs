@@ -35,16 +35,18 @@ pub enum LineFormat {
 
 impl LineFormat {
     /// Extracts the string from a line. Fails if a quoted string is longer than `max_bytes` after unquoting.
-    fn parse(self, line: String, max_bytes: usize) -> Result<String, String> {
-        let wrong_format_error = |expected| Err(format!("expected a line of {expected}, got {}", shorten(&line)));
-        let quoted = match (self, line.split_once(' ')) {
-            (LineFormat::Plain, _) => return Ok(line),
-            (LineFormat::Log, Some((id, quoted))) if EntryId::read(id).is_some() => quoted,
+    fn parse(self, raw_line: String, max_bytes: usize) -> Result<String, String> {
+        // Whitespace outside the quotes is not data, and editors may add it.
+        let line = raw_line.trim();
+        let wrong_format_error = |expected| Err(format!("expected a line of {expected}, got {}", shorten(line)));
+        let quoted = match (self, line.split_once(char::is_whitespace)) {
+            (LineFormat::Plain, _) => return Ok(raw_line),
+            (LineFormat::Log, Some((id, quoted))) if EntryId::read(id).is_some() => quoted.trim_start(),
             (LineFormat::Log, _) if line.starts_with('"') => {
                 return Err("the output of `client get` needs --key".into());
             }
             (LineFormat::Log, _) => return wrong_format_error("`client log`, like 2@1 \"SET 5\""),
-            (LineFormat::List, _) if line.starts_with('"') => &line,
+            (LineFormat::List, _) if line.starts_with('"') => line,
             (LineFormat::List, _) => return wrong_format_error("`client get`, like \"cat\""),
         };
         match unquote(quoted).map_err(|error| error.to_string())? {
@@ -79,6 +81,9 @@ pub fn spawn_input_reader(
         let mut input = in_utf8(input);
         for line_number in 1_u64.. {
             let Some(line) = read_line(&mut input, line_number, max_line_bytes).transpose() else { return };
+            if format != LineFormat::Plain && line.as_ref().is_ok_and(|line| line.trim().is_empty()) {
+                continue;
+            }
             let line = line
                 .and_then(|line| format.parse(line, max_bytes))
                 .map_err(|reason| format!("standard input, line {line_number}: {reason}{NOT_APPENDED_SUFFIX}"));
@@ -144,10 +149,20 @@ mod tests {
     }
 
     #[test]
+    fn whitespace_outside_the_quotes_is_ignored() {
+        for (format, input) in [
+            (LineFormat::Log, "\n2@1 \" ä \" \r\n \t\r\n  3@1\t \"\"\t\n\n"),
+            (LineFormat::List, "\n\" ä \" \r\n \t\r\n  \"\"\t\n\n"),
+        ] {
+            assert_eq!(read_as(format, input.as_bytes()), [Ok(" ä ".to_string()), Ok(String::new())], "{input:?}");
+        }
+    }
+
+    #[test]
     fn malformed_quoted_line_is_reported() {
         let too_long = format!("3@1 \"{}\"", "x".repeat(MAX_TEXT_BYTES + 1));
         for (format, line, reason) in [
-            (LineFormat::Log, "", "expected a line of `client log`"),
+            (LineFormat::Log, "3@1 ", "expected a line of `client log`"),
             (LineFormat::Log, r#"ok 3@1 "b""#, "expected a line of `client log`"),
             (LineFormat::Log, r#""b c""#, "needs --key"),
             (LineFormat::Log, "3@1 b", "expected a quoted string"),

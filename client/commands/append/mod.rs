@@ -32,7 +32,7 @@ Options:
                      needed. All TEXT arguments go into one entry
   --node N           Send to node N only. Fails unless N is the leader
   --quoted           With -, read the output of `client log`, or with --key,
-                     the output of `client get`
+                     the output of `client get`. Blank lines are skipped
   --resume SESSION   Continue an interrupted `append -` without duplicates.
                      Give the same input again, and the last --resume option
                      that the interrupted command printed. Fails if it finds
