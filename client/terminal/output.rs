@@ -1,7 +1,7 @@
 //! Writes to standard output and standard error, and maps command failures to exit codes.
 
 use std::fmt::Display;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
 use raft_lab::event::paint::is_ansi_terminal;
@@ -81,6 +81,14 @@ pub fn print_stdout_or_stderr(use_stderr: bool, text: &str) -> Result<(), Failur
     }
     print_stderr(text);
     Ok(())
+}
+
+/// Repeats `text` on standard error if that is a terminal and standard output is not. An interactive command whose
+/// output is redirected would otherwise seem to hang.
+pub fn repeat_on_terminal(text: &str) {
+    if io::stderr().is_terminal() && !io::stdout().is_terminal() {
+        print_stderr(text);
+    }
 }
 
 /// Writes to standard error, ignoring write errors.

@@ -12,7 +12,7 @@ use raft_lab::types::NodeId;
 use crate::commands::watch::LiveRows;
 use crate::net::feed::WatchedLine;
 use crate::net::throttle::{self, Throttle};
-use crate::terminal::output::{Failure, print};
+use crate::terminal::output::{Failure, print, repeat_on_terminal};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
 
@@ -85,7 +85,9 @@ impl ClusterOutput {
     /// Adds a message from the client, as opposed to a node's log line. The message may span several lines.
     pub fn push_message(&mut self, message: &str) {
         for line in message.lines() {
-            self.buffer.push_str(&format!("client  | {line}\n"));
+            let full_line = format!("client  | {line}\n");
+            self.buffer.push_str(&full_line);
+            repeat_on_terminal(&full_line);
             if let Destination::Terminal { rows, .. } = &mut self.destination {
                 rows.push_message(line);
             }

@@ -21,7 +21,7 @@ use crate::page::tape::Tape;
 use crate::server;
 use crate::terminal::json::Json;
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, print};
+use crate::terminal::output::{Failure, print, repeat_on_terminal};
 use crate::terminal::palette;
 use student_nodes::{PAGE_UPDATE_INTERVAL, StudentNodes};
 
@@ -68,7 +68,9 @@ client  | the page of this run, for a browser: {}\n",
         page.address
     );
     let version = &python.version;
-    print(&format!("client  | Python {version} runs {file} unchanged, as three nodes, with your permissions\n{help}"))?;
+    let banner =
+        format!("client  | Python {version} runs {file} unchanged, as three nodes, with your permissions\n{help}");
+    print_message(&banner)?;
     nodes.start(&ALL_NODES, &[])?;
     let nodes_for_console = nodes.clone();
     // The handler returns true to keep reading commands, and false to stop.
@@ -81,11 +83,17 @@ client  | the page of this run, for a browser: {}\n",
         }
         ConsoleCommand::Start(node) if ALL_NODES.contains(&node) => match nodes_for_console.start(&[node], &[]) {
             Ok(()) => true,
-            Err(error) => print(&format!("client  | {}\n", error.message())).is_ok(),
+            Err(error) => print_message(&format!("client  | {}\n", error.message())).is_ok(),
         },
-        _ => print(&help).is_ok(),
+        _ => print_message(&help).is_ok(),
     })?;
     monitor_until_quit(&nodes, &source_path, &page.tape, &quit_receiver)
+}
+
+/// Prints a message for the user, who must see it even if standard output is redirected.
+fn print_message(text: &str) -> Result<(), Failure> {
+    repeat_on_terminal(text);
+    print(text)
 }
 
 /// Runs until the user quits. Sends the nodes' calls and any rule violations to the web page, which reads them from

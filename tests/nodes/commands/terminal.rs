@@ -169,3 +169,19 @@ fn commands_detect_terminal_size_set_after_startup() {
     scenario.wait_for_row(paragraph_row + 1, &[" "]);
     assert!(scenario.rows()[paragraph_row].chars().count() <= 76, "{:#?}", scenario.rows());
 }
+
+#[test]
+#[ignore = "needs python3"]
+fn cluster_with_redirected_output_shows_its_messages_on_the_terminal() {
+    let dir = TempDir::new();
+    let (log, port) = (dir.path().join("run.log"), find_free_port_range(2));
+    let (node_port, http_port) = (format!("--base-port={port}"), format!("--http-base={}", port + 1));
+    let redirect = format!("stty cols 80; exec > '{}'", log.display());
+    let mut terminal = Terminal::start_with_setup(&redirect, &["cluster", "1", &node_port, &http_port]);
+    terminal.wait_for_row(0, &["for a browser: http://"]);
+    terminal.type_keys("start 1\nquit\n");
+    terminal.wait_for_row(0, &["node_1 is already running"]);
+    terminal.wait_for_exit();
+    assert!(!terminal.raw_output().contains(" START "), "{}", terminal.raw_output());
+    assert!(fs::read_to_string(log).unwrap().contains("for a browser: http://"));
+}
