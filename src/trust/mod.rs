@@ -49,6 +49,8 @@ pub struct Trust {
     refused_by: BTreeSet<NodeId>,
     /// The latest hello of each trusted peer. Replies are sent only to the process that sent this hello.
     last_hello: BTreeMap<NodeId, Hello>,
+    /// The path of this node's data directory, for error messages. A simulated node has none.
+    pub(crate) data_dir: Option<String>,
 }
 
 /// The result of [`Trust::check_sender`]: whether the sender of a message is trusted.
@@ -79,7 +81,15 @@ pub enum Readmission {
 impl Trust {
     pub fn new(local: Hello, identity: Identity, rules: &'static dyn TrustRules) -> Trust {
         let untrusted = BTreeMap::new();
-        Trust { local, rules, identity, untrusted, refused_by: BTreeSet::new(), last_hello: BTreeMap::new() }
+        Trust {
+            local,
+            rules,
+            identity,
+            untrusted,
+            refused_by: BTreeSet::new(),
+            last_hello: BTreeMap::new(),
+            data_dir: None,
+        }
     }
 
     /// Returns the hello that this node sends as the first line of each connection.
@@ -154,9 +164,10 @@ impl Trust {
                 format!("{peer} does not trust this node's disk, and expects disk {disk}; this may be temporary");
             return Some((text, false));
         }
+        let location = self.data_dir.as_ref().map_or(String::new(), |dir| format!(" in {dir}"));
         let text = format!(
-            "{peer} expects this node to have disk {disk}, but it has disk {local_disk}, so it neither votes nor \
-             starts elections; help: restore its old data directory or, if a majority still has its disks, run \
+            "{peer} expects this node to have disk {disk}, but it has disk {local_disk}{location}, so it neither votes \
+             nor starts elections; help: restore its old data directory or, if a majority still has its disks, run \
              `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
         );
         Some((text, true))

@@ -3,7 +3,10 @@
 //! trusted until an operator runs the `readmit` command.
 
 use std::fs;
+use std::path::Path;
 use std::process::Stdio;
+
+use raft_lab::text::plain;
 
 use crate::common::{TempDir, TestCluster, client_harness, free_port};
 
@@ -35,6 +38,38 @@ fn leader_reports_two_processes_with_same_node_id() {
     assert!(error_lines.len() <= 4, "the error was logged {} times\n{}", error_lines.len(), cluster.recent_output());
     assert_eq!(term_and_leader(), before, "{}", cluster.recent_output());
     cluster.wait_until_all_nodes_trusted();
+}
+
+#[test]
+fn node_started_from_another_working_directory_names_its_data_directory() {
+    let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
+    cluster.wait_until_all_nodes_trusted();
+    let (follower, working_dir) = (cluster.wait_for_leader() % 3 + 1, TempDir::new());
+    cluster.kill(follower);
+    let mut command = cluster.node_command(follower);
+    command.env("DATA_DIR", "données").current_dir(working_dir.path());
+    cluster.start_node_with(follower, command);
+    let path_end = Path::new(working_dir.path().file_name().unwrap()).join("données");
+    cluster.wait_for_log_lines(follower, &format!("{}, so it neither votes", plain(path_end.to_str().unwrap())), 1);
+    let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
+    let help = "its ERROR line names its data directory. Restart it with the old one or, if that is lost, run `";
+    assert!(client_harness::utf8(&status.stdout).contains(help), "{status:?}");
+}
+
+#[test]
+fn different_cluster_sizes_are_named_in_the_log_output_and_by_status() {
+    let mut cluster = TestCluster::new_stopped(3, &STABLE_TIMERS);
+    let mut command = cluster.node_command(1);
+    command.env("PEERS", format!("1={}", cluster.address(1)));
+    cluster.start_node_with(1, command);
+    [2, 3].into_iter().for_each(|node| cluster.start_node(node));
+    let help = "help: start all nodes with the same --peers or --cluster-size (CLUSTER_SIZE)";
+    cluster.wait_for_log_lines(2, &format!("the cluster size is 1 on node_1, but 3 on node_2; {help}"), 1);
+    cluster.wait_for_log_lines(3, " COMMIT ", 1);
+    let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
+    let notes = Vec::from_iter(client_harness::utf8(&status.stdout).lines().skip(4));
+    let expected = format!("the cluster size is 1 on node_1, 3 on node_2 and node_3; {help}");
+    assert!(matches!(notes[..], [note] if note.contains(&expected)), "{status:?}");
 }
 
 /// `readmit` needs a majority of trusted nodes, so it fails if two of three disks are lost. The error messages must

@@ -90,8 +90,9 @@ fn handshake(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Resu
     let not_member = |reason| Err((ErrorCode::NotThisCluster, reason));
     if hello.size != size {
         return not_member(format!(
-            "this cluster has {size} nodes, not {}; help: use the same settings on all nodes",
-            hello.size
+            "the cluster size is {size} on {own_id}, but {} on {}; help: start all nodes with the same --peers or \
+             --cluster-size (CLUSTER_SIZE)",
+            hello.size, hello.node
         ));
     }
     if hello.node == own_id {

@@ -22,6 +22,11 @@ impl Raft {
         self.trust.hello()
     }
 
+    /// Sets the path that error messages give for this node's disk.
+    pub(crate) fn set_data_dir(&mut self, path: String) {
+        self.trust.data_dir = Some(path);
+    }
+
     /// Returns the cluster id and the registered disks, according to the committed entries.
     pub fn identity(&self) -> &Identity {
         self.trust.identity()

@@ -9,7 +9,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::{TempDir, binary_path, clean_command, find_free_port_range, free_port, temp_dir_env};
+use crate::common::client_harness::assert_failure;
+use crate::common::{TempDir, binary_path, clean_command, copy_dir, find_free_port_range, free_port, temp_dir_env};
 #[cfg(target_os = "linux")]
 use crate::common::{copy_program, prerequisites::require_program};
 
@@ -256,6 +257,33 @@ fn node_port_in_use_is_reported_before_nodes_start() {
         "{stderr}"
     );
     assert!(output.stdout.is_empty());
+}
+
+#[test]
+fn data_of_another_cluster_size_is_refused_before_nodes_start() {
+    for release in ["98df1f8", "b15ca80"] {
+        let data_dir = TempDir::new();
+        for node in ["node_1", "node_2", "node_3"] {
+            let released = format!("{}/tests/released/{release}/snapshots/{node}", env!("CARGO_MANIFEST_DIR"));
+            copy_dir(released.as_ref(), &data_dir.path().join(node));
+        }
+        for size in ["5", "1"] {
+            let mut command = client_command(&["cluster", size, "--base-port", &find_free_port_range(5).to_string()]);
+            let mut child = command
+                .arg("--data-dir")
+                .arg(data_dir.path())
+                .stdin(Stdio::piped())
+                .stderr(Stdio::piped())
+                .stdout(Stdio::null())
+                .spawn()
+                .unwrap();
+            // This ends the cluster if it has started by mistake.
+            let _ = child.stdin.take().unwrap().write_all(b"quit\n");
+            let parts = [&*format!("a cluster of size 3, not {size}; "), "Run `client cluster 3` with this directory"];
+            assert_failure(&child.wait_with_output().unwrap(), 1, &parts);
+            assert_eq!(fs::read_dir(data_dir.path()).unwrap().count(), 3);
+        }
+    }
 }
 
 #[test]
