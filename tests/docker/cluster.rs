@@ -89,6 +89,15 @@ pub fn compose_with_default_timers(size: usize, arguments: &[&str]) -> Command {
     command
 }
 
+/// Runs a shell command of the manual in `dir`. Its Compose commands act on the test cluster.
+pub fn run_manual_command(command: &str, dir: &str) -> String {
+    let program = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
+    let compose = format!("{program} -p {PROJECT} -f '{}/docker-compose.yml' ", env!("CARGO_MANIFEST_DIR"));
+    let output = run_in_shell(&command.replace("docker compose ", &compose), dir);
+    assert!(output.status.success(), "{command}: {output:?}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
 pub fn is_compose_1() -> bool {
     run_ok(&mut compose(&["version", "--short"])).starts_with("1.")
 }

@@ -21,10 +21,10 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use cluster::{ComposeCluster, FIVE_NODES, HTTP_BASE_PORT, PROJECT, THREE_NODES, WAIT_TIMEOUT};
+use cluster::{ComposeCluster, FIVE_NODES, HTTP_BASE_PORT, THREE_NODES, WAIT_TIMEOUT};
 use cluster::{
-    build_image, capture_output, compose, compose_with_default_timers, compose_with_size, docker, run_in_shell, run_ok,
-    wait_for,
+    build_image, capture_output, compose, compose_with_default_timers, compose_with_size, docker, run_in_shell,
+    run_manual_command, run_ok, wait_for,
 };
 
 fn other_nodes(node: &str) -> Vec<&'static str> {
@@ -87,7 +87,7 @@ fn required_scenarios_pass_with_default_timers() {
         is_compose_1,
         "the `lab` container must relay log lines with Compose 2, but not with Compose 1"
     );
-    assert_log_verifies(&run_ok(&mut readme::compose("logs")), &["typical run", "dead leader", "dead follower"]);
+    readme::check_and_save(&["typical run", "dead leader", "dead follower"]);
     // Stop all nodes, and kill the relay process in the `lab` container. The container must still accept commands.
     docker(&[&["container", "stop"], &THREE_NODES[..]].concat());
     let kill_client_script =
@@ -97,21 +97,6 @@ fn required_scenarios_pass_with_default_timers() {
     drop(cluster);
     attached_up.wait().unwrap();
     assert_eq!(count_lines(&["run.log"]), 0, "the report of `client verify` must not appear in `compose up`");
-}
-
-/// Asserts that `log_output` passes the README's `client verify` command, and that the report lists all `scenarios`.
-fn assert_log_verifies(log_output: &str, scenarios: &[&str]) {
-    let dir = env!("CARGO_TARGET_TMPDIR");
-    fs::write(Path::new(dir).join("run.log"), log_output).unwrap_or_else(|error| panic!("{error}"));
-    // Add the Compose labels by hand, to imitate an image built with BuildKit. These tests use the classic builder,
-    // which omits them. The README's command must clear the project label, or `compose up` would show the report.
-    let docker_run = format!("docker run -l com.docker.compose.project={PROJECT} -l com.docker.compose.service=node_1");
-    let result = run_in_shell(&readme::command("client verify").replace("docker run", &docker_run), dir);
-    let report = String::from_utf8_lossy(&result.stdout);
-    assert!(result.status.success(), "{report}\n{result:?}");
-    for scenario in scenarios {
-        assert!(report.contains(&format!("\nseen      {scenario}: ")), "no {scenario} in\n{report}");
-    }
 }
 
 #[test]
@@ -449,16 +434,12 @@ fn fresh_five_node_cluster_is_usable(cluster: &ComposeCluster) {
         "exec 3<>/dev/tcp/web/8080; printf 'HEAD / HTTP/1.1\\r\\nHost: web:8080\\r\\n\\r\\n' >&3; head -1 <&3";
     let response = docker(&["exec", "node_2", "bash", "-c", request]);
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
-    // `client verify` must work through Compose, for teachers who have not installed Rust. Accept exit code 0 (pass)
-    // and exit code 3 (the log output is too incomplete to check).
-    let mut verify = compose_with_size(5, &["run", "--rm", "-T", "client", "verify", "-"]);
-    verify.stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut verify = verify.spawn().unwrap_or_else(|error| panic!("{verify:?}: {error}"));
-    let log_output = run_ok(&mut compose_with_size(5, &["logs", "--no-color"]));
-    let write_result = verify.stdin.take().map(|mut input| input.write_all(log_output.as_bytes()));
-    let result = verify.wait_with_output();
-    let has_verdict = result.as_ref().is_ok_and(|result| matches!(result.status.code(), Some(0 | 3)));
-    assert!(has_verdict && matches!(write_result, Some(Ok(()))), "{result:?}");
+    // The manual's commands for five nodes must check and save the log output of all five.
+    let commands = include_str!("../../client/README.md").lines().filter(|line| line.contains(" five logs | "));
+    let commands = Vec::from_iter(commands.map(|command| command.trim_end_matches("> run.log")));
+    let [report, saved] = [0, 1].map(|index| run_manual_command(commands[index], ""));
+    assert!(report.contains(&format!(" lines of {}, ", FIVE_NODES.join(", "))), "{report}");
+    assert_eq!(saved.matches(" START ").count(), 5, "{saved}");
 }
 
 /// Runs the partition example of client/docs/http.md. The HTTP server can reach both sides of the partition, and
@@ -544,22 +525,8 @@ fn readme_scenarios_pass(_: &ComposeCluster) {
         String::from_utf8_lossy(&scenario_output.stdout).contains("4 of 4 scenarios have passed"),
         "{scenario_output:?}"
     );
-    // Strip the colour codes with the command from client/docs/verify.md.
-    let filter =
-        include_str!("../../client/docs/verify.md").lines().find_map(|line| line.split_once(" | docker exec "));
-    let log_path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("colours.log");
-    fs::write(&log_path, run_ok(&mut compose_with_size(5, &["logs", "--no-color"])))
-        .unwrap_or_else(|error| panic!("{error}"));
-    let filter = filter.expect("a filter").1.replace("> run.log", "< colours.log");
-    let plain_output =
-        String::from_utf8(run_in_shell(&format!("docker exec {filter}"), env!("CARGO_TARGET_TMPDIR")).stdout);
-    let plain_output = plain_output.unwrap_or_else(|error| panic!("{error}"));
-    assert!(!plain_output.contains('\x1b'));
-    assert_log_verifies(&plain_output, &["typical run", "split vote", "dead leader", "dead follower"]);
-    // The Docker command in client/docs/log.md must accept `run.log`, which `assert_log_verifies` has just written.
-    let command = include_str!("../../client/docs/log.md").lines().find(|line| line.starts_with("docker "));
-    let result = run_in_shell(command.expect("a command"), env!("CARGO_TARGET_TMPDIR"));
-    assert!(result.status.success(), "{result:?}");
+    readme::check_and_save(&["typical run", "split vote", "dead leader", "dead follower"]);
+    readme::use_saved_run();
 }
 
 fn image_is_set_up_correctly(_: &ComposeCluster) {

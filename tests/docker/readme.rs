@@ -1,19 +1,25 @@
 //! Runs the commands from README.md against the Docker Compose cluster, and checks the README's first screen.
 
+use std::collections::HashSet;
+use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use crate::cluster::{
-    ComposeCluster, THREE_NODES, compose_with_default_timers, docker, is_compose_1, run_ok, wait_for,
+    ComposeCluster, PROJECT, THREE_NODES, compose_with_default_timers, docker, is_compose_1, run_manual_command,
+    run_ok, wait_for,
 };
 
 const README: &str = include_str!("../../README.md");
+/// The directory in which the commands run, and save their files.
+const WORK_DIR: &str = env!("CARGO_TARGET_TMPDIR");
 /// The number of lines at the top of the README that are visible without scrolling.
 const FIRST_SCREEN_LINES: usize = 25;
 
-/// Returns the shell commands in the first `line_count` lines of the README. A command is an indented line in
-/// backticks.
+/// Returns the shell commands in the first `line_count` lines of the README.
 fn readme_commands(line_count: usize) -> impl Iterator<Item = &'static str> {
-    README.lines().take(line_count).filter_map(|line| line.strip_prefix("  `")?.strip_suffix('`'))
+    let code_spans = README.lines().take(line_count).flat_map(|line| line.split('`').skip(1).step_by(2));
+    code_spans.filter(|code| code.contains("docker ") || code.starts_with("cargo "))
 }
 
 /// Returns the first README command that contains `part`.
@@ -21,12 +27,10 @@ pub fn command(part: &str) -> &'static str {
     readme_commands(usize::MAX).find(|command| command.contains(part)).unwrap_or_else(|| panic!("README lacks {part}"))
 }
 
-/// Builds the README's `docker compose` command that contains `part`. Adds the test cluster's project name and ports,
-/// and drops any `> file` redirection.
+/// Builds the README's `docker compose` command that contains `part`. Adds the test cluster's project name and ports.
 pub fn compose(part: &str) -> Command {
     let (variables, arguments) = command(part).split_once("docker compose ").expect("a Compose command");
-    let mut compose =
-        compose_with_default_timers(3, &Vec::from_iter(arguments.split(' ').take_while(|word| *word != ">")));
+    let mut compose = compose_with_default_timers(3, &Vec::from_iter(arguments.split(' ')));
     // Disable BuildKit. The tests have already built the image with the classic builder, so `--build` can then reuse
     // the cached layers.
     compose.env("DOCKER_BUILDKIT", "0").envs(variables.split(' ').filter_map(|variable| variable.split_once('=')));
@@ -34,13 +38,55 @@ pub fn compose(part: &str) -> Command {
 }
 
 fn run_readme_command(part: &str) -> String {
-    run_ok(Command::new("sh").args(["-c", command(part)]))
+    run_manual_command(command(part), WORK_DIR)
+}
+
+/// Returns the first command in a code block of `page` that contains `part`.
+fn page_command(page: &'static str, part: &str) -> &'static str {
+    page.lines().find(|line| line.starts_with("docker ") && line.contains(part)).expect(part)
+}
+
+/// Saves the log output with the README's command. Returns the contents of the file.
+fn save_run() -> String {
+    run_readme_command("> run.log");
+    let saved = fs::read_to_string(Path::new(WORK_DIR).join("run.log")).unwrap();
+    let mut seen = HashSet::new();
+    let is_plain = |line: &str| line.get(12..18) == Some(" node_") && !line.contains(['\x1b', '\r']);
+    assert!(saved.lines().all(|line| is_plain(line) && seen.insert(line)), "{saved}");
+    saved
+}
+
+/// Checks the log output, saves it, and checks the file, with the manual's commands. Both reports must list `runs`.
+pub fn check_and_save(runs: &[&str]) {
+    let live_report = run_readme_command("client verify -");
+    save_run();
+    // Add the Compose labels by hand, to imitate an image built with BuildKit. These tests use the classic builder,
+    // which omits them. The manual's command must clear the project label, or `compose up` would show the report.
+    let docker_run = format!("docker run -l com.docker.compose.project={PROJECT} -l com.docker.compose.service=node_1");
+    let check_file = page_command(include_str!("../../client/docs/verify.md"), "verify run.log");
+    for report in [live_report, run_manual_command(&check_file.replace("docker run", &docker_run), WORK_DIR)] {
+        for run in runs {
+            assert!(report.contains(&format!("\nseen      {run}: ")), "no {run} in\n{report}");
+        }
+    }
+}
+
+/// Runs the manual's other Docker commands for the file that [`check_and_save`] has written.
+pub fn use_saved_run() {
+    run_manual_command(page_command(include_str!("../../client/docs/log.md"), "--html"), WORK_DIR);
+    let handed_in = Path::new(WORK_DIR).join("handed-in");
+    fs::create_dir_all(&handed_in).unwrap();
+    fs::copy(Path::new(WORK_DIR).join("run.log"), handed_in.join("Zoë Doe.log")).unwrap();
+    fs::write(handed_in.join("wrong.log"), include_str!("../../client/wrong/two-votes.log")).unwrap();
+    let results = run_manual_command(page_command(include_str!("../../client/docs/teachers.md"), "for run"), WORK_DIR);
+    let results = Vec::from_iter(results.lines().map(|line| Vec::from_iter(line.split(": ").take(2))));
+    assert_eq!(results, [["handed-in/Zoë Doe.log", "PASS"], ["handed-in/wrong.log", "FAIL"]]);
 }
 
 #[test]
 fn first_screen_has_the_basic_commands() {
     let basic_commands =
-        ["up --build", "client append", "container stop", "container start", "client log", "cargo test"];
+        ["up --build", "append hello", "container stop", "append world", "container start", "cargo test"];
     assert_eq!(Vec::from_iter(readme_commands(FIRST_SCREEN_LINES)), basic_commands.map(command));
 }
 
@@ -56,8 +102,9 @@ pub fn basic_commands_work_without_pre_vote(cluster: &ComposeCluster) {
     assert!(run_readme_command("client append").starts_with("ok "));
     cluster.wait_until_settled(&THREE_NODES);
     run_readme_command("container stop");
+    run_readme_command("append world");
     run_readme_command("container start");
-    assert!(run_readme_command("client log").contains(" \"hello\"\n"));
+    assert!(run_readme_command("client log").ends_with(" \"world\"\n"));
     cluster.wait_until_settled(&THREE_NODES);
     assert!(run_readme_command("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
     // Compose 2 stops showing the output of a restarted node, so the client's container (`lab`) must relay it.
@@ -66,7 +113,9 @@ pub fn basic_commands_work_without_pre_vote(cluster: &ComposeCluster) {
             docker(&["logs", "lab"]).contains(" COMMIT ").then_some(())
         });
     }
-    let output = run_ok(&mut compose("logs"));
+    // The README saves the run after Ctrl-C, which stops all containers.
+    run_ok(&mut compose_with_default_timers(3, &["stop"]));
+    let output = save_run();
     // The README's command also sets `MARKS=off`, which removes the `#` line number and checksum from each log line.
     assert!(output.contains("pre-vote off") && !output.contains("PRE-CAND") && !output.contains('#'), "{output}");
     run_ok(&mut compose("down"));

@@ -195,6 +195,35 @@ fn commands_can_be_pasted_into_every_shell() {
     );
 }
 
+/// Pairs of text that no Docker command may contain, and the reason.
+const AVOIDED_DOCKER_ARGUMENTS: [(&str, &str); 4] = [
+    (" --wait", "Compose 1 prints its usage instead, and exits with 0"),
+    ("_default", "the name of the network depends on the name of the directory"),
+    ("docker rm ", "a container of that name may belong to another project"),
+    ("logs --no-color", "it leaves the nodes' colours; pipe the output into the client"),
+];
+
+#[test]
+fn docker_commands_work_in_every_installation() {
+    let mount_options = "docker run --rm -l com.docker.compose.project -v \"${PWD}:/w\" -w /w ";
+    let (mut errors, mut mount_count) = (Vec::new(), 0);
+    for (path, text) in read_files(&["README.md", "src", "client"], &[".md", ".rs"]) {
+        for command in text.split(['`', '\n']).filter_map(|piece| Some(&piece[piece.find("docker ")?..])) {
+            let found = AVOIDED_DOCKER_ARGUMENTS.iter().filter(|(argument, _)| command.contains(argument));
+            errors.extend(found.map(|(_, reason)| format!("{path}: {command}: {reason}")));
+            if command.contains(":/w\" ") && command.contains(" raft-lab client") || command.contains(" raft-lab sh ") {
+                mount_count += 1;
+                errors.extend(
+                    (!command.starts_with(mount_options))
+                        .then(|| format!("{path}: {command}: start with {mount_options}")),
+                );
+            }
+        }
+    }
+    assert!(mount_count >= 5, "only {mount_count} commands found: the scanner is broken");
+    fail_if_any(errors, "This command fails or does harm for some users, or differs from the others.");
+}
+
 /// Splits `line` at the quote characters in `separators`, and returns the pieces that are commands. In a Markdown code
 /// block, `separators` is empty and the line is not split.
 fn extract_commands(line: &str, separators: &str) -> Vec<String> {
