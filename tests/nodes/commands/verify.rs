@@ -352,8 +352,10 @@ fn ellipses_that_powershell_has_garbled_are_restored() {
     assert!(!assert_report(&edited, 3, &["may have been altered"]).contains("cmd /c"));
     let marked = add_marks(&(plain + "12:00:19.000 node_2 t2  LEADER    CLIENT     get \"grün\" failed\n"));
     assert!(!assert_report(&marked, 0, &[]).contains("cmd /c"));
-    for garbled in ["├╝", "??"] {
-        let report = assert_report(&marked.replace('ü', garbled), 3, &[]);
+    // Without marks, a garbled string no longer matches the checksum of the log.
+    for garbled in [marked.replace('ü', "├╝"), marked.replace('ü', "??"), valid_output().replace("SET 5", "SET ??")]
+    {
+        let report = assert_report(&garbled, 3, &[]);
         assert!(report.lines().last().is_some_and(|line| line.contains("inside cmd /c")), "{report}");
     }
 }

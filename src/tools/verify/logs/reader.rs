@@ -156,13 +156,14 @@ impl LogReader {
         }
     }
 
-    /// Like [`LogReader::finish`], but also returns whether a wrong encoding may be the cause of a changed line.
+    /// Like [`LogReader::finish`], but also returns whether a wrong encoding may have changed an unverified line.
     #[doc(hidden)]
     pub fn finish_and_check_encoding(mut self) -> (Logs, bool) {
         let maybe_garbled = std::mem::take(&mut self.maybe_garbled);
         let logs = self.finish();
-        let is_garbled = |hole: &Hole| matches!(hole, Hole::Changed { place, .. } if maybe_garbled.contains(place));
-        let has_garbled_line = logs.holes.iter().any(is_garbled);
+        let changed = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. })).map(Hole::place);
+        let unverified = logs.lines.iter().filter(|line| !line.is_sure).map(|line| line.place);
+        let has_garbled_line = changed.chain(unverified).any(|place| maybe_garbled.contains(&place));
         (logs, has_garbled_line)
     }
 

@@ -62,6 +62,16 @@ fn prefix_with_a_time_and_a_container_name_is_removed() {
 }
 
 #[test]
+fn saved_text_keeps_the_gap_before_unmarked_lines_in_another_file() {
+    let mut reader = LogReader::keeping_text();
+    [HEARTBEAT, START].iter().for_each(|text| assert!(reader.read("x", text.as_bytes()).is_ok()));
+    let (logs, text) = reader.finish_with_text();
+    for holes in [logs.holes, read(&[&text]).holes] {
+        assert!(matches!(holes[..], [Hole::StartsLate { .. }]), "{holes:?}\n{text}");
+    }
+}
+
+#[test]
 fn other_output_is_skipped() {
     let text = format!(
         "Attaching to node_1\n\nclient | ok 2@1 \"a | b\"\nnode_1 exited\nok 3@1 \"{HEARTBEAT}\"\n\x1b[\n{HEARTBEAT}\n"
