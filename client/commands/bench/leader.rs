@@ -10,6 +10,7 @@ use raft_lab::types::MAX_NUMBER;
 use raft_lab::wire::client::Request;
 
 use crate::net::leader::ClusterConnection;
+use crate::net::status::{poll_all, statuses_of};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
@@ -22,9 +23,12 @@ pub struct LeaderSearch {
     pub full_error: Option<String>,
 }
 
-/// Waits for a leader, for example during the first election, and tells the user if that takes long.
-pub fn wait_for_leader(options: &Options) -> Result<(), Failure> {
-    find_leader(&mut ClusterConnection::new(options, Target::Leader))
+/// If any node is running, waits for a leader, so that the benchmark does not measure an election.
+pub fn wait_for_leader(options: &Options) {
+    if statuses_of(&poll_all(options)).next().is_some() {
+        // Without a leader the benchmark still runs, and reports the errors.
+        let _ = find_leader(&mut ClusterConnection::new(options, Target::Leader));
+    }
 }
 
 /// Finds the leader by reading past the end of the log, which returns no entries. A follower redirects the read, and a

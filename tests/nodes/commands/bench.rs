@@ -62,6 +62,7 @@ fn bench_does_not_measure_the_first_election() {
     let timers = [("ELECTION_TIMEOUT_MS", "3500-4500"), ("HEARTBEAT_INTERVAL_MS", "100")];
     let mut cluster = TestCluster::new_stopped(1, &timers);
     cluster.start_node(1);
+    cluster.wait_until("the node answers", || cluster.status(1));
     // The election takes longer than the whole measurement.
     let output = run_bench(&cluster.peer_list(), &["--clients=1", "--count=1", "--seconds=2"]);
     let report = utf8(&output.stdout);
@@ -70,7 +71,7 @@ fn bench_does_not_measure_the_first_election() {
 
 #[test]
 fn bench_reports_unreachable_cluster() {
-    let output = run_bench("127.0.0.1:1", &["--clients", "1", "--seconds", "1", "--timeout", "1"]);
+    let output = run_bench("127.0.0.1:1", &["--clients", "1", "--seconds", "1"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(utf8(&output.stderr).contains("no request succeeded: no leader"), "{}", utf8(&output.stderr));
     assert!(utf8(&output.stderr).contains("\n  127.0.0.1:1: "), "{}", utf8(&output.stderr));
