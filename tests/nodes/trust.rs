@@ -52,7 +52,7 @@ fn node_started_from_another_working_directory_names_its_data_directory() {
     let path_end = Path::new(working_dir.path().file_name().unwrap()).join("données");
     cluster.wait_for_log_lines(follower, &format!("{}, so it neither votes", plain(path_end.to_str().unwrap())), 1);
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
-    let help = "its ERROR line names its data directory. Restart it with the old one or, if that is lost, run `";
+    let help = "Restart the node with its old data directory or, if that is lost, run `";
     assert!(client_harness::utf8(&status.stdout).contains(help), "{status:?}");
 }
 
