@@ -59,12 +59,12 @@ fn bench_counts_writes_and_records_history() {
 
 #[test]
 fn bench_does_not_measure_the_first_election() {
-    let timers = [("ELECTION_TIMEOUT_MS", "3500-4500"), ("HEARTBEAT_INTERVAL_MS", "100")];
+    let timers = [("ELECTION_TIMEOUT_MS", "4500-5500"), ("HEARTBEAT_INTERVAL_MS", "100")];
     let mut cluster = TestCluster::new_stopped(1, &timers);
     cluster.start_node(1);
     cluster.wait_until("the node answers", || cluster.status(1));
     // The election takes longer than the whole measurement.
-    let output = run_bench(&cluster.peer_list(), &["--clients=1", "--count=1", "--seconds=2"]);
+    let output = run_bench(&cluster.peer_list(), &["--clients=1", "--count=1", "--seconds=3"]);
     let report = utf8(&output.stdout);
     assert!(report.starts_with("writes          1  ") && report.contains("errors          0\n"), "{output:?}");
 }
