@@ -44,7 +44,7 @@ const FIELDS: [(&str, &str, &str); 8] = [
         "base base_checksum checksums registrations recovered_index durable_index pending_batches \
          last_batch_number last_metadata_batch_number",
     ),
-    ("Trust", "identity last_hello untrusted", "local rules refused_by"),
+    ("Trust", "identity last_hello untrusted", "local rules refused_by data_dir"),
     // The searched runs are too short to reach the flow control limits.
     ("Flow", "", "inflight inflight_bytes batch_limit"),
 ];
