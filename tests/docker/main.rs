@@ -205,15 +205,17 @@ server.serve_forever()
 #[ignore = "needs Docker"]
 fn missing_file_error_suggests_working_mount_flags() {
     build_image();
-    let verify = |flags: &str| {
-        run_in_shell(&format!("docker run --rm {flags} raft-lab client verify two-votes.log"), "client/wrong")
-    };
-    let without_mount = verify("");
-    let stderr = String::from_utf8_lossy(&without_mount.stderr);
-    let flags = stderr.split_once("This is a container").and_then(|(_, help)| help.split_once(" run --rm "));
-    let flags = flags.and_then(|(_, flags)| flags.split_once(" client ")).unwrap_or_else(|| panic!("{stderr}")).0;
-    let with_mount = verify(flags);
-    assert!(String::from_utf8_lossy(&with_mount.stdout).contains("two-votes.log: FAIL: "), "{flags}: {with_mount:?}");
+    for (arguments, expected) in
+        [("verify wrong/two-votes.log", ".log: FAIL: "), ("play --check stories/links.txt", " no link")]
+    {
+        let run = |flags: &str| run_in_shell(&format!("docker run --rm {flags} raft-lab client {arguments}"), "client");
+        let without_mount = run("");
+        let stderr = String::from_utf8_lossy(&without_mount.stderr);
+        let flags = stderr.split_once("This is a container").and_then(|(_, help)| help.split_once(" run --rm "));
+        let flags = flags.and_then(|(_, flags)| flags.split_once(" client ")).unwrap_or_else(|| panic!("{stderr}")).0;
+        let with_mount = run(flags.trim_end_matches(" raft-lab"));
+        assert!(String::from_utf8_lossy(&with_mount.stdout).contains(expected), "{flags}: {with_mount:?}");
+    }
 }
 
 /// Checks Ctrl-C for `client cluster`, which runs all nodes in one container. The client is PID 1 there, so the kernel
