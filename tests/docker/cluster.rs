@@ -72,9 +72,14 @@ pub fn compose_with_size(size: usize, arguments: &[&str]) -> Command {
     command
 }
 
-/// Returns a Compose command with the default timers. `COMPOSE` overrides the program.
+/// Returns the command line that runs Compose. `COMPOSE` overrides it.
+fn compose_program() -> String {
+    env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned())
+}
+
+/// Returns a Compose command with the default timers.
 pub fn compose_with_default_timers(size: usize, arguments: &[&str]) -> Command {
-    let compose_words = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
+    let compose_words = compose_program();
     let mut compose_words = compose_words.split(' ');
     let mut command = Command::new(compose_words.next().unwrap_or_default());
     command.args(compose_words);
@@ -91,8 +96,7 @@ pub fn compose_with_default_timers(size: usize, arguments: &[&str]) -> Command {
 
 /// Runs a shell command of the manual in `dir`. Its Compose commands act on the test cluster.
 pub fn run_manual_command(command: &str, dir: &str) -> String {
-    let program = env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned());
-    let compose = format!("{program} -p {PROJECT} -f '{}/docker-compose.yml' ", env!("CARGO_MANIFEST_DIR"));
+    let compose = format!("{} -p {PROJECT} -f '{}/docker-compose.yml' ", compose_program(), env!("CARGO_MANIFEST_DIR"));
     let output = run_in_shell(&command.replace("docker compose ", &compose), dir);
     assert!(output.status.success(), "{command}: {output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()

@@ -104,7 +104,8 @@ pub fn basic_commands_work_without_pre_vote(cluster: &ComposeCluster) {
     run_readme_command("container stop");
     run_readme_command("append world");
     run_readme_command("container start");
-    assert!(run_readme_command("client log").ends_with(" \"world\"\n"));
+    let strings = run_readme_command("client log");
+    assert!(strings.contains(" \"hello\"\n") && strings.ends_with(" \"world\"\n"), "{strings}");
     cluster.wait_until_settled(&THREE_NODES);
     assert!(run_readme_command("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
     // Compose 2 stops showing the output of a restarted node, so the client's container (`lab`) must relay it.

@@ -353,10 +353,15 @@ fn transformed_logs_show_no_violation_for_all_runs() {
     }
 }
 
-/// The text that `client columns --raw` prints must be as complete as its input, and have as many lines.
+/// The text that `client columns --raw` prints must have as many lines as its input, including those that do not parse.
 #[test]
 fn saved_text_gives_the_same_result() {
-    let summarize = |logs: Logs| (logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. })), logs.lines.len());
+    let summarize = |logs: Logs| {
+        let is_complete = logs.holes.iter().all(|hole| matches!(hole, Hole::CutOff { .. }));
+        let damaged = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. } | Hole::CutOff { .. }));
+        let unparsed = damaged.filter(|hole| logs.lines.iter().all(|line| line.place != hole.place()));
+        (is_complete, logs.lines.len(), unparsed.count())
+    };
     let mut rng = Random::from_seed(4);
     for (index, (label, _, transform)) in TRANSFORMATIONS.into_iter().enumerate() {
         let files = transform(&node_lines(RUNS[index % RUNS.len()]), &mut rng);
