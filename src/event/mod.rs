@@ -6,15 +6,13 @@
 
 // # How to add an event
 //
-// `EventKind` gets no new variant (see `wire/mod.rs`).
+// 1. Add a variant to `EventKind`, and its text to `line.rs`. The compiler lists the other places to change, except
+//    `order.rs`, `tools/verify/audit.rs` and the web page's scripts.
+// 2. Describe it in client/docs/log.md. If the algorithm reports it, add a transcript to `tests/transcripts/`.
 //
-// 1. Where the event happens, report a variant with free text: `Client`, `Disk`, `Snapshot`, `Fault` or `Error`. For a
-//    new reason to change the role or term, use `Reason::Other`.
-// 2. If the web page must interpret the text, add its row to `notice.rs`, and its JSON to `client/page/details.rs`.
-// 3. Describe it in client/docs/log.md, unless the description of its topic covers it.
-// 4. If the algorithm reports it, add a transcript that shows the line to `tests/transcripts/`.
-//
-// Only your test checks steps 1 and 2. Nothing checks steps 3 and 4.
+// These steps are for a fork. A release of raft-lab itself must not add a variant (see `wire/mod.rs`). It reports free
+// text instead: `Client`, `Disk`, `Snapshot`, `Fault` or `Error`, or `Reason::Other` for a change of role or term. If
+// the web page must interpret the text, add its row to `notice.rs`, and its JSON to `client/page/details.rs`.
 
 pub(crate) mod line;
 #[doc(hidden)]
