@@ -17,14 +17,14 @@
 //! Each module uses only modules that are listed below it. A *story* is a script of commands such as `crash 1`.
 //!
 //! ```text
-//! module    contains                                                     uses
-//! grading/  `client exam`: the checks, the reports, the table of grades  student csv.rs
-//! cluster/  `client cluster FILE.py`: runs the nodes in real time        student
-//! play.rs   `client play FILE.py`: runs the nodes in virtual time        student stories
-//! links/    `client play --check`: grades solutions to the puzzles       csv.rs
-//! student/  runs a Python file as three nodes, and records their calls   stories
-//! stories/  the built-in stories for a student's nodes                   -
-//! csv.rs    formats CSV rows                                             -
+//! module    contains
+//! grading/  `client exam`: the checks, the reports, the table of grades
+//! cluster/  `client cluster FILE.py`: runs the nodes in real time
+//! play.rs   `client play FILE.py`: runs the nodes in virtual time
+//! links/    `client play --check`: grades solutions to the puzzles
+//! student/  runs a Python file as three nodes, and records their calls
+//! stories/  the built-in stories for a student's nodes
+//! csv.rs    formats CSV rows
 //! ```
 //!
 //! `Dockerfile` builds an image with the client and Python. The help text and flags are in `client/commands`. The web

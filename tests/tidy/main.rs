@@ -36,8 +36,8 @@ const FORBIDDEN_IN_CORE: &str = "net fs thread io env process os random hash Ins
                             OnceLock LazyLock mpsc atomic thread_local HashMap HashSet RandomState Random print \
                             println eprint eprintln dbg from_os";
 
-/// The files whose doc comment contains a module table. Each row names a submodule and the modules that it imports. A
-/// module may import only the modules in the rows below its own.
+/// The files whose doc comment contains a module table. Each row names a submodule, which may import only the modules
+/// in the rows below its own.
 const MODULE_TABLE_FILES: [&str; 4] = ["src/lib.rs", "src/node/mod.rs", "client/main.rs", "client/exam/mod.rs"];
 
 /// Maps each file to the files that it imports.
@@ -262,7 +262,7 @@ fn files_have_no_import_cycles() {
 }
 
 #[test]
-fn module_tables_agree_with_imports() {
+fn modules_import_only_lower_layers() {
     let (graph, mut errors) = (import_graph(), Vec::new());
     for doc_file in MODULE_TABLE_FILES {
         let dir = &doc_file[..=doc_file.rfind('/').unwrap_or_default()];
@@ -280,24 +280,16 @@ fn module_tables_agree_with_imports() {
         let mut lower_modules = BTreeSet::new();
         for row in rows.into_iter().rev() {
             let module = row[4..].split(['/', ' ']).next().unwrap_or_default();
-            let listed_imports =
-                row.rsplit("  ").next().unwrap_or_default().trim().split(' ').filter(|word| *word != "-");
-            let listed_imports: BTreeSet<String> = listed_imports.map(str::to_owned).collect();
-            let mut imports = imports_by_module.remove(module).unwrap_or_default();
-            imports.remove(module);
-            if imports != listed_imports || !imports.is_subset(&lower_modules) {
-                errors.push(format!(
-                    "{doc_file}: {module} imports {imports:?}; listed: {listed_imports:?}; lower: {lower_modules:?}"
-                ));
-            }
             lower_modules.insert(module.to_owned());
+            let imports = imports_by_module.remove(module).unwrap_or_default();
+            errors.extend(imports.difference(&lower_modules).map(|upper| format!("{doc_file}: {module} uses {upper}")));
         }
         errors.extend(imports_by_module.keys().map(|module| format!("{doc_file}: the table does not list {module}")));
     }
     fail_if_any(
         errors,
-        "A module may import only modules below it in the table, and its row must list them. Move the imported item to \
-         a lower module, pass it as an argument, or update the table.",
+        "A module may import only modules below it in the table. Move the imported item to a lower module, pass it as \
+         an argument, or update the table.",
     );
 }
 
