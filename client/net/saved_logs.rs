@@ -77,8 +77,8 @@ pub fn no_lines_error(logs: &Logs) -> String {
     format!("{problem}; save the log output with `{SAVE_COMMAND}`")
 }
 
-/// Summarises logs that contain several runs of the cluster, for example as `2 runs, the second from run.log:153`.
-/// Returns `None` if there is only one run.
+/// Summarises logs that contain several runs of the cluster, for example as `2 runs; the second starts at
+/// run.log:153`. Returns `None` if there is only one run.
 pub fn describe_multiple_runs(logs: &Logs) -> Option<String> {
     let mut run_starts = BTreeMap::new();
     for line in &logs.lines {
@@ -88,5 +88,5 @@ pub fn describe_multiple_runs(logs: &Logs) -> Option<String> {
     let mut places: Vec<_> = run_starts.into_values().collect();
     places.sort();
     let second_start = logs.format_place(*places.get(1)?);
-    Some(format!("{} runs, the second from {second_start}", places.len()))
+    Some(format!("{} runs; the second starts at {second_start}", places.len()))
 }

@@ -145,3 +145,8 @@ pub fn report_result(result: Result<(), Failure>) -> ExitCode {
         Failure::Usage(_) => ExitCode::from(2),
     }
 }
+
+/// Formats a count with its noun, like `1 row` or `2 rows`.
+pub fn pluralize(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

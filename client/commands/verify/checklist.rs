@@ -6,8 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use raft_lab::event::{EventKind, Source, StartSettings};
+use raft_lab::text::join_with_and;
 use raft_lab::types::{Index, NodeId, Role, Term};
 use raft_lab::verify::logs::{LogLine, Logs};
+
+use crate::terminal::output::pluralize;
 
 /// The result for one item of the checklist.
 pub enum Observation {
@@ -53,8 +56,8 @@ pub fn evaluate(logs: &Logs) -> [(&'static str, Observation); 6] {
         ("split vote", find_split_vote(lines)),
         ("dead leader", find_dead_leader(lines, &processes)),
         ("dead follower", find_dead_follower(lines, &processes)),
-        ("each restarted node rejoined and caught up", check_restarts_caught_up(lines, &processes)),
-        ("all appended entries are on all nodes", check_committed_on_all_nodes(logs)),
+        ("catch-up", check_restarts_caught_up(lines, &processes)),
+        ("logs in sync", check_committed_on_all_nodes(logs)),
     ]
 }
 
@@ -149,7 +152,7 @@ fn find_dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation
     };
     let (old, new) = (&lines[process.last].event, &lines[election].event);
     let description =
-        format!("{}, leader of t{}, goes silent, and {} leads t{}", old.node, old.term, new.node, new.term);
+        format!("{}, the leader of term {}, stopped, and {} won term {}", old.node, old.term, new.node, new.term);
     Observation::Seen { description, lines: vec![process.last, election] }
 }
 
@@ -178,10 +181,10 @@ fn check_committed_on_all_nodes(logs: &Logs) -> Observation {
     let lagging: Vec<String> = last_commits
         .iter()
         .filter(|(_, (index, _))| *index < max_commit)
-        .map(|(node, (index, _))| format!("{node} has committed only through {index}"))
+        .map(|(node, (index, _))| format!("{node} has commitIndex {index}"))
         .collect();
     if !lagging.is_empty() {
-        return Observation::NotSeen(format!("entry {max_commit} is committed, but {}", lagging.join(", ")));
+        return Observation::NotSeen(format!("entry {max_commit} is committed, but {}", join_with_and(&lagging)));
     }
     match logs.silent().len() {
         0 => {
@@ -189,7 +192,7 @@ fn check_committed_on_all_nodes(logs: &Logs) -> Observation {
             Observation::Seen { description, lines: last_commits.values().filter_map(|(_, line)| *line).collect() }
         }
         silent_count => Observation::NotSeen(format!(
-            "no log output from {silent_count} of {} nodes",
+            "there is no log output from {silent_count} of {} nodes",
             silent_count + last_commits.len()
         )),
     }
@@ -278,33 +281,22 @@ fn check_restarts_caught_up(lines: &[LogLine], processes: &[ProcessSpan]) -> Obs
     let restarts = find_restarts(lines, processes);
     let node_names = |restarts: &[&Restart]| {
         let nodes: BTreeSet<NodeId> = restarts.iter().map(|restart| restart.node).collect();
-        nodes.iter().map(NodeId::to_string).collect::<Vec<_>>()
+        join_with_and(&Vec::from_iter(nodes))
     };
     let (stopped, checked): (Vec<&Restart>, Vec<&Restart>) = restarts.iter().partition(|restart| restart.stopped_early);
     let lagging: Vec<&Restart> =
         checked.iter().copied().filter(|restart| !restart.has_rejoined || restart.caught_up_at.is_none()).collect();
-    let suffix = match node_names(&stopped).join(", ") {
-        nodes if nodes.is_empty() => nodes,
-        nodes => format!("; stopped again before catching up: {nodes}"),
-    };
-    let count = checked.len();
-    if count == 0 {
-        return Observation::NotSeen(format!("no node was restarted{suffix}"));
+    let stopped_text = format!("{} restarted, but stopped again before catching up", node_names(&stopped));
+    if checked.is_empty() {
+        return not_seen(if stopped.is_empty() { "no node was restarted" } else { &stopped_text });
     }
+    let suffix = if stopped.is_empty() { String::new() } else { format!(". At another time, {stopped_text}") };
     if !lagging.is_empty() {
-        return Observation::NotSeen(format!(
-            "{} of {count} restarts do not show it: {}{suffix}",
-            lagging.len(),
-            node_names(&lagging).join(", ")
-        ));
+        let (nodes, restarts) = (node_names(&lagging), pluralize(checked.len(), "restart"));
+        return not_seen(&format!("{nodes} restarted, but did not catch up ({} of {restarts}){suffix}", lagging.len()));
     }
     let target_index = checked.iter().map(|restart| restart.target_index).max().unwrap_or(0);
-    let nodes = node_names(&checked);
-    let verb = if nodes.len() > 1 { "have" } else { "has" };
-    let description = format!(
-        "{count} of {count} restarts; {} {verb} caught up through entry {target_index}{suffix}",
-        nodes.join(", ")
-    );
+    let description = format!("{} restarted and caught up through entry {target_index}{suffix}", node_names(&checked));
     Observation::Seen {
         description,
         lines: checked.iter().flat_map(|restart| [Some(restart.first), restart.caught_up_at]).flatten().collect(),
@@ -323,14 +315,14 @@ fn find_split_vote(lines: &[LogLine]) -> Observation {
         let split = lines[first].event.node != event.node && !won_terms.contains(&event.term);
         split.then_some((first, position))
     });
-    let Some((first, second)) = split else { return not_seen("no two candidates split the votes of a term") };
+    let Some((first, second)) = split else { return not_seen("no term had two candidates and no winner") };
     let term = lines[second].event.term;
     let election = (second..lines.len()).find(|i| is_election_win(&lines[*i]) && lines[*i].event.term > term);
     let Some(election) = election else {
-        return Observation::NotSeen(format!("nobody won t{term}, and no election follows"));
+        return Observation::NotSeen(format!("nobody won term {term}, or any later term"));
     };
     let leader = &lines[election].event;
-    let description = format!("nobody won t{term}, and {} leads t{}", leader.node, leader.term);
+    let description = format!("nobody won term {term}, and then {} won term {}", leader.node, leader.term);
     Observation::Seen { description, lines: vec![first, second, election] }
 }
 
@@ -348,7 +340,8 @@ fn find_dead_follower(lines: &[LogLine], processes: &[ProcessSpan]) -> Observati
         return not_seen("no follower was stopped and restarted under the same leader");
     };
     let [follower, _, leader] = evidence.map(|line| &lines[line].event);
-    let description = format!("{} was down, and {} stayed the leader of t{}", follower.node, leader.node, leader.term);
+    let description =
+        format!("{} restarted, and {} remained the leader of term {}", follower.node, leader.node, leader.term);
     Observation::Seen { description, lines: evidence.to_vec() }
 }
 

@@ -17,7 +17,7 @@ pub fn summarize(logs: &Logs) -> Vec<String> {
     let omitted = holes.len().saturating_sub(MAX_LISTED_HOLES);
     if omitted > 0 {
         holes.truncate(MAX_LISTED_HOLES);
-        holes.push(format!("{omitted} more like this"));
+        holes.push(format!("and {omitted} more"));
     }
     holes
 }
@@ -28,13 +28,13 @@ pub fn describe(logs: &Logs, hole: &Hole) -> Option<String> {
     let location = logs.format_place(hole.place());
     Some(match hole {
         Hole::Missing { node, first, last, .. } if first == last => {
-            format!("line {first} of {node} is missing before {location}")
+            format!("1 line of {node} is missing before {location}")
         }
         Hole::Missing { node, first, last, .. } => {
-            format!("lines {first} to {last} of {node} are missing before {location}")
+            format!("{} lines of {node} are missing before {location}", last - first + 1)
         }
         Hole::Changed { node, .. } => format!("the line of {node} at {location} may have been altered"),
-        Hole::StartsLate { node, .. } => format!("the log of {node} starts late, at {location}"),
+        Hole::StartsLate { node, .. } => format!("the first lines of {node} are missing before {location}"),
         Hole::CutOff { .. } => return None,
     })
 }

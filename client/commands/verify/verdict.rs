@@ -29,13 +29,13 @@ pub fn verdict(logs: &Logs, results: &Verdicts) -> (String, u8) {
     let violated = results.verdicts.values().filter(|verdict| matches!(verdict, Verdict::Broken(_))).count();
     match violated {
         0 => {}
-        1 => return ("FAIL: the protocol did not hold: 1 property is violated".to_owned(), 1),
-        _ => return (format!("FAIL: the protocol did not hold: {violated} properties are violated"), 1),
+        1 => return ("FAIL: 1 property of Raft is violated".to_owned(), 1),
+        _ => return (format!("FAIL: {violated} properties of Raft are violated"), 1),
     }
     let inconclusive: Vec<String> = results.inconclusive().map(|(property, _)| property.to_string()).collect();
     if !inconclusive.is_empty() {
-        let reason = "some lines contradict each other, but they may have been altered";
-        return (format!("INCOMPLETE: {reason}: {}", inconclusive.join("; ")), 3);
+        let reason = "lines that may have been altered seem to violate";
+        return (format!("INCOMPLETE: {reason} these properties: {}", inconclusive.join("; ")), 3);
     }
     let reasons = reasons_for_incomplete(logs, results);
     if reasons.is_empty() {

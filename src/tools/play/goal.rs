@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(late.reached, Some(0));
         let claims = "never judge: election-safety\nsee judge: leader-completeness";
         let failures = story(&format!("lab 3 pre-vote=off bug=1\n{two_leaders}\n{claims}")).failed_claims();
-        assert!(failures[0].ends_with("node_1 leads t1, and so does node_2"), "{failures:?}");
+        assert!(failures[0].ends_with("node_1 and node_2 are both leaders of term 1"), "{failures:?}");
         assert!(failures[1].ends_with("nothing breaks leader-completeness"), "{failures:?}");
     }
 

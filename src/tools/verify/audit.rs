@@ -222,7 +222,7 @@ impl Audit {
         if line.term > prev_line.term || line.role != Role::Leader {
             process.leader_state = None;
         }
-        let reason = || format!("{} is at t{} after t{}", line.node, line.term, prev_line.term);
+        let reason = || format!("{} went from term {} back to term {}", line.node, prev_line.term, line.term);
         (line.term < prev_line.term).then(|| contradiction(&prev_line, Property::TermsGrow, line, reason()))
     }
 
@@ -277,7 +277,7 @@ impl Audit {
             return leader_state.observe(line, size, &process.connected, process.snapshot_index);
         }
         let EventKind::State { why: cause, .. } = &line.fact else {
-            let reason = format!("{} leads t{}, but no line shows its election", line.node, line.term);
+            let reason = format!("{} is the leader of term {}, but no line shows its election", line.node, line.term);
             return process.has_all_term_lines.then(|| violation(Property::ElectedByMajority, line, reason));
         };
         self.count_check(Property::ElectedByMajority);
@@ -285,7 +285,7 @@ impl Audit {
         let logged_votes = process.has_all_term_lines.then_some(process.voters.len());
         let votes = logged_votes.or(cause.votes().map(|(votes, _)| votes))?;
         let reason = format!(
-            "{} leads t{}, but its lines show {votes} of {size} votes (pre-votes do not count)",
+            "{} became the leader of term {} with only {votes} of {size} votes (pre-votes do not count)",
             line.node, line.term
         );
         (votes < majority(size as usize)).then(|| violation(Property::ElectedByMajority, line, reason))
@@ -318,7 +318,7 @@ impl Audit {
             EventKind::Compacted { last, sum, .. } => {
                 process.snapshot_index = Some(last.index);
                 let is_uncommitted = process.commit_index.is_some_and(|committed| committed < last.index);
-                let reason = format!("{} takes a snapshot through {last}, which it has not committed", line.node);
+                let reason = format!("{} took a snapshot through {last}, which it has not committed", line.node);
                 let too_early = is_uncommitted.then(|| violation(Property::StateMachineSafety, line, reason));
                 [too_early, self.terms.record_checksum(line, *last, *sum), self.terms.record_commit(line, *last)]
             }
@@ -347,7 +347,7 @@ impl Audit {
     ) -> Option<Violation> {
         let end = process.log_end.replace(span.last)?;
         if span.first.index != end.index + 1 {
-            let reason = format!("{} appends {}, but its log ends at {end}", line.node, span.first);
+            let reason = format!("{} appended {}, but its log ended at {end}", line.node, span.first);
             let is_follower = matches!(source, Source::Leader(_));
             return Some(violation(
                 if is_follower { Property::LogMatching } else { Property::LeaderAppendOnly },
@@ -369,14 +369,14 @@ impl Audit {
         let end = process.log_end.replace(EntryId::ZERO).unwrap_or(last);
         process.log_end = self.terms.id_at(end, first.index - 1);
         if let Some(leader_line) = self.terms.leader(line.term, line.node) {
-            let reason = format!("the leader of t{} removes {first}", line.term);
+            let reason = format!("the leader of term {} deleted {first}", line.term);
             return Some(contradiction(leader_line, Property::LeaderAppendOnly, line, reason));
         }
         if let Some((_, earlier)) = process.max_commit.as_ref().filter(|(committed, _)| *committed >= first.index) {
-            let reason = format!("{first} is removed, but {} had logged it as committed", line.node);
+            let reason = format!("{} deleted {first}, which it had committed", line.node);
             return Some(contradiction(earlier, Property::StateMachineSafety, line, reason));
         }
-        let reason = format!("{} removes {first} in the entry's own term, although the leader has it", line.node);
+        let reason = format!("{} deleted {first}, although the current leader created that entry", line.node);
         (first.term == line.term).then(|| violation(Property::LogMatching, line, reason))
     }
 
@@ -407,11 +407,11 @@ fn check_commit(line: &SharedEvent, process: &mut ProcessState, span: &Span) -> 
     let earlier = process.max_commit.as_ref().map(|(_, line)| line.clone());
     process.record_commit(line, last.index);
     if let Some(end) = process.log_end.filter(|end| end.index < last.index) {
-        let reason = format!("{} commits {last}, but its log ends at {end}", line.node);
+        let reason = format!("{} committed {last}, but its log ended at {end}", line.node);
         return Some(violation(Property::StateMachineSafety, line, reason));
     }
     let prev_commit = prev_commit.filter(|prev_commit| first.index != prev_commit + 1)?;
-    let reason = format!("{} commits {first} after {prev_commit}", line.node);
+    let reason = format!("{} committed {first} when its commitIndex was {prev_commit}", line.node);
     let property = if first.index <= prev_commit { Property::CommitGrows } else { Property::StateMachineSafety };
     Some(Violation { property, earlier, event: line.clone(), why: reason })
 }
@@ -426,16 +426,20 @@ fn check_restart(first: &ProcessState, second: &ProcessState) -> Option<Violatio
         if start.term < before.last_line.term {
             return report(
                 &before.last_line,
-                format!("{} starts at t{}, but was at t{}", start.node, start.term, before.last_line.term),
+                format!(
+                    "{} restarted in term {}, but had reached term {}",
+                    start.node, start.term, before.last_line.term
+                ),
             );
         }
+        let restarted = format!("{} restarted with a log that ends at {last}", start.node);
         if let Some((committed, line)) = before.max_commit.as_ref().filter(|(committed, _)| *committed > last.index) {
-            return report(line, format!("its log ends at {last}, but it had committed entry {committed}"));
+            return report(line, format!("{restarted}, but had committed entry {committed}"));
         }
         // An entry of the term in which the node restarts must still be there. Only the leader of a later term could
         // have truncated it.
         let end = before.log_end.filter(|end| end.term == start.term && end.index > last.index)?;
-        report(&before.last_line, format!("its log ends at {last}, but {end} of the current term was on its disk"))
+        report(&before.last_line, format!("{restarted}, but had stored {end} in the current term"))
     };
     check_order(first, second).filter(|_| check_order(second, first).is_some())
 }

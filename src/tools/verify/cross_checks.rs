@@ -112,7 +112,8 @@ impl CrossChecks {
             line: line.clone(),
         });
         if vote.candidate != candidate {
-            let reason = format!("{} votes for {} and for {candidate} in t{}", line.node, vote.candidate, line.term);
+            let reason =
+                format!("{} voted for both {} and {candidate} in term {}", line.node, vote.candidate, line.term);
             return Some(contradiction(&vote.line, Property::OneVote, line, reason));
         }
         let vote = &self.votes[&(disk, line.term)];
@@ -130,8 +131,8 @@ impl CrossChecks {
         }
         let (candidate_end, voter_end) = (candidacy.log_end?, vote.log_end?);
         let reason = format!(
-            "the log of {} ends at {candidate_end}, but the log of its voter {} ends at {voter_end}",
-            vote.candidate, vote.line.node
+            "{} voted for {}, whose log ended at {candidate_end}, although its own log ended at {voter_end}",
+            vote.line.node, vote.candidate
         );
         let is_older = (candidate_end.term, candidate_end.index) < (voter_end.term, voter_end.index);
         is_older.then(|| contradiction(&candidacy.line, Property::UpToDateVote, &vote.line, reason))
@@ -172,13 +173,13 @@ impl CrossChecks {
         let term = line.term;
         if let Some(vote) = self.votes.get(&(disk, term)) {
             let reason =
-                format!("{voter} voted for {} in t{term}, and {} counts its vote, too", vote.candidate, line.node);
+                format!("{voter} voted for {} in term {term}, but {} also got its vote", vote.candidate, line.node);
             let is_for_other = vote.candidate != line.node;
             return is_for_other.then(|| contradiction(&vote.line, Property::OneVote, line, reason));
         }
         let change =
             self.term_change(disk, term).filter(|change| change.has_all_term_lines || change.line.term < term)?;
-        let reason = format!("{} counts a vote of {voter}, but {voter} gave none in t{term}", line.node);
+        let reason = format!("{} counted a vote from {voter}, which granted none in term {term}", line.node);
         Some(contradiction(&change.line, Property::ElectedByMajority, line, reason))
     }
 
@@ -192,13 +193,13 @@ impl CrossChecks {
     ) -> Option<Violation> {
         let change = self.term_change(disk, line.term)?;
         let detail = match change.log_end {
-            _ if change.line.term < line.term => format!("which never was in t{}", line.term),
+            _ if change.line.term < line.term => format!("which never reached term {}", line.term),
             Some(log_end) if terms.log_contains(log_end, last) == Some(false) => {
-                format!("whose log ends at {log_end} in t{}", line.term)
+                format!("whose log ended at {log_end} in term {}", line.term)
             }
             _ => return None,
         };
-        let reason = format!("{} counts {last} on {follower}, {detail}", line.node);
+        let reason = format!("{} counted a copy of {last} on {follower}, {detail}", line.node);
         Some(contradiction(&change.line, Property::CommitByMajority, line, reason))
     }
 }

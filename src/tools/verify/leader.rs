@@ -48,12 +48,12 @@ impl LeaderState {
             EventKind::HeartbeatSent { to } => {
                 self.owes_heartbeat = false;
                 let omitted_peer = connected.keys().find(|peer| !to.contains(peer))?;
-                let reason = format!("{} sends no heartbeat to {omitted_peer}, although they are connected", line.node);
+                let reason = format!("{} sent no heartbeat to {omitted_peer}, although they were connected", line.node);
                 return violation(Property::Heartbeats, reason);
             }
             EventKind::Replicated { .. } | EventKind::Commit { .. } if self.owes_heartbeat => {
                 self.owes_heartbeat = false;
-                let reason = format!("{} leads t{}, and has sent no heartbeat yet", line.node, line.term);
+                let reason = format!("{} became the leader of term {}, but sent no heartbeat", line.node, line.term);
                 return violation(Property::Heartbeats, reason);
             }
             EventKind::Append { span, .. } if span.last.term == line.term => {
@@ -66,8 +66,10 @@ impl LeaderState {
                 *match_index = last.index.max(*match_index);
                 let earlier = std::mem::replace(&mut self.evidence, line.clone());
                 let missing_index = next_index.filter(|next_index| first.index > *next_index)?;
-                let reason =
-                    format!("{} counts {first} on {on}, but no line shows entry {missing_index} there", line.node);
+                let reason = format!(
+                    "{} counted a copy of {first} on {on}, but not of the earlier entry {missing_index}",
+                    line.node
+                );
                 return Some(contradiction(&earlier, Property::CommitByMajority, line, reason));
             }
             EventKind::Commit { span } => return self.check_commit(line, span, size),
@@ -84,10 +86,10 @@ impl LeaderState {
         let replicas = 1 + self.match_indexes.values().filter(has_entry).count();
         let (node, term) = (line.node, line.term);
         let reason = match last.term < term {
-            false => format!("{node} commits {last}, but its lines show {replicas} of {size} copies"),
+            false => format!("{node} committed {last} with copies on only {replicas} of {size} nodes"),
             true => format!(
-                "{node} leads t{term} and commits {last}, which is of an older term: first a majority must have an entry of \
-                 t{term}, and {replicas} of {size} have one"
+                "{node} committed {last}, an entry from an earlier term, when only {replicas} of {size} nodes had an entry \
+                 from its current term {term}"
             ),
         };
         (replicas < majority(size as usize))

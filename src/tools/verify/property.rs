@@ -15,33 +15,33 @@ str_enum! {
     /// A node votes for at most one candidate per term, even across restarts (§5.2).
     OneVote "one vote per node and term (§5.2)",
     /// A node only votes for a candidate whose log is at least as up-to-date as its own (§5.4.1).
-    UpToDateVote "votes only for logs that are up-to-date (§5.4.1)",
+    UpToDateVote "only an up-to-date candidate gets a vote (§5.4.1)",
     /// There is at most one leader per term (§5.2).
-    ElectionSafety "one leader a term (§5.2)",
+    ElectionSafety "Election Safety (at most one leader per term, §5.2)",
     /// A leader was elected by a majority of the cluster (§5.2).
     ElectedByMajority "no leader without a majority of votes (§5.2)",
     /// A node's term never decreases (§5.1).
-    TermsGrow "a node's term never goes back (§5.1)",
+    TermsGrow "a node's term never decreases (§5.1)",
     /// If two logs contain an entry with the same index and term, they are identical up to that entry (§5.3).
-    LogMatching "equal entries come after equal logs (§5.3)",
+    LogMatching "Log Matching (logs agree up to a shared entry, §5.3)",
     /// A leader never removes or replaces entries of its log, it only appends (§5.3).
-    LeaderAppendOnly "a leader only appends to its log (§5.3)",
+    LeaderAppendOnly "Leader Append-Only (a leader deletes no entry, §5.3)",
     /// A leader commits only entries that a majority has stored. It commits an entry of an earlier term only together
     /// with an entry of its own term (§5.3, §5.4.2).
-    CommitByMajority "commit only after replication on a majority (§5.3, §5.4.2)",
+    CommitByMajority "no commit without a majority (§5.3, §5.4.2)",
     /// A node's commit index never decreases, except on restart (Figure 2).
-    CommitGrows "a node's commit index never goes back",
+    CommitGrows "a running node's commitIndex never decreases",
     /// No two nodes apply different entries at the same index, and each applies entries in order (§5.4.3).
-    StateMachineSafety "committed entries are the same everywhere, for good (§5.4.3)",
+    StateMachineSafety "State Machine Safety (commits never conflict, §5.4.3)",
     /// An entry committed in a term is in the logs of all leaders of later terms (§5.4).
-    LeaderCompleteness "a new leader has all committed entries (§5.4)",
+    LeaderCompleteness "Leader Completeness (leaders have all commits, §5.4)",
     /// Persistent state survives a restart (§5.1).
-    KeptOnDisk "a restart loses nothing committed (§5.1)",
+    KeptOnDisk "a restart keeps the term and committed entries (§5.1)",
     /// A new leader sends a heartbeat before it commits, and each heartbeat goes to all connected nodes (§5.2). The
     /// intervals are not checked: a paused process or a fault can delay a correct leader.
-    Heartbeats "a new leader sends a heartbeat to all connected nodes (§5.2)",
+    Heartbeats "a leader sends heartbeats to all its peers (§5.2)",
     /// A line is self-consistent: its event is possible in the role that it shows (Figure 2).
-    LineAgrees "no line contradicts itself",
+    LineAgrees "no log line contradicts itself",
 }
 
 impl Property {
@@ -72,10 +72,8 @@ impl Property {
             Property::OneVote | Property::UpToDateVote => "votes",
             Property::ElectionSafety | Property::ElectedByMajority | Property::LeaderCompleteness => "elections",
             Property::TermsGrow | Property::LineAgrees => "lines",
-            Property::LogMatching => "lines of appends",
-            Property::LeaderAppendOnly => "lines of leaders' appends",
-            Property::CommitByMajority => "leaders' commits",
-            Property::CommitGrows | Property::StateMachineSafety => "commits",
+            Property::LogMatching | Property::LeaderAppendOnly => "appends",
+            Property::CommitByMajority | Property::CommitGrows | Property::StateMachineSafety => "commits",
             Property::KeptOnDisk => "restarts",
             Property::Heartbeats => "heartbeats",
         }
@@ -96,6 +94,6 @@ pub struct Violation {
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} does not hold: {}", self.property, self.why)
+        write!(f, "violated: {}: {}", self.property, self.why)
     }
 }

@@ -21,7 +21,7 @@ pub fn check_role(event: &Event) -> Option<String> {
         // The voter logs `Granted`.
         EventKind::Granted { pre: false, .. } => &[Follower, PreCandidate],
         EventKind::State { from, .. } if event.role == Leader && *from != Candidate => {
-            return Some(format!("a {from} becomes leader without an election"));
+            return Some(format!("a {from} became leader without an election"));
         }
         _ => return None,
     };

@@ -53,7 +53,7 @@ impl Terms {
     /// Records `leader` as the leader of the line's term, and checks that the term has no other leader.
     pub fn record_leader(&mut self, line: &SharedEvent, leader: NodeId) -> Option<Violation> {
         let (known_leader, earlier) = self.leaders.entry(line.term).or_insert_with(|| (leader, line.clone()));
-        let reason = format!("{known_leader} leads t{}, and so does {leader}", line.term);
+        let reason = format!("{known_leader} and {leader} are both leaders of term {}", line.term);
         (*known_leader != leader).then(|| contradiction(earlier, Property::ElectionSafety, line, reason))
     }
 
@@ -74,7 +74,7 @@ impl Terms {
         if (start.first, start.prev) != (first.index, prev) {
             let known_first = EntryId::new(start.first, first.term);
             let reason = format!(
-                "{first} comes after {prev}, but the first entry of t{}, {known_first}, after {}",
+                "term {} starts with {first} after {prev} in one log, but with {known_first} after {} in another",
                 first.term, start.prev
             );
             return Some(contradiction(&start.line, Property::LogMatching, line, reason));
@@ -129,7 +129,7 @@ impl Terms {
         let prev_bound = prev_bound.filter(|(_, (index, _))| *index >= id.index);
         let (term, (index, earlier)) = prev_bound.or(next_bound.filter(|(_, (index, _))| *index <= id.index))?;
         let other_id = EntryId::new(*index, term);
-        let reason = format!("{id} is committed by {}, and {other_id} by {}", line.node, earlier.node);
+        let reason = format!("{} committed {id}, but {} committed {other_id}", line.node, earlier.node);
         Some(contradiction(earlier, Property::StateMachineSafety, line, reason))
     }
 
@@ -139,7 +139,7 @@ impl Terms {
         let start = self.starts.get(&term)?;
         let (_, (id, commit_line)) = self.max_commits.range(..term).next_back()?;
         let reason =
-            format!("{id} is committed, but not in the log of the leader of t{term}, which ended at {}", start.prev);
+            format!("the leader of term {term} lacks the committed entry {id}: its log ended at {}", start.prev);
         let is_missing = self.log_contains(start.prev, *id) == Some(false);
         is_missing.then(|| contradiction(commit_line, Property::LeaderCompleteness, &start.line, reason))
     }
@@ -153,7 +153,7 @@ impl Terms {
             if text != earlier_text {
                 let display = |text: Option<&EntryText>| text.map(EntryText::to_string).unwrap_or_default();
                 let (text, earlier_text) = (display(text), display(earlier_text));
-                let reason = format!("{} shows {id} as {text}, and {} as {earlier_text}", line.node, earlier.node);
+                let reason = format!("entry {id} is {text} on {}, but {earlier_text} on {}", line.node, earlier.node);
                 return Some(contradiction(earlier, property, line, reason));
             }
         }
@@ -184,7 +184,7 @@ impl Terms {
     pub fn record_checksum(&mut self, line: &SharedEvent, id: EntryId, checksum: u32) -> Option<Violation> {
         let (expected, earlier) = self.checksums.entry(id).or_insert_with(|| (checksum, line.clone()));
         let reason = format!(
-            "{} has the checksum {checksum:08x} of the log through {id}, and {} {expected:08x}",
+            "the checksum of the log through {id} is {checksum:08x} on {}, but {expected:08x} on {}",
             line.node, earlier.node
         );
         (*expected != checksum).then(|| contradiction(earlier, Property::LogMatching, line, reason))

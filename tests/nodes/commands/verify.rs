@@ -2,9 +2,10 @@
 //! (pass), 1 (violation), 2 (invalid input) or 3 (incomplete output).
 //!
 //! A *mark* is the line number and checksum at the end of a log line. The command uses the marks to find missing or
-//! altered lines, and reports each such place as a `hole`. The report also lists common situations, such as a dead
+//! altered lines, and reports each such place as a `gap`. The report also lists common situations, such as a dead
 //! leader, as `seen` or `not seen`.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
 use std::process::{Output, Stdio};
@@ -105,7 +106,18 @@ fn assert_report(input: &str, code: i32, parts: &[&str]) -> String {
     for part in parts {
         assert!(report.contains(part), "{part:?} is not in\n{report}");
     }
+    assert_fits_terminal(&report);
     report
+}
+
+/// Asserts that the report fits 80 columns, except for quoted log lines and results, and that its counts line up.
+#[track_caller]
+fn assert_fits_terminal(report: &str) {
+    let may_be_wider = |line: &str| ["(stdin):", "-: "].iter().any(|start| line.trim_start().starts_with(start));
+    assert!(report.lines().all(|line| may_be_wider(line) || line.chars().count() <= 80), "{report}");
+    let rows = report.lines().filter(|line| line.starts_with("PASS  "));
+    let count_columns: BTreeSet<_> = rows.map(|row| row[..row.rfind("  ").unwrap()].chars().count()).collect();
+    assert_eq!(count_columns.len(), 1, "{report}");
 }
 
 #[test]
@@ -117,7 +129,7 @@ fn valid_output_passes_all_checks() {
     );
     assert_eq!(report.matches("PASS  ").count(), 14, "{report}");
     assert_eq!(report.matches("\nseen      ").count(), 4, "{report}");
-    assert!(!report.contains("\nhole") && !report.contains('\x1b'), "{report}");
+    assert!(!report.contains("\ngap") && !report.contains('\x1b'), "{report}");
     assert!(report.lines().count() < 40, "the report must fit on one screen: {report}");
 }
 
@@ -125,7 +137,11 @@ fn valid_output_passes_all_checks() {
 fn passing_report_mentions_skipped_checks() {
     let unmarked_summary =
         "(stdin): PASS: no violation found; checked 14 of 14 properties; lines without a valid mark may be";
-    assert_report(&valid_output(), 0, &["heartbeats: 4; intervals are not checked\n", unmarked_summary]);
+    assert_report(
+        &valid_output(),
+        0,
+        &["heartbeats: 4\n      the time between heartbeats is not checked\n", unmarked_summary],
+    );
     let valid_output = valid_output();
     let (first_term, _) = valid_output.split_once("12:00:16.001").unwrap();
     assert_report(&add_marks(first_term), 0, &["PASS: no violation found; checked 13 of 14 properties\n"]);
@@ -160,7 +176,8 @@ fn node_stopped_right_after_restart_need_not_catch_up() {
     let extra_start = format!(
         "12:00:16.500 node_1 t1  FOLLOWER  START      node_1 of 3, {SETTINGS}, {recovered_state}12:00:17.001 node_1"
     );
-    let expected = "of 1 restarts; node_1 has caught up through entry 3; stopped again before catching up: node_1\n";
+    let expected = "catch-up: node_1 restarted and caught up through entry 3. At another\n          \
+                    time, node_1 restarted, but stopped again before catching up\n";
     assert_report(&add_marks(&valid_output().replace("12:00:17.001 node_1", &extra_start)), 0, &[expected]);
     // Remove node_1's lines after its restart at 12:00:17. `verify` treats a node as stopped only after a silence
     // longer than the maximum election timeout (10 s). With a shorter silence, the output is incomplete.
@@ -172,7 +189,7 @@ fn node_stopped_right_after_restart_need_not_catch_up() {
     assert_report(
         &output_until("12:00:28.000"),
         0,
-        &["no node was restarted; stopped again before catching up: node_1\n"],
+        &["catch-up: node_1 restarted, but stopped again before catching up\n"],
     );
 }
 
@@ -192,43 +209,43 @@ const VIOLATIONS: [(&str, &str, &str, &str); 9] = [
         "VOTE       granted to node_1",
     ),
     (
-        "one leader a term",
+        "Election Safety",
         "12:00:07.418 node_3",
         "12:00:07.418 node_3 t1  FOLLOWER  HEARTBEAT  received from leader node_2\n12:00:07.418 node_3",
         "node_1 t1  LEADER    STATE      candidate -> leader",
     ),
     (
-        "equal entries come after equal logs",
+        "Log Matching",
         "12:00:08.002 node_3 t1  FOLLOWER  APPEND     2@1 \"SET 5\" from leader node_1",
         "12:00:08.002 node_3 t1  FOLLOWER  APPEND     2@1 \"SET 6\" from leader node_1",
         "node_1 t1  LEADER    APPEND     2@1 \"SET 5\"",
     ),
     (
-        "committed entries are the same everywhere, for good",
+        "State Machine Safety",
         "12:00:16.003 node_2",
         "12:00:16.003 node_3 t2  FOLLOWER  TRUNCATE   2@1: leader node_2 has 2@2 there\n12:00:16.003 node_2",
         "node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"",
     ),
     (
-        "a node's commit index never goes back",
+        "a running node's commitIndex never decreases",
         "12:00:09.417 node_1",
         "12:00:08.005 node_2 t1  FOLLOWER  COMMIT     1@1 no-op\n12:00:09.417 node_1",
         "12:00:08.004 node_2 t1  FOLLOWER  COMMIT     2@1",
     ),
     (
-        "a node's term never goes back",
+        "a node's term never decreases",
         "12:00:16.006 node_2",
         "12:00:16.006 node_3 t1  FOLLOWER  HEARTBEAT  received from leader node_1\n12:00:16.006 node_2",
         "12:00:16.005 node_3 t2",
     ),
     (
-        "a leader only appends to its log",
+        "Leader Append-Only",
         "12:00:16.005 node_3",
         "12:00:16.004 node_2 t2  LEADER    TRUNCATE   3@2: it wants to\n12:00:16.005 node_3",
         "node_2 t2  LEADER    STATE ",
     ),
     (
-        "a new leader sends a heartbeat to all",
+        "a leader sends heartbeats",
         "12:00:07.416 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3",
         "12:00:07.416 node_1 t1  LEADER    HEARTBEAT  sent to node_2",
         "node_1 t1  LEADER    STATE",
@@ -246,13 +263,14 @@ fn violation_shows_property_and_conflicting_lines() {
     for (property, original, replacement, earlier_part) in VIOLATIONS {
         let text = valid_output().replacen(original, replacement, 1);
         let violating_line = replacement.lines().next().unwrap_or_default();
-        let summary = "\n(stdin): FAIL: the protocol did not hold: 1 property is violated\n";
+        let summary = "\n(stdin): FAIL: 1 property of Raft is violated\n";
         let report = assert_report(&add_marks(&text), 1, &[&format!("\nFAIL  {property}"), summary]);
         let expected_quote = |part: &&str| {
             let (number, line) = (1..).zip(text.lines()).find(|(_, line)| line.contains(part)).unwrap();
             format!("        (stdin):{number}  {line}")
         };
-        let quoted = report.lines().skip_while(|line| !line.starts_with("FAIL")).skip(1);
+        let quoted = report.lines().skip_while(|line| !line.starts_with("FAIL"));
+        let quoted = quoted.skip_while(|line| !line.starts_with("        "));
         let quoted: Vec<&str> = quoted.take_while(|line| line.starts_with("        ")).collect();
         let expected = [earlier_part, violating_line]
             .iter()
@@ -265,14 +283,10 @@ fn violation_shows_property_and_conflicting_lines() {
 
 #[test]
 fn five_properties_of_the_paper_have_their_names() {
-    let results = [
-        "PASS  one leader a term (§5.2) [Election Safety] ",
-        "PASS  equal entries come after equal logs (§5.3) [Log Matching] ",
-        "PASS  a leader only appends to its log (§5.3) [Leader Append-Only] ",
-        "PASS  committed entries are the same everywhere, for good (§5.4.3) [State Machine Safety] ",
-        "PASS  a new leader has all committed entries (§5.4) [Leader Completeness] ",
-    ];
-    assert_report(&add_marks(&valid_output()), 0, &results);
+    let names =
+        ["Election Safety", "Leader Append-Only", "Log Matching", "Leader Completeness", "State Machine Safety"];
+    let report = assert_report(&add_marks(&valid_output()), 0, &[]);
+    assert!(names.iter().all(|name| report.contains(&format!("\nPASS  {name} "))), "{report}");
 }
 
 #[test]
@@ -282,7 +296,7 @@ fn losing_committed_entry_in_restart_is_violation() {
     let text =
         text.replace("node_1 t2  FOLLOWER  APPEND     3@2 no-op", "node_1 t2  FOLLOWER  APPEND     2@1 \"SET 5\"");
     let text = text.replace("12:00:17.003 node_1 t2  FOLLOWER  COMMIT     3@2 no-op\n", "");
-    assert_report(&add_marks(&text), 1, &["FAIL  a restart loses nothing committed", ": 1 property is violated\n"]);
+    assert_report(&add_marks(&text), 1, &["FAIL  a restart keeps", ": 1 property of Raft is violated\n"]);
 }
 
 #[test]
@@ -294,11 +308,7 @@ fn new_leader_lacking_committed_entry_is_violation() {
     let text = text.replace("12:00:08.004 node_2 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"\n", "");
     let text = text.replace("REPLICATED 2@1 on node_2", "REPLICATED 2@1 on node_3");
     let text = text.replace("3@2 no-op", "2@2 no-op").replace("1@1..3@2", "1@1..2@2");
-    assert_report(
-        &add_marks(&text),
-        1,
-        &["FAIL  a new leader has all committed entries (§5.4) [Leader Completeness]: "],
-    );
+    assert_report(&add_marks(&text), 1, &["FAIL  Leader Completeness"]);
 }
 
 /// The check continues after a violation, so that every property gets its own verdict.
@@ -306,12 +316,12 @@ fn new_leader_lacking_committed_entry_is_violation() {
 fn one_line_can_violate_several_properties() {
     let line = "12:00:16.002 node_3 t2  FOLLOWER  APPEND     3@2 \"x\" from client\n12:00:16.003 node_2";
     let text = valid_output().replacen("12:00:16.003 node_2", line, 1);
-    let self_contradiction = "FAIL  no line contradicts itself: a follower cannot log this APPEND line\n";
-    let summary = "(stdin): FAIL: the protocol did not hold: 3 properties are violated\n";
+    let self_contradiction = "FAIL  no log line contradicts itself\n      a follower cannot log this APPEND line\n";
+    let summary = "(stdin): FAIL: 3 properties of Raft are violated\n";
     let report = assert_report(
         &add_marks(&text),
         1,
-        &[self_contradiction, "(and 2 more)", "Each FAIL shows the first", summary],
+        &[self_contradiction, "(and 2 more violations)", "Each FAIL shows the first", summary],
     );
     assert_eq!((report.matches("FAIL  ").count(), report.matches("PASS  ").count()), (3, 11), "{report}");
 }
@@ -324,14 +334,14 @@ fn missing_or_altered_lines_are_reported_with_location() {
         full_output.split_inclusive('\n').filter(|line| line[13..].starts_with("node_2")).collect();
     let partial_output = partial_output[partial_output.find("12:00:08").unwrap()..].trim_end();
     let expected = [
-        "hole  lines 1 to 7 of node_2 are missing before (stdin):1\n",
-        "hole  no log output from node_1, node_3: ",
-        "not seen  all appended entries are on all nodes: no log output from 2 of 3 nodes",
+        "gap   7 lines of node_2 are missing before (stdin):1\n",
+        "gap   there is no log output from node_1, node_3",
+        "not seen  logs in sync: there is no log output from 2 of 3 nodes",
     ];
     // Also cut off the end of the last line.
     assert_report(&partial_output[..partial_output.len() - 15], 3, &expected);
     let altered_output = full_output.replacen("COMMIT     2@1 \"SET 5\"", "COMMIT     2@1 \"***\"", 1);
-    assert_report(&altered_output, 3, &["hole  the line of node_1 at (stdin):28 may have been altered"]);
+    assert_report(&altered_output, 3, &["gap   the line of node_1 at (stdin):28 may have been altered"]);
 }
 
 /// Windows PowerShell 5 decodes output with the console's code page, and puts `?` into a pipe for non-ASCII text.
@@ -367,7 +377,7 @@ fn log_examples_in_manual_have_valid_marks() {
     let report = assert_report(
         include_str!("../../../client/docs/log.md"),
         3,
-        &["10 lines of node_1, node_2, node_3", "lines from other programs skipped: "],
+        &["10 lines of node_1, node_2, node_3", " lines from other programs\n"],
     );
     assert!(!report.contains("may have been altered"), "{report}");
 }
@@ -402,7 +412,7 @@ fn same_output_given_twice_is_deduplicated() {
     let log = dir.path().join("log").display().to_string();
     fs::write(&log, valid_output()).unwrap();
     let (code, report, _) = run_verify(&[&log, "-"], &valid_output());
-    assert!(code == Some(0) && report.contains("duplicate lines skipped: "), "{report}");
+    assert!(code == Some(0) && report.contains("\nskipped: 51 duplicate lines\n"), "{report}");
 }
 
 #[test]
@@ -410,7 +420,11 @@ fn file_with_several_runs_gets_worst_verdict() {
     // Change the disk ids, so that `verify` recognises a separate run.
     let second_run = add_marks(&valid_output().replace(" 000000000000000", " 100000000000000"));
     let summary = "\n-: PASS: of 2 runs 2 pass, 0 fail, 0 are incomplete\n";
-    assert_report(&(add_marks(&valid_output()) + &second_run), 0, &["2 runs, the second from (stdin):52: ", summary]);
+    assert_report(
+        &(add_marks(&valid_output()) + &second_run),
+        0,
+        &["2 runs; the second starts at (stdin):52.", summary],
+    );
     let faulty_run = valid_output()
         .replace("node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"", "node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 6\"");
     assert_report(
