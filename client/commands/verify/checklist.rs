@@ -151,8 +151,7 @@ fn find_dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation
         };
     };
     let (old, new) = (&lines[process.last].event, &lines[election].event);
-    let description =
-        format!("{}, the leader of term {}, stopped, and {} won term {}", old.node, old.term, new.node, new.term);
+    let description = format!("the leader {} stopped, and {} won term {}", old.node, new.node, new.term);
     Observation::Seen { description, lines: vec![process.last, election] }
 }
 
@@ -337,7 +336,7 @@ fn find_dead_follower(lines: &[LogLine], processes: &[ProcessSpan]) -> Observati
         (is_follower_in_same_term && process.has_rejoined(lines)).then_some([process.last, restart_line, leader_line])
     });
     let Some(evidence) = evidence else {
-        return not_seen("no follower was stopped and restarted under the same leader");
+        return not_seen("no follower restarted under the same leader");
     };
     let [follower, _, leader] = evidence.map(|line| &lines[line].event);
     let description =

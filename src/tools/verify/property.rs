@@ -39,7 +39,7 @@ str_enum! {
     KeptOnDisk "a restart keeps the term and committed entries (§5.1)",
     /// A new leader sends a heartbeat before it commits, and each heartbeat goes to all connected nodes (§5.2). The
     /// intervals are not checked: a paused process or a fault can delay a correct leader.
-    Heartbeats "a leader sends heartbeats to all its peers (§5.2)",
+    Heartbeats "a leader sends heartbeats to connected nodes (§5.2)",
     /// A line is self-consistent: its event is possible in the role that it shows (Figure 2).
     LineAgrees "no log line contradicts itself",
 }
