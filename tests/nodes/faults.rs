@@ -237,7 +237,7 @@ fn paused_node_does_nothing_until_pause_ends() {
     assert!(started_at.elapsed() >= Duration::from_secs(4), "the node replied while it was paused");
     cluster.append("behind");
     assert_eq!(cluster.wait_for_equal_logs().len(), 2);
-    let pause_line = last_line_index(&cluster, paused_leader, "FAULT      pause 4s: the node does nothing");
+    let pause_line = last_line_index(&cluster, paused_leader, "FAULT      pause 4s: the node is frozen");
     assert_eq!(
         last_line_index(&cluster, paused_leader, "FAULT      the pause is over after 4."),
         pause_line + 1,
@@ -286,7 +286,7 @@ fn timed_crash_keeps_data_and_clears_other_faults() {
     assert_eq!(cluster.take_exit_status(leader), None);
     assert_eq!(cluster.wait_for_equal_logs().len(), 2, "the crash must clear the cut");
     let start_line = last_line_index(&cluster, leader, " START ");
-    assert_eq!(start_line, last_line_index(&cluster, leader, "FAULT      crash --for 3s: the process dies") + 1);
+    assert_eq!(start_line, last_line_index(&cluster, leader, "FAULT      crash --for 3s: the node is killed") + 1);
     assert!(last_line_index(&cluster, leader, "the crash is over: back from the disk after 3.000 s") > start_line);
     // A restarted node must accept further crashes. Finally, `stop` closes the node's standard input, which must end
     // the process even while it is waiting to restart.

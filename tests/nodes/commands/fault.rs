@@ -38,7 +38,7 @@ fn faults_are_described_logged_and_shown_in_status() {
         (
             &["cut", "2", "3"][..],
             "cut 2 3",
-            "messages between node_1 and node_2, node_3 are dropped, until you run `client heal`",
+            "messages to and from node_2, node_3 are dropped, until you run `client heal`",
         ),
         (&["cut", "--from", "node_2"], "cut --from 2", "messages from node_2 are dropped"),
         (&["cut", "2", "3", "--to"], "cut --to 2 3", "messages to node_2, node_3 are dropped"),
