@@ -22,7 +22,7 @@ const PRINT_DELAY: f64 = 1.5;
 const RULE_OUTPUT: &str =
     "The output shows all major events: elections, vote requests, heartbeats, entries. The wording is up to you.
   Print a line for each of these events, also in request_vote() and heartbeat().";
-const BUFFERED_OUTPUT_HINT: &str = ". In a container its output is buffered: use print(…, flush=True)";
+const BUFFERED_OUTPUT_HINT: &str = ". Use print(…, flush=True), or Docker shows the lines late";
 
 pub fn check_event_output(world: &mut World) -> CheckResult {
     // First, test the output for votes and elections. Both peers are stubs that deny their votes, so node_1 only
@@ -68,7 +68,7 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
     if unlogged_events.is_empty() {
         let hint = if trial.world.is_output_buffered() { BUFFERED_OUTPUT_HINT } else { "" };
         return match has_held_election {
-            true => Ok(format!("each kind of event prints a line{hint}")),
+            true => Ok(format!("elections, votes, heartbeats and entries are printed{hint}")),
             false => trial.inconclusive(format!("{leader} leads without an election")),
         };
     }

@@ -42,7 +42,7 @@ pub fn summary_and_exit_code(results: &[CheckOutcome]) -> (String, u8) {
         inconclusive if failed > 0 => {
             (format!("{passed} passed, {inconclusive} inconclusive, {failed} of {total} checks failed"), 1)
         }
-        0 if total == 0 => ("only notes, which never count".to_string(), 0),
+        0 if total == 0 => ("no graded check was selected".to_string(), 0),
         0 => ("all ok".to_string(), 0),
         _ => (format!("{passed} passed, no FAIL; {}", format_inconclusive(results)), 3),
     };
@@ -86,9 +86,9 @@ fn format_table(results: &[CheckOutcome]) -> String {
     let shown_results = if results.first().is_some_and(failed_to_start) { &results[..1] } else { results };
     for outcome @ CheckOutcome { check, result, .. } in shown_results {
         let heading = match check.group {
-            CheckGroup::Startup | CheckGroup::Required => "the assignment's runs\n",
-            CheckGroup::Advanced => "harder\n",
-            CheckGroup::Ungraded => "notes, which never count\n",
+            CheckGroup::Startup | CheckGroup::Required => "the runs of the assignment\n",
+            CheckGroup::Advanced => "harder cases\n",
+            CheckGroup::Ungraded => "not graded: rules of Raft that the assignment omits\n",
         };
         if heading != last_heading {
             text.push_str(heading);
@@ -134,12 +134,12 @@ fn format_failures(results: &[CheckOutcome], file: &str) -> String {
             };
         }
         text.extend(problem.iter().map(|problem| format!("  First problem: {}\n", problem.text)));
-        let rule_source = if check.group == CheckGroup::Ungraded { "Raft" } else { "The assignment" };
+        let rule_source = if check.group == CheckGroup::Ungraded { "Rule of Raft" } else { "Requirement" };
         let _ = writeln!(text, "  {rule_source}: {rule}");
         text.push_str(&replay_command(file, story).map_or(String::new(), |command| format!("  See it: {command}\n")));
         let other_checks: Vec<&str> = failures[1..].iter().map(|(outcome, _)| outcome.check.name).collect();
         if !other_checks.is_empty() {
-            let _ = writeln!(text, "  The same problem: {}", other_checks.join(", "));
+            let _ = writeln!(text, "  Checks with the same problem: {}", other_checks.join(", "));
         }
     }
     text

@@ -72,7 +72,7 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
         Some(index) => {
             trial.inconclusive(format!("no node has the text \"{}\", in memory or in a file", TEST_ENTRIES[index]))
         }
-        None => Ok("all three nodes keep both strings".to_string()),
+        None => Ok("all three nodes store two strings that are sent in quick succession".to_string()),
     }
 }
 

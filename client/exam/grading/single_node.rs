@@ -67,7 +67,7 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
         let failure = trial.fail_with_problem(RULE_BECOME_LEADER, message, evidence, "see leader");
         return unless_custom_vote_reply(&mut trial, failure);
     }
-    Ok("leads with two votes of three, not with one".to_string())
+    Ok("a candidate wins with two of three votes, but not with one".to_string())
 }
 
 /// Starts the student's node and waits until it is the leader. Both stubs vote for it and accept its heartbeats.
@@ -106,8 +106,8 @@ pub fn check_no_ack_without_replication(world: &mut World) -> CheckResult {
     match (check_with_rejecting_followers(world), check_with_stopped_followers(world)) {
         (Err(failure @ CheckError::Fail(_)), _) | (_, Err(failure @ CheckError::Fail(_))) => Err(failure),
         (rejecting_result, stopped_result) => match (rejecting_result?, stopped_result?.exception_summary()) {
-            (true, _) => Ok("no True if both followers refuse, or are stopped".to_string()),
-            (false, None) => Ok("no True if both followers are stopped".to_string()),
+            (true, _) => Ok("an append is not confirmed if both followers refuse it or are stopped".to_string()),
+            (false, None) => Ok("an append is not confirmed if both followers are stopped".to_string()),
             // An exception does not show that the leader looks at the followers' answers.
             (false, Some(exception)) => {
                 inconclusive(format!("without followers, leader_receive_log() raises {exception}"))
@@ -179,7 +179,7 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
         return trial.fail_with_problem(RULE_ONE_FOLLOWER_SUFFICES, message, evidence, claim);
     }
     match trial.wait_until(trial.replication_secs(), |trial| trial.has_sent(TEST_ENTRY))? {
-        true => Ok("node_3 is stopped, and the client gets True".to_string()),
+        true => Ok("an append is confirmed while one follower is stopped".to_string()),
         false => trial.inconclusive_with_problem(NO_STRING_SENT),
     }
 }
@@ -230,7 +230,7 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
         trial.wait_between_heartbeats()?;
         append_until_sent(&mut trial)?;
     }
-    Ok("a string in the middle of a heartbeat round reaches both, or gets no True".to_string())
+    Ok("an append during a round of heartbeats reaches both followers, or is not confirmed".to_string())
 }
 
 /// Advances time to `phase` of the next heartbeat round. Returns false if the leader sends no heartbeat.

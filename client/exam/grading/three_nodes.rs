@@ -139,7 +139,7 @@ pub fn expect_append(
             ("accept", evidence_lines(deliveries, "this must be True"), claim)
         }
     };
-    let evidence = [vec![client_call.evidence_line("committed, says the leader")], calls].concat();
+    let evidence = [vec![client_call.evidence_line("the leader reports a commit")], calls].concat();
     let message = format!("{situation}the client gets True for \"{text}\", but {node} does not {verb} it");
     trial.fail_with_problem(rule, message, evidence, &format!("{ok_claim}\n{claim}"))
 }
@@ -155,20 +155,21 @@ pub fn check_typical_run(world: &mut World) -> CheckResult {
     expect_append(&mut trial, leader, "ADD 1", "", RULE_REPLICATE)?;
     expect_leader(&mut trial, RULE_ONE_LEADER, "")?;
     let remarks = remarks(&trial);
-    Ok(format!("{leader} leads after {elapsed:.1} s{remarks}; \"SET 5\" and \"ADD 1\" reach both followers"))
+    Ok(format!("{leader} is elected after {elapsed:.1} s{remarks}; \"SET 5\" and \"ADD 1\" reach both followers"))
 }
 
 /// Describes what does not fail the check, but is worth knowing: timing that differs from the assignment's, and
 /// exceptions. Returns an empty string if there is nothing.
 fn remarks(trial: &Trial) -> String {
     let timeout = trial.observed_election_timeout().filter(|seconds| !EXPECTED_ELECTION_TIMEOUT.contains(seconds));
-    let timeout = timeout.map(|seconds| format!("first election timeout {seconds:.1} s, the assignment's 6 to 10 s"));
+    let timeout =
+        timeout.map(|seconds| format!("first election timeout {seconds:.1} s, but the assignment says 6 to 10 s"));
     let gap = trial
         .heartbeat_gaps()
         .into_iter()
         .max_by(f64::total_cmp)
         .filter(|gap| !EXPECTED_HEARTBEAT_INTERVAL.contains(gap));
-    let gap = gap.map(|gap| format!("heartbeats {gap:.1} s apart, the assignment's 2 s"));
+    let gap = gap.map(|gap| format!("heartbeats {gap:.1} s apart, but the assignment says 2 s"));
     let exception = trial.world.history.calls.iter().find(|call| call.exception_location.is_some());
     let fatal_exception = trial.world.history.exceptions.iter().find(|(_, _, exception)| exception.ends_thread);
     let remarks = [
@@ -210,7 +211,7 @@ pub fn check_leader_crash(world: &mut World) -> CheckResult {
     trial.sleep(1.0)?;
     expect_append(&mut trial, new_leader, "SET 7", &situation, RULE_REPLICATE)?;
     let role = if expect_rejoin(&mut trial, old_leader)? == old_leader { "the leader" } else { "a follower" };
-    Ok(format!("{new_leader} leads {elapsed:.1} s after {old_leader} stops; {old_leader} rejoins as {role}"))
+    Ok(format!("{new_leader} is elected {elapsed:.1} s after {old_leader} stops; {old_leader} rejoins as {role}"))
 }
 
 /// Restarts a stopped node. Then checks that there is exactly one leader, and that an entry reaches all followers.
@@ -288,7 +289,7 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
     }
     let last_request = trial.calls_since(0.0, |call| call.is_vote_request() && is_from_leader(call)).pop();
     let last_term = last_request.and_then(|call| call.request.params.first()).map_or(term.clone(), Value::to_string);
-    Ok(format!("two candidates in term {term}; {leader} leads from term {last_term}"))
+    Ok(format!("two nodes are candidates in term {term}; {leader} wins term {last_term}"))
 }
 
 /// Advances the node's clock until it requests a vote. Delivers all other messages, but leaves vote requests in flight.
@@ -376,7 +377,7 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
         let message = format!("node_3 is stopped, and no leader sends {MIN_HEARTBEATS} heartbeats in a row");
         return trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, &claim);
     }
-    Ok("keeps running after calls to stopped nodes".to_string())
+    Ok("a node keeps running when its calls to a stopped node fail".to_string())
 }
 
 /// Checks that a node does not become the leader while both others are stopped. This check is not graded, because the
@@ -391,5 +392,5 @@ pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
         return trial.fail(RULE_NO_LEADER_WHEN_ALONE, message, Vec::new(), "never 1: leads");
     }
     first_failed_call_at(&trial)?;
-    Ok("does not lead alone".to_string())
+    Ok("a node does not become leader while both others are stopped".to_string())
 }

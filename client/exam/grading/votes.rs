@@ -126,7 +126,9 @@ fn check_before_election(world: &mut World) -> CheckResult {
     // Next, check that a candidate does not vote for another node in its own term. Wait for the node's election, in
     // which it stays a candidate because both stubs deny their votes.
     let since = trial.now();
-    let Ok(requests) = wait_for_vote_requests(&mut trial, since) else { return Ok("one vote per term".to_string()) };
+    let Ok(requests) = wait_for_vote_requests(&mut trial, since) else {
+        return Ok("a node votes once per term".to_string());
+    };
     inconclusive_if_term_not_first(&mut trial)?;
     let Some(Value::Int(term)) = requests[0].request.params.first() else {
         return requests[0].inconclusive_as_custom_call();
@@ -136,7 +138,7 @@ fn check_before_election(world: &mut World) -> CheckResult {
     let rival_vote = request_vote(&mut trial, *term, 2)?;
     expect_no_double_vote(&mut trial)?;
     expect_answer(&trial, &rival_vote)?;
-    Ok("one vote per term; a candidate votes for itself".to_string())
+    Ok("a node votes once per term, and a candidate votes for itself".to_string())
 }
 
 /// Lets three nodes elect a leader and exchange a few heartbeats. Then asks each node to vote for another candidate in
@@ -196,5 +198,5 @@ pub fn check_old_term_denied(world: &mut World) -> CheckResult {
         return trial.fail(RULE_REJECT_OLD_TERM, message, evidence, "never 1: request_vote(3, 3) = True");
     }
     expect_answer(&trial, &old_term_vote)?;
-    Ok("no vote for an older term".to_string())
+    Ok("a node refuses a vote request from an older term".to_string())
 }

@@ -24,7 +24,7 @@ const MAX_SILENCE: f64 = 25.0;
 
 // Each rule has two lines: the assignment's requirement, and a hint in the form of a question.
 const RULE_ONE_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
-  Look at what request_vote() remembers: the candidate, or the term in which it voted?";
+  Does request_vote() remember the term in which it voted, or only the candidate?";
 const RULE_KEEP_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
   A heartbeat arrived between the two requests. Does heartbeat() clear the stored vote, or call something that does?";
 const RULE_SELF_VOTE: &str = "A candidate votes for itself: that is its one vote in this term.
@@ -144,8 +144,8 @@ impl History {
                     calls_between.filter(|call| call.to == node).find(|call| call.request.method == "heartbeat");
                 let rule = if heartbeat.is_some() { RULE_KEEP_VOTE } else { RULE_ONE_VOTE };
                 let evidence =
-                    [(*first_vote, "its vote")].into_iter().chain(heartbeat.map(|heartbeat| (heartbeat, "")));
-                let evidence = evidence.chain([(*second_vote, "the second: must be False")]);
+                    [(*first_vote, "the first vote")].into_iter().chain(heartbeat.map(|heartbeat| (heartbeat, "")));
+                let evidence = evidence.chain([(*second_vote, "the second request must get False")]);
                 return Some(Violation::new(node, rule, format!("{node} votes twice in term {term}"), evidence));
             }
             let own_requests =
@@ -356,7 +356,7 @@ impl History {
         if calls.clone().any(|call| call.contains_text(text)) || !all_accepted || now < second.at + DELIVERY_MARGIN {
             return None;
         }
-        let evidence = [(append, "committed, says the leader"), (first, "without it"), (second, "without it")];
+        let evidence = [(append, "the leader reports a commit"), (first, "without it"), (second, "without it")];
         let message = format!("the client gets True for \"{text}\", but {node} never receives it");
         Some(Violation::new(node, RULE_REPLICATE, message, evidence))
     }

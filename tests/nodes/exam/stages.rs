@@ -207,7 +207,7 @@ fn report_explains_each_cause_once_and_saves_every_failure() {
     let (report, csv) = (utf8(&output.stderr), utf8(&output.stdout));
     let lines_after = |prefix: &str| report.lines().filter_map(|line| line.strip_prefix(prefix)).collect::<Vec<_>>();
     assert_eq!(lines_after("узел.py: "), ["1 passed, 1 inconclusive, 4 of 6 checks failed"], "{report}");
-    assert_eq!(lines_after("  The same problem: "), ["dead-leader, output"], "{report}");
+    assert_eq!(lines_after("  Checks with the same problem: "), ["dead-leader, output"], "{report}");
     let counts = ["  FAIL  ", "        first problem: ", "FAIL  ", "  See it: "].map(|start| lines_after(start).len());
     assert_eq!(counts, [4, 2, 2, 2], "{report}");
     assert_eq!(csv.matches("; first problem: ").count(), 5, "{csv}");
