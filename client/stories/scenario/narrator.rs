@@ -76,6 +76,19 @@ impl Narrator {
         self.print(&format!("{}{separator}{description}\n", self.paint("1", name)))
     }
 
+    /// Explains the notation of the steps and of the log lines.
+    pub fn print_legend(&self) -> Result<(), Failure> {
+        self.print_comment(
+            "Timers and messages wait for a step (>). `timer 1` fires node_1's election timer, or its heartbeat timer \
+             if it is the leader. `deliver` delivers all messages, and `deliver 1->2` only those from node_1 to node_2.",
+        )?;
+        self.print_comment(
+            "A ✓ is a passed check, with the log lines that show it. In these lines, t1 is term 1, 2@1 is the entry at \
+             index 2 from term 1, and the word after # is a checksum.",
+        )?;
+        self.print("\n")
+    }
+
     pub fn print_paragraph(&self, text: &str) -> Result<(), Failure> {
         self.print(&format_paragraph(text, "   ", self.width))
     }

@@ -10,6 +10,7 @@
 use std::time::{Duration, Instant};
 
 use raft_lab::play::Story;
+use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, Term, majority};
 use raft_lab::wire::fault::{Fault, Held};
 
@@ -42,6 +43,7 @@ pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: 
     let Story { lines, .. } = Story::read(&split.build_story(size));
     let (name, description) = ("split-vote".to_string(), String::new());
     let story = RunnableStory { name, description, size, pre_vote: None, keeps_leader: true, lines };
+    narrator.print_legend()?;
     let mut harness = Harness::new(ScenarioNodes::attach(options)?, narrator, HEARTBEAT_INTERVAL);
     let is_running =
         |node: &NodeId| split.leader == Some(*node) || split.candidates.contains(node) || split.voters.contains(node);
@@ -95,7 +97,9 @@ impl SplitVote {
             let peers = harness.options.cluster.others(*node).map(|(peer, _)| peer).collect();
             (*node, vec![Fault::Held { what: Held::Flow, peers }])
         };
-        harness.narrator.print_comment("Next: all messages are delivered, and only the candidates' timers run.")?;
+        harness
+            .narrator
+            .print_comment("Next: all links are restored. The candidates' timers run until one of them wins.")?;
         harness.send_faults(&Vec::from_iter(others.iter().map(release_messages)))?;
         harness.send_faults(&heal(&self.candidates))?;
         let next_leader = |harness: &Harness| harness.leader().filter(|(_, term)| *term > split_term);
@@ -145,12 +149,11 @@ impl SplitVote {
         };
         // The story command `lab` sets the number of nodes.
         let mut lines = vec![format!("lab {cluster_size}")];
-        lines.push("# The timers of all nodes are paused, and messages are delivered step by step.".to_string());
         if let Some(leader) = self.leader {
-            lines.push(format!("# Next: the candidates' links to the leader, {leader}, are cut, so it cannot vote."));
+            lines.push(format!("# Next: messages to the leader, {leader}, are blocked, so that it cannot vote."));
             lines.push(format!("cut {}", format_links(candidates, &[leader])));
         }
-        lines.push("# Next: the candidates time out before any RequestVote arrives.".to_string());
+        lines.push(format!("# Next: {} time out at the same time.", join_with_and(candidates)));
         lines.extend(candidates.iter().map(|node| format!("timer {}", node.0)));
         // In one round, each voter first receives its assigned candidate's request. Then the other requests are
         // delivered, and finally the replies. The round is delivered twice: once for the pre-vote and once for the
@@ -158,8 +161,13 @@ impl SplitVote {
         let assigned_links: Vec<String> = candidates.iter().cycle().zip(voters).map(format_link).collect();
         let round =
             [assigned_links.join(" "), format_links(candidates, &followers), format_links(&followers, candidates)];
-        let steps = round.iter().chain(&round).filter(|links| !links.is_empty());
-        lines.extend(steps.map(|links| format!("deliver {links}")));
+        for comment in [
+            "# Next: their first requests are answered. By default these are pre-votes: each asks whether it could win.",
+            "# Each is now a candidate. Next: all remaining RequestVote messages and their replies are delivered.",
+        ] {
+            lines.push(comment.to_string());
+            lines.extend(round.iter().filter(|links| !links.is_empty()).map(|links| format!("deliver {links}")));
+        }
         // Assert the outcome. `see` requires a matching log line, and `never` forbids one. `t1` is the story's first
         // term.
         lines.extend(candidates.iter().map(|node| format!("see {}: t1 VOTE voted {node}", node.0)));

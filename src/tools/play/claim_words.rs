@@ -21,11 +21,11 @@ const PHRASES: [(&str, &str); 20] = [
     ("HEARTBEAT received leader %", "received a heartbeat from %"),
     ("FOLLOWER HEARTBEAT received leader %", "received a heartbeat from %"),
     ("APPEND $", "appended $"),
-    ("REPLICATED $ %", "learned that $ is on %"),
+    ("REPLICATED $ %", "learned that % stores $"),
     ("COMMIT $", "committed $"),
     ("TRUNCATE $", "removed $"),
     ("TRUNCATE", "removed an entry"),
-    ("append $ ok", "got the answer ok for $"),
+    ("append $ ok", "got a confirmation for $"),
 ];
 
 impl Claim {

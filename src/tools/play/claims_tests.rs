@@ -152,7 +152,7 @@ fn a_string_is_found_inside_a_range_of_entries() {
 fn a_claim_becomes_a_sentence_with_offset_indexes_and_terms() {
     for (never, text, sentence) in [
         (false, "2: t2 VOTE denied to node_3", "node_2 denied its vote to node_3 in term 7"),
-        (false, "1: REPLICATED 2@1 on node_2", "node_1 learned that 12@6 is on node_2"),
+        (false, "1: REPLICATED 2@1 on node_2", "node_1 learned that node_2 stores 12@6"),
         (false, "*: COMMIT \"SET 5\"", "node_1, node_2 and node_3 committed \"SET 5\""),
         (true, "t3 LEADER", "no node became leader in term 8"),
         (true, "2 3: CANDIDATE", "node_2 and node_3 never became candidate"),

@@ -80,6 +80,12 @@ impl<C: ReadClaim> Instruction<C> {
             let mut parts = text.split('|').map(|part| part.trim().to_string());
             return Ok(Instruction::Question(parts.next().unwrap_or_default(), parts.collect()));
         }
+        let has_comment = super::members::words(line).any(|word| word.starts_with('#'));
+        Self::read_command(line, members, strings)
+            .map_err(|error| if has_comment { "a comment needs its own line".to_string() } else { error })
+    }
+
+    fn read_command(line: &str, members: Members, strings: &[Arc<str>]) -> Result<Instruction<C>, String> {
         // Accept the curly quotation marks that word processors insert.
         let normalized = if line.contains('"') { line.to_string() } else { line.replace(['“', '”', '„'], "\"") };
         let (command, rest) = normalized.split_once(char::is_whitespace).unwrap_or((&normalized, ""));
@@ -121,6 +127,9 @@ impl<C: ReadClaim> Instruction<C> {
             "crash" => Instruction::Crash(members.some_nodes(&words)?),
             "restart" => Instruction::Restart(members.some_nodes(&words)?),
             "snapshot" => Instruction::Snapshot(members.some_nodes(&words)?),
+            "cut" if members.some_nodes(&words).is_ok() => {
+                return Err("expected a link like 1->2. To isolate a node, write partition 1 | 2 3".to_string());
+            }
             "cut" => Instruction::Cut(members.some_links(&words)?),
             "heal" if words.is_empty() => Instruction::Heal(members.links()),
             "heal" => Instruction::Heal(members.some_links(&words)?),
@@ -128,6 +137,7 @@ impl<C: ReadClaim> Instruction<C> {
             "see" | "never" => Instruction::Claim(C::read(command == "never", rest, members, Some(strings))?),
             "goal" => parse_goal(rest, members)?,
             "vote" | "play" => parse_student_command(command, &words, members)?,
+            "stop" | "kill" => return Err(format!("unknown command; did you mean crash {rest}?")),
             _ => {
                 let mut names: Vec<&str> = COMMANDS.iter().filter_map(|help| help.usage.split(' ').next()).collect();
                 names.extend(["append-to"]);

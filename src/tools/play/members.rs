@@ -88,11 +88,12 @@ impl Members {
 
     /// Parses one or more links: `1->2`, `*->2` or `1->*`.
     pub fn some_links(self, words: &[&str]) -> Result<Vec<Direction>, String> {
+        if words.len() > 1 && words.iter().any(|word| word.starts_with("->") || word.ends_with("->")) {
+            return Err("write the link without spaces: 1->2".to_string());
+        }
         let mut links = Vec::new();
         for word in words {
-            let (from, to) = word.split_once("->").ok_or_else(|| {
-                format!("expected a link like 1->2, got {word:?}. To isolate a node, write partition 1 | 2 3")
-            })?;
+            let (from, to) = word.split_once("->").ok_or_else(|| format!("expected a link like 1->2, got {word:?}"))?;
             let parse_end = |end: &str| if end == "*" { Ok(None) } else { self.node(end).map(Some) };
             let (from, to) = (parse_end(from)?, parse_end(to)?);
             let end_matches = |end: Option<NodeId>, id| end.is_none_or(|end| end == id);

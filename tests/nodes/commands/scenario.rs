@@ -64,7 +64,7 @@ fn dead_leader_scenario_passes_and_keeps_valid_logs() {
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}");
     assert_eq!(printed.lines().last(), Some("PASS dead-leader"), "{printed}");
-    assert!(printed.lines().nth(1).is_some_and(|line| line.contains("On a temporary cluster")), "{printed}");
+    assert!(printed.lines().nth(1).is_some_and(|line| line.contains("Running on a temporary cluster")), "{printed}");
     // The output must fit on a wide screen, and must quote the nodes' log lines.
     assert!(printed.lines().all(|line| line.chars().count() <= 170), "{printed}");
     assert!(printed.lines().any(|line| line.contains(" LEADER    STATE ")), "{printed}");
@@ -83,7 +83,7 @@ fn all_scenarios_pass() {
     let output = run_client(&["scenario", "all", "--quiet"], b"");
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}");
-    assert!(printed.ends_with("\n19 of 19 scenarios have passed\n"), "{printed}");
+    assert!(printed.ends_with("\n19 of 19 stories passed\n"), "{printed}");
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn scenarios_run_on_live_cluster() {
     let output = command.output().unwrap();
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}\n{}", cluster.recent_output());
-    assert!(printed.contains("\n2 of 2 scenarios have passed\n"), "{printed}");
+    assert!(printed.contains("\n2 of 2 stories passed\n"), "{printed}");
     // Join the lines of the introduction, because the length of the client's path affects where they wrap.
     let introduction = printed.lines().skip(1).take(3).map(str::trim).collect::<Vec<_>>().join(" ");
     assert!(shorten_client_path(&introduction).contains("client heal"), "{printed}");
@@ -247,6 +247,12 @@ fn invalid_scenario_is_rejected() {
             "",
             "unknown story \"20\"; expected all, four-runs, a number from 1 to 19, a file, or one of typical-run",
         ),
+        (&["scenario", "figure7"], "", "figure7 runs only in the simulated cluster: client play figure7"),
+        (&["scenario", "-"], "lab 3\nappend 1 \"ä\" # note", "a comment needs its own line"),
+        (&["scenario", "-"], "lab 3\nappend 1 \"ä #\" b", "expected one string"),
+        (&["scenario", "-"], "lab 3\nstop 1", "did you mean crash 1?"),
+        (&["scenario", "-"], "lab 3\ndeliver 1 -> 2", "write the link without spaces: 1->2"),
+        (&["scenario", "-"], "lab 3\ncut 1", "To isolate a node, write partition"),
         (&["scenario", "mine.txt"], "", "mine.txt: "),
         (&["scenario", "-"], "lab 3\ntimer 4", "-: line 2, \"timer 4\": expected a node, 1 to 3, got \"4\""),
         (&["scenario", "-"], "lab 3\ncrash 1\ntimer 1", "-: line 3, \"timer 1\": node_1 is down"),
