@@ -21,6 +21,8 @@ jobs:
       - run: rustup toolchain install --profile minimal --component clippy,rustfmt --target wasm32-wasip1 "$RUSTUP_TOOLCHAIN"
       # Compose 1 imports distutils, which Python 3.12 has only through setuptools.
       - run: sudo apt-get update && sudo apt-get install -y python3-setuptools
+      # The runner has the newest TypeScript. .ci/lint is tested with this version, which Debian 12 has.
+      - run: npm install --global typescript@4.8.4
       - run: .ci/run
 
   other-systems:
