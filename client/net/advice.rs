@@ -92,16 +92,15 @@ pub fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
 pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses: &[&NodeStatus]) -> String {
     let (runner, size, stopped) = (options.runner(), options.cluster.size() as usize, &unreachable.stopped);
     let general_help = "help: a majority of the nodes must be running and connected";
-    // The number of stopped nodes that must be started to get a majority.
-    let start_count = majority(size).saturating_sub(size - stopped.len());
-    let start_hint = runner.start_hint(&stopped[..start_count]);
+    let has_running_majority = size - stopped.len() >= majority(size);
+    let start_hint = runner.start_hint(stopped);
     // Suggest removing injected faults only if that can help: a majority must be reachable and have intact data.
     let data_loss_count =
         untrusted_nodes(statuses).len() + statuses.iter().filter(|status| status.has_missing_entry()).count();
     let heal_advice = (stopped.len() + unreachable.timed_out.len() + data_loss_count + majority(size) <= size)
         .then(|| heal_hint(runner));
     let with_hints = |first: String, hint| join_sentences([Some(first), hint, heal_advice]).unwrap_or_default();
-    match (start_count, runner) {
+    match (has_running_majority, runner) {
         _ if options.audience == Audience::Http => format!("{general_help}; see GET /admin/cluster"),
         _ if let Some(problem) = describe_data_loss(statuses) => {
             let details = match statuses.iter().any(|status| status.has_missing_entry()) {
@@ -111,7 +110,7 @@ pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses
             with_hints(format!("help: {problem}; see {details}"), unreachable.hint_after_data_loss(runner, statuses))
         }
         _ if !unreachable.timed_out.is_empty() => with_hints(general_help.into(), unreachable.recovery_hint(runner)),
-        (0, _) => with_hints(general_help.into(), None),
+        (true, _) => with_hints(general_help.into(), None),
         (_, Runner::Compose) if stopped.len() == size => {
             "help: no node is reachable. If the cluster is stopped, run `docker compose up -d`".into()
         }
@@ -151,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn help_suggests_starting_enough_nodes_for_majority() {
+    fn help_suggests_starting_each_stopped_node() {
         let help = |size, stopped: &[u64]| {
             let cluster = Cluster::of_size(size).unwrap();
             let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
@@ -161,10 +160,12 @@ mod tests {
                 &[],
             )
         };
-        assert!(help(3, &[2, 3]).ends_with("node_2 and node_3 are stopped, run `docker container start node_2`"));
+        assert!(
+            help(3, &[2, 3]).ends_with("node_2 and node_3 are stopped, run `docker container start node_2 node_3`")
+        );
         assert!(
             help(5, &[1, 2, 4, 5])
-                .ends_with("node_4 and node_5 are stopped, run `docker container start node_1 node_2`")
+                .ends_with("node_4 and node_5 are stopped, run `docker container start node_1 node_2 node_4 node_5`")
         );
         assert!(help(3, &[1, 2, 3]).ends_with("If the cluster is stopped, run `docker compose up -d`"));
         for stopped in [&[][..], &[3]] {

@@ -106,7 +106,7 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
             (format!("{node} did not answer"), format!("help: if it is stopped, {}{hint}", start_hint(node)))
         }
         Target::OneAsLeader(node) => (
-            format!("the request to {node} failed"),
+            format!("{node} did not complete the request"),
             format!(
                 "help: with {node_flag}, that node must be the leader and reach a majority; no other node was tried"
             ),

@@ -200,8 +200,8 @@ impl ClusterConnection {
             return;
         }
         let timeout_note = self.printed_messages.is_empty().then(|| match self.retries_forever {
-            true => " (waiting until Ctrl-C)".to_string(),
-            false => format!(" (timeout {} s)", self.options.timeout.as_secs_f64()),
+            true => "; waiting until Ctrl-C".to_string(),
+            false => format!("; waiting up to {} s", self.options.timeout.as_secs_f64()),
         });
         if self.printed_messages.insert(reason.clone()) {
             print_stderr(format_args!("client: {reason}{}\n", timeout_note.unwrap_or_default()));

@@ -151,7 +151,7 @@ fn poll_with_retries(options: &Options, is_wanted: impl Fn(NodeId, &NodeStatus) 
         }
         if options.audience == Audience::Terminal {
             PRINT_WAIT_NOTICE.call_once(|| {
-                print_stderr(format_args!("client: no answer yet (waiting up to {} s)\n", max_wait.as_secs_f64()))
+                print_stderr(format_args!("client: no answer yet; waiting up to {} s\n", max_wait.as_secs_f64()))
             });
         }
         attempt_timeout = next_attempt_timeout(attempt_timeout).min(max_wait - waited);

@@ -30,6 +30,7 @@ Exit codes:
   0   Success
   1   Failure. The message says whether a failed write may still be committed
   2   Usage error
+  3   No result: `verify` or `exam` could not check everything
 ";
 
 pub fn format_page(page: &HelpPage, groups: &[Group]) -> String {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use raft_lab::settings;
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::settings::flags::{self, Flag};
-use raft_lab::text::nearest;
+use raft_lab::text::{MAX_NUMBER, nearest, shorten};
 use raft_lab::types::NodeId;
 
 use crate::terminal::container::Runner;
@@ -172,7 +172,12 @@ pub fn is_python_file(file: &Path) -> bool {
 
 /// Parses `text` as an integer from `min` to `max`. `name` identifies the value in the error message.
 pub fn parse_integer(name: &str, text: &str, min: u64, max: u64) -> Result<u64, Failure> {
-    settings::whole_number(text, min..=max, "a number").map_err(|error| Failure::Usage(format!("{name}: {error}")))
+    // The limit of all numbers is worth mentioning only if the value exceeds it.
+    let is_unbounded = (min, max) == (1, MAX_NUMBER) && !text.parse().is_ok_and(|value: f64| value > max as f64);
+    settings::whole_number(text, min..=max, "a number").map_err(|error| match is_unbounded {
+        true => Failure::Usage(format!("{name}: expected a positive integer, got {}", shorten(text))),
+        false => Failure::Usage(format!("{name}: {error}")),
+    })
 }
 
 impl Options {
@@ -473,6 +478,13 @@ mod tests {
         let (_, arguments) = parse_args(&["say", "--from", "+1"]).unwrap();
         assert!(matches!(arguments.number("--from", 1, 9), Err(Failure::Usage(error))
             if error == "--from: expected a number from 1 to 9, got \"+1\""));
+    }
+
+    #[test]
+    fn limit_of_all_numbers_is_named_only_if_exceeded() {
+        let error = |text| parse_integer("--from", text, 1, MAX_NUMBER).err().map(|error| error.message().to_string());
+        assert_eq!(error("0").as_deref(), Some("--from: expected a positive integer, got \"0\""));
+        assert!(error("99999999999999999999").is_some_and(|error| error.contains("from 1 to 9007199254740991")));
     }
 
     #[test]

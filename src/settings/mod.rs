@@ -366,7 +366,8 @@ fn help() -> String {
     format!(
         "Run one node of a raft-lab cluster.
 
-Usage: node N [OPTIONS]
+Usage: client node N [OPTIONS]
+       node N [OPTIONS], if the program `node` is installed
 
 Options (each overrides the environment variable in brackets):
 {settings}  {STOP_WITH_STDIN}
@@ -376,9 +377,9 @@ Options (each overrides the environment variable in brackets):
 
 Example: three nodes on one machine, each in its own terminal. `client cluster`
 does the same in one command.
-  node 1 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
-  node 2 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
-  node 3 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
+  client node 1 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
+  client node 2 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
+  client node 3 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
 
 Exit codes: 1 fatal error, 2 invalid setting.
 "

@@ -239,7 +239,7 @@ fn log_follow_times_out_only_with_explicit_timeout() {
     cluster.start_node(1);
     cluster.append("late");
     follow_client.wait_for_output(&cluster, "late");
-    assert_eq!(follow_client.output().matches("(waiting until Ctrl-C)").count(), 1, "{}", follow_client.output());
+    assert_eq!(follow_client.output().matches("; waiting until Ctrl-C").count(), 1, "{}", follow_client.output());
 }
 
 #[test]

@@ -124,7 +124,7 @@ fn windows_cluster_command_keeps_running_after_last_node_stops() {
     let mut cluster = ClusterProcess::start(windows.client());
     cluster.wait_for_line("START");
     cluster.type_line("stop 1");
-    cluster.wait_for_line("node_1 has exited (exit status: 1)");
+    cluster.wait_for_line("node_1 is stopped");
     cluster.type_line("start 1");
     cluster.wait_for_line("node_1 restarted");
 }

@@ -75,7 +75,7 @@ fn missing_unknown_and_duplicate_arguments_are_rejected() {
         (&["1", "--peer", "x"], ["--peer\"", "unknown flag", "--peers"]),
         (&["1", "2"], ["\"2\"", "unknown word", "--id"]),
         (&["1", "--color"], ["--color", "needs a value", "auto|always|never"]),
-        (&["1", "--id", "2"], ["--id", "given twice", "node --help"]),
+        (&["1", "--id", "2"], ["--id", "given twice", "see --help"]),
     ] {
         let error = expect_usage_error(args, &[]);
         assert!(expected_parts.iter().all(|part| error.contains(part)), "{error}");

@@ -39,8 +39,8 @@ On a terminal, the output starts at the last election and uses a short format:
   - Heartbeats are counted in a single row.
   - An event that two nodes log, such as a vote, is shown once.
 
-A pipe or file receives new events only, as full log lines:
-  client watch > run.log
+A pipe or file receives full log lines, but only of new events. To save a whole
+run for `client verify`, see client/docs/verify.md.
 
 Under heavy load, a terminal or a slow pipe skips APPEND, REPLICATED and COMMIT
 lines, and a message says how many.

@@ -140,8 +140,7 @@ fn cluster_serves_clients_and_runs_console_commands() {
     assert!(String::from_utf8_lossy(&first_append.stdout).ends_with(" \"hello\"\n"), "{first_append:?}");
 
     cluster.send_command(&format!("stop {leader}"));
-    let exit_reason = if cfg!(windows) { "exit code: 1" } else { "signal: 9" };
-    cluster.wait_for_line(&["client", &format!("node_{leader} has exited ({exit_reason}")]);
+    cluster.wait_for_line(&["client", &format!("node_{leader} is stopped; to restart it")]);
     let second_append = cluster.run_client(&["append", "during the outage"]);
     assert_eq!(second_append.status.code(), Some(0), "{second_append:?}");
     let status = cluster.run_client(&["status"]);
@@ -201,7 +200,7 @@ pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.arg
     cluster.send_command("\x1a"); // Ctrl-Z
     cluster.wait_for_line(&["[1]", "Running"]);
     cluster.send_command("stop 1");
-    cluster.wait_for_line(&["client", "node_1 is killed"]);
+    cluster.wait_for_line(&["client", "killing node_1"]);
 }
 
 /// Imitates Ctrl-C, which sends SIGINT to the whole process group. The test sends SIGTERM instead, because its child
@@ -326,7 +325,7 @@ fn node_restarts_after_client_binary_is_deleted() {
     cluster.wait_for_line(&["candidate -> leader"]);
     fs::remove_file(&client_copy).unwrap();
     cluster.send_command("stop 1");
-    cluster.wait_for_line(&["client", "node_1 has exited"]);
+    cluster.wait_for_line(&["client", "node_1 is stopped"]);
     cluster.send_command("start 1");
     cluster.wait_for_line(&["node_1  |", "START"]);
 }
@@ -335,7 +334,7 @@ fn node_restarts_after_client_binary_is_deleted() {
 fn console_survives_invalid_utf8() {
     let mut cluster = ClusterProcess::start(1);
     cluster.stdin.as_mut().unwrap().write_all(b"st\xc3op 1\nstop 1\n").unwrap();
-    cluster.wait_for_line(&["node_1 has exited"]);
+    cluster.wait_for_line(&["node_1 is stopped"]);
 }
 
 #[test]

@@ -167,7 +167,7 @@ fn client_reports_long_wait_and_uncertain_outcome() {
     });
     let output = run_client(&[&leaderless.address], &["--timeout", "4", "append", "x"]);
     let stderr = utf8(&output.stderr);
-    assert!(stderr.starts_with("client: no leader yet (timeout 4 s)\n"), "{stderr}");
+    assert!(stderr.starts_with("client: no leader yet; waiting up to 4 s\n"), "{stderr}");
     assert_eq!(stderr.matches(" yet").count(), 1, "expected exactly one progress message: {stderr}");
     let mut request_count = 0;
     // This node is the leader until it receives the append, and then closes the connection without a reply.
@@ -210,7 +210,7 @@ fn commands_report_no_error_before_first_election() {
 
     let (demo, mut append) = (spawn_client(&["demo", "--pause=0"]), spawn_client(&["append", "x"]));
     let mut stderr_lines = BufReader::new(append.stderr.take().unwrap()).lines().map(Result::unwrap);
-    assert_eq!(stderr_lines.next().unwrap(), "client: no leader yet (timeout 30 s)");
+    assert_eq!(stderr_lines.next().unwrap(), "client: no leader yet; waiting up to 30 s");
     cluster.start_first_election();
     assert!(append.wait().unwrap().success());
     let demo = demo.wait_with_output().unwrap();

@@ -108,7 +108,7 @@ fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
     terminal.wait_for_row(elected_row, &["HEARTBEAT ", " in "]);
     terminal.wait_until("the footer in the last row", |rows| (rows.last() == Some(&footer)).then_some(()));
     terminal.type_keys("stop 3\n");
-    let stopped_row = terminal.wait_for_row(elected_row, &["-- node_3 has exited"]);
+    let stopped_row = terminal.wait_for_row(elected_row, &["-- node_3 is stopped"]);
     terminal.type_keys("start 3\n");
     let started_row = terminal.wait_for_row(stopped_row, &["START node_3 of 3"]);
     // Match node_3's COMMIT line in any role, because node_3 may be a follower or the leader after its restart.
@@ -121,7 +121,7 @@ fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
     let mut events = rows.iter().filter(|row| !row.starts_with("-- "));
     assert!(events.all(|row| row.chars().count() <= 80 && !row.contains('#')), "{rows:#?}");
     let file = rows.iter().find_map(|row| row.strip_prefix("-- full log output, for client verify, in ")).unwrap();
-    assert!(fs::read_to_string(file).unwrap().contains("\nclient  | node_3 is killed\n"));
+    assert!(fs::read_to_string(file).unwrap().contains("\nclient  | killing node_3\n"));
     let output = Command::new(binary_path("client")).args(["verify", file]).output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
     // Accept exit code 3 (incomplete output) too. The client was killed, so the file may contain an event of one node
