@@ -157,7 +157,7 @@ fn a_claim_becomes_a_sentence_with_offset_indexes_and_terms() {
         (true, "t3 LEADER", "no node became leader in term 8"),
         (true, "2 3: CANDIDATE", "node_2 and node_3 never became candidate"),
         (false, "TERM t1 -> t2", "a node logged TERM t6 -> t7"),
-        (true, "client: append \"x\" ok", "the client never got the answer ok for \"x\""),
+        (true, "client: append \"x\" ok", "the client never got a confirmation for \"x\""),
         (true, "judge: one-vote", "the run never violated \"one vote per node and term (§5.2)\""),
     ] {
         // `Members` holds the cluster size.
