@@ -50,8 +50,8 @@ pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<()
     };
     let (player, version) = (new_player()?, &python.version);
     print(&format!(
-        "Python {version} runs {file} unchanged, as three nodes, with your permissions. Nothing moves unless you \
-         move it\n"
+        "Python {version} runs {file} unchanged, as three nodes, with your permissions. Time is paused until you \
+         act\n"
     ))?;
     server::serve_stories(arguments, player, &fragment)
 }

@@ -523,7 +523,10 @@ fn readme_scenarios_pass(_: &ComposeCluster) {
     let command = readme::command("four-runs");
     let timers = "--election-timeout-ms 1500-3000 --heartbeat-interval-ms 500";
     let scenario_output = run_in_shell(&format!("{} {timers}", command.replace(" -it ", " ")), "");
-    assert!(String::from_utf8_lossy(&scenario_output.stdout).contains("4 of 4 stories passed"), "{scenario_output:?}");
+    assert!(
+        String::from_utf8_lossy(&scenario_output.stdout).contains("4 of 4 scenarios passed"),
+        "{scenario_output:?}"
+    );
     readme::check_and_save(&["typical run", "split vote", "dead leader", "dead follower"]);
     readme::use_saved_run();
 }

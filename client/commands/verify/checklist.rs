@@ -151,7 +151,7 @@ fn find_dead_leader(lines: &[LogLine], processes: &[ProcessSpan]) -> Observation
         };
     };
     let (old, new) = (&lines[process.last].event, &lines[election].event);
-    let description = format!("the leader {} stopped, and {} won term {}", old.node, new.node, new.term);
+    let description = format!("{} stopped after the line below, and {} won term {}", old.node, new.node, new.term);
     Observation::Seen { description, lines: vec![process.last, election] }
 }
 
@@ -314,7 +314,9 @@ fn find_split_vote(lines: &[LogLine]) -> Observation {
         let split = lines[first].event.node != event.node && !won_terms.contains(&event.term);
         split.then_some((first, position))
     });
-    let Some((first, second)) = split else { return not_seen("no term had two candidates and no winner") };
+    let Some((first, second)) = split else {
+        return not_seen("no election with two candidates ended without a winner");
+    };
     let term = lines[second].event.term;
     let election = (second..lines.len()).find(|i| is_election_win(&lines[*i]) && lines[*i].event.term > term);
     let Some(election) = election else {
@@ -336,7 +338,7 @@ fn find_dead_follower(lines: &[LogLine], processes: &[ProcessSpan]) -> Observati
         (is_follower_in_same_term && process.has_rejoined(lines)).then_some([process.last, restart_line, leader_line])
     });
     let Some(evidence) = evidence else {
-        return not_seen("no follower restarted under the same leader");
+        return not_seen("no follower stopped and rejoined within one term");
     };
     let [follower, _, leader] = evidence.map(|line| &lines[line].event);
     let description =

@@ -64,7 +64,7 @@ pub fn format_report(logs: &Logs, results: &Verdicts, checklist: &[(&str, Observ
         push_verdict(&mut report, logs, *property, verdict);
     }
     if !results.holds() {
-        report.text += "\nEach FAIL shows the first violation of its property. One bug can cause several.\n";
+        report.text += "\nEach FAIL shows the first violation. One bug can make several properties fail.\n";
     }
     report.text += "\nChecklist for the assignment (\"not seen\" is not a failure)\n";
     for (item_name, observation) in checklist {

@@ -22,7 +22,7 @@ const PRINT_DELAY: f64 = 1.5;
 const RULE_OUTPUT: &str =
     "The output shows all major events: elections, vote requests, heartbeats, entries. The wording is up to you.
   Print a line for each of these events, also in request_vote() and heartbeat().";
-const BUFFERED_OUTPUT_HINT: &str = ". Use print(…, flush=True), or Docker shows the lines late";
+const BUFFERED_OUTPUT_HINT: &str = " (tip: in Docker, print() needs flush=True to show them at once)";
 
 pub fn check_event_output(world: &mut World) -> CheckResult {
     // First, test the output for votes and elections. Both peers are stubs that deny their votes, so node_1 only

@@ -85,8 +85,7 @@ impl Narrator {
         self.print_comment(
             "A ✓ is a passed check, with the log lines that show it. In these lines, t1 is term 1, 2@1 is the entry at \
              index 2 from term 1, and the word after # is a checksum.",
-        )?;
-        self.print("\n")
+        )
     }
 
     pub fn print_paragraph(&self, text: &str) -> Result<(), Failure> {

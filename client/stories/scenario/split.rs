@@ -19,7 +19,6 @@ use super::interpreter::Interpreter;
 use super::narrator::Narrator;
 use super::nodes::ScenarioNodes;
 use super::runnable_story::RunnableStory;
-use crate::net::faults::join_nodes;
 use crate::net::status::{find_leader_status, poll_all, statuses_of};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
@@ -74,11 +73,11 @@ impl SplitVote {
         let split_term = Interpreter::run_story(story, harness)? + 1;
         let started_at = Instant::now();
         let (leader, next_term) = self.elect_leader(harness, split_term, options.timeout)?;
-        // Do not reword the "Split vote in term" message: it is stable across releases, and scripts may parse it.
+        // Scripts may parse "Split vote in term N:" and the last line, so both are stable across releases.
         Ok(format!(
-            "\nSplit vote in term {split_term}: {} voted for themselves, and none got a majority.\n\
+            "\nSplit vote in term {split_term}: {} voted for themselves, and no candidate got a majority.\n\
              {leader} leads t{next_term}, {:.1} s later: look for STATE candidate -> leader\n",
-            join_nodes(&self.candidates),
+            join_with_and(&self.candidates),
             started_at.elapsed().as_secs_f64()
         ))
     }
@@ -162,8 +161,8 @@ impl SplitVote {
         let round =
             [assigned_links.join(" "), format_links(candidates, &followers), format_links(&followers, candidates)];
         for comment in [
-            "# Next: their first requests are answered. By default these are pre-votes: each asks whether it could win.",
-            "# Each is now a candidate. Next: all remaining RequestVote messages and their replies are delivered.",
+            "# Next: with pre-vote on (the default), each node first asks whether the others would vote for it.",
+            "# The nodes that timed out are now candidates. Next: the RequestVote messages and replies are delivered.",
         ] {
             lines.push(comment.to_string());
             lines.extend(round.iter().filter(|links| !links.is_empty()).map(|links| format!("deliver {links}")));

@@ -346,6 +346,7 @@ fn cluster_exits_if_its_data_is_deleted() {
     cluster.wait_for_line(&[" COMMIT "]);
     fs::remove_dir_all(cluster.data_dir.path()).unwrap();
     cluster.wait_for_line(&[" ERROR ", "deleted or moved"]);
+    cluster.wait_for_line(&["client", "node_1 has exited (exit status: 1)"]);
     let stderr = std::io::read_to_string(cluster.child.stderr.take().unwrap()).unwrap();
     assert!(stderr.ends_with("client: all nodes have exited\n"), "{stderr}");
 }

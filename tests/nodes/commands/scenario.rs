@@ -83,7 +83,7 @@ fn all_scenarios_pass() {
     let output = run_client(&["scenario", "all", "--quiet"], b"");
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}");
-    assert!(printed.ends_with("\n19 of 19 stories passed\n"), "{printed}");
+    assert!(printed.ends_with("\n19 of 19 scenarios passed\n"), "{printed}");
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn scenarios_run_on_live_cluster() {
     let output = command.output().unwrap();
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}\n{}", cluster.recent_output());
-    assert!(printed.contains("\n2 of 2 stories passed\n"), "{printed}");
+    assert!(printed.contains("\n2 of 2 scenarios passed\n"), "{printed}");
     // Join the lines of the introduction, because the length of the client's path affects where they wrap.
     let introduction = printed.lines().skip(1).take(3).map(str::trim).collect::<Vec<_>>().join(" ");
     assert!(shorten_client_path(&introduction).contains("client heal"), "{printed}");
