@@ -22,6 +22,17 @@
   ];
   const LOOKS = { solid: 'committed', dashed: 'not known to be committed', skipped: 'committed, but not applied', lost: 'overwritten' };
 
+  // Splits the text of an entry into the key, if it has one, and the value that its cell shows. `+` stands for append-to.
+  function keyAndValue(w) {
+    const [, kind, rest] = /^(?:(put|append-to) )?(.*)$/s.exec(w);
+    const strings = [...rest.matchAll(/"((?:[^"\\]|\\.)*)"/gs)].map(([, string]) => string.replace(/\\(["\\])/g, '$1') || '""');
+    if (!strings.length) return ['', w];
+    // The line of a long string has only its beginning, and that of a long write only its key and size.
+    const size = /\d+ bytes$/.exec(w)?.[0];
+    if (!kind) return ['', strings[0] + (size ? '…' : '')];
+    return [strings[0], (kind === 'put' ? '' : '+') + (size || strings.slice(1).join(', ') || '[]')];
+  }
+
   class Logs {
     // `on.pick({i, t, w})`: the reader chooses an entry; `on.change()`: the logs are to be shown again.
     constructor(box, on) {
@@ -152,7 +163,8 @@
     button(entry, place, look, picked) {
       const { i, t, w } = entry;
       const button = make('button', `cell t${t % 8} ${look}${picked?.i === i && picked.t === t ? ' picked' : ''}`, look === 'skipped' ? look : look === 'lost' && w.includes('"') ? '' : `t${t}`);
-      const text = w.replace(/^"(.*)"$/s, (_, string) => string.replace(/\\(["\\])/g, '$1'));
+      const [key, text] = keyAndValue(w);
+      if (key) button.append(Object.assign(make('bdi', 'key'), { textContent: key }));
       button.append(Object.assign(make('span', w.includes('"') ? 'string' : 'empty'), { dir: 'auto', textContent: text }));
       Object.assign(button, { type: 'button', entry, title: plain(`${i}@${t} ${w}`) });
       button.dataset.key = `${place}.${i}.${t}`;

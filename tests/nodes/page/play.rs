@@ -288,6 +288,18 @@ fn exercise_stories_pause_at_required_screenshots() {
         "{displayed_node_states} === '× t1 [SET 5], F t1, F t1, F t1, F t1' && {}",
         message_symbols_are("")
     ));
+
+    // The cell of a write shows its values. Short values fit even on a phone.
+    browser.set_viewport(390, 844);
+    for (writes, expected) in [
+        (["put 1 a old", "put 1 a lost", "append-to 1 zone1:temp 26"], "[old] [lost] [+26]"),
+        (["put 1 a é ü", r#"put 1 "a \"b" "\"c""#, r#"put 1 a """#], r#"[é, ü] ["c] [""]"#),
+    ] {
+        let story = format!("lab 3;timer 1;deliver;{}", writes.join(";"));
+        browser.run_script(&format!("location.hash = {story:?}.split(';').map(encodeURIComponent).join(';')"));
+        browser.wait_until(&format!("{displayed_node_states} === 'L t1 {expected}, F t1, F t1'"));
+        browser.wait_until("[...document.querySelectorAll('.string')].every(at => at.scrollWidth <= at.clientWidth)");
+    }
     assert_no_page_errors(&browser);
 }
 
