@@ -1,4 +1,5 @@
-// The selected node, and the buttons next to it: Time out, Stop or Start, and Cut off or Reconnect.
+// The selected node, and the buttons next to it: Time out, Stop or Start, and Cut off or Reconnect. Stop and
+// Start are offered only where the page can start a node.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { Orders, button, make, say, sentences } = Page;
@@ -87,7 +88,7 @@
       this.orders.say('');
       this.show(this.state, this.mode);
       this.place();
-      if (focused === this.shapeOf(id)) [this.timeout, this.power].find((one) => one.ariaDisabled !== 'true').focus({ preventScroll: true });
+      if (focused === this.shapeOf(id)) [this.timeout, this.power, this.cut].find((one) => !one.hidden && one.ariaDisabled !== 'true')?.focus({ preventScroll: true });
     }
 
     // Puts the buttons on the side of the node that faces the middle of the ring: its name is on the other side.
@@ -130,10 +131,8 @@
       const ids = peers.map((peer) => peer.id);
       if (action === 'reconnect') return this.reconnect(node, peers);
       if (action !== 'start') return this.orders.fault(id, { timeout: 'timeout', stop: 'crash', cut: `cut ${ids.join(' ')}` }[action]);
-      if (returns) this.orders.say(`node_${id} restarts by itself`);
-      else if (this.starter === 'here') return this.orders.post('admin/start', { node: String(id) });
-      else if (this.starter === 'docker') this.orders.say('Type in a terminal: ', `docker container start node_${id}`);
-      else this.orders.say('Type where the cluster runs: ', `start ${id}`);
+      if (!returns) return this.orders.post('admin/start', { node: String(id) });
+      this.orders.say(`node_${id} restarts by itself.`);
       return false;
     }
 
@@ -157,10 +156,16 @@
       Object.assign(this, { state, mode });
       if (this.id > state.nodes.length) this.select(0);
       if (this.box.hidden) return;
-      const { up, role } = this.node;
+      const { id, up, role, returns } = this.node;
       // The command that starts the node is outdated.
       if (up && !this.wasUp) this.orders.say('');
       this.wasUp = up;
+      this.power.hidden = mode !== 'play' && this.starter !== 'here';
+      if (this.power.hidden && !up) {
+        if (returns) this.orders.say(`node_${id} restarts by itself.`);
+        else if (this.starter === 'docker') this.orders.say('To start it, type in a terminal: ', `docker container start node_${id}`);
+        else this.orders.say('Restart its process, or type in the terminal of client cluster: ', `start ${id}`);
+      }
       // In a story, a leader's timer sends a heartbeat. Running nodes of a student cannot be made to time out.
       const beats = mode === 'play' && up && role === 'LEADER';
       const offers = [

@@ -42,7 +42,8 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     let old_leader = displayed_leader(&browser);
     click(&browser, &format!("node_{old_leader}: leader"));
     assert_readable_contrast(&browser);
-    click(&browser, "Stop");
+    browser.press_keys(ESCAPE);
+    browser.run_script(&admin_request_script("fault", &format!("{{node: '{old_leader}', fault: 'crash'}}")));
     browser.wait_until(&caption_contains(&format!("The leader, node_{old_leader}, stopped. There is no leader.")));
     browser.wait_until(&caption_contains("was elected leader"));
     browser.wait_until("Page.fold.leader(Page.run.state()).commit > 1");
@@ -86,7 +87,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
         .wait_until(&caption_contains(&format!("node_{old_leader} restarted with its log. commitIndex is volatile")));
     let node_element = format!("document.querySelector('[data-node=\"{old_leader}\"]')");
     browser.run_script(&format!("{node_element}.focus()"));
-    browser.press_keys(&format!("{ENTER}{TAB}{TAB}{ENTER}"));
+    browser.press_keys(&format!("{ENTER}{TAB}{ENTER}"));
     let are_buttons_closed =
         format!("document.activeElement === {node_element} && document.querySelector('#selection').hidden");
     browser.wait_until(&format!(
