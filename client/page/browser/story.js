@@ -96,8 +96,9 @@
       const { ready, levels, story, choosesLevel } = this.play;
       const showsMenu = story.join() === 'lab 3';
       document.body.classList.toggle('menu', showsMenu);
-      document.body.classList.toggle('watched', Boolean(this.play.title) && !run.goal);
-      document.body.classList.toggle('narrated', Boolean(run.goal) || story.filter((line) => /^[#?]/.test(line)).length > 1);
+      const hasTexts = story.filter((line) => /^[#?]/.test(line)).length > 1;
+      document.body.classList.toggle('watched', choosesLevel || (Boolean(this.play.title) && hasTexts && !run.goal));
+      document.body.classList.toggle('narrated', Boolean(run.goal) || hasTexts);
       if (showsMenu) showMenu(this.menu, [...ready, ...levels], choosesLevel);
       this.words.begin(run.lines, this.play, place, showsMenu);
       this.tools.explain(this.play.commands);

@@ -71,5 +71,14 @@ fn stories_fit_projector_screen_at_each_pause() {
     while browser.run_script(GO_TO_NEXT_PAUSE) == "true" {
         assert!(!browser.eval(LAYOUT_PROBLEMS).contains("node_"), "{}", browser.eval(LAYOUT_PROBLEMS));
     }
+    // On a phone, a text that says "Click Run" has that button on the same screen, and not below the footer.
+    for (story, width, height) in [("#start", 844, 390), ("#five-nodes", 390, 844), ("#start", 390, 844)] {
+        browser.set_viewport(width, height);
+        browser.run_script(&format!("Page.first = Page.run.tape.lines[0]; location.hash = '{story}'"));
+        browser.wait_until("Page.run.tape.lines[0] !== Page.first");
+        let is_run_visible = "(run => { const { x, width, bottom } = run.getBoundingClientRect();
+            return document.elementFromPoint(x + width / 2, bottom - 2) === run; })(document.querySelector('.run'))";
+        assert_eq!(browser.eval(is_run_visible), "true", "{story} at {width} x {height}");
+    }
     assert_no_page_errors(&browser);
 }
