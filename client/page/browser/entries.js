@@ -117,10 +117,10 @@
     const by = `node_${line.source || line.reason?.node}, the leader of term ${line.term}, overwrote it`;
     if (fold.isCommitted(state, i, t)) return `${subject} is committed, although ${by} on node_${line.node}.`;
     const holders = holdersOf(state, { i, t });
-    if (holders.length) return `${subject} is not committed: ${by}, and it remains only on ${ids(holders)}.`;
+    if (holders.length) return `${subject} is not committed: ${by}, and the entry remains only on ${ids(holders)}.`;
     // Without all later entries, a copy cannot be ruled out.
     const isLost = w.includes('"') && state.nodes.every((/** @type {Node} */ node) => node.first <= i);
-    const next = copyOf(state, { t, w }) || (isLost ? rule(state, ' Send it again.') : '');
+    const next = copyOf(state, { t, w }) || (isLost ? rule(state, ' The client must send it again.') : '');
     return `${subject} was never committed${had.length < needs(state) ? ': only' : ', although'} ${names(had)} had it. ${by}.${next}`;
   }
 
@@ -134,8 +134,8 @@
   function uncounted(state, { i, t }, lead, holders) {
     if (t < lead.term) return `it is from term ${t}, and node_${lead.id} is the leader of term ${lead.term}.${rule(state, ' A leader commits such an entry only together with one from its own term (§5.4.2).')}`;
     const silent = holders.filter((node) => node !== lead && !(lead.match[node.id] >= i));
-    if (holders.length - silent.length >= needs(state)) return `node_${lead.id} commits it only in its next step.`;
-    const later = silent.some((node) => isBlocked(state, node, lead)) ? rule(state, ' A later leader can commit it with an entry from its own term.') : '';
+    if (holders.length - silent.length >= needs(state)) return `node_${lead.id} commits the entry in its next step.`;
+    const later = silent.some((node) => isBlocked(state, node, lead)) ? rule(state, ' A later leader can commit the entry together with one from its own term.') : '';
     return `node_${lead.id} has no acknowledgement from ${grouped(silent, (node) => obstacle(state, node, [node, lead], / matched=/))}.${later}`;
   }
 

@@ -19,30 +19,32 @@
   const brief = (ms) => (ms < 100 ? `${ms} ms` : lasted(ms));
   const timerLeft = (line) => brief(line.timerLeft);
   const vote = (line) => (line.pre ? 'pre-vote' : 'vote');
+  const request = (id, line) => `${name(id)}'s ${vote(line)} request`;
 
   // Whether this line denies a vote because the voter's log is more up-to-date (§5.4.1). A node with a bug may also
   // deny it to a log that is up-to-date.
   const hasNewerLog = ({ reason }) => reason?.type === 'shorterLog' && (reason.own.t - reason.last.t || reason.own.i - reason.last.i) > 0;
 
   function logsCompared({ last, own }, line) {
-    if (!hasNewerLog(line)) return `its own log ended at ${entry(own)}, and the candidate's at ${entry(last)}`;
-    const ends = own.t > last.t ? `last term ${own.t} against ${last.t}` : `last index ${own.i} against ${last.i}, both in term ${own.t}`;
-    return `its own log was more up-to-date (${ends}; §5.4.1)`;
+    if (!hasNewerLog(line)) return `${name(line.node)}'s log ended at ${entry(own)}, and the candidate's at ${entry(last)}`;
+    const ends = own.t > last.t ? `last term ${own.t} versus ${last.t}` : `last index ${own.i} versus ${last.i}, both in term ${own.t}`;
+    return `${name(line.node)}'s log was more up-to-date (${ends}; §5.4.1)`;
   }
 
-  // The reasons in log lines (client/page/details.rs), in the words of the paper.
+  // The reasons in log lines (client/page/details.rs), in the words of the paper. They follow a clause with two nodes,
+  // or with several subjects, so they name the node that they mean.
   const REASONS = {
     shorterLog: logsCompared,
     lacksEntry: ({ id }) => `the candidate's log lacked the committed entry ${entry(id)}`,
-    voted: ({ node }, line) => `it had already voted for ${node === line.node ? 'itself' : name(node)} in term ${line.term}`,
-    staleTerm: ({ term, own }) => `the request had the stale term ${term}, and its own term was ${own}`,
-    heardLeader: ({ node, ms }) => `it had heard from the leader, ${name(node)}, ${brief(ms)} before`,
-    leads: ({ node, term }, line) => `${node === line.node ? 'it' : name(node)} was the leader of term ${term}`,
-    newerTerm: ({ node, term }) => `it saw the newer term ${term} in a message from ${name(node)}`,
-    noMajority: ({ ms }) => `it had no reply from a majority for ${lasted(ms)}`,
+    voted: ({ node }, line) => `${name(line.node)} had already voted for ${node === line.node ? 'itself' : name(node)} in term ${line.term}`,
+    staleTerm: ({ term, own }, line) => `the request had the stale term ${term}, and ${name(line.node)} was in term ${own}`,
+    heardLeader: ({ node, ms }, line) => `${name(line.node)} had heard from the leader, ${name(node)}, ${brief(ms)} earlier`,
+    leads: ({ node, term }) => `${name(node)} was the leader of term ${term}`,
+    newerTerm: ({ node, term }) => `a message from ${name(node)} had the newer term ${term}`,
+    noMajority: ({ ms }) => `no majority had replied for ${lasted(ms)}`,
   };
 
-  const reason = (line) => REASONS[line.reason?.type]?.(line.reason, line) ?? line.why;
+  const reason = (line) => REASONS[line.reason?.type]?.(line.reason, line) ?? line.why?.replaceAll('this node', name(line.node));
 
   // What a story's client was told, if that is not "ok".
   const refusal = ({ notice }) => (!notice ? 'not confirmed' : notice.leader ? `redirected to ${name(notice.leader)}` : 'no leader');
@@ -53,7 +55,7 @@
     term: (line) => `term ${line.from} → ${line.term}${hasTimer(line) ? ` · timeout in ${timerLeft(line)}` : ''}`,
     voteSelf: () => 'votes for itself',
     granted: (line) => `${line.pre ? 'would vote' : 'votes'} for ${name(line.peer)}`,
-    denied: (line) => `denies ${name(line.peer)} its ${vote(line)}`,
+    denied: (line) => `denies ${vote(line)} to ${name(line.peer)}`,
     received: (line) => `${vote(line)} from ${name(line.peer)} (${line.votes} of ${line.size})`,
     refused: (line) => `denied by ${name(line.peer)}`,
     askedAgain: () => 'retries pre-vote',
@@ -84,8 +86,8 @@
 
   // The outcomes of a client's request that a node reports in a CLIENT line.
   const OUTCOMES = {
-    redirected: 'Only the leader accepts strings. This node redirects the client to it.',
-    noLeader: 'Only the leader accepts strings, and this node knows of none. The client tries again.',
+    redirected: 'Only the leader accepts strings. This node redirects the client to the leader.',
+    noLeader: 'Only the leader accepts strings, and this node knows of no leader. The client tries again.',
     leadershipLost: 'The node lost its leadership before the entry was committed. The next leader may commit the entry or overwrite it.',
   };
   const RETRY = 'The client had no reply, and sent its request again. The request is in the log twice, but the node applies it only once.';
@@ -93,27 +95,27 @@
   const LONG = {
     start: () => ['The process starts, and reads currentTerm, votedFor and the log from disk. commitIndex is volatile, so the node learns it from the leader.', '§5.1, Figure 2 (persistent state)'],
     state: (line) => ({
-      FOLLOWER: [`It becomes a follower: ${reason(line)}.`, line.section],
+      FOLLOWER: [`${name(line.node)} becomes a follower: ${reason(line)}.`, line.section],
       'PRE-CAND': ['Its election timeout has expired. Before it increments its term, it asks whether the others would vote for it (pre-vote). So a node that is cut off does not disrupt the cluster.', 'thesis §9.6'],
       CANDIDATE: ['It increments currentTerm, votes for itself, and sends RequestVote to all other nodes.', '§5.2'],
       LEADER: ['It has the votes of a majority. Any two majorities overlap, and a node votes once per term, so this term can have no other leader.', '§5.2'],
     })[line.role],
     term: (line) => (hasTimer(line)
-      ? [`A RequestVote has a newer term, so it updates currentTerm. Its own election timeout would have expired ${timerLeft(line)} later: timeouts are random, so one node is usually first.`, '§5.1, §5.2']
-      : [`It updates currentTerm and clears votedFor: ${reason(line)}.`, '§5.1']),
+      ? [`A RequestVote has a newer term, so ${name(line.node)} updates currentTerm. Its own election timeout would have expired ${timerLeft(line)} later: timeouts are random, so one node is usually first.`, '§5.1, §5.2']
+      : [`${name(line.node)} updates currentTerm and clears votedFor: ${reason(line)}.`, '§5.1']),
     voteSelf: () => ['A candidate votes for itself. It cannot vote for another node in this term.', '§5.2'],
     granted: (line) => (line.pre
-      ? [`It would vote for ${name(line.peer)}: it has no recent heartbeat, and ${name(line.peer)}'s log is at least as up-to-date as its own. A pre-vote changes neither currentTerm nor votedFor.`, 'thesis §9.6']
-      : [`It grants its one vote of term ${line.term} to ${name(line.peer)}, whose log is at least as up-to-date as its own. It writes votedFor to disk before it replies.`, '§5.2, §5.4.1']),
-    denied: (line) => [`It denied ${name(line.peer)} its ${vote(line)}: ${reason(line)}.`, line.pre && line.section ? 'thesis §9.6' : line.section],
+      ? [`${name(line.node)} would vote for ${name(line.peer)}: ${name(line.node)} has received no recent heartbeat, and ${name(line.peer)}'s log is at least as up-to-date. A pre-vote changes neither currentTerm nor votedFor.`, 'thesis §9.6']
+      : [`${name(line.node)} grants its one vote of term ${line.term} to ${name(line.peer)}, whose log is at least as up-to-date. ${name(line.node)} writes votedFor to disk before it replies.`, '§5.2, §5.4.1']),
+    denied: (line) => [`${name(line.node)} denied ${request(line.peer, line)}: ${reason(line)}.`, line.pre && line.section ? 'thesis §9.6' : line.section],
     received: (line) => [`${name(line.peer)} granted its ${vote(line)}, which makes ${line.votes} of ${line.size}.${line.votes > line.size / 2 ? ' That is a majority.' : ''}`, line.pre ? 'thesis §9.6' : '§5.2'],
     refused(line) {
       const denial = line.causes?.find(({ kind }) => kind === 'denied');
-      return [`${name(line.peer)} denied its ${vote(line)}${denial ? `: ${reason(denial)}` : ''}. This node has ${line.votes} of ${line.size}.`, line.pre ? 'thesis §9.6' : '§5.2, §5.4.1'];
+      return [`${name(line.peer)} denied ${request(line.node, line)}${denial ? `: ${reason(denial)}` : ''}. ${name(line.node)} has ${line.votes} of ${line.size} ${vote(line)}s.`, line.pre ? 'thesis §9.6' : '§5.2, §5.4.1'];
     },
-    askedAgain: () => ['No majority has granted its pre-vote, so it retries. Its term stays the same.', 'thesis §9.6'],
+    askedAgain: () => ['The node has no majority of pre-votes, so it asks again. Its term stays the same.', 'thesis §9.6'],
     beatSent: () => ['The leader sends a heartbeat (an AppendEntries), so that no follower starts an election.', '§5.2'],
-    beatHeard: (line) => [`It receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout. The line does not say which heartbeat, so it has no arrow.`, '§5.2'],
+    beatHeard: (line) => [`${name(line.node)} receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout. The line does not say which heartbeat, so no arrow is drawn.`, '§5.2'],
     append: (line) => (line.source
       ? ['The follower accepts an entry only if the previous entry matches the leader\'s. So two logs that share an entry are identical up to it.', '§5.3']
       : line.client
@@ -127,10 +129,10 @@
         ? ['A majority has stored the entry, and it is from the leader\'s current term. So the leader advances commitIndex. Every later leader will have the entry.', '§5.3, §5.4.2']
         : ['The entry is from an earlier term. A leader may commit it only together with a later entry from its current term.', '§5.4.2']
       : ['AppendEntries carries the leader\'s commitIndex. This node advances its own, and applies the entry to its state machine.', '§5.3']),
-    truncate: (line) => [`An entry conflicts with the leader's log (${line.why}), so it deletes that entry and all that follow it.`, '§5.3, Figure 7'],
+    truncate: (line) => [`An entry conflicts with the leader's log (${line.why}), so ${name(line.node)} deletes that entry and all that follow it.`, '§5.3, Figure 7'],
     peer: (line) => [`The connection to ${name(line.peer)}: ${line.state}, ${line.why}. Raft needs only a connected majority.`, '§2'],
     made: (line) => [`It writes a snapshot of its state up to ${entry(line.last)}, and discards the log up to that entry.`, '§7'],
-    installed: (line) => [`The leader has discarded entries that this node lacks, so it sent its snapshot up to ${entry(line.last)} (InstallSnapshot).`, '§7'],
+    installed: (line) => [`The leader has discarded entries that ${name(line.node)} lacks, so the leader sent its snapshot up to ${entry(line.last)} (InstallSnapshot).`, '§7'],
     other({ notice }) {
       const words = notice?.retry ? RETRY : OUTCOMES[notice?.type];
       return words && [words, '§8'];
@@ -158,15 +160,15 @@
     printed: () => 'The node prints this.',
     silent: () => 'Its clock has run, but it has called no other node. Has a thread ended, or is it waiting for a reply without a timeout?',
     voteSelf: () => 'A node that receives no heartbeat for 6 to 10 s starts an election: it increments its term, votes for itself, and requests votes.',
-    granted: (line) => `It votes for ${name(line.peer)}. A node may vote only once in a term.`,
-    denied: (line) => `It denies ${name(line.peer)} its vote. A node has one vote per term, and a candidate has voted for itself.`,
+    granted: (line) => `${name(line.node)} votes for ${name(line.peer)}. A node may vote only once in a term.`,
+    denied: (line) => `${name(line.node)} denies ${request(line.peer, line)}. A node has one vote per term, and a candidate has voted for itself.`,
     state: () => 'Its first heartbeat after the election, or is_leader(), shows that it is the leader. That takes two of three votes, including its own.',
     beatSent: () => 'The leader sends a heartbeat every 2 s, so that no follower starts an election.',
-    beatHeard: (line) => `It receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout. ${TERM}`,
-    passes: (line) => (line.peer ? `It gets no reply from ${name(line.peer)}. A node may stop at any time, and the others must continue.`
+    beatHeard: (line) => `${name(line.node)} receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout. ${TERM}`,
+    passes: (line) => (line.peer ? `${name(line.node)} gets no reply from ${name(line.peer)}. A node may stop at any time, and the others must continue.`
       : line.words ? 'The leader replicates a client\'s string to all running followers.' : 'It calls another node.'),
     took: (line) => (!line.words ? 'It replies.'
-      : line.peer ? `It ${line.yes ? 'accepts' : 'rejects'} the string from ${name(line.peer)}.`
+      : line.peer ? `${name(line.node)} ${line.yes ? 'accepts' : 'rejects'} the string from ${name(line.peer)}.`
         : 'The leader replies to the client. True means that a majority has the string.'),
     raised: (line) => (line.peer === undefined ? 'The node prints an exception. An uncaught exception ends its thread and all its work, such as sending heartbeats.'
       : 'The method raises an exception. Its caller gets an xmlrpc.client.Fault instead of a reply.'),
@@ -238,6 +240,6 @@
     return node.role === 'LEADER' ? 'stale leader' : `still follows ${name(node.leader)}`;
   }
 
-  const meaning = { short, named, flight, long, isWords, hasNewerLog, hasTimer, timerLeft, readable, reason, stale, studentHint, role, letter, message, SIGNS };
+  const meaning = { short, named, flight, long, isWords, hasNewerLog, hasTimer, timerLeft, readable, reason, request, stale, studentHint, role, letter, message, SIGNS };
   Object.assign(Page, { meaning });
 })();

@@ -99,7 +99,7 @@
    * @type {Record<string, (line: Line) => string | undefined>}
    */
   const DID = {
-    start: (line) => (line.term ? 'restarted, with its term and its log from disk' : 'started in the follower state'),
+    start: (line) => (line.term ? 'restarted, and read currentTerm, votedFor and the log from disk' : 'started in the follower state'),
     state: (line) => /** @type {Record<string, string>} */ ({
       FOLLOWER: `stepped down: ${meaning.reason(line)}`,
       'PRE-CAND': 'timed out, and asked whether the others would vote (pre-vote)',
@@ -110,7 +110,7 @@
     voteSelf: (line) => `started an election in term ${line.term}, voted for itself, and sent RequestVote`,
     term: (line) => `moved to term ${line.term}${meaning.hasTimer(line) ? `, ${meaning.timerLeft(line)} before its own election timeout` : ''}`,
     granted: (line) => (line.pre ? `would vote for node_${line.peer}` : `voted for node_${line.peer}`),
-    denied: (line) => `denied node_${line.peer} its ${line.pre ? 'pre-vote' : 'vote'}${line.why ? `: ${meaning.reason(line)}` : ''}`,
+    denied: (line) => `denied ${meaning.request(line.peer, line)}${line.why ? `: ${meaning.reason(line)}` : ''}`,
     received: (line) => `counted ${line.votes} of ${line.size} ${line.pre ? 'pre-votes' : 'votes'}${majority(line.votes, line.size)}`,
     refused: (line) => `received a denial from node_${line.peer}`,
     beatSent: () => 'sent a heartbeat',
@@ -145,7 +145,7 @@
    * @param {number | undefined} leader if the node knew one
    */
   function rejection(node, words, leader) {
-    return `node_${node} did not store ${clipped(words)}: it was not the leader, and ${leader ? `redirected the client to node_${leader}` : 'knew of none'}.`;
+    return `node_${node} did not store ${clipped(words)}: node_${node} was not the leader, and ${leader ? `redirected the client to node_${leader}` : 'knew of no leader'}.`;
   }
 
   /** @param {Line} line */

@@ -163,7 +163,7 @@
       const committed = copied.find((one) => one.kind === 'commit');
       const waiting = all.filter((one) => one.n > (asked || written).n && one.n < (committed || written).n);
       const removed = later.find((one) => one.kind === 'truncate' && one.node === written.node && covers(one, i));
-      const missing = !committed && (removed || { line: all.at(-1), words: `It is not committed. ${why.blocker(tape.stateAt(tape.posOf(all.at(-1)) + 1))}` });
+      const missing = !committed && (removed || { line: all.at(-1), words: `The entry is not committed. ${why.blocker(tape.stateAt(tape.posOf(all.at(-1)) + 1))}` });
       return [asked, ...changes(tape, waiting), ...waiting.filter(isElected).slice(-1), written, ...copied, later.find((one) => one.id === `${i}@${t}`), missing];
     },
 

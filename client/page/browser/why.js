@@ -201,7 +201,7 @@
     if (!node) return '';
     if (others.length) return `${ids([node, ...others])} receive no heartbeats from node_${lead.id} (links cut), and ask for pre-votes.`;
     const voters = Object.values(node.denials).filter((line) => sentences.citesLeader(line) && line.term === lead.term).map((line) => line.node);
-    return join(noHeartbeats(state, node, lead), voters.length ? `${sentences.names(voters)} denied its pre-vote, because the leader was still active.` : 'It has timed out, and asks for pre-votes.');
+    return join(noHeartbeats(state, node, lead), voters.length ? `${sentences.names(voters)} denied node_${node.id}'s pre-vote request, because the leader was still active.` : `node_${node.id} has timed out, and asks for pre-votes.`);
   }
 
   /**
@@ -241,10 +241,10 @@
     const last = lead?.cells.at(-1);
     if (last && !fold.holds(state, node, fold.end(lead), last.t)) {
       const why = obstacle(state, node, [lead, node], ENTRIES);
-      return stranded(state, node) || `It lacks the leader's entry ${fold.end(lead)}${why && ` (${why})`}.`;
+      return stranded(state, node) || `node_${node.id} lacks the leader's entry ${fold.end(lead)}${why && ` (${why})`}.`;
     }
     const next = fold.cell(node, node.commit + 1);
-    return next && fold.isCommitted(state, node.commit + 1, next.t) ? `Its commitIndex is ${node.commit}: it has not learned from a leader that entry ${node.commit + 1} is committed.` : '';
+    return next && fold.isCommitted(state, node.commit + 1, next.t) ? `node_${node.id}'s commitIndex is ${node.commit}: the node has not learned from a leader that entry ${node.commit + 1} is committed.` : '';
   }
 
   /**
@@ -261,16 +261,16 @@
     if (isCandidate(node)) return join(candidacy(state, node), denials(node)[0] && sentences.ofLine(denials(node)[0]));
     if (node.role === 'LEADER') {
       const head = `${name} is the leader of term ${node.term}.`;
-      if (node !== currentLeader(state)) return `${name} still acts as the leader of term ${node.term}: no message has told it of term ${state.top}.`;
+      if (node !== currentLeader(state)) return `${name} still acts as the leader of term ${node.term}: it has not learned of term ${state.top}.`;
       const words = stalled(state, node);
       return words.startsWith(name) ? words : join(head, words || (node.commit && `Its commitIndex is ${node.commit}.`));
     }
     const denial = upNodes(state).flatMap(denials).find((line) => line.node === node.id);
-    const timer = node.timerOff ? 'Its timers are paused.' : node.high > 0 && `The ring is its election timeout: random in ${node.low / 1000}–${node.high / 1000} s, and reset by each heartbeat.`;
+    const timer = node.timerOff ? `${name}'s timers are paused.` : node.high > 0 && `The arc shows ${name}'s election timeout: random in ${node.low / 1000}–${node.high / 1000} s, and reset by each heartbeat.`;
     return join(
       steppedDown(node) || `${name} is a follower${node.leader ? ` of node_${node.leader}` : ''}${state.student ? '' : ` in term ${node.term}`}.`,
-      node.pausedUntil > state.at && 'It is paused.',
-      (denial && sentences.ofLine(denial)) || (node.missing && `It lost the committed entry ${node.missing}, and cannot start an election without it.`) || lag(state, node)
+      node.pausedUntil > state.at && `${name} is paused.`,
+      (denial && sentences.ofLine(denial)) || (node.missing && `${name} lost the committed entry ${node.missing}, and cannot start an election without it.`) || lag(state, node)
         || noHeartbeats(state, node, state.nodes[node.leader - 1]) || timer,
     );
   }

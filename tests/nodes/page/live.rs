@@ -51,7 +51,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     // The node ids add up to 6, so this is the id of the third node.
     let voter = 6 - old_leader - new_leader;
     browser.wait_until(&caption_contains(&format!(
-        "itself and node_{voter}. Its random election timeout expired first; node_{voter} had"
+        "itself and node_{voter}. node_{new_leader}'s random election timeout expired first; node_{voter} had"
     )));
     assert_contains_in_order(
         &walkthrough_captions(&browser),
@@ -70,14 +70,14 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     // Unless it is paused, the walkthrough advances automatically and animates each message. The symbol `+` stands for
     // AppendEntries. Afterwards the page returns to the live view.
     submit_string(&browser, "SET 7");
-    browser.wait_until(&caption_contains("committed \"SET 7\" at index 3: it is on 2 of 3 nodes."));
+    browser.wait_until(&caption_contains("committed \"SET 7\" at index 3: the entry is on 2 of 3 nodes."));
     browser.wait_until(
         "[...document.querySelectorAll('#logs .string')].filter(at => at.innerText === 'SET 7').length === 2",
     );
     click(&browser, "See it again, slowly");
     browser.wait_until("document.querySelector('.flight')?.textContent === '+'");
     browser.wait_until(&caption_contains("committed \"SET 7\"."));
-    browser.wait_until(&format!("Page.run.view.pos === null && {}", caption_contains("it is on 2 of 3")));
+    browser.wait_until(&format!("Page.run.view.pos === null && {}", caption_contains("is on 2 of 3")));
 
     // Pressing Enter on a node opens its buttons. Activating a button or pressing Escape closes them, and returns the
     // focus to the node. The key sequence below activates "Cut off".
@@ -138,7 +138,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         ),
         (
             format!("{elect_node_1}partition 1 | 2 | 3\nrun 30s"),
-            "node_1 stepped down: it had no reply from a majority for 6.0 s. No node can reach a majority",
+            "node_1 stepped down: no majority had replied for 6.0 s. No node can reach a majority",
             &["Before: node_1 is the leader of term 1.", "All links are cut."],
         ),
         (
@@ -148,13 +148,13 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         ),
         (
             format!("{elect_node_1}cut 1->2\nrun 12s"),
-            "node_2 receives no heartbeats from node_1 (link cut). node_1 and node_3 denied its pre-vote",
+            "node_2 receives no heartbeats from node_1 (link cut). node_1 and node_3 denied node_2's pre-vote",
             &["node_2 retried the pre-vote.", "node_3 denied node_2"],
         ),
         (
             format!("{elect_node_1}append 1 a\ndeliver 1->3\ndrop 1->2\ncrash 1\ntimer 2\ndeliver\ntimer 3\ndeliver"),
             "itself and node_2. node_2 timed out earlier, but its log was less up-to-date than a voter's",
-            &["node_2 timed out", "node_3 denied node_2 its pre-vote: its own log", "node_3 timed out"],
+            &["node_2 timed out", "node_3 denied node_2's pre-vote request: node_3's log", "node_3 timed out"],
         ),
         (format!("{cause_split_vote}heal\nrun 3s"), "Split vote in term 2", &split_vote_steps),
         (cause_split_vote.to_string(), "Split vote in term 2: node_2 and node_3", &split_vote_steps),
@@ -166,7 +166,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         (
             format!("{elect_node_1}crash 2 3\nappend 1 \"a\"\ndeliver"),
             "Entry 2 (\"a\") is not committed: it is on 1 of 3 nodes, and needs 2.",
-            &["node_1 appended \"a\"", "It is not committed. Only 1 of 3"],
+            &["node_1 appended \"a\"", "The entry is not committed. Only 1 of 3"],
         ),
         (
             format!("{elect_node_1}partition 1 | 2 3\nappend 1 \"a\"\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),

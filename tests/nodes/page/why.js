@@ -44,7 +44,7 @@ function electionOf(winner, term) {
     return own.findIndex((line, n) => n > heard && /-> (pre-)?candidate|asked again|VOTE +voted for/.test(line));
   };
   const rivals = all().filter((one) => one !== winner && timeout(one) >= 0);
-  return end >= 0 && { lines, rivals, earlier: rivals.filter((one) => timeout(one) < timeout(winner)) };
+  return end >= 0 && { winner, lines, rivals, earlier: rivals.filter((one) => timeout(one) < timeout(winner)) };
 }
 
 // Checks a list like `node_1 and node_2 (down), node_3`. `senders`: the nodes at the other end of the link.
@@ -64,7 +64,9 @@ function explains(list, expected, senders, inbound) {
 
 const N = '(node_\\d)';
 const LIST = '((?:node_\\d(?: \\([\\w ]+\\))?(?:, | and )?)+)';
-const DENIED = `${N} denied ${N} its (?:pre-)?vote: `;
+const DENIED = `${N} denied ${N}'s (?:pre-)?vote request: `;
+// In a pattern that begins with `DENIED`, the name of the voter.
+const VOTER = '\\1';
 const node = (name) => named(name)[0];
 
 // Each pattern, and when its words are true. `true` marks a general rule of Raft, or a link between two claims.
@@ -97,24 +99,24 @@ const CLAIMS = [
     && (kind === 'Split vote') !== messages.some(({ text }) => text.startsWith('request-vote') && text.includes(` term=${term} `))],
   ['Vote requests or replies are in flight\\.', () => messages.some(({ text }) => text.startsWith('request-vote'))],
   ['A node votes only once per term\\. If nobody wins, a random election timeout starts the next term\\.', () => true],
-  [`${DENIED}it had already voted for (itself|node_\\d) in term (\\d+)\\.`, (voter, asker, other, term) => other !== asker && node(asker).term >= term
+  [`${DENIED}${VOTER} had already voted for (itself|node_\\d) in term (\\d+)\\.`, (voter, asker, other, term) => other !== asker && node(asker).term >= term
     && (node(voter).term > term || node(voter).vote === node(other === 'itself' ? voter : other).id)],
-  [`${DENIED}its own log was more up-to-date \\(last index (\\d+) against (\\d+), both in term (\\d+); §5\\.4\\.1\\)\\.`, (voter, asker, own, other, term) => +own > other
+  [`${DENIED}${VOTER}'s log was more up-to-date \\(last index (\\d+) versus (\\d+), both in term (\\d+); §5\\.4\\.1\\)\\.`, (voter, asker, own, other, term) => +own > other
     && ever(candidate = node(asker), (then) => key(last(then)) === `${other}@${term}`) && !isBehind(node(voter), { log: [{ i: +own, t: +term }] })],
-  [`${DENIED}its own log was more up-to-date \\(last term (\\d+) against (\\d+); §5\\.4\\.1\\)\\.`, (voter, asker, own, other) => +own > other
+  [`${DENIED}${VOTER}'s log was more up-to-date \\(last term (\\d+) versus (\\d+); §5\\.4\\.1\\)\\.`, (voter, asker, own, other) => +own > other
     && ever(candidate = node(asker), (then) => last(then).t === +other) && last(node(voter)).t >= own],
-  [`${DENIED}the request had the stale term (\\d+), and its own term was (\\d+)\\.`, (voter, asker, asked, own) => node(asker).term === +asked && +own > asked && node(voter).term >= own],
-  [`${DENIED}it had heard from the leader, ${N}, [\\d.]+ m?s before\\.`, (voter, asker, lead) => nodes.preVote && ever(node(voter), (then) => then.leader === node(lead).id)],
-  [`${DENIED}it was the leader of term (\\d+)\\.`, (voter, asker, term) => hasLed(node(voter), term)],
+  [`${DENIED}the request had the stale term (\\d+), and ${VOTER} was in term (\\d+)\\.`, (voter, asker, asked, own) => node(asker).term === +asked && +own > asked && node(voter).term >= own],
+  [`${DENIED}${VOTER} had heard from the leader, ${N}, [\\d.]+ m?s earlier\\.`, (voter, asker, lead) => nodes.preVote && ever(node(voter), (then) => then.leader === node(lead).id)],
+  [`${DENIED}${VOTER} was the leader of term (\\d+)\\.`, (voter, asker, term) => hasLed(node(voter), term)],
   [`${N} receives no heartbeats from ${N} \\((down|link cut)\\)\\.`, (name, lead, why) => (candidate = node(name)).up && hasLed(node(lead)) && (why === 'down' ? !node(lead).up : isCut(node(lead), candidate))],
-  ['It has timed out, and asks for pre-votes\\.', () => same([candidate], cutOffPreCandidates())],
+  [`${N} has timed out, and asks for pre-votes\\.`, (name) => same([node(name)], cutOffPreCandidates())],
   [`${LIST} receive no heartbeats from ${N} \\(links cut\\), and ask for pre-votes\\.`, (list, lead) => node(lead) === leader() && same(named(list), cutOffPreCandidates())],
-  [`${LIST} denied its pre-vote, because the leader was still active\\.`, (list) => candidate.role === 'pre-candidate'
+  [`${LIST} denied ${N}'s pre-vote request, because the leader was still active\\.`, (list, name) => node(name) === candidate && candidate.role === 'pre-candidate'
     && named(list).every(({ id }) => new RegExp(`node_${id} t${leader().term} .*denied to node_${candidate.id}: .*(leads|was heard)`).test(output))],
   [`With these logs, only ${LIST} can win an election\\.`, (list) => !named(list).includes(candidate) && mayGet(candidate, (voter) => !isBehind(candidate, voter)) < majority()
     && same(named(list), up().filter((one) => reach(one).filter((voter) => !isBehind(one, voter)).length >= majority()))],
-  [`${N} stepped down: it had no reply from a majority for [\\d.]+ s\\.`, (name) => nodes.preVote && (subject = node(name)).up && !leads(subject) && hasLed(subject)],
-  [`${N} stepped down: it saw the newer term (\\d+) in a message from ${N}\\.`, (name, term, other) => (subject = node(name)).up && !leads(subject) && hasLed(subject) && subject.term >= term && node(other).term >= term],
+  [`${N} stepped down: no majority had replied for [\\d.]+ s\\.`, (name) => nodes.preVote && (subject = node(name)).up && !leads(subject) && hasLed(subject)],
+  [`${N} stepped down: a message from ${N} had the newer term (\\d+)\\.`, (name, other, term) => (subject = node(name)).up && !leads(subject) && hasLed(subject) && subject.term >= term && node(other).term >= term],
   [`${N} still acts as the leader of term (\\d+), but too many nodes are in a later term\\.`, (name, term) => leads(node(name), term) && !leader()],
   [`${N} is the leader of term (\\d+)\\.`, (name, term) => leads(subject = node(name), term)],
 
@@ -127,41 +129,41 @@ const CLAIMS = [
   [`Missing on ${LIST}\\.`, (list) => narrow((one) => explains(list, all().filter((other) => !holds(other, one)), holders(one).includes(leader()) ? [leader()] : holders(one).filter((other) => other.up)))],
   [`, but ${N} has no acknowledgement from ${LIST}\\.`, (name, list) => leads(node(name)) && narrow((one) => holds(node(name), one)
     && explains(list, holders(one).filter(({ id }) => node(name).match[id] < one.i), [node(name)], true))],
-  ['A later leader can commit it with an entry from its own term\\.', () => true],
+  ['A later leader can commit the entry together with one from its own term\\.', () => true],
   [`, but it is from term (\\d+), and ${N} is the leader of term (\\d+)\\.`, (old, name, term) => leads(node(name), term) && old < +term && narrow((one) => one.t === +old)],
   ['A leader commits such an entry only together with one from its own term \\(§5\\.4\\.2\\)\\.', () => true],
   [', but no leader can commit it now\\.', () => narrow((one) => !leader() || !holds(leader(), one))],
   [`: it is on ${LIST}, but not on the leader, ${N}\\.`, (list, name) => node(name) === leader() && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
   [`(: only|, although) ${LIST} had it\\. ${N}, the leader of term (\\d+), overwrote it\\.`, (only, list, name, term) => hasLed(node(name), term)
     && narrow((one) => one.t !== +term && !holders(one).length && (only !== ': only' || all().every((other) => named(list).includes(other) || !ever(other, (then) => then.log.some((own) => key(own) === key(one))))))],
-  [`: ${N}, the leader of term (\\d+), overwrote it, and it remains only on ${LIST}\\.`, (name, term, list) => hasLed(node(name), term) && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
+  [`: ${N}, the leader of term (\\d+), overwrote it, and the entry remains only on ${LIST}\\.`, (name, term, list) => hasLed(node(name), term) && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
   ['The same string was (committed|appended again) at index (\\d+)\\.', (verb, i) => all().some(({ log }) => log.some((one) => one.i === +i && one.w === entry[0].w && committed.has(key(one)) === (verb === 'committed')))],
-  ['Send it again\\.', () => all().every(({ log }) => log.every(({ w }) => w !== entry[0].w))],
+  ['The client must send it again\\.', () => all().every(({ log }) => log.every(({ w }) => w !== entry[0].w))],
 
   // One node
   [`${N} is down\\. Its disk keeps currentTerm, votedFor and the log\\.`, (name) => !node(name).up],
   [`${N} is a follower(?: of node_(\\d))? in term (\\d+)\\.`, (name, lead, term) => (subject = node(name)).role === 'follower' && subject.term === +term && (!lead || subject.leader === +lead)],
-  [`${N} still acts as the leader of term (\\d+): no message has told it of term (\\d+)\\.`, (name, term, newer) => leads(node(name), term) && newer > +term && all().some((one) => one.term === +newer)],
-  ['Its commitIndex is (\\d+)\\.?', (index) => subject.commit === +index],
-  [': it has not learned from a leader that entry (\\d+) is committed\\.', (index) => subject.commit < index && subject.log.some((one) => one.i === +index && committed.has(key(one)))],
-  ['It lacks the leader\'s entry (\\d+)( \\([\\w ]+\\))?\\.', (index, why = '') => last(leader()).i === +index && !holds(subject, last(leader())) && explains(`node_${subject.id}${why}`, [subject], [leader()])],
-  ['The ring is its election timeout: random in 6–10 s, and reset by each heartbeat\\.', () => true],
+  [`${N} still acts as the leader of term (\\d+): it has not learned of term (\\d+)\\.`, (name, term, newer) => leads(node(name), term) && newer > +term && all().some((one) => one.term === +newer)],
+  [`(?:Its|${N}'s) commitIndex is (\\d+)\\.?`, (name, index) => (name ? node(name) === subject : leads(subject)) && subject.commit === +index],
+  [': the node has not learned from a leader that entry (\\d+) is committed\\.', (index) => subject.commit < index && subject.log.some((one) => one.i === +index && committed.has(key(one)))],
+  [`${N} lacks the leader's entry (\\d+)( \\([\\w ]+\\))?\\.`, (name, index, why = '') => node(name) === subject && last(leader()).i === +index && !holds(subject, last(leader())) && explains(`node_${subject.id}${why}`, [subject], [leader()])],
+  [`The arc shows ${N}'s election timeout: random in 6–10 s, and reset by each heartbeat\\.`, (name) => node(name) === subject],
 
   // The last event
   [`${N} was elected leader of term (\\d+) by (\\d) of (\\d) nodes: itself(?:,| and) ${LIST}\\.`, (name, term, count, size, list) => (election = electionOf(node(name), term)) && +count === majority() && +size === all().length
     && named(list).length === count - 1 && named(list).every((one) => one.term > term || one.vote === node(name).id)],
-  [`Its random election timeout expired first; ${N} had 1\\.0 s left\\.`, () => election.rivals.length === 0],
+  [`${N}'s random election timeout expired first; ${N} had 1\\.0 s left\\.`, (name) => node(name) === election.winner && election.rivals.length === 0],
   [`${LIST} timed out earlier, but did not win\\.`, (list) => named(list).every((one) => election.earlier.includes(one))],
   [`${LIST} (timed out earlier|also timed out), but (?:its log was|their logs were) less up-to-date than a voter's \\(§5\\.4\\.1\\)\\.`, (list, did) => named(list)
     .every((one) => election[did.endsWith('earlier') ? 'earlier' : 'rivals'].includes(one) && election.lines.some((line) => line.includes(`denied to node_${one.id}: its log ends`)))],
-  [`It timed out while ${N} was still the leader of term (\\d+)\\.`, (name, term) => hasLed(node(name), term)],
-  [`${N}, the leader of term (\\d+), committed (".*?") at index (\\d+): it is on (\\d) of \\d nodes\\.`, (name, t, w, i, count) => hasLed(node(name), t) && committed.has(`${i}@${t}`) && holders({ i: +i, t: +t }).length === +count],
+  [`${N} timed out while ${N} was still the leader of term (\\d+)\\.`, (winner, name, term) => node(winner) === election.winner && hasLed(node(name), term)],
+  [`${N}, the leader of term (\\d+), committed (".*?") at index (\\d+): the entry is on (\\d) of \\d nodes\\.`, (name, t, w, i, count) => hasLed(node(name), t) && committed.has(`${i}@${t}`) && holders({ i: +i, t: +t }).length === +count],
   [`${N} started an election in term (\\d+), voted for itself, and sent RequestVote\\.`, (name, term) => node(name).term > term || node(name).vote === node(name).id],
   [`(?:The leader, )?${N},? stopped\\.`, (name) => !node(name).up],
   [`${LIST} (?:is|are) also down\\.`, (list) => named(list).every((one) => !one.up)],
   [`${N} (?:re)?started( with its log)?\\.`, (name, log) => (subject = node(name)).up && (!log || last(subject).i > 0)],
   ['commitIndex is volatile: the node (learned|must learn) it again from a leader\\.', (verb) => (verb === 'learned') === subject.commit > past.findLast((then) => !then[subject.id].up)[subject.id].base.i],
-  [`${N} did not store (".*?"): it was not the leader, and (?:redirected the client to ${N}|knew of none)\\.`, (name, w) => all().every(({ log }) => log.every((one) => one.w !== w))],
+  [`${N} did not store (".*?"): \\1 was not the leader, and (?:redirected the client to ${N}|knew of no leader)\\.`, (name, w) => all().every(({ log }) => log.every((one) => one.w !== w))],
   ['All links (between running nodes )?work\\.', (running) => (running ? cutLinks(up()) : cuts.size) === 0],
   [`${LIST} (?:is|are) cut off from the others\\.`, (list) => named(list).every((one) => !one.up || reach(one).length === 1)],
   [`The link (between|from) ${N} (?:and|to) ${N} is cut\\.`, (way, a, b) => isCut(node(a), node(b)) && (!node(b).up || isCut(node(b), node(a)) === (way === 'between'))],
@@ -216,6 +218,8 @@ globalThis.checkStory = async ({ story, states }) => {
   await page.play.next(() => page.play.change(commands, true));
   // Only real nodes log the time left on their timers. Without it, the page never says whose timeout expired first.
   for (const line of tape.lines) if (line.kind === 'term') line.timerLeft = 1000;
+  const unnamed = tape.lines.map((line) => Page.meaning.long(line).means).find((words) => /^It\b.*node_\d/.test(words));
+  if (unnamed) return `"It" could be either node: ${unnamed}`;
   [past, cuts, committed] = [[], new Set(), new Set()];
   for (let step = 1; step <= commands.length; step++) {
     nodes = Object.assign([null, ...states[step - 1].map((one, n) => ({ ...one, id: n + 1 }))], { preVote: commands[0].endsWith('on') });

@@ -185,7 +185,7 @@ fn caption_explains_stalled_write_retry_and_stale_log() {
     cluster.kill(new_leader);
     cluster.start_node(follower_b);
     browser.wait_until(&caption_contains(&format!(
-        "node_{voter} denied node_{follower_b} its pre-vote: its own log was more up-to-date"
+        "node_{voter} denied node_{follower_b}'s pre-vote request: node_{voter}'s log was more up-to-date"
     )));
     browser.wait_until(&caption_contains(&format!("only node_{voter} can win an election, and its timer is paused.")));
 }
@@ -201,7 +201,7 @@ fn story_controls_update_caption_and_url() {
     browser.run_script(&format!("{node_select}.value = 2; {node_select}.dispatchEvent(new Event('change'))"));
     click(&browser, "Append");
     browser.wait_until(&caption_contains(
-        "node_2 did not store \"SET 5\": it was not the leader, and redirected the client to node_1.",
+        "node_2 did not store \"SET 5\": node_2 was not the leader, and redirected the client to node_1.",
     ));
     browser.wait_until(&format!("{text_input}.value === 'SET 6' && {node_select}.value === '1'"));
     click(&browser, "Append");
