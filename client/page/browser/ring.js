@@ -43,6 +43,13 @@
   // from one node to another.
   const [GAP, STEP, MOST] = [20, 18, 3];
 
+  // The label of a fault on a link. Its lines are `LINE` pixels high, and a character is at most `CHAR` pixels wide.
+  const label = ({ kind, words }) => (kind === 'cut' ? '✕' : words === 'held' ? words : `${words} ${kind}`);
+  const [LINE, CHAR] = [11, 7];
+
+  // The area that two boxes share. A box is [x, y, width, height], with x and y at its centre.
+  const overlap = (a, b) => [0, 1].reduce((area, n) => area * Math.max(0, (a[n + 2] + b[n + 2]) / 2 - Math.abs(a[n] - b[n])), 1);
+
   class Ring {
     // `on.pick(id, breaks)`: a node was clicked; `breaks`: with the Delete key. `on.move(message, breaks)`: the same
     // for a message. `on.link(a, b, cut)`: the link between two nodes was clicked; `cut`: it is cut. `on.timer(id)`: the
@@ -249,37 +256,64 @@
           if (a.id >= b.id) continue;
           const [there, back] = [fold.trouble(state, a.id, b.id), fold.trouble(state, b.id, a.id)];
           const apart = !a.up || !b.up || a.peers[b.id] === 'offline' || b.peers[a.id] === 'offline';
-          if (there && back && there.kind === 'cut' && back.kind === 'cut') {
-            parts.push(this.link(a.id, b.id, 'cut', '✕', 'cut in both directions'));
-          } else if (there || back) {
-            const at = there && back ? 0.34 : 0.5;
-            if (there) parts.push(this.link(a.id, b.id, `${there.kind} one`, there.kind === 'cut' ? '✕→' : there.words, `node_${a.id} to node_${b.id}: ${there.words}`, at));
-            if (back) parts.push(this.link(b.id, a.id, `${back.kind} one`, back.kind === 'cut' ? '✕→' : back.words, `node_${b.id} to node_${a.id}: ${back.words}`, at));
-          } else {
-            parts.push(this.link(a.id, b.id, apart ? 'apart' : 'whole', '', ''));
-          }
+          // A fault that affects only one direction points in that direction. More than three nodes need narrow labels.
+          const isSame = there && back && label(there) === label(back);
+          const texts = isSame ? [label(there)] : [there && this.pointer(a.id, b.id) + label(there), back && this.pointer(b.id, a.id) + label(back)].filter(Boolean);
+          const fault = back?.kind === 'cut' ? back : there || back;
+          const kind = !fault ? (apart ? 'apart' : 'whole') : isSame && fault.kind === 'cut' ? 'cut' : `${fault.kind} one`;
+          parts.push(this.link(a.id, b.id, kind, this.size > 3 ? texts.flatMap((text) => text.split(' ')) : texts));
         }
       }
       const leader = fold.leader(state);
       for (const node of state.nodes) {
-        if (node.up && node.leader && node.leader !== node.id && node.role === 'FOLLOWER') parts.push(this.opinion(node, leader));
+        if (!node.up || !node.leader || node.leader === node.id || node.role !== 'FOLLOWER') continue;
+        // A link has no room for both an arrow and words.
+        const hasWords = parts.some(({ from, to, lines }) => [node.id, node.leader].every((id) => id === from || id === to) && /\w/.test(lines.join()));
+        if (!hasWords) parts.push(this.opinion(node, leader));
       }
       const key = parts.map((part) => part.key).join('|');
       if (key === this.linkKey) return;
       this.linkKey = key;
-      this.links.replaceChildren(...parts.flatMap((part) => part.shapes));
+      // The labels lie above all lines. They avoid the nodes with their timers and names, the arrows, and each other.
+      const taken = parts.flatMap((part) => (part.box ? [part.box] : []));
+      for (const { id } of state.nodes) {
+        const [x, y] = this.place(id);
+        taken.push([x, y, 2 * R + 16, 2 * R - 8], [x, y, 2 * R - 8, 2 * R + 16], [x, y + this.nameY(id) + 2, 112, 28]);
+      }
+      const labelled = parts.filter((part) => part.lines?.length).sort((a, b) => b.lines.join().length - a.lines.join().length);
+      this.links.replaceChildren(...parts.map((part) => part.shape), ...labelled.map((part) => this.sign(part, taken)));
     }
 
-    link(from, to, kind, sign, title, at = 0.5) {
+    link(from, to, kind, lines) {
       const [[x1, y1], [x2, y2]] = [this.place(from), this.place(to)];
-      const line = shape('line', { class: `link ${kind}`, x1, y1, x2, y2 });
-      const shapes = [line];
-      if (sign) {
-        const text = shape('text', { class: `sign ${kind}`, x: x1 + (x2 - x1) * at, y: y1 + (y2 - y1) * at + 4 }, sign);
-        text.append(shape('title', {}, title));
-        shapes.push(text);
+      return { key: `${from}${to}${kind}${lines}`, shape: shape('line', { class: `link ${kind}`, x1, y1, x2, y2 }), from, to, kind, lines };
+    }
+
+    // The character that points from one node to another. U+FE0E keeps it from becoming an emoji.
+    pointer(from, to) {
+      const [[x1, y1], [x2, y2]] = [this.place(from), this.place(to)];
+      return `${'→↘↓↙←↖↑↗'.at(Math.round(Math.atan2(y2 - y1, x2 - x1) * 4 / Math.PI))}\ufe0e`;
+    }
+
+    // Puts the label of a link at the free place that is nearest to the link and to its middle. Adds its box to `taken`.
+    sign({ from, to, kind, lines }, taken) {
+      const [[x1, y1], [x2, y2]] = [this.place(from), this.place(to)];
+      const length = Math.hypot(x2 - x1, y2 - y1);
+      const [ux, uy] = [(x2 - x1) / length, (y2 - y1) / length];
+      const size = [CHAR * Math.max(...lines.map((line) => line.replace('\ufe0e', '').length)) + 2, LINE * lines.length + 1];
+      let best = { cost: Infinity };
+      for (let along = -48; along <= 48; along += 3) {
+        for (let aside = -36; aside <= 36; aside += 3) {
+          const box = [(x1 + x2) / 2 + ux * along - uy * aside, (y1 + y2) / 2 + uy * along + ux * aside, ...size];
+          const cost = taken.reduce((sum, other) => sum + 10 * overlap(box, other), Math.abs(along) + 4 * Math.abs(aside));
+          if (cost < best.cost) best = { cost, box };
+        }
       }
-      return { key: `${from}${to}${kind}${sign}`, shapes };
+      taken.push(best.box);
+      const [x, y] = best.box;
+      const text = shape('text', { class: `sign ${kind}` });
+      text.append(...lines.map((line, n) => shape('tspan', { x, y: y + LINE * (n - (lines.length - 1) / 2) + 3.5 }, line)));
+      return text;
     }
 
     // A short arrow to a follower, from the direction of the node that it follows.
@@ -291,7 +325,7 @@
       const [ex, ey] = [sx + ux * 17, sy + uy * 17];
       const stale = leader && leader.id !== node.leader;
       const d = `M${sx},${sy} L${ex},${ey} M${ex},${ey} L${ex - ux * 6 - uy * 4},${ey - uy * 6 + ux * 4} M${ex},${ey} L${ex - ux * 6 + uy * 4},${ey - uy * 6 - ux * 4}`;
-      return { key: `o${node.id}${node.leader}${stale}${node.term}`, shapes: [shape('path', { class: `opinion t${node.term % 8}${stale ? ' stale' : ''}`, d })] };
+      return { key: `o${node.id}${node.leader}${stale}${node.term}`, shape: shape('path', { class: `opinion t${node.term % 8}${stale ? ' stale' : ''}`, d }), box: [(sx + ex) / 2, (sy + ey) / 2, Math.abs(ex - sx) + 8, Math.abs(ey - sy) + 8] };
     }
 
     // Draws messages that fly in slow motion.
