@@ -200,8 +200,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
     assert_eq!(browser.eval(terms_at_index_2), "3,3,3,3");
     assert!(browser.eval(STORY_TEXT).contains("Next story: "));
     click(&browser, "Try it");
-    browser.wait_until(&format!("{STORY_TEXT}.includes('(e) ')"));
-    assert_eq!(browser.eval(terms_at_index_2), "2,2,2,3");
+    browser.wait_until(&format!("{STORY_TEXT}.includes('(e) ') && {terms_at_index_2} === '2,2,2,3'"));
     browser.run_script("history.back()");
     browser.wait_until(&format!("location.hash === '#figure8' && {terms_at_index_2} === '3,3,3,3'"));
     // A message must be at least 24 px wide, so that it can be tapped.
