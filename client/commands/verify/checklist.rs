@@ -315,7 +315,7 @@ fn find_split_vote(lines: &[LogLine]) -> Observation {
         split.then_some((first, position))
     });
     let Some((first, second)) = split else {
-        return not_seen("no election with two candidates ended without a winner");
+        return not_seen("no term had a split vote");
     };
     let term = lines[second].event.term;
     let election = (second..lines.len()).find(|i| is_election_win(&lines[*i]) && lines[*i].event.term > term);

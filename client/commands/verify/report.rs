@@ -126,7 +126,7 @@ fn push_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: &
         Verdict::Broken(violation) => {
             let more = match violation.more {
                 0 => String::new(),
-                more => format!(" (and {})", pluralize(more, "more violation")),
+                more => format!(" (also violated in {})", pluralize(more, "other place")),
             };
             report.push_row("FAIL", "31", property.name());
             report.push_violation(logs, violation, &format!("{}{more}", violation.why));

@@ -73,8 +73,8 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     add_row(report::csv_header(&checks))?;
     let (version, crate_version) = (&python.version, env!("CARGO_PKG_VERSION"));
     print_report(&format!(
-        "Exam {EXAM_VERSION} of raft-lab {crate_version}, Python {version}. {EXAM_VERSION} is the version of the checks.\n\
-         The Python code runs with your permissions, without a sandbox.\n"
+        "Exam {EXAM_VERSION} of raft-lab {crate_version}, Python {version}.\n\
+         These are the checks of version {EXAM_VERSION}. The file runs with your permissions, without a sandbox.\n"
     ))?;
     // A worker often blocks while it waits for its nodes, so one extra thread keeps the CPUs busy.
     let threads = thread::available_parallelism().map_or(1, NonZero::get) + 1;

@@ -86,9 +86,9 @@ fn format_table(results: &[CheckOutcome]) -> String {
     let shown_results = if results.first().is_some_and(failed_to_start) { &results[..1] } else { results };
     for outcome @ CheckOutcome { check, result, .. } in shown_results {
         let heading = match check.group {
-            CheckGroup::Startup | CheckGroup::Required => "the runs of the assignment\n",
-            CheckGroup::Advanced => "harder cases\n",
-            CheckGroup::Ungraded => "not graded: rules of Raft that the assignment omits\n",
+            CheckGroup::Startup | CheckGroup::Required => "required by the assignment:\n",
+            CheckGroup::Advanced => "harder cases:\n",
+            CheckGroup::Ungraded => "rules of Raft that the assignment omits (not graded):\n",
         };
         if heading != last_heading {
             text.push_str(heading);

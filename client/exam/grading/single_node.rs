@@ -230,7 +230,7 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
         trial.wait_between_heartbeats()?;
         append_until_sent(&mut trial)?;
     }
-    Ok("a confirmed append that arrived between two heartbeat calls is on both followers".to_string())
+    Ok("if an append arrives midway through a heartbeat round and is confirmed, both followers have it".to_string())
 }
 
 /// Advances time to `phase` of the next heartbeat round. Returns false if the leader sends no heartbeat.

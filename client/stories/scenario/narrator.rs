@@ -79,8 +79,9 @@ impl Narrator {
     /// Explains the notation of the steps and of the log lines.
     pub fn print_legend(&self) -> Result<(), Failure> {
         self.print_comment(
-            "Timers and messages wait for a step (>). `timer 1` fires node_1's election timer, or its heartbeat timer \
-             if it is the leader. `deliver` delivers all messages, and `deliver 1->2` only those from node_1 to node_2.",
+            "Lines with > are commands that run automatically. Between them, timers and messages are paused. `timer 1` \
+             fires node_1's election timer, or its heartbeat timer if it is the leader. `deliver` delivers all messages, \
+             and `deliver 1->2` only those from node_1 to node_2.",
         )?;
         self.print_comment(
             "A ✓ is a passed check, with the log lines that show it. In these lines, t1 is term 1, 2@1 is the entry at \

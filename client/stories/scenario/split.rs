@@ -98,7 +98,7 @@ impl SplitVote {
         };
         harness
             .narrator
-            .print_comment("Next: all links are restored. The candidates' timers run until one of them wins.")?;
+            .print_comment("Next: all links are restored. Only the candidates' timers run, until a candidate wins.")?;
         harness.send_faults(&Vec::from_iter(others.iter().map(release_messages)))?;
         harness.send_faults(&heal(&self.candidates))?;
         let next_leader = |harness: &Harness| harness.leader().filter(|(_, term)| *term > split_term);

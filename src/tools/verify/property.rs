@@ -41,7 +41,7 @@ str_enum! {
     /// intervals are not checked: a paused process or a fault can delay a correct leader.
     Heartbeats "a leader sends heartbeats to connected nodes (§5.2)",
     /// A line is self-consistent: its event is possible in the role that it shows (Figure 2).
-    LineAgrees "no log line contradicts itself",
+    LineAgrees "each event is possible in the node's role",
 }
 
 impl Property {

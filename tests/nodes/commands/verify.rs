@@ -316,12 +316,13 @@ fn new_leader_lacking_committed_entry_is_violation() {
 fn one_line_can_violate_several_properties() {
     let line = "12:00:16.002 node_3 t2  FOLLOWER  APPEND     3@2 \"x\" from client\n12:00:16.003 node_2";
     let text = valid_output().replacen("12:00:16.003 node_2", line, 1);
-    let self_contradiction = "FAIL  no log line contradicts itself\n      a follower cannot log this APPEND line\n";
+    let self_contradiction =
+        "FAIL  each event is possible in the node's role\n      a follower cannot log this APPEND line\n";
     let summary = "(stdin): FAIL: 3 properties of Raft are violated\n";
     let report = assert_report(
         &add_marks(&text),
         1,
-        &[self_contradiction, "(and 2 more violations)", "Each FAIL shows the first", summary],
+        &[self_contradiction, "(also violated in 2 other places)", "Each FAIL shows the first", summary],
     );
     assert_eq!((report.matches("FAIL  ").count(), report.matches("PASS  ").count()), (3, 11), "{report}");
 }
