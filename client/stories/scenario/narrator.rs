@@ -80,12 +80,12 @@ impl Narrator {
     pub fn print_legend(&self) -> Result<(), Failure> {
         self.print_comment(
             "Lines with > are commands that run automatically. Between them, timers and messages are paused. `timer 1` \
-             fires node_1's election timer, or its heartbeat timer if it is the leader. `deliver` delivers all messages, \
-             and `deliver 1->2` only those from node_1 to node_2.",
+             fires node_1's election timer, or its heartbeat timer if it is the leader. `deliver` delivers all \
+             messages, and `deliver 1->2` only those from node_1 to node_2.",
         )?;
         self.print_comment(
-            "A ✓ is a passed check, with the log lines that show it. In these lines, t1 is term 1, 2@1 is the entry at \
-             index 2 from term 1, and the word after # is a checksum.",
+            "A ✓ is a passed check, with the log lines that show it. In these lines, t1 is term 1, 2@1 is the entry \
+             at index 2 from term 1, and the word after # is a checksum.",
         )
     }
 

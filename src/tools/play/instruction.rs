@@ -80,7 +80,9 @@ impl<C: ReadClaim> Instruction<C> {
             let mut parts = text.split('|').map(|part| part.trim().to_string());
             return Ok(Instruction::Question(parts.next().unwrap_or_default(), parts.collect()));
         }
-        let has_comment = super::members::words(line).any(|word| word.starts_with('#'));
+        // A word such as `#14qztk` is the mark of a pasted log line, and has its own error.
+        let is_comment = |word: &str| word.starts_with('#') && !word[1..].starts_with(|c: char| c.is_ascii_digit());
+        let has_comment = super::members::words(line).any(is_comment);
         Self::read_command(line, members, strings)
             .map_err(|error| if has_comment { "a comment needs its own line".to_string() } else { error })
     }

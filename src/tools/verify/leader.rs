@@ -88,8 +88,8 @@ impl LeaderState {
         let reason = match last.term < term {
             false => format!("{node} committed {last} with copies on only {replicas} of {size} nodes"),
             true => format!(
-                "{node} committed {last}, an entry from an earlier term, when only {replicas} of {size} nodes had an entry \
-                 from its current term {term}"
+                "{node} committed {last}, an entry from an earlier term, when only {replicas} of {size} nodes had an \
+                 entry from its current term {term}"
             ),
         };
         (replicas < majority(size as usize))

@@ -250,6 +250,7 @@ fn invalid_scenario_is_rejected() {
         (&["scenario", "figure7"], "", "figure7 runs only in the simulated cluster: client play figure7"),
         (&["scenario", "-"], "lab 3\nappend 1 \"ä\" # note", "a comment needs its own line"),
         (&["scenario", "-"], "lab 3\nappend 1 \"ä #\" b", "expected one string"),
+        (&["scenario", "-"], "lab 3\nsee 1: LEADER #14qztk", "#14qztk is not allowed in a claim"),
         (&["scenario", "-"], "lab 3\nstop 1", "did you mean crash 1?"),
         (&["scenario", "-"], "lab 3\ndeliver 1 -> 2", "write the link without spaces: 1->2"),
         (&["scenario", "-"], "lab 3\ncut 1", "To isolate a node, write partition"),
