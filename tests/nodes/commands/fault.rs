@@ -84,8 +84,8 @@ fn faults_are_described_logged_and_shown_in_status() {
     for fault_text in ["cut 2 3", "delay 2 500ms", "loss 3 5%", "timeout"] {
         expect_success(&cluster, &[&["fault", "1"], &fault_text.split(' ').collect::<Vec<_>>()[..]].concat());
     }
-    let expected = "\nnode_1: cut 2 3: messages between node_1 and node_2, node_3 are dropped, until you run `client heal`\n\
-         node_1: delay 2 500ms: messages to node_2 are delayed, until you run `client heal`\n\
+    let expected = "\nnode_1: cut 2 3: messages to and from node_2, node_3 are dropped, until you run `client heal`\n\
+         node_1: delay 2 500ms: messages to node_2 are delayed by 500ms, until you run `client heal`\n\
          node_1: loss 3 5%: 5% of the messages to node_3 are dropped, until you run `client heal`\n";
     let status = expect_success(&cluster, &["status"]);
     assert!(status.contains(expected), "{status}");

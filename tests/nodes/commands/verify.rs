@@ -322,7 +322,7 @@ fn one_line_can_violate_several_properties() {
     let report = assert_report(
         &add_marks(&text),
         1,
-        &[self_contradiction, "(also violated in 2 other places)", "Each FAIL shows the first", summary],
+        &[self_contradiction, "(also violated in 2 other\n      places)\n", "Each FAIL shows the first", summary],
     );
     assert_eq!((report.matches("FAIL  ").count(), report.matches("PASS  ").count()), (3, 11), "{report}");
 }

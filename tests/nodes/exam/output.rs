@@ -55,7 +55,7 @@ fn only_buffered_output_gets_hint() {
     let failures = collect_failures(&streams, PARALLEL_EXAMS, |(setup, is_buffered)| {
         let verdicts = run_exam([&node_with(setup)], &["output"], "");
         let is_right =
-            verdicts.verdict("node", "output") == "ok" && verdicts.report.contains("buffered") == *is_buffered;
+            verdicts.verdict("node", "output") == "ok" && verdicts.report.contains("flush=True") == *is_buffered;
         (!is_right).then(|| format!("{setup}\n{}", verdicts.report))
     });
     assert!(failures.is_empty(), "{}", failures.join("\n"));
