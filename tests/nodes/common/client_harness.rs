@@ -164,7 +164,7 @@ pub fn assert_gave_up(output: &Output, parts: &[&str]) {
     // Progress messages may precede the error.
     let is_progress_message = |line: &&str| {
         let prefixes = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];
-        let not_ready_prefixes = ["no node is ready yet", "the node is not ready yet", "the leader is busy (timeout"];
+        let not_ready_prefixes = ["no node is ready yet", "the node is not ready yet", "the leader is busy; waiting"];
         prefixes.iter().chain(&not_ready_prefixes).any(|prefix| line.starts_with(&format!("client: {prefix}")))
     };
     let lines: Vec<&str> = stderr.lines().skip_while(is_progress_message).collect();
