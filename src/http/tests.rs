@@ -262,8 +262,9 @@ impl Service for Echo {
     }
 }
 
-/// Both ends of each connection are in this process, which by default may open only 256 files on macOS.
-const SLOTS: usize = if cfg!(target_os = "macos") { 8 } else { MAX_CONNECTIONS };
+/// Far fewer than a real server has, because both ends of each connection are in this process. All tests together must
+/// stay below macOS's default limit of 256 open files.
+const SLOTS: usize = 8;
 
 struct Server {
     address: std::net::SocketAddr,
@@ -423,12 +424,12 @@ fn a_streaming_connection_is_not_evicted() {
 /// Opens one connection per request, like ApacheBench or a student's web page. The clients outnumber the slots.
 #[test]
 fn short_lived_connections_are_never_rejected() {
-    const CLIENTS: usize = SLOTS + 40;
+    const CLIENTS: usize = 3 * SLOTS;
     let server = server();
     thread::scope(|threads| {
         for _ in 0..CLIENTS {
             threads.spawn(|| {
-                for _ in 0..5 {
+                for _ in 0..35 {
                     assert_eq!(statuses(&send_request(&server, "GET /1 HTTP/1.0\r\n\r\n")), ["200"]);
                 }
             });

@@ -81,7 +81,7 @@ fn send_bad_input(
     // The write may fail, because the node can reject a long line before it has arrived in full.
     let _ = connection.send_bytes(input);
     if half_close {
-        let _ = connection.stream.shutdown(Shutdown::Write);
+        let _ = connection.stream().shutdown(Shutdown::Write);
     }
     let mut bytes = Vec::new();
     // Only a read timeout means that the connection is still open. Any other error, such as a reset, means that the
@@ -144,10 +144,11 @@ fn node_closes_connection_if_line_never_ends() {
         for prefix in ["append \"", "hello node_"] {
             let mut connection = cluster.connect_or_fail(1);
             scope.spawn(move || {
-                connection.stream.set_read_timeout(Some(2 * TEST_TIMEOUT)).unwrap();
+                connection.stream().set_read_timeout(Some(2 * TEST_TIMEOUT)).unwrap();
                 connection.send_bytes(prefix.as_bytes()).unwrap();
                 let mut reply = Vec::new();
-                let result = while_sending_slowly(&connection.stream, Duration::from_millis(200), || {
+                let writer = connection.stream().try_clone().unwrap();
+                let result = while_sending_slowly(&writer, Duration::from_millis(200), || {
                     connection.reader.read_to_end(&mut reply)
                 });
                 let is_open =

@@ -165,7 +165,7 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
     // Send a call without its last byte, and then close the write half of the connection.
     let mut connection = cluster.connect_or_fail(1);
     let sent = connection.send_bytes(&SET_5_CALL.as_bytes()[..SET_5_CALL.len() - 1]);
-    assert!(sent.and_then(|()| connection.stream.shutdown(Shutdown::Write)).is_ok());
+    assert!(sent.and_then(|()| connection.stream().shutdown(Shutdown::Write)).is_ok());
     assert_eq!(connection.read_line().ok().as_deref(), Some(""), "a truncated call must get no response");
     assert!(wait_for_log_strings(&cluster).is_empty());
     cluster.wait_for_log_lines(1, "sent an invalid request: unknown method \"heartbeat\"", 1);

@@ -40,7 +40,7 @@ fn unfinished_long_lines_use_bounded_memory() {
     for _ in 0..connection_count {
         let mut connection = cluster.connect_or_fail(1);
         // The write may fail, because the node rejects the line once its memory for long lines is used up.
-        let _ = connection.stream.set_write_timeout(Some(Duration::from_millis(50)));
+        let _ = connection.stream().set_write_timeout(Some(Duration::from_millis(50)));
         let _ = connection.send_bytes(partial_line.as_bytes());
         connections.push(connection);
         if connections.len() % 100 == 0 {
@@ -364,17 +364,17 @@ fn node_disconnects_client_that_never_reads() {
         cluster.append(&format!("{number} {}", "x".repeat(60_000)));
     }
     let initial_kib = proc_status_value(&cluster, leader, "VmRSS");
-    let mut stalled_client = cluster.connect_or_fail(leader);
+    let stalled_client = cluster.connect_or_fail(leader);
     // A second client subscribes to the node's log output. It never reads from its connection either.
     let mut watcher = cluster.connect_or_fail(leader);
     assert!(watcher.send("watch").is_ok());
     let requests = "log\n".repeat(64);
     let deadline = Instant::now() + 2 * TEST_TIMEOUT;
     let (mut requests_sent, mut peak_kib, mut appends) = (0, 0, 0);
-    assert!(stalled_client.stream.set_write_timeout(Some(Duration::from_millis(100))).is_ok());
+    assert!(stalled_client.stream().set_write_timeout(Some(Duration::from_millis(100))).is_ok());
     // Send requests until the node closes the connection. The replies far exceed the socket buffers.
     loop {
-        match stalled_client.stream.write(requests.as_bytes()) {
+        match stalled_client.stream().write(requests.as_bytes()) {
             // Count the requests written. "log\n" is 4 bytes long.
             Ok(bytes) => requests_sent += bytes / 4,
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}

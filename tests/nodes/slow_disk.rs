@@ -163,7 +163,7 @@ fn requests_during_a_long_sync_use_bounded_memory() {
     let initial_kib = proc_status_value(nodes, leader, "VmRSS");
     // Send up to 60 MB, until a write times out.
     let request = format!("append \"{}\"", "x".repeat(60_000));
-    client.stream.set_write_timeout(Some(Duration::from_millis(500))).unwrap();
+    client.stream().set_write_timeout(Some(Duration::from_millis(500))).unwrap();
     let sent = (0..1000).take_while(|_| client.send(&request).is_ok()).count();
     let grown_kib = proc_status_value(nodes, leader, "VmRSS").saturating_sub(initial_kib);
     assert!(grown_kib < 32 * 1024, "memory grew by {grown_kib} KiB for {sent} requests");

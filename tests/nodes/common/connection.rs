@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use super::TEST_TIMEOUT;
 
+/// Needs only one open file, because some tests have dozens of connections, and macOS allows 256 files by default.
 pub struct Connection {
-    pub stream: TcpStream,
     pub reader: BufReader<TcpStream>,
 }
 
@@ -19,17 +19,21 @@ impl Connection {
         stream.set_read_timeout(Some(TEST_TIMEOUT))?;
         stream.set_write_timeout(Some(TEST_TIMEOUT))?;
         stream.set_nodelay(true)?;
-        Ok(Connection { reader: BufReader::new(stream.try_clone()?), stream })
+        Ok(Connection { reader: BufReader::new(stream) })
+    }
+
+    pub fn stream(&self) -> &TcpStream {
+        self.reader.get_ref()
     }
 
     /// Sends one or more lines, and adds the final newline if it is missing.
     pub fn send(&mut self, lines: &str) -> io::Result<()> {
         let missing_newline = if lines.ends_with('\n') { "" } else { "\n" };
-        self.stream.write_all(format!("{lines}{missing_newline}").as_bytes())
+        self.stream().write_all(format!("{lines}{missing_newline}").as_bytes())
     }
 
     pub fn send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.stream.write_all(bytes)
+        self.stream().write_all(bytes)
     }
 
     /// Reads the next line, without its newline. Returns an empty string at the end of the stream.

@@ -369,7 +369,7 @@ impl TestCluster {
     pub fn request(&self, node: usize, lines: &str) -> io::Result<Vec<String>> {
         let mut connection = self.connect(node)?;
         connection.send(lines)?;
-        connection.stream.shutdown(Shutdown::Write)?;
+        connection.stream().shutdown(Shutdown::Write)?;
         let mut reply = String::new();
         connection.reader.read_to_string(&mut reply)?;
         Ok(reply.lines().map(str::to_string).collect())

@@ -90,7 +90,7 @@ impl RetryingClient {
     fn try_request(&mut self, request: &str) -> Option<Answer> {
         if self.connection.is_none() {
             let connection = Connection::open(self.nodes[self.current_node]).ok()?;
-            connection.stream.set_read_timeout(Some(READ_TIMEOUT)).ok()?;
+            connection.stream().set_read_timeout(Some(READ_TIMEOUT)).ok()?;
             self.connection = Some(connection);
         }
         let connection = self.connection.as_mut()?;

@@ -159,7 +159,8 @@ fn marked_watch_and_requests_without_newline_are_supported() {
     line_protocol::assert_reply(&cluster, 1, "watch marks past", "error bad-request");
     let send_without_newline = |request: &str| {
         let mut connection = cluster.connect_or_fail(1);
-        let sent = connection.send_bytes(request.as_bytes()).and_then(|()| connection.stream.shutdown(Shutdown::Write));
+        let sent =
+            connection.send_bytes(request.as_bytes()).and_then(|()| connection.stream().shutdown(Shutdown::Write));
         sent.and_then(|()| connection.read_line()).unwrap()
     };
     // A request that only reads may omit its final newline.

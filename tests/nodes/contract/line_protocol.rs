@@ -29,7 +29,7 @@ pub fn assert_reply(cluster: &TestCluster, node: usize, request: &str, pattern: 
 /// Sends `bytes`, shuts down the write half of the connection, and returns all reply lines.
 fn send_and_close(cluster: &TestCluster, node: usize, bytes: &[u8]) -> Vec<String> {
     let mut connection = cluster.connect_or_fail(node);
-    let sent = connection.send_bytes(bytes).and_then(|()| connection.stream.shutdown(Shutdown::Write));
+    let sent = connection.send_bytes(bytes).and_then(|()| connection.stream().shutdown(Shutdown::Write));
     assert!(sent.is_ok(), "{sent:?}");
     let next_line = || connection.read_line().ok().filter(|next_line| !next_line.is_empty());
     std::iter::from_fn(next_line).collect()
@@ -158,7 +158,7 @@ fn only_read_requests_may_omit_final_newline() {
         assert!(reply.first().is_some_and(|first| matches_pattern(first, pattern)), "{request}: {reply:?}");
     }
     let mut watcher = cluster.connect_or_fail(1);
-    let sent = watcher.send_bytes(b"watch").and_then(|()| watcher.stream.shutdown(Shutdown::Write));
+    let sent = watcher.send_bytes(b"watch").and_then(|()| watcher.stream().shutdown(Shutdown::Write));
     assert!(sent.is_ok() && watcher.read_line().is_ok_and(|line| line == "ok watching node_1"));
     // Without a newline, the node must reject requests that change state, and read requests that are truncated.
     for request in
