@@ -8,6 +8,7 @@ use std::path::{MAIN_SEPARATOR_STR, Path, PathBuf};
 use super::super::tests::TempDir;
 use super::super::{Opened, open};
 use super::*;
+use crate::test_util::visible_entries;
 
 /// The name and the bytes of each file in a directory, sorted by name.
 type Contents = Vec<(String, Vec<u8>)>;
@@ -18,7 +19,7 @@ fn fixture_path(fixture: &str) -> PathBuf {
 
 /// Leaves out the lock file, which Windows refuses to read while it is locked.
 fn contents(dir: &Path) -> Contents {
-    let files = fs::read_dir(dir).unwrap().map(|file| file.unwrap()).filter(|file| file.file_name() != "lock");
+    let files = visible_entries(dir).filter(|file| file.file_name() != "lock");
     let mut files: Contents =
         files.map(|file| (file.file_name().into_string().unwrap(), fs::read(file.path()).unwrap())).collect();
     files.sort();

@@ -19,6 +19,7 @@ use std::time::UNIX_EPOCH;
 use crate::disk::log_text::trim_trailing_nuls;
 use crate::disk::sync;
 use crate::disk::tests::TempDir;
+use crate::test_util::visible_entries;
 
 /// The model reads only this much of a file, because a log file ends in up to 4 MiB of NULs.
 const MAX_FILE_BYTES: usize = 4096;
@@ -64,8 +65,7 @@ impl std::fmt::Debug for Image {
 /// Returns the name and path of each entry of a directory. Omits `lock` and an empty `committed`, which make no
 /// difference to recovery, and would each double the number of images.
 fn entries(dir: &Path) -> impl Iterator<Item = (String, PathBuf)> {
-    let entries = fs::read_dir(dir).unwrap().map(Result::unwrap);
-    let entries = entries.map(|entry| (entry.file_name().into_string().unwrap(), entry.path()));
+    let entries = visible_entries(dir).map(|entry| (entry.file_name().into_string().unwrap(), entry.path()));
     entries.filter(|(name, path)| name != "lock" && !(name == "committed" && path.metadata().unwrap().len() == 0))
 }
 

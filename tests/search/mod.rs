@@ -38,7 +38,7 @@ use super::judge;
 use super::members::Members;
 use super::state::{TraceItem, VirtualCluster};
 use crate::raft::Raft;
-use crate::test_util::case_count;
+use crate::test_util::{case_count, visible_entries};
 use crate::text::random::Random;
 use crate::types::NodeId;
 use crate::verify::property::Property;
@@ -64,7 +64,7 @@ fn no_story_of_two_terms_violates_safety() {
 fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("client/stories/levels");
     let mut checked_count = 0;
-    for file in fs::read_dir(dir).unwrap().map(Result::unwrap) {
+    for file in visible_entries(&dir) {
         let (name, text) = (file.file_name().display().to_string(), fs::read_to_string(file.path()).unwrap());
         let last_goal =
             text.lines().filter_map(|line| line.strip_prefix("goal ")).next_back().expect("a level has a goal");

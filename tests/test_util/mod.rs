@@ -1,8 +1,15 @@
-//! Helpers for the unit tests in `src`, to scale the number of random cases and to measure CPU time.
+//! Helpers for the unit tests in `src`, to list fixtures, scale the number of random cases, and measure CPU time.
 
+use std::path::Path;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
+
+/// Lists a directory without its hidden files, which other programs add: macOS writes `.DS_Store` and `._NAME`.
+pub fn visible_entries(dir: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
+    let entries = fs::read_dir(dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
+    entries.map(Result::unwrap).filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'))
+}
 
 /// Returns the number of random cases to run: `base_count` times the environment variable `CASES` (default 1).
 pub fn case_count(base_count: u64) -> u64 {

@@ -52,13 +52,15 @@ fn read(path: &str) -> String {
 }
 
 /// Returns the project-relative path and the text of each file under `roots` whose name ends with one of `suffixes`.
+/// Skips hidden files, such as the `._NAME` files of macOS.
 fn read_files(roots: &[&str], suffixes: &[&str]) -> Vec<(String, String)> {
     let (mut pending, mut found): (Vec<PathBuf>, _) = (roots.iter().map(PathBuf::from).collect(), Vec::new());
     while let Some(path) = pending.pop() {
         let name = path.display().to_string().replace(MAIN_SEPARATOR, "/");
         if root().join(&path).is_dir() {
             let entries = fs::read_dir(root().join(&path)).unwrap_or_else(|error| panic!("{name}: {error}"));
-            pending.extend(entries.flatten().map(|entry| path.join(entry.file_name())));
+            let names = entries.flatten().map(|entry| entry.file_name());
+            pending.extend(names.filter(|name| !name.to_string_lossy().starts_with('.')).map(|name| path.join(name)));
         } else if suffixes.iter().any(|suffix| name.ends_with(suffix)) {
             found.push((name.clone(), read(&name)));
         }

@@ -8,6 +8,7 @@ use std::fs;
 
 use crate::event::mark::Marker;
 use crate::event::{EntryText, Event, EventKind, PeerState, Source, Span};
+use crate::test_util::visible_entries;
 use crate::types::{DiskId, EntryId, NodeId, Role};
 use crate::verify::logs::{LogReader, Verdict, check_properties};
 use crate::verify::property::Property;
@@ -286,7 +287,7 @@ fn verify_detects_falsified_log_lines() {
 fn sample_error_messages() -> Vec<String> {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/transcripts");
     let mut error_messages = vec!["node_3 claims to be the leader of t2, but that is this node".to_owned()];
-    let files = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
+    let files = visible_entries(dir.as_ref()).map(|file| file.path());
     for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "txt")) {
         let text = fs::read_to_string(file).unwrap();
         error_messages.extend(text.lines().filter_map(|line| Some(line.split_once(" ERROR ")?.1.trim().to_owned())));
