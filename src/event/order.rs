@@ -13,7 +13,7 @@ use crate::event::{Event, EventKind, Reason, Source, Span};
 use crate::types::{EntryId, Index, NodeId, Role, Term};
 
 pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// How far a clock may move backwards across a restart. A larger jump is interpreted as the next day.
+/// How far a clock may move backwards. A larger step back means the next day, as after a night in sleep mode.
 const MAX_CLOCK_SETBACK: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// An occurrence that one log line reports, and that other lines depend on.
@@ -257,7 +257,7 @@ fn build_streams<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
         let (mut latest, mut correction) = (at, at);
         let time = |event: &&Event| {
             // Add whole days, so that the time keeps growing after midnight.
-            at = continuous_time(event.at, at, matches!(event.fact, EventKind::Start { .. }));
+            at = time_after(event.at, at);
             // If the clock was set back, shift the following times so that they never decrease.
             latest = latest.max(at + correction);
             correction = latest - at;
@@ -279,11 +279,18 @@ fn millis(time: &Duration) -> i128 {
 }
 
 /// Converts the time of day `at` to a time that continues across midnight, by adding whole days. `previous` is the
-/// converted time of the preceding line. `is_start` is true for the first line of a process.
-pub fn continuous_time(at: Duration, previous: Duration, is_start: bool) -> Duration {
-    let earliest = previous.saturating_sub(if is_start { MAX_CLOCK_SETBACK } else { DAY / 2 });
+/// converted time of the preceding line.
+#[doc(hidden)]
+pub fn time_after(at: Duration, previous: Duration) -> Duration {
+    let earliest = previous.saturating_sub(MAX_CLOCK_SETBACK);
     let days = earliest.saturating_sub(at).as_millis().div_ceil(DAY.as_millis());
     at + DAY * days as u32
+}
+
+/// Adds whole days to the time of day `at`, until it is at most two hours before `previous`. The last parameter has no
+/// effect, and remains for programs written against earlier releases.
+pub fn continuous_time(at: Duration, previous: Duration, _is_start: bool) -> Duration {
+    time_after(at, previous)
 }
 
 /// Returns the first and the last of these times.

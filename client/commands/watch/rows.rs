@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use raft_lab::event::order::continuous_time;
+use raft_lab::event::order::time_after;
 use raft_lab::event::{Event, EventKind, PeerState, Reason, Source, Span, StartSettings};
 use raft_lab::types::NodeId;
 
@@ -56,7 +56,7 @@ impl HeartbeatGroup {
     fn add(&mut self, event: &Event) {
         if event.node == self.event.node {
             self.count += 1;
-            self.duration += continuous_time(event.at, self.event.at, false).saturating_sub(self.event.at);
+            self.duration += time_after(event.at, self.event.at).saturating_sub(self.event.at);
             self.event = event.clone();
         } else if event.node == self.leader {
             *self = HeartbeatGroup::start(self.leader, event);

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raft_lab::event::order::continuous_time;
+use raft_lab::event::order::time_after;
 use raft_lab::event::{Event, EventKind};
 use raft_lab::types::NodeId;
 use raft_lab::wire::fault::Fault;
@@ -62,7 +62,7 @@ impl FaultGroup {
     }
 
     pub fn has_ended_before(&self, event: &Event) -> bool {
-        continuous_time(event.at, self.last.at, false) > self.last.at + IDLE_TIMEOUT
+        time_after(event.at, self.last.at) > self.last.at + IDLE_TIMEOUT
     }
 }
 

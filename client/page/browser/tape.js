@@ -7,6 +7,8 @@
   // The most states that are kept, to look back fast.
   const MAX_CHECKPOINTS = 100;
   const DAY = 86400000;
+  // As in src/event/order.rs: if a node's clock steps back by more than this, it is the next day.
+  const MAX_CLOCK_SETBACK = 2 * 3600000;
   // If more lines than this come in a second, the ladder folds those that are not about elections or faults.
   const COLLAPSE_RATE = 100;
   // The line of a cause may come after its effect. For this many of the web server's last lines the page still looks
@@ -96,7 +98,8 @@
       this.step = 1000;
       this.cache = null;
       this.causes = new Causes();
-      this.day = 0;
+      // The time of each node's last line.
+      this.lastTimes = {};
       this.firstBeats = {};
       // The steps of a story that let time pass for all nodes.
       this.runs = new Set();
@@ -118,13 +121,10 @@
       const before = this.lines.length;
       for (const line of lines) {
         const last = this.lines[this.lines.length - 1];
-        line.at += this.day;
-        if (last && line.at < last.at - DAY / 2) {
-          this.day += DAY;
-          line.at += DAY;
-        } else if (last && line.at > last.at + DAY / 2) {
-          line.at -= DAY;
-        }
+        // A line has no date. Choose the day that puts it nearest to the last line.
+        if (last) line.at += Math.round((last.at - line.at) / DAY) * DAY;
+        if (line.at < this.lastTimes[line.node] - MAX_CLOCK_SETBACK) line.at += DAY;
+        this.lastTimes[line.node] = line.at;
         changed = Math.min(changed, this.insert(line));
         this.causes.add(line);
         // A claim names the lines that decide it.

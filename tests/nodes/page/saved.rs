@@ -70,6 +70,27 @@ fn page_reports_multiple_runs_and_disabled_javascript() {
     }
 }
 
+/// The times are UTC, so a night may or may not include midnight.
+#[test]
+#[ignore = "needs chromedriver"]
+fn time_continues_after_a_night_in_sleep_mode() {
+    let (browser, dir) = (Browser::start(), TempDir::new());
+    let log = dir.path().join("run.log");
+    let heartbeats = |hour: u32| {
+        [2, 3].map(|node| {
+            format!("{hour:02}:00:00.000 node_{node} t1  FOLLOWER  HEARTBEAT  received from leader node_1\n")
+        })
+    };
+    fs::write(&log, [1, 17, 9, 8].map(heartbeats).concat().concat()).unwrap();
+    let (_replay, url) = ClientProcess::replay(&log);
+    browser.open(&url);
+    browser.wait_until("Page.run.tape.lines.length === 8");
+    assert_eq!(
+        browser.eval("Page.run.tape.lines.filter(l => l.node === 2).map(l => l.at / 3600000).join()"),
+        "1,17,33,32"
+    );
+}
+
 /// Covers two situations in which the page must draw before it has all data. First, a link opens a saved run at a
 /// timestamp. Second, lines are added to an empty page while it scrolls, and the first line mentions a node that has
 /// not logged anything yet.

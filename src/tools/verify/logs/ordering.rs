@@ -38,7 +38,7 @@ pub fn concat_processes(processes: Vec<(usize, ProcessLines)>, run: usize) -> Ve
         for (i, ProcessLine { place, mut event, is_sure, after_hole }) in process.lines.into_iter().enumerate() {
             let is_first = i == 0;
             // Add whole days, so that the timestamps keep increasing past midnight.
-            event.at = order::continuous_time(event.at, prev_time, is_first);
+            event.at = order::time_after(event.at, prev_time);
             prev_time = event.at;
             lines.push(LogLine { place, event: Arc::new(event), is_sure, after_hole, is_first, cluster, run });
         }
@@ -66,11 +66,25 @@ fn sort_processes(mut processes: Vec<(usize, ProcessLines)>) -> Vec<(usize, Proc
     for indexes in by_disk.into_values() {
         let mut sorted = indexes.clone();
         sorted.sort_by_key(|index| processes[*index].1.terms());
+        if !is_sequential {
+            sort_within_terms(&mut sorted, &processes);
+        }
         indexes.into_iter().zip(sorted).for_each(|(position, index)| rank[index] = position);
     }
     let mut processes: Vec<_> = rank.into_iter().zip(processes).collect();
     processes.sort_by_key(|(rank, _)| *rank);
     processes.into_iter().map(|(_, process)| process).collect()
+}
+
+/// Orders the processes of one disk that have the same terms by how soon they start after the preceding process. The
+/// time of day alone would put a restart in the morning before one of the previous evening.
+fn sort_within_terms(indexes: &mut [usize], processes: &[(usize, ProcessLines)]) {
+    let span = |index: usize| order::span(processes[index].1.lines.iter().map(|line| line.event.at));
+    let mut previous_end = Duration::ZERO;
+    for group in indexes.chunk_by_mut(|a, b| processes[*a].1.terms() == processes[*b].1.terms()) {
+        group.sort_by_key(|index| order::time_after(span(*index).0, previous_end));
+        previous_end = span(group[group.len() - 1]).1;
+    }
 }
 
 /// Aligns the dates of `streams`, each of which holds the lines of one node. If some begin before midnight and others
