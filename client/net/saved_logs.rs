@@ -15,6 +15,9 @@ const CHECK_COMMAND: &str = "docker compose logs | docker exec -i lab client ver
 const SAVE_COMMAND: &str = "docker compose logs | docker compose run --rm -T client columns --raw - > run.log";
 /// The start of the command that runs the client on files in the current directory.
 const MOUNT_COMMAND: &str = r#"docker run --rm -l com.docker.compose.project -v "${PWD}:/w" -w /w raft-lab client"#;
+/// The advice for a line that has no valid mark, and looks garbled.
+pub const ENCODING_HELP: &str = "help: Windows PowerShell 5 garbles non-ASCII text in pipes and files. If you used it, \
+                                 run the command with | or > again inside cmd /c \"...\"";
 
 /// Reads and parses the named files. The name `-` means standard input.
 pub fn read_saved_logs(names: &[String]) -> Result<Logs, Failure> {

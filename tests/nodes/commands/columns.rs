@@ -6,6 +6,7 @@ use std::process::Stdio;
 
 use crate::common::TempDir;
 use crate::common::client_harness::*;
+use crate::common::marks::add_marks;
 
 fn run_columns(arguments: &[&str]) -> std::process::Output {
     run_client(&[], &[&["columns"], arguments].concat())
@@ -86,13 +87,14 @@ fn columns_exits_successfully_when_stdout_is_closed() {
 /// The saved output of a correct run, in which nodes are restarted.
 const RUN: &str = include_str!("../logs/lab.log");
 
-fn save_raw(input: &str) -> String {
+/// Returns the standard output and the standard error of `columns --raw`.
+fn save_raw(input: &str) -> (String, String) {
     let dir = TempDir::new();
     let log = dir.path().join("run.log");
     fs::write(&log, input).unwrap();
     let output = run_columns(&["--raw", log.to_str().unwrap()]);
-    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
-    utf8(&output.stdout).to_owned()
+    assert!(output.status.success(), "{output:?}");
+    (utf8(&output.stdout).to_owned(), utf8(&output.stderr).to_owned())
 }
 
 fn verify_exit_code(input: &str) -> Option<i32> {
@@ -113,7 +115,8 @@ fn raw_prints_each_line_once_in_order_without_prefix_or_colour() {
     let with_prefix = |prefix: &str| String::from_iter(lines.iter().map(|line| format!("{prefix}{line}\x1b[0m\r\n")));
     let input =
         format!("Attaching to lab\n{}{}", with_prefix("\x1b[36mnode_1  |\x1b[0m \x1b[2m"), with_prefix("lab  | "));
-    let saved = save_raw(&input);
+    let (saved, warning) = save_raw(&input);
+    assert_eq!(warning, "");
     let mut saved_lines = Vec::from_iter(saved.lines());
     assert!(saved_lines.is_sorted_by_key(|line| &line[..8]), "{saved}");
     saved_lines.sort_by_key(|line| line.split(' ').nth(1));
@@ -137,10 +140,32 @@ fn raw_keeps_damaged_lines_so_that_verify_gives_the_same_result() {
         (restart, format!("{partial_line}{}", lines[restart]), 0),
     ] {
         let input = [&lines[..index], &[&*damaged], &lines[index + 1..]].concat().join("\n");
-        let saved = save_raw(&input);
+        let (saved, warning) = save_raw(&input);
+        assert_eq!(warning.contains("may have been altered"), exit_code == 3, "{damaged}: {warning}");
         let expected = if index == restart { format!("{partial_line}\n{}", lines[restart]) } else { damaged };
         assert!(format!("\n{saved}").contains(&format!("\n{expected}\n")), "{expected} is not in\n{saved}");
         assert_eq!([verify_exit_code(&input), verify_exit_code(&saved)], [Some(exit_code); 2], "{expected}");
+    }
+}
+
+#[test]
+fn raw_warns_about_altered_lines_and_names_powershell_only_for_garbled_text() {
+    let run = add_marks(
+        r#"12:00:00.000 node_2 t0  FOLLOWER  START      node_2 of 3, election timeout 6-10 s, heartbeat every 2 s, new disk
+12:00:01.000 node_2 t1  FOLLOWER  APPEND     1@1 "really??" from leader node_1
+12:00:02.000 node_2 t1  FOLLOWER  APPEND     2@1 "Grüße" from leader node_1
+"#,
+    );
+    assert_eq!(save_raw(&run), (run.clone(), String::new()));
+    for (text, is_garbled) in
+        [("Gr????e", true), ("Gr├╝├ƒe", true), ("GrÃ¼ÃŸe", true), ("Größe", false), ("Привет?", false), ("AÇÃO", false)]
+    {
+        let altered = run.replace("Grüße", text);
+        let (saved, warning) = save_raw(&altered);
+        assert_eq!(saved, altered);
+        assert!(warning.starts_with("warning: 1 saved line may have been altered"), "{warning}");
+        assert!(warning.contains("run.log:3; "), "{warning}");
+        assert_eq!(warning.contains("PowerShell"), is_garbled, "{text}: {warning}");
     }
 }
 

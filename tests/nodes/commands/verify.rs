@@ -358,7 +358,7 @@ fn ellipses_that_powershell_has_garbled_are_restored() {
         assert_report(&marked.replace("… ", garbled), 0, &["checked 14 of 14 properties\n"]);
         assert_report(&plain.replace("… ", garbled), 0, &["; lines without a valid mark may be"]);
     }
-    // A repaired line must match its mark. Only other non-ASCII text points to PowerShell.
+    // A repaired line must match its mark. Only other garbled text points to PowerShell.
     let edited = marked.replace("… ", "??? ").replace("2 entries no-op", "2 entries \"x\"");
     assert!(!assert_report(&edited, 3, &["may have been altered"]).contains("cmd /c"));
     let marked = add_marks(&(plain + "12:00:19.000 node_2 t2  LEADER    CLIENT     get \"grün\" failed\n"));
@@ -368,6 +368,10 @@ fn ellipses_that_powershell_has_garbled_are_restored() {
     {
         let report = assert_report(&garbled, 3, &[]);
         assert!(report.lines().last().is_some_and(|line| line.contains("inside cmd /c")), "{report}");
+    }
+    for intact in ["Grüße", "Привет", "日本語", "why?"] {
+        let report = assert_report(&valid_output().replace("SET 5", intact), 3, &["seem to violate"]);
+        assert!(!report.contains("PowerShell"), "{report}");
     }
 }
 

@@ -12,7 +12,7 @@ use super::encoding::{self, FileKind};
 use super::merged::Logs;
 use super::original::OriginalTexts;
 use super::parsed::{FilePlace, Hole, MarkInfo, ParsedLine};
-use super::repair::{may_stay_garbled, normalize_punctuation, restore_ellipses};
+use super::repair::{looks_garbled, normalize_punctuation, restore_ellipses};
 use super::strip::{contains_second_line, find_embedded_start, is_relayed, parse_line_head, strip};
 use super::{clusters, processes};
 use crate::event::Event;
@@ -156,6 +156,12 @@ impl LogReader {
         }
     }
 
+    /// Returns the places of the lines so far that look as if a wrong encoding had changed them.
+    #[doc(hidden)]
+    pub fn garbled_places(&self) -> BTreeSet<FilePlace> {
+        self.maybe_garbled.clone()
+    }
+
     /// Like [`LogReader::finish`], but also returns whether a wrong encoding may have changed an unverified line.
     #[doc(hidden)]
     pub fn finish_and_check_encoding(mut self) -> (Logs, bool) {
@@ -197,7 +203,7 @@ impl LogReader {
         if start.is_some() || parse_line_head(&text).is_some() {
             let (truncated_line, text) = text.split_at(start.unwrap_or(0));
             self.abandon_pending();
-            self.maybe_garbled.extend(may_stay_garbled(text).then_some(place));
+            self.maybe_garbled.extend(looks_garbled(text).then_some(place));
             self.parse_unmarked(place, truncated_line);
             self.pending =
                 Some(PendingLine { place, fragments: vec![(text.to_owned(), width)], is_relayed: is_relayed(raw) });

@@ -40,9 +40,15 @@ pub fn restore_ellipses(text: &str) -> Option<String> {
     (restored != text).then_some(restored)
 }
 
-/// Returns whether `text` may contain garbled characters that [`restore_ellipses`] does not repair.
-pub fn may_stay_garbled(text: &str) -> bool {
-    restore_ellipses(text).as_deref().unwrap_or(text).contains(may_be_garbled)
+/// Returns whether `text` has the typical signs of a wrong encoding, apart from what [`restore_ellipses`] repairs.
+///
+/// A non-ASCII character has several bytes, so it turns into several characters. `ü` becomes `??` in a pipe, `├╝` in a
+/// console's code page, and `Ã¼` in Latin-1. Neither a single `?` nor an intact `ü` is such a sign.
+pub fn looks_garbled(text: &str) -> bool {
+    let restored = restore_ellipses(text);
+    let text = restored.as_deref().unwrap_or(text);
+    let is_garbled_pair = |(a, b): (char, char)| matches!(a, '─'..='▓' | 'Â' | 'Ã' | 'Ð') && !b.is_ascii();
+    text.contains("??") || !text.is_ascii() && text.chars().zip(text.chars().skip(1)).any(is_garbled_pair)
 }
 
 /// Returns whether `c` can result from decoding UTF-8 with another encoding. `…` is excluded, as it needs no repair.
