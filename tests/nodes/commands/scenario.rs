@@ -142,9 +142,8 @@ fn scenarios_run_on_live_cluster() {
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}\n{}", cluster.recent_output());
     assert!(printed.contains("\n2 of 2 scenarios passed\n"), "{printed}");
-    // Join the lines of the introduction, because the length of the client's path affects where they wrap.
-    let introduction = printed.lines().skip(1).take(3).map(str::trim).collect::<Vec<_>>().join(" ");
-    assert!(shorten_client_path(&introduction).contains("client heal"), "{printed}");
+    // The command must stay on one line, however long the client's path is.
+    assert!(shorten_client_path(&printed).contains("$ client heal\n"), "{printed}");
     // The story's text refers to term 2, but this cluster is in a later term. The output must show the actual term.
     let term = cluster.newest_term();
     for expected in [format!("✓ node_2 became leader in term {term}\n"), format!("learned of term {term} from")] {
