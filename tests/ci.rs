@@ -22,12 +22,13 @@ fn run_ci_expecting_setup_failure(ci_variable: &str, arguments: &[&str]) -> (Str
     fs::create_dir_all(&bin).unwrap();
     // Copy `.ci`, link the unstubbed programs, and create the stub `record`. The stub appends its command line to the
     // file `calls`. It fails only when it is called as `docker`, to imitate a stopped Docker daemon.
+    // The scripts need `chmod` too, because some programs unpack a zip archive without its permissions.
     //
     // A child process writes these files to avoid "text file busy" errors. If this process wrote them, a process forked
     // by a concurrent test could inherit the open files, and Linux would refuse to execute them.
     let prepare_script = format!(
         r#"cp -r "$0/.ci" . && for name in {unstubbed}; do ln -s "$(type -P $name)" bin/; done && touch calls &&
-        printf '#!/bin/sh\necho "${{0##*/}} $*" >>calls\n[ "${{0##*/}}" != docker ]\n' >record && chmod +x record"#,
+        printf '#!/bin/sh\necho "${{0##*/}} $*" >>calls\n[ "${{0##*/}}" != docker ]\n' >record && chmod +x record .ci/*"#,
         unstubbed = UNSTUBBED_PROGRAMS.join(" ")
     );
     let status =

@@ -34,6 +34,8 @@ fn released_client_works_with_current_library() {
             .current_dir(ROOT),
     );
     run_ok(Command::new("tar").args(["-xf", "client.tar"]).current_dir(&package));
+    // Not `{ROOT:?}`: Rust escapes combining accents, as in macOS's paths, in a syntax that TOML lacks.
+    let root = format!("\"{}\"", ROOT.replace('\\', r"\\").replace('"', "\\\""));
     let manifest = format!(
         r#"
         [package]
@@ -45,7 +47,7 @@ fn released_client_works_with_current_library() {
         path = "client/main.rs"
 
         [dependencies]
-        raft-lab = {{ path = {ROOT:?} }}
+        raft-lab = {{ path = {root} }}
 
         [workspace]
         "#

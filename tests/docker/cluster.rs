@@ -41,11 +41,10 @@ pub fn capture_output(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"))
 }
 
-/// Runs a shell command in `dir`, which is absolute or relative to the project root.
+/// Runs a shell command in `dir`, which is absolute or relative to the project root. `$PROJECT_ROOT` is that root.
 pub fn run_in_shell(command: &str, dir: &str) -> Output {
-    capture_output(
-        Command::new("sh").args(["-c", command]).current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(dir)),
-    )
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    capture_output(Command::new("sh").args(["-c", command]).env("PROJECT_ROOT", root).current_dir(root.join(dir)))
 }
 
 /// Runs a command that must succeed, and returns its standard output.
@@ -96,7 +95,7 @@ pub fn compose_with_default_timers(size: usize, arguments: &[&str]) -> Command {
 
 /// Runs a shell command of the manual in `dir`. Its Compose commands act on the test cluster.
 pub fn run_manual_command(command: &str, dir: &str) -> String {
-    let compose = format!("{} -p {PROJECT} -f '{}/docker-compose.yml' ", compose_program(), env!("CARGO_MANIFEST_DIR"));
+    let compose = format!(r#"{} -p {PROJECT} -f "$PROJECT_ROOT/docker-compose.yml" "#, compose_program());
     let output = run_in_shell(&command.replace("docker compose ", &compose), dir);
     assert!(output.status.success(), "{command}: {output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()

@@ -227,7 +227,7 @@ fn assert_verdicts(nodes: &[Variant], seed: u64) {
 /// report has a link that encodes a story, which is a script of commands. `client play` runs the story.
 fn find_reproduction_error(code: &str, failure_report: &str, seed: &str) -> Option<String> {
     let Some((_, link)) =
-        failure_report.split_once(" play ").and_then(|(_, rest)| rest.lines().next()?.split_once(' '))
+        failure_report.split_once(" play ").and_then(|(_, rest)| rest.lines().next()?.rsplit_once(' '))
     else {
         return Some(format!("the report has no link to a story: {failure_report}"));
     };

@@ -15,8 +15,8 @@ use std::{env, thread};
 use crate::common::sample::multibyte_text;
 use crate::common::terminal::Terminal;
 use crate::common::{
-    SLOW_TIMERS, TEST_TIMEOUT, TempDir, TestCluster, VERY_SLOW_TIMERS, build_preload_library, clean_command,
-    find_free_port_range, replace_program,
+    SLOW_TIMERS, TEST_TIMEOUT, TempDir, TestCluster, VERY_SLOW_TIMERS, clean_command, find_free_port_range,
+    preload_library, replace_program,
 };
 
 struct ImitatedSystem {
@@ -27,13 +27,11 @@ struct ImitatedSystem {
 
 impl ImitatedSystem {
     fn new(behaviours: &'static str) -> ImitatedSystem {
-        let dir = TempDir::new();
-        build_preload_library("other_systems", &dir.path().join("preload.so"));
-        ImitatedSystem { behaviours, dir }
+        ImitatedSystem { behaviours, dir: TempDir::new() }
     }
 
     fn preload_into(&self, mut command: Command) -> Command {
-        command.env("LD_PRELOAD", self.dir.path().join("preload.so")).env("IMITATE", self.behaviours);
+        command.env("LD_PRELOAD", preload_library("other_systems")).env("IMITATE", self.behaviours);
         if self.behaviours.contains("windows") {
             command.env("RAFT_LAB_WINDOWS_SOCKETS", "1");
         }
@@ -110,7 +108,7 @@ impl Drop for ClusterProcess {
 #[test]
 fn cluster_command_passes_on_env_except_node_settings() {
     let mut client = clean_command(env!("CARGO_BIN_EXE_client"));
-    client.env("SystemRoot", r"C:\Windows").env("PRE_VOTE", "invalid").env("NODE_ID", "7");
+    client.env_clear().env("SystemRoot", r"C:\Windows").env("PRE_VOTE", "invalid").env("NODE_ID", "7");
     let cluster = ClusterProcess::start(client);
     cluster.wait_for_line("START      node_1 of 1");
     let line = cluster.wait_for_line("node_1 runs at");

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::{env, fs};
 
-use crate::common::browser::Browser;
+use crate::common::browser::{Browser, file_url};
 use crate::common::web::json::Json;
 use crate::common::web::json_member;
 use crate::common::{TempDir, binary_path, clean_command};
@@ -58,7 +58,7 @@ fn single_file_page_works_offline_and_matches_client() {
     let dir = TempDir::new();
     let file = find_or_build_page(dir.path());
     browser.go_offline();
-    let url = format!("file://{}", file.display()).replace(' ', "%20");
+    let url = file_url(&file);
     browser.open(&url);
     browser.wait_until("document.querySelector('[data-node=\"1\"]')");
     browser.run_script("document.querySelector('#ring .clock').dispatchEvent(new Event('click'))");

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::common::client_harness::{assert_gave_up, assert_success, client_command, run_client, utf8};
 use crate::common::sample::multibyte_text;
 use crate::common::web::WebServer;
-use crate::common::{TempDir, TestCluster, build_preload_library, proc_status_value, replace_program};
+use crate::common::{TempDir, TestCluster, preload_library, proc_status_value, replace_program};
 
 /// The election timeout is long enough to avoid elections even if a sync takes seconds.
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "20000-25000"), ("HEARTBEAT_INTERVAL_MS", "1000")];
@@ -25,14 +25,12 @@ pub struct SlowDiskCluster {
 impl SlowDiskCluster {
     pub fn start() -> SlowDiskCluster {
         let dir = TempDir::new();
-        let library = dir.path().join("preload.so");
-        build_preload_library("slow_disk", &library);
         let mut nodes = TestCluster::new_stopped(3, &TIMERS);
         for node in 1..=3 {
             // Ignore `$PROGRAMS`, which can select another `node` binary. That binary may be linked statically, and
             // `LD_PRELOAD` would then have no effect.
             let mut command = replace_program(env!("CARGO_BIN_EXE_node"), &[], &nodes.node_command(node));
-            command.env("LD_PRELOAD", &library).env("SLOW_SYNC", dir.path().join("millis"));
+            command.env("LD_PRELOAD", preload_library("slow_disk")).env("SLOW_SYNC", dir.path().join("millis"));
             nodes.start_node_with(node, command);
         }
         nodes.start_first_election();

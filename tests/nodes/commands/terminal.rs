@@ -97,10 +97,10 @@ fn watch_starts_at_last_election_and_shows_discarded_entry() {
 fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
     let (dir, base_port, http_port) =
         (TempDir::new(), find_free_port_range(3).to_string(), find_free_port_range(3).to_string());
-    let setup = format!("stty cols 80 rows 24; export TMPDIR='{}'; echo $$", dir.path().display());
     let timers = ["--election-timeout-ms=1200-2000", "--heartbeat-interval-ms=150"];
-    let mut terminal = Terminal::start_with_setup(
-        &setup,
+    let mut terminal = Terminal::start_with_paths(
+        "stty cols 80 rows 24; echo $$",
+        &[("TMPDIR", dir.path())],
         &[&["cluster", "--base-port", &base_port, "--http-base", &http_port], &timers[..]].concat(),
     );
     let footer = format!("-- page: http://127.0.0.1:{http_port}/  commands: stop N, start N, help, quit");
@@ -176,8 +176,8 @@ fn cluster_with_redirected_output_shows_its_messages_on_the_terminal() {
     let dir = TempDir::new();
     let (log, port) = (dir.path().join("run.log"), find_free_port_range(2));
     let (node_port, http_port) = (format!("--base-port={port}"), format!("--http-base={}", port + 1));
-    let redirect = format!("stty cols 80; exec > '{}'", log.display());
-    let mut terminal = Terminal::start_with_setup(&redirect, &["cluster", "1", &node_port, &http_port]);
+    let arguments = ["cluster", "1", &node_port, &http_port];
+    let mut terminal = Terminal::start_with_paths(r#"stty cols 80; exec > "$LOG""#, &[("LOG", &log)], &arguments);
     terminal.wait_for_row(0, &["for a browser: http://"]);
     terminal.type_keys("start 1\nquit\n");
     terminal.wait_for_row(0, &["node_1 is already running"]);

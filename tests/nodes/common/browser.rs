@@ -5,6 +5,7 @@
 use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
@@ -44,6 +45,15 @@ fn driver_command(port: u16) -> Command {
     command
 }
 
+/// Returns the URL of a file. Percent-encodes the path, in which `#`, `?` and `%` would have another meaning.
+pub fn file_url(path: &Path) -> String {
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || br"/\:.-_".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    format!("file://{}", String::from_iter(path.to_string_lossy().bytes().map(encode)))
+}
+
 pub struct Browser {
     driver: Child,
     port: u16,
@@ -57,7 +67,9 @@ pub struct Browser {
 impl Browser {
     pub fn start() -> Browser {
         require_program("chromedriver");
-        let (dir, port) = (TempDir::new(), free_port());
+        // Chromium creates a Unix socket here, whose path is limited to about 100 bytes. `TMPDIR` may be too long.
+        let dir = if cfg!(unix) { TempDir::new_in(Path::new("/tmp")) } else { TempDir::new() };
+        let port = free_port();
         let mut command = driver_command(port);
         command.envs(temp_dir_env(dir.path()));
         let driver = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();

@@ -1,8 +1,8 @@
 //! Linux-only test helpers. They limit and measure a node's resources, and build libraries for `LD_PRELOAD`.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::path::Path;
+use std::fs::{self, File};
+use std::os::fd::AsRawFd;
 use std::process::Command;
 use std::sync::Mutex;
 
@@ -12,23 +12,27 @@ use super::{TestCluster, binary_path, lock_lines, replace_program};
 
 /// Wraps a node's command in a shell that first runs `limit`, such as `ulimit -n 200`.
 pub fn with_resource_limit(command: &Command, limit: &str) -> Command {
-    let script = format!("{limit}; exec {} \"$@\"", binary_path("node"));
-    replace_program("sh", &["-c", &script, "node"], command)
+    replace_program("sh", &["-c", &format!(r#"{limit}; exec "$0" "$@""#), &binary_path("node")], command)
 }
 
-/// Compiles the file `preload.rs` in `tests/nodes/{dir}` to a shared library for `LD_PRELOAD`. `library` is the output
-/// path. Later calls copy the first result.
-pub fn build_preload_library(dir: &'static str, library: &Path) {
-    static BUILT: Mutex<BTreeMap<&str, Vec<u8>>> = Mutex::new(BTreeMap::new());
-    let mut built = unpoisoned(BUILT.lock());
-    if let Some(bytes) = built.get(dir) {
-        return fs::write(library, bytes).unwrap();
-    }
-    let source = format!("{}/tests/nodes/{dir}/preload.rs", env!("CARGO_MANIFEST_DIR"));
-    let status =
-        Command::new("rustc").args(["--edition=2024", "--crate-type=cdylib", &source, "-o"]).arg(library).status();
-    assert!(status.is_ok_and(|status| status.success()), "rustc cannot build {source}");
-    built.insert(dir, fs::read(library).unwrap());
+/// Compiles the file `preload.rs` in `tests/nodes/{dir}` to a shared library, once. Returns the value for `LD_PRELOAD`.
+///
+/// That variable cannot hold a path with a space or a colon. So this process keeps the library open, and the value is
+/// the path of the file descriptor in `/proc`.
+pub fn preload_library(dir: &'static str) -> String {
+    static BUILT: Mutex<BTreeMap<&str, File>> = Mutex::new(BTreeMap::new());
+    let build = || {
+        let source = format!("{}/tests/nodes/{dir}/preload.rs", env!("CARGO_MANIFEST_DIR"));
+        let library = format!("{}/{dir}-{}.so", env!("CARGO_TARGET_TMPDIR"), std::process::id());
+        let status =
+            Command::new("rustc").args(["--edition=2024", "--crate-type=cdylib", &source, "-o"]).arg(&library).status();
+        assert!(status.is_ok_and(|status| status.success()), "rustc cannot build {source}");
+        let file = File::open(&library).unwrap();
+        fs::remove_file(library).unwrap();
+        file
+    };
+    let descriptor = unpoisoned(BUILT.lock()).entry(dir).or_insert_with(build).as_raw_fd();
+    format!("/proc/{}/fd/{descriptor}", std::process::id())
 }
 
 /// Reads a numeric field, such as `Threads`, from the node's `/proc/PID/status`. The memory fields `VmRSS` and `VmHWM`

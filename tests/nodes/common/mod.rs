@@ -37,7 +37,7 @@ use raft_lab::wire::client::{Answer, NodeStatus};
 
 pub use connection::{Connection, while_sending_slowly};
 #[cfg(target_os = "linux")]
-pub use linux::{build_preload_library, proc_status_value, with_resource_limit};
+pub use linux::{preload_library, proc_status_value, with_resource_limit};
 pub use programs::{
     binary_path, clean_command, copy_program, replace_program, shorten_client_path, temp_dir_env, unescape_paths,
 };
@@ -76,8 +76,12 @@ pub struct TempDir(PathBuf);
 
 impl TempDir {
     pub fn new() -> TempDir {
+        TempDir::new_in(&std::env::temp_dir())
+    }
+
+    pub fn new_in(parent: &Path) -> TempDir {
         let number = UNIQUE_NUMBER_COUNTER.fetch_add(1, Ordering::Relaxed);
-        let path = std::env::temp_dir().join(format!("raft-lab-test-{}-{number}", std::process::id()));
+        let path = parent.join(format!("raft-lab-test-{}-{number}", std::process::id()));
         let _ = std::fs::remove_dir_all(&path);
         std::fs::create_dir_all(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         TempDir(path)

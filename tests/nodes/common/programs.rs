@@ -10,8 +10,9 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// On Windows, a process needs `SystemRoot` to open a socket, and `TEMP` or `TMP` to find the temporary directory.
-const SYSTEM_VARIABLES: [&str; 3] = ["SystemRoot", "TEMP", "TMP"];
+/// On Windows, a process needs `SystemRoot` to open a socket, and `TEMP` or `TMP` to find the temporary directory. On
+/// Unix, that is `TMPDIR`.
+const SYSTEM_VARIABLES: [&str; 4] = ["SystemRoot", "TEMP", "TMP", "TMPDIR"];
 
 /// Returns the path of the `node` or `client` binary. By default, this is the binary that Cargo built for the tests.
 pub fn binary_path(name: &str) -> String {
@@ -21,10 +22,10 @@ pub fn binary_path(name: &str) -> String {
 }
 
 /// Replaces the client's full path in `text` with `client`. The client prints its own path when it suggests a command.
-/// It quotes a path that contains spaces: `'path'` on Unix, and `& 'path'` for PowerShell.
+/// It quotes a path that has special characters: `'path'` on Unix, and `& 'path'` for PowerShell.
 pub fn shorten_client_path(text: &str) -> String {
     let path = binary_path("client");
-    [format!("& '{path}'"), format!("'{path}'"), path]
+    [format!("& '{}'", path.replace('\'', "''")), format!("'{}'", path.replace('\'', r"'\''")), path]
         .iter()
         .fold(text.to_owned(), |text, spelling| text.replace(spelling, "client"))
 }

@@ -1,6 +1,7 @@
 //! Runs the client in a pseudo-terminal, and reconstructs the screen from its output. Requires python3.
 
 use std::io::{Read, Write};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -39,8 +40,14 @@ impl Terminal {
 
     /// Runs the shell command `setup`, and then the client. The terminal's size is undefined unless `setup` sets it.
     pub fn start_with_setup(setup: &str, arguments: &[&str]) -> Terminal {
+        Terminal::start_with_paths(setup, &[], arguments)
+    }
+
+    /// Like [`Terminal::start_with_setup`], but also passes `paths` as environment variables.
+    pub fn start_with_paths(setup: &str, paths: &[(&str, &Path)], arguments: &[&str]) -> Terminal {
         require_program("python3");
         let mut command = Command::new("python3");
+        command.envs(paths.iter().copied());
         command.args(["-c", PTY_SCRIPT, setup, &binary_path("client")]).args(arguments).env_remove("COLUMNS");
         command.env("TERM", "xterm").env("NO_COLOR", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();

@@ -229,10 +229,8 @@ fn diagnostic_and_fault_commands_keep_their_interface() {
     let log: Vec<String> = (1..=3).flat_map(|node| cluster.log_lines(node)).map(|line| line + "\n").collect();
     fs::write(&log_path, log.concat()).unwrap_or_else(|error| panic!("{error}"));
     let last_line = |stdout: String| unescape_paths(stdout.lines().next_back().unwrap_or_default());
-    assert_pattern(
-        &last_line(expect_exit(0, client_command(&["verify", &log_path]), "")),
-        &format!("{log_path}: PASS: *"),
-    );
+    let result = last_line(expect_exit(0, client_command(&["verify", &log_path]), ""));
+    assert!(result.starts_with(&format!("{log_path}: PASS: ")), "{result}");
     let without_votes: String = log.iter().filter(|line| !line.contains(" VOTE ")).cloned().collect();
     assert!(last_line(expect_exit(3, client_command(&["verify", "-"]), &without_votes)).contains(": INCOMPLETE: "));
     expect_exit(2, client_command(&["verify", "-"]), "no log\n");

@@ -25,7 +25,7 @@ fn saved_page_and_replay_match_live_run() {
     let dir = TempDir::new();
     let path = dir.path().join("run.html");
     fs::write(&path, &html).unwrap();
-    browser.open(&format!("file://{}", path.display()));
+    browser.open(&file_url(&path));
     browser.wait_until("globalThis.Page?.run && document.querySelector('#mode').textContent === 'saved run'");
     assert_eq!(browser.eval(&format!("JSON.stringify({current_state})")), expected_state);
     assert!(browser.eval("document.querySelector('#verdict').textContent").contains("No safety violation"));
@@ -62,7 +62,7 @@ fn page_reports_multiple_runs_and_disabled_javascript() {
     browser.wait_until("Page.file");
     fs::write(&html_file, browser.eval("Page.file")).unwrap();
     browser.disable_scripts();
-    for page in [format!("file://{}", html_file.display()), url] {
+    for page in [file_url(&html_file), url] {
         browser.open(&page);
         let names: Vec<String> = browser.accessibility_tree().into_iter().map(|(_, name)| name).collect();
         let has_text = |text: &str| names.iter().any(|name| name.starts_with(text));
@@ -116,7 +116,7 @@ fn page_renders_correctly_with_incomplete_data() {
         browser.wait_until("Page.file");
         let path = dir.path().join(name);
         fs::write(&path, browser.eval("Page.file")).unwrap();
-        format!("file://{}", path.display())
+        file_url(&path)
     };
     let (full_page, empty_page) = (save_as_html("whole.html", "Page.run.tape.lines"), save_as_html("empty.html", "[]"));
 
@@ -217,7 +217,7 @@ fn five_node_run_fits_screen_and_shows_lines_verbatim() {
     let arguments = ["columns", log.to_str().unwrap(), "--html", html_file.to_str().unwrap()];
     assert!(Command::new(binary_path("client")).args(arguments).output().unwrap().status.success());
     // The HTML file that `client columns` writes must open scrolled to the last line.
-    browser.open(&format!("file://{}", html_file.display()));
+    browser.open(&file_url(&html_file));
     browser
         .wait_until("(box => box.scrollTop > 0 && box.scrollTop + box.clientHeight > box.scrollHeight - 24)(ladder)");
     // The edit of the string above has invalidated the checksums of some lines, so the verdict is "INCOMPLETE".

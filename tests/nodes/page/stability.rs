@@ -312,7 +312,7 @@ fn right_to_left_strings_keep_order_and_are_not_translated() {
     let html = fs::read_to_string(&html_file).unwrap();
     assert!(html.contains("put <bdi>\"k\"</bdi> <bdi>\"אלף\"</bdi> <bdi>\"בית\"</bdi>\n"));
 
-    browser.open(&format!("file://{}", html_file.display()));
+    browser.open(&file_url(&html_file));
     browser.wait_until("document.querySelector('#ladder thead th')?.textContent === 'time (UTC)'");
     browser
         .run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit' && l.words.startsWith('put')))");

@@ -51,7 +51,7 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
     browser.wait_until("Page.file");
     fs::write(&html_file, browser.eval("Page.file")).unwrap();
 
-    browser.open(&format!("file://{}", html_file.display()));
+    browser.open(&file_url(&html_file));
     browser.wait_until("document.querySelector('#ladder tr.broken.focus')");
     let table_text = "[...document.querySelectorAll('#logs tr')].map(row => [...row.cells].map(cell => cell.textContent).join('|')).join('\\n')";
     // node_1 accepted the first string but has restarted since, so its cell for that string is empty.
