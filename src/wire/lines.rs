@@ -79,7 +79,7 @@ impl Budget {
 
     /// Reserves `bytes`. Returns false if not enough are available.
     pub fn take(&self, bytes: usize) -> bool {
-        self.available.fetch_update(Ordering::AcqRel, Ordering::Acquire, |free| free.checked_sub(bytes)).is_ok()
+        self.available.try_update(Ordering::AcqRel, Ordering::Acquire, |free| free.checked_sub(bytes)).is_ok()
     }
 
     /// Releases `bytes` reserved by [`Budget::take`].

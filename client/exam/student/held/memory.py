@@ -42,7 +42,7 @@ def objects() -> Iterator[Any]:
     modules = [module for module in sys.modules.values() if issubclass(type(module), ModuleType)]
     others = [module for module in modules if not is_own(module)]
     seen = {id(part) for module in others for part in (module, vars(module))} | {id(control)}
-    todo = [*modules, *thread_variables()]
+    todo: list[Any] = [*modules, *thread_variables()]
     # It has each object that was visited, so that no other one gets the same ID.
     visited = []
     while todo:

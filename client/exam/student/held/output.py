@@ -129,7 +129,8 @@ class Text(io.TextIOWrapper):
 def open_file(file: Any, mode: str = 'r', buffering: int = -1, encoding: Any = None, errors: Any = None,
               newline: Any = None, closefd: bool = True, opener: Any = None) -> Any:
     """Replaces `open`, and thereby `os.fdopen` and `codecs.open`."""
-    # pylint: disable=too-many-arguments, consider-using-with
+    # pylint: disable=unknown-option-value  # too-many-positional-arguments is new in pylint 3.3
+    # pylint: disable=too-many-arguments, too-many-positional-arguments, consider-using-with
     stream = real_open(file, mode, buffering, encoding, errors, newline, closefd and file not in (1, 2), opener)
     if not (stream.writable() and is_output(stream.fileno())):
         return stream
