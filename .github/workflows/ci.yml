@@ -35,4 +35,4 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install --profile minimal ${{ env.RUSTUP_TOOLCHAIN }}
-      - run: cargo test --locked
+      - run: cargo test --locked --no-fail-fast
