@@ -39,6 +39,20 @@ fn paths_are_routed_or_rejected() {
     assert_eq!(route_or_status("/keys/%zz"), Err(400));
 }
 
+#[test]
+fn only_the_web_page_ignores_an_unknown_query() {
+    let rejection = |path: &str| {
+        let request = format!("GET {path}?utm_source=chat&id=%C3%A9 HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        api_without_nodes().admit(&parse_head(request.as_bytes()).unwrap()).err().map(|response| response.body)
+    };
+    for path in ["/", "/page/saved.html", "/page/page.js", "/page/page.css"] {
+        assert_eq!(rejection(path), None, "{path}");
+    }
+    for path in ["/keys", "/keys/a", "/admin/status", "/admin/cluster", "/events", "/page/news"] {
+        assert!(rejection(path).is_some_and(|body| body.contains(" as the query, got ")), "{path}");
+    }
+}
+
 /// Changes random bytes of valid requests. If the result still parses, the server must accept it or reject it with a
 /// JSON error. The test needs no running node: GET and HEAD requests are only validated, and the POST body is invalid
 /// JSON.
