@@ -92,3 +92,26 @@ fn mutated_requests_never_panic() {
         assert!(status_counts.contains_key(&status), "no response had status {status}: {status_counts:?}");
     }
 }
+
+/// Windows PowerShell 5 sends Latin-1 by default, and removes the double quotes from the arguments of `curl.exe`.
+#[test]
+fn error_names_the_fix_for_a_body_that_powershell_has_changed() {
+    let api = api_without_nodes();
+    for path in ["/keys/a", "/admin/append"] {
+        let head = format!(
+            "POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json; charset=utf-8\r\n\
+             Content-Length: 1\r\n\r\n"
+        );
+        let head = parse_head(head.as_bytes()).unwrap();
+        let error = |body: &[u8]| {
+            let response = api.answer(&head, body.to_vec(), api.admit(&head).ok().unwrap());
+            assert_eq!(response.status, 400);
+            response.body
+        };
+        assert!(error(b"{\"value\": \"K\xe4se\"}").contains("charset=utf-8"));
+        assert!(error(b"{type: PUT, value: [cat, dog]}").contains("use Invoke-RestMethod"));
+        for other_mistake in ["", "type=PUT", r#"{type: "Käse"}"#] {
+            assert!(!error(other_mistake.as_bytes()).contains("PowerShell"), "{other_mistake}");
+        }
+    }
+}
