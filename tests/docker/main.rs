@@ -550,6 +550,10 @@ fn image_is_set_up_correctly(_: &ComposeCluster) {
     let command = "docker run --rm --network none raft-lab env -u RAFT_LAB_IMAGE client status";
     let stderr = String::from_utf8_lossy(&run_in_shell(command, "").stderr).into_owned();
     assert!(stderr.contains("127.0.0.1:26001: no `client cluster` is running"), "{stderr}");
+    // The hint for a denied file must also help a user who has already passed `-u`.
+    let stderr = run_in_shell("docker exec -u 1000 node_1 client verify /data/wal.1", "").stderr;
+    let stderr = String::from_utf8_lossy(&stderr);
+    assert!(["$(id -u)", "-u 0", ":z", "home directory"].iter().all(|part| stderr.contains(part)), "{stderr}");
     // Neither the health check nor `client status` may cause a log line. Ignore the lines that a leader logs for reads.
     let logs = docker(&["logs", "node_2"]).replace(" CLIENT     read: ", "");
     assert!(!logs.contains(" CLIENT ") && !logs.contains(" ERROR "), "{logs}");
