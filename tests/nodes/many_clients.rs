@@ -271,8 +271,12 @@ fn node_reports_reaching_thread_limit() {
     let pid = cluster.pid(1).to_string();
     let prlimit_status = as_user(user, Command::new("prlimit")).args(["--nproc=1:1", "--pid", &pid]).status();
     assert!(prlimit_status.is_ok_and(|status| status.success()));
+    // Node 1 logs only the first reason why a peer is offline, so it must not reconnect before node 2 listens again.
+    cluster.pause(1);
     cluster.kill(2);
     cluster.start_node(2);
+    cluster.wait_until("node 2 answers", || cluster.status(2));
+    cluster.resume_all(&[1]);
     cluster.wait_for_log_lines(1, "node_2 offline: cannot start a thread: ", 1);
     let response = send_request(&mut cluster.connect_or_fail(1), "status");
     assert!(response.starts_with("error too-many-connections cannot start a thread: "), "{response}");
