@@ -65,9 +65,9 @@ fn dead_leader_scenario_passes_and_keeps_valid_logs() {
     assert_eq!(output.status.code(), Some(0), "{printed}");
     assert_eq!(printed.lines().last(), Some("PASS dead-leader"), "{printed}");
     assert!(printed.lines().nth(1).is_some_and(|line| line.contains("Running on a temporary cluster")), "{printed}");
-    // The output must fit on a wide screen, and must quote the nodes' log lines. Commands are as long as their paths.
-    let is_command = |line: &str| line.trim_start().starts_with("$ ");
-    assert!(printed.lines().all(|line| is_command(line) || line.chars().count() <= 170), "{printed}");
+    // The output must fit on a wide screen, and must quote the nodes' log lines. A path can have any length.
+    let has_path = |line: &str| line.contains("node_*.log");
+    assert!(printed.lines().all(|line| has_path(line) || line.chars().count() <= 170), "{printed}");
     assert!(printed.lines().any(|line| line.contains(" LEADER    STATE ")), "{printed}");
 
     let files = log_paths(keep_dir.path(), "dead-leader", 3);
