@@ -147,10 +147,13 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     // Read the pipe now. No line may be missing.
     let (sender, lines) = mpsc::channel();
     thread::spawn(move || BufReader::new(reader).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
-    let (mut text, mut nodes_committed) = (String::new(), 0);
-    while nodes_committed < 3 {
+    // Track nodes instead of counting lines, because a retried append can have a second entry.
+    let (mut text, mut pending_nodes) = (String::new(), vec![1, 2, 3]);
+    while !pending_nodes.is_empty() {
         let line = lines.recv_timeout(TEST_TIMEOUT).expect("each node logs the last commit");
-        nodes_committed += usize::from(line.contains(" COMMIT ") && line.contains("after the stop"));
+        if line.contains(" COMMIT ") && line.contains("after the stop") {
+            pending_nodes.retain(|node| !line.contains(&format!(" node_{node} t")));
+        }
         text += &(line + "\n");
     }
     // A node whose output was blocked may merge several commits into one line. So check only that its COMMIT lines
