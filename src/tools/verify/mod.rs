@@ -7,8 +7,8 @@
 //! Pre-votes are not checked like votes: they are not binding, so a node may grant several. A process that printed
 //! nothing cannot be checked at all.
 //!
-//! If the output of a correct cluster is reported as a violation, add it to `tests/simulation/correct_logs.rs` before
-//! changing a check.
+//! Each check has a row in `tests/nodes/commands/verify_checks.txt`. If the output of a correct cluster is reported as
+//! a violation, add it to `tests/simulation/correct_logs.rs` before changing a check.
 
 pub mod audit;
 mod cross_checks;

@@ -15,3 +15,4 @@ mod scenario;
 #[cfg(unix)] // pseudo-terminals
 mod terminal;
 mod verify;
+mod verify_checks;

@@ -4,6 +4,8 @@
 //! A *mark* is the line number and checksum at the end of a log line. The command uses the marks to find missing or
 //! altered lines, and reports each such place as a `gap`. The report also lists common situations, such as a dead
 //! leader, as `seen` or `not seen`.
+//!
+//! The tests of the individual checks are in `verify_checks.txt`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -112,7 +114,7 @@ fn assert_report(input: &str, code: i32, parts: &[&str]) -> String {
 
 /// Asserts that the report fits 80 columns, except for quoted log lines and results, and that its counts line up.
 #[track_caller]
-fn assert_fits_terminal(report: &str) {
+pub fn assert_fits_terminal(report: &str) {
     let may_be_wider = |line: &str| ["(stdin):", "-: "].iter().any(|start| line.trim_start().starts_with(start));
     assert!(report.lines().all(|line| may_be_wider(line) || line.chars().count() <= 80), "{report}");
     let rows = report.lines().filter(|line| line.starts_with("PASS  "));
@@ -193,122 +195,12 @@ fn node_stopped_right_after_restart_need_not_catch_up() {
     );
 }
 
-/// Edits of [`valid_output`] that each violate one property. The other properties are covered by the sample logs in the
-/// directory `client/wrong`.
-///
-/// The fields are:
-/// 1. The name of the property.
-/// 2. The text to replace.
-/// 3. The replacement. Its first line violates the property.
-/// 4. A part of the earlier line that conflicts with the violating line.
-const VIOLATIONS: [(&str, &str, &str, &str); 9] = [
-    (
-        "one vote per node",
-        "12:00:07.416 node_1",
-        "12:00:07.415 node_2 t1  FOLLOWER  VOTE       granted to node_3\n12:00:07.416 node_1",
-        "VOTE       granted to node_1",
-    ),
-    (
-        "Election Safety",
-        "12:00:07.418 node_3",
-        "12:00:07.418 node_3 t1  FOLLOWER  HEARTBEAT  received from leader node_2\n12:00:07.418 node_3",
-        "node_1 t1  LEADER    STATE      candidate -> leader",
-    ),
-    (
-        "Log Matching",
-        "12:00:08.002 node_3 t1  FOLLOWER  APPEND     2@1 \"SET 5\" from leader node_1",
-        "12:00:08.002 node_3 t1  FOLLOWER  APPEND     2@1 \"SET 6\" from leader node_1",
-        "node_1 t1  LEADER    APPEND     2@1 \"SET 5\"",
-    ),
-    (
-        "State Machine Safety",
-        "12:00:16.003 node_2",
-        "12:00:16.003 node_3 t2  FOLLOWER  TRUNCATE   2@1: leader node_2 has 2@2 there\n12:00:16.003 node_2",
-        "node_3 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"",
-    ),
-    (
-        "a running node's commitIndex never decreases",
-        "12:00:09.417 node_1",
-        "12:00:08.005 node_2 t1  FOLLOWER  COMMIT     1@1 no-op\n12:00:09.417 node_1",
-        "12:00:08.004 node_2 t1  FOLLOWER  COMMIT     2@1",
-    ),
-    (
-        "a node's term never decreases",
-        "12:00:16.006 node_2",
-        "12:00:16.006 node_3 t1  FOLLOWER  HEARTBEAT  received from leader node_1\n12:00:16.006 node_2",
-        "12:00:16.005 node_3 t2",
-    ),
-    (
-        "Leader Append-Only",
-        "12:00:16.005 node_3",
-        "12:00:16.004 node_2 t2  LEADER    TRUNCATE   3@2: it wants to\n12:00:16.005 node_3",
-        "node_2 t2  LEADER    STATE ",
-    ),
-    (
-        "a leader sends heartbeats",
-        "12:00:07.416 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3",
-        "12:00:07.416 node_1 t1  LEADER    HEARTBEAT  sent to node_2",
-        "node_1 t1  LEADER    STATE",
-    ),
-    (
-        "one vote per node",
-        "12:00:16.003 node_2",
-        "12:00:16.002 node_3 t2  FOLLOWER  VOTE       denied to node_1: already voted for node_1\n12:00:16.003 node_2",
-        "VOTE       granted to node_2",
-    ),
-];
-
-#[test]
-fn violation_shows_property_and_conflicting_lines() {
-    for (property, original, replacement, earlier_part) in VIOLATIONS {
-        let text = valid_output().replacen(original, replacement, 1);
-        let violating_line = replacement.lines().next().unwrap_or_default();
-        let summary = "\n(stdin): FAIL: 1 property of Raft is violated\n";
-        let report = assert_report(&add_marks(&text), 1, &[&format!("\nFAIL  {property}"), summary]);
-        let expected_quote = |part: &&str| {
-            let (number, line) = (1..).zip(text.lines()).find(|(_, line)| line.contains(part)).unwrap();
-            format!("        (stdin):{number}  {line}")
-        };
-        let quoted = report.lines().skip_while(|line| !line.starts_with("FAIL"));
-        let quoted = quoted.skip_while(|line| !line.starts_with("        "));
-        let quoted: Vec<&str> = quoted.take_while(|line| line.starts_with("        ")).collect();
-        let expected = [earlier_part, violating_line]
-            .iter()
-            .filter(|line| !line.is_empty())
-            .map(expected_quote)
-            .collect::<Vec<_>>();
-        assert_eq!(quoted, expected, "{report}");
-    }
-}
-
 #[test]
 fn five_properties_of_the_paper_have_their_names() {
     let names =
         ["Election Safety", "Leader Append-Only", "Log Matching", "Leader Completeness", "State Machine Safety"];
     let report = assert_report(&add_marks(&valid_output()), 0, &[]);
     assert!(names.iter().all(|name| report.contains(&format!("\nPASS  {name} "))), "{report}");
-}
-
-#[test]
-fn losing_committed_entry_in_restart_is_violation() {
-    let text = valid_output()
-        .replace(&format!("log through 2@1 sum={}", checksum(2)), &format!("log through 1@1 sum={}", checksum(1)));
-    let text =
-        text.replace("node_1 t2  FOLLOWER  APPEND     3@2 no-op", "node_1 t2  FOLLOWER  APPEND     2@1 \"SET 5\"");
-    let text = text.replace("12:00:17.003 node_1 t2  FOLLOWER  COMMIT     3@2 no-op\n", "");
-    assert_report(&add_marks(&text), 1, &["FAIL  a restart keeps", ": 1 property of Raft is violated\n"]);
-}
-
-#[test]
-fn new_leader_lacking_committed_entry_is_violation() {
-    let text: String = valid_output()
-        .split_inclusive('\n')
-        .filter(|line| !line.contains("node_2 t1  FOLLOWER  APPEND     2@1"))
-        .collect();
-    let text = text.replace("12:00:08.004 node_2 t1  FOLLOWER  COMMIT     2@1 \"SET 5\"\n", "");
-    let text = text.replace("REPLICATED 2@1 on node_2", "REPLICATED 2@1 on node_3");
-    let text = text.replace("3@2 no-op", "2@2 no-op").replace("1@1..3@2", "1@1..2@2");
-    assert_report(&add_marks(&text), 1, &["FAIL  Leader Completeness"]);
 }
 
 /// The check continues after a violation, so that every property gets its own verdict.
