@@ -3,7 +3,7 @@
 //! A line is *verified* if it ends with a valid checksum tag, called a mark. An `Audit` finds the violations in the
 //! lines of one cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::merged::Logs;
@@ -98,7 +98,10 @@ pub fn check_properties(logs: &Logs) -> Verdicts {
 fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Findings {
     let mut audits: BTreeMap<usize, Audit> = BTreeMap::new();
     let mut findings = Findings::default();
-    let mut record = |violations: Vec<Violation>| {
+    // `Audit::finish` repeats some checks, so count each line only once per property.
+    let mut counted = BTreeSet::new();
+    let mut record = |mut violations: Vec<Violation>| {
+        violations.retain(|violation| counted.insert((violation.property, Arc::as_ptr(&violation.event))));
         for violation in violations {
             findings.violations.entry(violation.property).and_modify(|(_, more)| *more += 1).or_insert((violation, 0));
         }
