@@ -49,13 +49,17 @@ impl Damage {
             || self.lost_indexes.clone().any(|index| text.starts_with(&format!("{} acknowledged {index}@", self.node)))
     }
 
-    /// Returns true if this loss explains the violation. There are two cases: the node restarts with a shorter log, or
-    /// a leader has counted one of the lost entries towards a majority.
-    pub fn excuses_violation(&self, Violation { property, event, .. }: &Violation) -> bool {
+    /// Returns true if this loss explains the violation. There are two cases: the node restarts before it has received
+    /// all lost entries again, or a leader has counted one of the lost entries towards a majority.
+    pub fn excuses_violation(&self, Violation { property, event, why, .. }: &Violation) -> bool {
         let Event { node, term, fact, .. } = &**event;
         match (property, fact) {
             (Property::KeptOnDisk, EventKind::Start { disk, last, .. }) => {
-                (*node, *disk, *term, *last) == (self.node, Some(self.disk), self.term, self.last_kept)
+                let is_unrepaired = *last == self.last_kept || self.lost_indexes.contains(&(last.index + 1));
+                (*node, *disk) == (self.node, Some(self.disk))
+                    && *term >= self.term
+                    && is_unrepaired
+                    && why.contains("restarted with a log")
             }
             (Property::CommitByMajority, EventKind::Replicated { on, last, .. }) => {
                 *on == self.node && *term <= self.term && self.lost_indexes.contains(&last.index)

@@ -10,11 +10,13 @@
 //! and `sum` is the checksum of the replicated log. A disk is a node's data directory: it has a random ID, and outlives
 //! the process.
 
+use std::cmp;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cross_checks::{CrossChecks, DiskKey, OnlyDiskByNode, PeerDisk, TermChange};
 use super::leader::{ConnectedPeers, LeaderState};
 use super::property::{Property, SharedEvent, Violation};
+use super::restarts::{Position, Progress, pairs_to_compare};
 use super::roles;
 use super::terms::{Terms, contradiction};
 use crate::event::{Event, EventKind, PeerState, Reason, Source, Span};
@@ -33,6 +35,8 @@ struct ProcessState {
     has_all_term_lines: bool,
     /// The last entry of the replicated log.
     log_end: Option<EntryId>,
+    /// The highest value that `log_end` has had, by term and then by index.
+    max_log_end: EntryId,
     snapshot_index: Option<Index>,
     commit_index: Option<Index>,
     /// The highest commit index that the process has logged, and the line that shows it.
@@ -70,6 +74,7 @@ impl ProcessState {
             has_gap: true,
             has_all_term_lines: false,
             log_end: None,
+            max_log_end: EntryId::ZERO,
             snapshot_index: None,
             commit_index: None,
             max_commit: None,
@@ -80,10 +85,17 @@ impl ProcessState {
         }
     }
 
-    /// Discards all state except `disk`, `start_line`, `last_line` and `max_commit`.
+    /// Discards all state except `disk`, `start_line`, `last_line`, `max_commit` and `max_log_end`.
     fn reset(&mut self) {
-        let (start_line, max_commit) = (self.start_line.take(), self.max_commit.take());
-        *self = ProcessState { start_line, max_commit, ..ProcessState::new(self.disk, &self.last_line) };
+        let (start_line, max_commit, max_log_end) = (self.start_line.take(), self.max_commit.take(), self.max_log_end);
+        *self = ProcessState { start_line, max_commit, max_log_end, ..ProcessState::new(self.disk, &self.last_line) };
+    }
+
+    /// Returns `None` if the START line is missing.
+    fn progress(&self) -> Option<Progress> {
+        let Event { term, fact: EventKind::Start { last, .. }, .. } = **self.start_line.as_ref()? else { return None };
+        let (start, end) = (Position::new(term, last), Position::new(self.last_line.term, self.max_log_end));
+        Some(Progress { start, end, start_index: last.index, max_commit: self.max_commit.as_ref()?.0 })
     }
 
     /// Returns the disk of the connected `peer`, if known. A vote or acknowledgement from the peer is attributed to
@@ -143,6 +155,8 @@ impl Audit {
             if !violations.is_empty() {
                 process.reset();
             }
+            let log_end = process.log_end.unwrap_or(EntryId::ZERO);
+            process.max_log_end = cmp::max_by_key(process.max_log_end, log_end, |id| (id.term, id.index));
             self.processes.insert(line.node, process);
         }
         violations
@@ -155,8 +169,7 @@ impl Audit {
         for process in self.exited_processes.values().flatten().chain(running) {
             by_disk.entry(process.disk).or_default().push(process);
         }
-        let restart_violations =
-            by_disk.values().flat_map(|runs| runs.windows(2).filter_map(|pair| check_restart(pair[0], pair[1])));
+        let restart_violations = by_disk.values().flat_map(|processes| check_restarts(processes));
         // Map each node to its only disk, or to `None` if it has had several.
         let mut only_disks = OnlyDiskByNode::new();
         for (disk, processes) in &by_disk {
@@ -416,8 +429,17 @@ fn check_commit(line: &SharedEvent, process: &mut ProcessState, span: &Span) -> 
     Some(Violation { property, earlier, event: line.clone(), why: reason })
 }
 
-/// Checks that no persistent state was lost between two processes on the same disk. Timestamps cannot prove which ran
-/// first, so a violation is reported only if both orders are impossible.
+/// Checks the processes of one disk. Of each pair, the one that was observed later is reported, but at most once.
+fn check_restarts(processes: &[&ProcessState]) -> Vec<Violation> {
+    let (processes, progress): (Vec<&ProcessState>, Vec<Progress>) =
+        processes.iter().filter_map(|process| Some((*process, process.progress()?))).unzip();
+    let check_pair = |(second, first)| Some((second, check_restart(processes[first], processes[second])?));
+    let violations: BTreeMap<usize, _> = pairs_to_compare(&progress).into_iter().filter_map(check_pair).collect();
+    violations.into_values().collect()
+}
+
+/// Checks that no persistent state was lost between two processes on the same disk. Neither timestamps nor positions in
+/// a file prove which ran first, so a violation is reported only if both orders are impossible.
 fn check_restart(first: &ProcessState, second: &ProcessState) -> Option<Violation> {
     let check_order = |before: &ProcessState, after: &ProcessState| {
         let start = after.start_line.as_ref()?;
@@ -438,8 +460,11 @@ fn check_restart(first: &ProcessState, second: &ProcessState) -> Option<Violatio
         }
         // An entry of the term in which the node restarts must still be there. Only the leader of a later term could
         // have truncated it.
-        let end = before.log_end.filter(|end| end.term == start.term && end.index > last.index)?;
+        let end = before.max_log_end;
+        let is_missing = end.term == start.term && end.index > last.index;
+        let is_replaced = end.term == start.term && end.term > last.term;
         report(&before.last_line, format!("{restarted}, but had stored {end} in the current term"))
+            .filter(|_| is_missing || is_replaced)
     };
     check_order(first, second).filter(|_| check_order(second, first).is_some())
 }

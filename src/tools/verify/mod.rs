@@ -15,5 +15,6 @@ mod cross_checks;
 mod leader;
 pub mod logs;
 pub mod property;
+mod restarts;
 mod roles;
 mod terms;

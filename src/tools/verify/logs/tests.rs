@@ -9,10 +9,12 @@ use std::thread;
 use std::time::Duration;
 
 use super::*;
+use crate::event::Event;
 use crate::event::mark::Marker;
 use crate::test_util::{assert_linear_time, case_count, cpu_time};
 use crate::text::random::Random;
 use crate::text::round_trip_tests::corrupt;
+use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::Property;
 use crate::tools::verify::terms::Terms;
 use crate::types::EntryId;
@@ -241,4 +243,60 @@ fn node_with_new_disk_is_a_different_candidate() {
         let is_violated = matches!(verdicts[&Property::UpToDateVote], Verdict::Broken(_));
         assert_eq!(is_violated, expect_violation, "disk {disk}: {verdicts:?}");
     }
+}
+
+/// Returns the events of a follower that starts in `term` with a log through `last`, and then logs `texts`, each with
+/// its term.
+fn process_events(term: u64, last: EntryId, texts: &[(u64, String)]) -> Vec<Arc<Event>> {
+    let start = format!("START      node_1 of 3, settings, log through {last} sum=00000001, disk 9f3a01c2d4e5f607");
+    let line = |(term, text): &(u64, String)| format!("12:00:00.000 node_1 t{term:<2} FOLLOWER  {text}");
+    [(term, start)].iter().chain(texts).map(|text| Arc::new(line(text).parse().unwrap())).collect()
+}
+
+fn has_lost_state<'a>(processes: impl IntoIterator<Item = &'a Vec<Arc<Event>>>) -> bool {
+    let mut audit = Audit::new();
+    for event in processes.into_iter().flatten() {
+        audit.observe(event);
+        // After a gap, the next line need not continue the log.
+        audit.record_gap(event.node);
+    }
+    audit.finish().iter().any(|violation| violation.property == Property::KeptOnDisk)
+}
+
+#[test]
+fn restart_check_agrees_with_comparing_all_pairs() {
+    const ENTRIES: &str = "no-op … \"ü\" sum=00000001";
+    let random_process = |random: &mut Random| {
+        let (term, index) = (2 + random.below(2), 1 + random.below(5));
+        let (last_term, end_term) = (if random.below(3) == 0 { term } else { 1 }, term + random.below(5) / 4);
+        let (appended, committed) = (2 + random.below(4), 2 + random.below(4));
+        let mut texts = vec![
+            (
+                end_term,
+                format!("APPEND     1@1..{appended}@{end_term} {appended} entries {ENTRIES} from leader node_2"),
+            ),
+            (end_term, format!("COMMIT     1@1..{committed}@1 {committed} entries {ENTRIES}")),
+        ];
+        texts.retain(|_| random.below(2) == 0);
+        process_events(term, EntryId::new(index, last_term), &texts)
+    };
+    let mut counts = [0, 0];
+    for seed in 0..case_count(2000) {
+        let random = &mut Random::from_seed(seed);
+        let processes = [(); 4].map(|()| random_process(random));
+        let expected = (0..4).any(|a| (0..a).any(|b| has_lost_state([&processes[a], &processes[b]])));
+        assert_eq!(has_lost_state(&processes), expected, "seed {seed}: {processes:#?}");
+        counts[usize::from(expected)] += 1;
+    }
+    assert!(counts.iter().all(|count| *count > 200), "runs without and with a loss: {counts:?}");
+}
+
+#[test]
+fn time_is_linear_in_the_number_of_restarts() {
+    assert_linear_time(|size| {
+        let processes: Vec<_> = (1..500 * size as u64).map(|n| process_events(1, EntryId::new(n, 1), &[])).collect();
+        let started = cpu_time();
+        assert!(!has_lost_state(&processes));
+        cpu_time() - started
+    });
 }
