@@ -246,6 +246,9 @@ impl Audit {
 
     /// Records the vote that `line` casts, mentions or counts, and checks it against the other votes of the term.
     fn check_vote(&mut self, line: &SharedEvent, process: &mut ProcessState) -> Option<Violation> {
+        if let Some(leader) = roles::named_leader(&line.fact).filter(|_| process.has_all_term_lines) {
+            self.cross_checks.record_follower(line, process.disk, leader);
+        }
         match &line.fact {
             EventKind::VotedForItself { size, .. } => {
                 self.size = Some(*size);
@@ -263,7 +266,7 @@ impl Audit {
             } => self.cross_checks.record_vote(line, process.disk, *to, None, None),
             EventKind::Received { pre: false, from, .. } => {
                 process.voters.insert(*from);
-                self.cross_checks.record_received_vote(line, *from, process.disk_of(*from)?);
+                self.cross_checks.record_received_vote(line, process.disk, *from, process.disk_of(*from)?);
                 None
             }
             _ => None,
@@ -273,7 +276,9 @@ impl Audit {
     /// Checks that a leader was elected by a majority (§5.2), then checks its actions as the leader.
     fn check_leader(&mut self, line: &SharedEvent, process: &mut ProcessState) -> Option<Violation> {
         if let EventKind::Peer { peer, state, disk, .. } = line.fact {
-            process.peer_disks.extend(disk.map(|disk| (peer, disk)));
+            let old_disk = disk.and_then(|disk| process.peer_disks.insert(peer, disk));
+            // If the peer's disk changes during an election, the vote of its old disk may still arrive.
+            let disk = disk.filter(|disk| line.role != Role::Candidate || old_disk.is_none_or(|old| old == *disk));
             process.connected.remove(&peer);
             process.connected.extend((state == PeerState::Connected).then_some((peer, disk)));
         }
@@ -294,6 +299,7 @@ impl Audit {
             return process.has_all_term_lines.then(|| violation(Property::ElectedByMajority, line, reason));
         };
         self.count_check(Property::ElectedByMajority);
+        self.cross_checks.record_winner(process.disk, line.term);
         process.leader_state = Some(LeaderState::new(line, &process.connected));
         let logged_votes = process.has_all_term_lines.then_some(process.voters.len());
         let votes = logged_votes.or(cause.votes().map(|(votes, _)| votes))?;

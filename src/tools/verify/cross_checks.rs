@@ -1,13 +1,14 @@
 //! Checks each node's claims about a peer against the peer's own log output. A claim is a line that says that the peer
 //! voted for the node (§5.2), or that the peer stored an entry (§5.3).
 //!
-//! The peer's output may have gaps. A missing vote is therefore a violation only if the peer has reached a later term,
-//! and none of its lines from the election's term are missing.
+//! The peer's output may have gaps, or end early. A missing vote is therefore a violation only if the peer's lines of
+//! that term are complete up to one that shows the end of the election: a line of a later term, or one that names the
+//! winner. A missing entry is a violation only once the peer has reached a later term.
 //!
 //! A disk is a node's data directory, which has a random ID. A node logs its own disk ID in its START line, and a
 //! peer's disk ID in a PEER line when they connect.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::property::{Property, SharedEvent, Violation};
@@ -83,7 +84,13 @@ pub struct CrossChecks {
     candidates: BTreeMap<(NodeId, Term), (DiskKey, Vote)>,
     /// Keyed by the disk and the old term.
     term_changes: BTreeMap<(DiskKey, Term), TermChange>,
-    vote_claims: Vec<Claim>,
+    /// The disk of each elected leader, and its term.
+    winners: BTreeSet<(DiskKey, Term)>,
+    /// The first line in which a node names a leader although it has not voted in that term yet. Keyed by the node's
+    /// disk, the term and the leader.
+    followers_without_vote: BTreeMap<(DiskKey, Term, NodeId), SharedEvent>,
+    /// Each claim has the disk of the candidate that made it.
+    vote_claims: Vec<(DiskKey, Claim)>,
     /// The last entry that a leader counts as replicated on a peer. Keyed by the leader's term, the peer and its disk.
     replica_claims: BTreeMap<(Term, NodeId, PeerDisk), (EntryId, Claim)>,
 }
@@ -138,8 +145,19 @@ impl CrossChecks {
         is_older.then(|| contradiction(&candidacy.line, Property::UpToDateVote, &vote.line, reason))
     }
 
-    pub fn record_received_vote(&mut self, line: &SharedEvent, peer: NodeId, disk: PeerDisk) {
-        self.vote_claims.push(Claim { peer, disk, line: line.clone() });
+    pub fn record_received_vote(&mut self, line: &SharedEvent, candidate_disk: DiskKey, peer: NodeId, disk: PeerDisk) {
+        self.vote_claims.push((candidate_disk, Claim { peer, disk, line: line.clone() }));
+    }
+
+    pub fn record_winner(&mut self, disk: DiskKey, term: Term) {
+        self.winners.insert((disk, term));
+    }
+
+    /// Records that `line` names `leader`. All earlier lines of its term on `disk` must have been observed.
+    pub fn record_follower(&mut self, line: &SharedEvent, disk: DiskKey, leader: NodeId) {
+        if !self.votes.contains_key(&(disk, line.term)) {
+            self.followers_without_vote.entry((disk, line.term, leader)).or_insert_with(|| line.clone());
+        }
     }
 
     pub fn record_received_ack(&mut self, line: &SharedEvent, peer: NodeId, disk: PeerDisk, last: EntryId) {
@@ -159,8 +177,10 @@ impl CrossChecks {
     /// Returns the violations that can only be detected once all lines have been observed.
     pub fn finish(&self, terms: &Terms, only_disks: &OnlyDiskByNode) -> Vec<Violation> {
         let stale_log_violations = self.votes.iter().filter_map(|((_, term), vote)| self.check_up_to_date(vote, *term));
-        let vote_violations =
-            self.vote_claims.iter().filter_map(|claim| self.check_vote_claim(claim.disk(only_disks)?, claim));
+        let vote_violations = self.vote_claims.iter().filter_map(|(candidate_disk, claim)| {
+            let disk = claim.disk(only_disks)?;
+            self.check_vote_claim(disk, claim).or_else(|| self.check_vote_precedes_win(*candidate_disk, disk, claim))
+        });
         let replica_violations = self
             .replica_claims
             .values()
@@ -181,6 +201,20 @@ impl CrossChecks {
             self.term_change(disk, term).filter(|change| change.has_all_term_lines || change.line.term < term)?;
         let reason = format!("{} counted a vote from {voter}, which granted none in term {term}", line.node);
         Some(contradiction(&change.line, Property::ElectedByMajority, line, reason))
+    }
+
+    /// Checks that a vote which a winner has counted was granted before the voter knew that winner. A delayed request
+    /// can still get a vote afterwards, but the winner cannot have counted that one.
+    fn check_vote_precedes_win(&self, candidate_disk: DiskKey, disk: DiskKey, claim: &Claim) -> Option<Violation> {
+        let (candidate, term) = (claim.line.node, claim.line.term);
+        let evidence = self.followers_without_vote.get(&(disk, term, candidate))?;
+        let reason = format!(
+            "{candidate} counted a vote from {}, which granted none before {candidate} won term {term}",
+            claim.peer
+        );
+        // A leader that has lost its disk can be a candidate in the same term again, and can then count a late vote.
+        let has_won = self.winners.contains(&(candidate_disk, term));
+        has_won.then(|| contradiction(evidence, Property::ElectedByMajority, &claim.line, reason))
     }
 
     /// Checks that the follower's own lines do not rule out that it stored `last` in the leader's term.
