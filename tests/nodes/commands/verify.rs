@@ -14,6 +14,7 @@ use std::process::{Output, Stdio};
 
 use crate::common::marks::add_marks;
 use crate::common::{TempDir, binary_path, clean_command};
+use raft_lab::event::mark::Mark;
 use raft_lab::types::EntryId;
 use raft_lab::types::sum::{Content, chain};
 use raft_lab::verify::logs::LogReader;
@@ -329,6 +330,31 @@ fn file_with_several_runs_gets_worst_verdict() {
         1,
         &["\n-: FAIL: of 2 runs 1 pass, 1 fail, 0 are incomplete\n"],
     );
+}
+
+/// Loses or damages the first or second line of a node in one of two runs. The other run must stay complete, however
+/// the files are arranged.
+#[test]
+fn gap_is_reported_for_its_own_run() {
+    let text = add_marks(&(valid_output() + &valid_output().replace(" 000000000000000", " 100000000000000")));
+    let lines: Vec<&str> = text.lines().collect();
+    for (run, offset) in [0, 1].into_iter().flat_map(|run| [0, 2, 3, 6].map(|offset| (run, offset))) {
+        let index = run * lines.len() / 2 + offset;
+        let line = lines[index];
+        for replacement in
+            ["", &line.replace("12:00:", "12:01:"), &line.replace("FOLLOWER  ", "FOLLOWER  ü"), Mark::strip(line)]
+        {
+            let damaged = [&lines[..index], &[replacement], &lines[index + 1..]].concat();
+            let lines_of = |node| Vec::from_iter(damaged.iter().copied().filter(|line| line.get(13..19) == Some(node)));
+            let per_node = ["node_1", "node_2", "node_3"].map(|node| lines_of(node).join("\n"));
+            for files in [&[damaged.join("\n")][..], &[per_node.join("\n")], &per_node] {
+                let mut reader = LogReader::new();
+                files.iter().for_each(|text| reader.read("run.log", text.as_bytes()).unwrap());
+                let gap_counts: Vec<usize> = reader.finish().split().iter().map(|run| run.holes.len()).collect();
+                assert_eq!(gap_counts, [1 - run, run], "{line} became {replacement:?} in {files:#?}");
+            }
+        }
+    }
 }
 
 /// The output of `client watch > run.log` may start and end at any line of a run. `LogReader` must neither split such

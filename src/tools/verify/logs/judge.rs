@@ -71,8 +71,8 @@ struct Findings {
 pub fn check_properties(logs: &Logs) -> Verdicts {
     // `is_sure` is true for a verified line.
     let all_verified = logs.lines.iter().all(|line| line.is_sure);
-    let verified_findings = audit(logs.lines.iter().filter(|line| line.is_sure));
-    let mut all_findings = if all_verified { Findings::default() } else { audit(logs.lines.iter()) };
+    let verified_findings = audit(&logs.lines, |line| line.is_sure);
+    let mut all_findings = if all_verified { Findings::default() } else { audit(&logs.lines, |_| true) };
     let check_counts = if all_verified { &verified_findings.check_counts } else { &all_findings.check_counts };
     let mut violations = verified_findings.violations;
     let index_of = |event: &Arc<Event>| logs.lines.iter().position(|line| Arc::ptr_eq(&line.event, event));
@@ -95,7 +95,7 @@ pub fn check_properties(logs: &Logs) -> Verdicts {
 }
 
 /// Audits each cluster separately, since only lines from the same cluster can contradict each other.
-fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Findings {
+fn audit(lines: &[LogLine], is_included: fn(&LogLine) -> bool) -> Findings {
     let mut audits: BTreeMap<usize, Audit> = BTreeMap::new();
     let mut findings = Findings::default();
     // `Audit::finish` repeats some checks, so count each line only once per property.
@@ -108,12 +108,14 @@ fn audit<'a>(lines: impl Iterator<Item = &'a LogLine>) -> Findings {
     };
     for line in lines {
         let audit = audits.entry(line.cluster).or_default();
-        if line.is_first && !matches!(line.event.fact, EventKind::Start { .. }) {
+        if line.is_first && !(is_included(line) && matches!(line.event.fact, EventKind::Start { .. })) {
             audit.end_process(line.event.node);
         } else if line.after_hole {
             audit.record_gap(line.event.node);
         }
-        record(audit.observe(&line.event));
+        if is_included(line) {
+            record(audit.observe(&line.event));
+        }
     }
     for audit in audits.values_mut() {
         record(audit.finish());

@@ -64,11 +64,8 @@ impl Logs {
         if runs.is_empty() {
             return vec![self];
         }
-        for hole in std::mem::take(&mut self.holes) {
-            let index = runs.partition_point(|(first, _)| *first <= Some(hole.place())).saturating_sub(1);
-            runs[index].1.holes.push(hole);
-        }
         let mut runs: Vec<Logs> = runs.into_iter().map(|(_, logs)| logs).collect();
+        assign_holes(self.holes, &mut runs);
         (runs[0].skipped, runs[0].repeated) = (self.skipped, self.repeated);
         runs
     }
@@ -101,5 +98,22 @@ impl Logs {
     /// Formats `place` like `node_1.log:12`.
     pub fn format_place(&self, place: FilePlace) -> String {
         format!("{}:{}", self.files.get(place.file).map_or("?", String::as_str), place.line)
+    }
+}
+
+/// Adds each hole to the run of its line. A line that cannot be parsed is in no run. Its hole joins the node's next
+/// line in the file if a line is missing before that one, and otherwise the preceding line.
+fn assign_holes(holes: Vec<Hole>, runs: &mut [Logs]) {
+    let key = |node: NodeId, place: FilePlace| (place.file, node, place);
+    let mut lines = BTreeMap::new();
+    for (run, logs) in runs.iter().enumerate() {
+        lines.extend(logs.lines.iter().map(|line| (key(line.event.node, line.place), (run, line.after_hole))));
+    }
+    for hole in holes {
+        let own = key(hole.node(), hole.place());
+        let (previous, next) = (lines.range(..=own).next_back(), lines.range(own..).next());
+        let candidates = [next.filter(|(_, (_, after_hole))| *after_hole), previous, next].into_iter().flatten();
+        let best = candidates.min_by_key(|((file, node, _), _)| (*file != own.0, *node != own.1));
+        runs[best.map_or(0, |(_, (run, _))| *run)].holes.push(hole);
     }
 }

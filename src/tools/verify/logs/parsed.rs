@@ -2,8 +2,8 @@
 //!
 //! A line normally ends with a mark: a checksum tag that also encodes the line's process and sequence number.
 
-use crate::event::Event;
 use crate::event::mark::{Mark, RunId};
+use crate::event::{Event, EventKind};
 use crate::types::NodeId;
 
 /// The position of a log line in the input files.
@@ -28,6 +28,12 @@ pub struct ParsedLine {
     pub mark: Option<MarkInfo>,
     /// The text, including the mark. It is empty unless the reader keeps texts.
     pub text: Box<str>,
+}
+
+impl ParsedLine {
+    pub fn is_start(&self) -> bool {
+        self.event.as_ref().is_some_and(|event| matches!(event.fact, EventKind::Start { .. }))
+    }
 }
 
 /// The process and sequence number decoded from a line's mark.
@@ -61,6 +67,13 @@ pub enum Hole {
 }
 
 impl Hole {
+    pub(super) fn node(&self) -> NodeId {
+        match self {
+            Hole::Missing { node, .. } | Hole::Changed { node, .. } => *node,
+            Hole::StartsLate { node, .. } | Hole::CutOff { node, .. } => *node,
+        }
+    }
+
     pub fn place(&self) -> FilePlace {
         match self {
             Hole::Missing { place, .. } | Hole::Changed { place, .. } => *place,

@@ -105,6 +105,7 @@ pub fn line_indexes(items: &[ParsedLine]) -> Vec<Vec<usize>> {
 fn place_all(items: &[ParsedLine]) -> (Vec<Placement>, usize, usize) {
     let (mut placements, marked_count, duplicates) = place_verified(items);
     keep_one_parse(items, &mut placements);
+    place_by_next_line(items, &mut placements);
     place_unverified(items, &mut placements, marked_count);
     (placements, marked_count, duplicates)
 }
@@ -165,7 +166,25 @@ fn keep_one_parse(items: &[ParsedLine], placements: &mut [Placement]) {
     }
 }
 
-/// Places each unverified line after the same node's preceding line in the file. An unmarked START line, as written by
+/// Places each unverified line whose sequence number directly precedes that of the node's next line. The damaged first
+/// lines of a process would otherwise join the previous process, which may belong to another run.
+fn place_by_next_line(items: &[ParsedLine], placements: &mut [Placement]) {
+    // For each node, the process of its next line, and the sequence number before that line's.
+    let mut expected_by_node: HashMap<NodeId, (usize, u64)> = HashMap::new();
+    for (item, placement) in items.iter().zip(placements).rev() {
+        let number = item.mark.map(|mark| mark.number).or(item.is_start().then_some(1));
+        if *placement == Placement::Unverified
+            && let Some((process, seq)) = expected_by_node.remove(&item.node).filter(|(_, seq)| Some(*seq) == number)
+        {
+            *placement = Placement::Placed(Position { process, seq: seq - 1, is_guess: true });
+        }
+        if let (Placement::Placed(position), Some(number)) = (*placement, number) {
+            expected_by_node.insert(item.node, (position.process, number - 1));
+        }
+    }
+}
+
+/// Places each remaining line after the same node's preceding line in the file. An unmarked START line, as written by
 /// older releases, begins a new process.
 fn place_unverified(items: &[ParsedLine], placements: &mut [Placement], marked_count: usize) {
     let mut last_by_node: HashMap<NodeId, (usize, Position)> = HashMap::new();
@@ -175,8 +194,7 @@ fn place_unverified(items: &[ParsedLine], placements: &mut [Placement], marked_c
         let prev = last_by_node
             .get(&item.node)
             .filter(|(prev_file, position)| *prev_file == file || position.process >= marked_count);
-        let is_start = item.mark.is_none()
-            && item.event.as_ref().is_some_and(|event| matches!(event.fact, EventKind::Start { .. }));
+        let is_start = item.mark.is_none() && item.is_start();
         let position = match (*placement, prev) {
             (Placement::Dropped, _) => continue,
             (Placement::Placed(position), _) => position,

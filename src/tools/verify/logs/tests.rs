@@ -133,6 +133,17 @@ fn altered_lines_prove_no_violation() {
     assert!(matches!(verdict(&unmarked), Some(Verdict::Unjudged(_))));
 }
 
+/// The verified lines after an altered START line must not continue the previous process, which had a higher term.
+#[test]
+fn altered_start_line_begins_a_new_process() {
+    let peer = "12:00:00.010 node_1 t0  FOLLOWER  PEER       node_2 connected: node_2:1234, disk 00000000000000a2";
+    let restart = START.replace("9f3a", "0000");
+    let lines = [with_marks(&[START, peer, HEARTBEAT]), with_marks(&[&[&*restart][..], &[peer; 8]].concat())];
+    let logs = read(&[&lines.concat().join("\n").replace("new disk 0000", "new disk 1111")]);
+    assert!(matches!(logs.holes[..], [Hole::Changed { place: FilePlace { line: 4, .. }, .. }]), "{:?}", logs.holes);
+    assert_eq!(check_properties(&logs).verdicts[&Property::TermsGrow], Verdict::Holds(12));
+}
+
 /// Large numbers in a line cause no large allocations, and the run time is linear in the number of lines.
 #[test]
 fn memory_is_bounded_and_time_is_linear() {
