@@ -152,19 +152,23 @@ fn timeout_error_states_whether_append_may_still_commit() {
     let expected_parts =
         ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
     assert_gave_up(&output, &expected_parts);
-    // After refusing the append, the mock reports that there is no leader, so the client stops retrying. Otherwise a
-    // retry could be in flight at the timeout, and the client would report an unknown outcome.
-    let mut status = LEADER_STATUS.to_string();
-    let refusing_node = MockNode::new(move |line| match line {
-        "status" => reply_line(&status),
-        "session" => Reply::Text(SESSION_REPLY.to_string()),
-        _ => {
-            status = LEADER_STATUS.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none");
-            reply_line("error no-leader an election is on")
-        }
-    });
-    let output = run_client(&[&refusing_node.address], &["--timeout", "0.5", "append", "x"]);
-    assert_gave_up(&output, &["\"x\" (no node accepted it, so it is not in the log)"]);
+    for (answer, expected) in [
+        ("error no-leader an election is on", "\"x\" (no node accepted it, so it is not in the log)"),
+        ("unknown 3@1 node_1 is no longer the leader", "\"x\" (it may still be committed)"),
+    ] {
+        // After its answer, the mock reports that there is no leader, so the client stops retrying. Otherwise a retry
+        // could be in flight at the timeout, and the client would report an unknown outcome for either answer.
+        let mut status = LEADER_STATUS.to_string();
+        let node = MockNode::new(move |line| match line {
+            "status" => reply_line(&status),
+            "session" => Reply::Text(SESSION_REPLY.to_string()),
+            _ => {
+                status = LEADER_STATUS.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none");
+                reply_line(answer)
+            }
+        });
+        assert_gave_up(&run_client(&[&node.address], &["--timeout", "0.5", "append", "x"]), &[expected]);
+    }
     let silent_leader = MockNode::with_status(LEADER_STATUS, |line| {
         if line == "session" { Reply::Text(SESSION_REPLY.to_string()) } else { Reply::Hang }
     });
@@ -276,6 +280,16 @@ fn paged_log_read_resumes_after_disconnect() {
     });
     let output = run_client(&[&follower.address, &leader.address], &["log"]);
     assert_success(&output, "2@1 \"a\"\n3@1 \"b\\n\"\n5@3 \"c\"\n");
+}
+
+#[test]
+fn get_discards_page_that_was_cut_off() {
+    let mut replies = vec![
+        reply_line("value \"ä\"\nvalue \"b\"\nend-of-values next=3 total=2 changed=4@1 applied=7 heard=0.012"),
+        Reply::TextAndClose("value \"ä\"\n".to_string()),
+    ];
+    let node = MockNode::with_status(LEADER_STATUS, move |_| replies.pop().unwrap_or(Reply::Close));
+    assert_success(&run_client(&[&node.address], &["get", "k"]), "\"ä\"\n\"b\"\n");
 }
 
 #[test]

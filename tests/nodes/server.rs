@@ -9,7 +9,9 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::client_harness::CLOSED_PORT_TIMEOUT;
+use crate::common::client_harness::{
+    CLOSED_PORT_TIMEOUT, FOLLOWER_STATUS, LEADER_STATUS, MockNode, reply_line, unused_address,
+};
 use crate::common::prerequisites::require_program;
 use crate::common::web::json::Json;
 use crate::common::web::{WebServer, json_member, web_command};
@@ -379,4 +381,37 @@ fn leader_without_replies_from_majority_reports_no_quorum() {
         explanation.split_once("but it has not heard from a majority for ")?.1.split(' ').next()?.parse().ok()
     });
     assert!(seconds >= 1.2, "{seconds}");
+}
+
+/// The server keeps its connections in a pool. Even the leader's local copy may be stale, if it has been deposed.
+#[test]
+fn linearizable_read_does_not_reuse_connection_of_local_read() {
+    let [leader, follower] = [LEADER_STATUS, FOLLOWER_STATUS].map(|status| {
+        MockNode::with_status(status, |request| {
+            let value = if request.ends_with(" local") { "old" } else { "new" };
+            reply_line(&format!("value \"{value}\"\nend-of-values next=2 total=1 changed=4@1 applied=7 heard=0.012"))
+        })
+    });
+    let web = WebServer::start_for_cluster(&[&*leader.address, &follower.address, &unused_address()].join(","), 3, &[]);
+    for node in [2, 1] {
+        for (consistency, body) in [("local", "[\"old\"]\n"), ("linearizable", "[\"new\"]\n")] {
+            let response = web.get(node, &format!("/keys/a?consistency={consistency}")).expect_status(200);
+            assert_eq!((response.header("Raft-Consistency").as_deref(), &*response.body), (Some(consistency), body));
+        }
+    }
+}
+
+/// The log has 160 strings of 64 KiB. A response with only the first 8 MiB would look complete.
+#[test]
+fn list_over_size_limit_is_rejected_instead_of_cut_off() {
+    let (value, mut next) = ("x".repeat(65_536), 1);
+    let leader = MockNode::with_status(LEADER_STATUS, move |_| {
+        next += 1;
+        reply_line(&format!("value \"{value}\"\nend-of-values next={next} total=160 changed=4@1 applied=7 heard=0.012"))
+    });
+    let web =
+        WebServer::start_for_cluster(&[leader.address.clone(), unused_address(), unused_address()].join(","), 3, &[]);
+    let response = web.get(1, "/keys/log");
+    assert!(response.head.starts_with("HTTP/1.1 501 "), "{}", response.head);
+    assert!(response.error().contains("larger than 8388608 bytes"), "{}", response.body);
 }

@@ -20,6 +20,7 @@ pub const CLOSED_PORT_TIMEOUT: &str = "3.5";
 /// A mock node's reaction to a request.
 pub enum Reply {
     Text(String),
+    TextAndClose(String),
     Hang,
     Close,
 }
@@ -81,7 +82,7 @@ impl Drop for MockNode {
     }
 }
 
-fn serve_connection(stream: &TcpStream, received: &Mutex<Vec<String>>, handler: &mut dyn FnMut(&str) -> Reply) {
+fn serve_connection(mut stream: &TcpStream, received: &Mutex<Vec<String>>, handler: &mut dyn FnMut(&str) -> Reply) {
     for line in BufReader::new(stream).lines().map_while(Result::ok) {
         let reply = if line == "disk" {
             reply_line("disk syncing=0.0")
@@ -91,11 +92,11 @@ fn serve_connection(stream: &TcpStream, received: &Mutex<Vec<String>>, handler: 
         };
         match reply {
             Reply::Text(text) => {
-                let mut stream = stream;
                 if stream.write_all(text.as_bytes()).is_err() {
                     return;
                 }
             }
+            Reply::TextAndClose(text) => return drop(stream.write_all(text.as_bytes())),
             Reply::Hang => thread::sleep(Duration::from_secs(60)),
             Reply::Close => return,
         }
