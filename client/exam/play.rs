@@ -14,7 +14,7 @@ use crate::server;
 use crate::stories::{self, link};
 use crate::terminal::container;
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, print};
+use crate::terminal::output::{Failure, print, print_report};
 
 /// Runs the command. `story_args` holds the positional arguments after the file name. If the only argument is `-`, this
 /// plays a story from standard input and prints the result. Otherwise, it serves the web UI.
@@ -89,10 +89,10 @@ fn play_and_print(mut player: StudentPlayer, story: &str) -> Result<(), Failure>
         return Err(Failure::Failed("the story is empty; it must start with `lab 3`".to_string()));
     }
     player.run_story(story);
-    player.results.trace.iter().try_for_each(|(_, line)| print(&format!("{}\n", line.text())))?;
-    player.in_flight_lines().try_for_each(|message| print(&format!("under way  {message}\n")))?;
+    player.results.trace.iter().try_for_each(|(_, line)| print_report(&format!("{}\n", line.text())))?;
+    player.in_flight_lines().try_for_each(|message| print_report(&format!("under way  {message}\n")))?;
     for (Violation { message, rule, .. }, _) in player.results.violations() {
-        print(&format!("✗ {message}\n  {rule}\n"))?;
+        print_report(&format!("✗ {message}\n  {rule}\n"))?;
     }
     let claim_errors = player.results.failed_claims.iter().map(|(_, error)| error);
     let errors: Vec<String> = claim_errors.chain(&player.results.error).cloned().collect();

@@ -15,7 +15,7 @@ use raft_lab::files;
 use raft_lab::text::plain;
 
 use super::container;
-use super::output::{Failure, print};
+use super::output::{Failure, print_report};
 
 /// The number of bytes at the start of an existing file that are inspected to recognise its format.
 const HEAD_BYTES: u64 = 4096;
@@ -133,7 +133,7 @@ impl OutputWriter {
     /// Appends text. If an existing file is being replaced, the text is buffered until `finish`.
     pub fn append(&mut self, chunk: &str) -> Result<(), Failure> {
         let result = match &mut self.destination {
-            Destination::Stdout => return print(chunk),
+            Destination::Stdout => return print_report(chunk),
             Destination::Existing { new_contents, .. } => {
                 new_contents.push_str(chunk);
                 Ok(())
@@ -146,7 +146,9 @@ impl OutputWriter {
                 file.write_all(chunk.as_bytes())
             }),
         };
-        result.map_err(|error| write_failure(self.flag, &self.display_name, &error))
+        // The file may be a pipe. As with standard output, its reader must not decide the exit code.
+        let error = result.err().filter(|error| error.kind() != ErrorKind::BrokenPipe);
+        error.map_or(Ok(()), |error| Err(write_failure(self.flag, &self.display_name, &error)))
     }
 
     /// Prepends a byte order mark if the contents are not plain ASCII. Excel needs it to recognise a file as UTF-8.
@@ -183,10 +185,7 @@ impl OutputWriter {
 }
 
 fn write_failure(flag: &str, display_name: &str, error: &io::Error) -> Failure {
-    match error.kind() {
-        ErrorKind::BrokenPipe => Failure::OutputClosed,
-        _ => Failure::Failed(format!("{flag}: cannot write {display_name}: {}", container::explain_file_error(error))),
-    }
+    Failure::Failed(format!("{flag}: cannot write {display_name}: {}", container::explain_file_error(error)))
 }
 
 /// Replaces the file atomically, by writing a temporary file and renaming it.

@@ -18,7 +18,8 @@ pub enum Failure {
     Refused(String),
     /// The command has already printed its error. Contains the exit code.
     AlreadyReported(u8),
-    /// Standard output is a broken pipe, as in `client log | head -1`. This counts as success (exit code 0).
+    /// Standard output is a broken pipe, as in `client log | head -1`. This counts as success (exit code 0), so a
+    /// command whose exit code is a verdict must use [`print_report`].
     OutputClosed,
 }
 
@@ -73,11 +74,17 @@ pub fn print_line(line: impl Display) -> Result<(), Failure> {
     print(&format!("{line}\n"))
 }
 
-/// Writes to standard output, or to standard error if `use_stderr` is true. Commands use standard error when they write
-/// their output file to standard output, as with `--csv -`.
+/// Like [`print()`], but discards the text if standard output is closed. The command then runs to its end, so its exit
+/// code does not depend on how much of the report was read.
+pub fn print_report(text: &str) -> Result<(), Failure> {
+    print(text).or_else(|failure| if matches!(failure, Failure::OutputClosed) { Ok(()) } else { Err(failure) })
+}
+
+/// Like [`print_report`], but writes to standard error if `use_stderr` is true. Commands use standard error when they
+/// write their output file to standard output, as with `--csv -`.
 pub fn print_stdout_or_stderr(use_stderr: bool, text: &str) -> Result<(), Failure> {
     if !use_stderr {
-        return print(text);
+        return print_report(text);
     }
     print_stderr(text);
     Ok(())
@@ -123,6 +130,12 @@ impl ProgressLine {
     pub fn finish(self, text: impl Display) {
         self.show(format_args!("{text}\n"));
     }
+}
+
+/// Converts `Failure::Failed` (exit code 1) to `Failure::Usage` (exit code 2), for the commands that reserve exit code
+/// 1 for a failed check.
+pub fn as_usage_error(failure: Failure) -> Failure {
+    if let Failure::Failed(reason) = failure { Failure::Usage(reason) } else { failure }
 }
 
 /// Combines the exit codes of several checks into one result. Code 1 takes precedence, because it means that a check

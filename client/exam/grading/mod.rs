@@ -39,7 +39,7 @@ use crate::page::browser;
 use crate::terminal::file::{OutputFileKind, OutputWriter};
 use crate::terminal::json::Json;
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, combine_exit_codes, print_stdout_or_stderr};
+use crate::terminal::output::{Failure, as_usage_error, combine_exit_codes, print_stdout_or_stderr};
 
 /// The version of the checks. Increment it with every change that can alter a student's results.
 const EXAM_VERSION: u32 = 6;
@@ -67,7 +67,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
 
     // If the CSV goes to standard output, the reports go to standard error.
     let csv_on_stdout = csv_writer.as_ref().is_some_and(OutputWriter::is_stdout);
-    let print_report = |text: &str| print_stdout_or_stderr(csv_on_stdout, text);
+    let print_report = |text: &str| print_stdout_or_stderr(csv_on_stdout, text).map_err(as_usage_error);
     let mut add_row =
         |row: String| csv_writer.as_mut().map_or(Ok(()), |writer| writer.append(&row)).map_err(as_usage_error);
     add_row(report::csv_header(&checks))?;
@@ -120,12 +120,6 @@ fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String
         report_lines.push_str(&format!("  a page on {}: {}\n", check.name, plain(&path.display().to_string())));
     }
     Ok(report_lines)
-}
-
-/// Converts `Failure::Failed` (exit code 1) to `Failure::Usage` (exit code 2), because `client exam` reserves exit code
-/// 1 for a failed check.
-fn as_usage_error(failure: Failure) -> Failure {
-    if let Failure::Failed(reason) = failure { Failure::Usage(reason) } else { failure }
 }
 
 /// Returns the checks listed in `--only`, or all checks if the flag is absent.

@@ -9,7 +9,7 @@ use raft_lab::event::EventKind;
 use raft_lab::text::cut;
 
 use crate::net::feed::WatchedLine;
-use crate::terminal::output::{Failure, print};
+use crate::terminal::output::{Failure, print_report};
 use crate::terminal::palette;
 use crate::terminal::width::{terminal_width, wrap};
 
@@ -56,7 +56,7 @@ impl Narrator {
     }
 
     fn write(&self, text: &str) -> Result<(), Failure> {
-        let Some(capture_sender) = &self.capture_sender else { return print(text) };
+        let Some(capture_sender) = &self.capture_sender else { return print_report(text) };
         // An error means that the receiver was dropped, so the text is no longer needed.
         let _ = capture_sender.send(text.to_string());
         Ok(())

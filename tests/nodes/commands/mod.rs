@@ -2,6 +2,7 @@
 //! those of `client web` are in `tests/nodes/server.rs`.
 
 mod bench;
+mod closed_output;
 mod cluster;
 mod columns;
 mod fault;

@@ -32,7 +32,7 @@ fn always_succeeding_leader() -> MockNode {
 }
 
 /// Returns output streams on which every write fails.
-fn unwritable_streams() -> Vec<Stdio> {
+pub fn unwritable_streams() -> Vec<Stdio> {
     vec![
         #[cfg(target_os = "linux")]
         File::options().write(true).open("/dev/full").unwrap().into(),
