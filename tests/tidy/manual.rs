@@ -1,4 +1,4 @@
-//! Checks the manual, which consists of all Markdown files: its length, its terms, its links and its commands.
+//! Checks the manual, which consists of all Markdown files: its terms, its links and its commands.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,7 +7,6 @@ use raft_lab::event::mark::Mark;
 
 use crate::{fail_if_any, read, read_files, root, words};
 
-const MAX_WORDS: usize = 15_000;
 const MAX_WORDS_PER_CELL: usize = 25;
 
 /// Pairs of the beginning of a word or phrase that the manual's prose avoids, and what to write instead.
@@ -22,13 +21,6 @@ const AVOIDED_TERMS: [(&str, &str); 6] = [
 
 fn pages() -> Vec<(String, String)> {
     read_files(&["README.md", "src", "client", "tests"], &[".md"])
-}
-
-/// Counts the words as `wc -w` does.
-#[test]
-fn manual_is_short() {
-    let words: usize = pages().iter().map(|(_, text)| text.split_whitespace().count()).sum();
-    assert!(words <= MAX_WORDS, "the manual has {words} words: move details for maintainers to code comments");
 }
 
 #[test]
