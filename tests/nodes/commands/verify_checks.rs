@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raft_lab::event::mark::{Mark, Marker};
+use raft_lab::verify::audit::Audit;
 use raft_lab::verify::logs::LiveChecker;
 use raft_lab::verify::property::Property;
 
@@ -112,4 +113,19 @@ fn live_checker_confirms_only_correct_runs() {
         lines.iter().for_each(|(_, line)| checker.observe(line, &Arc::new(Mark::strip(line).parse().unwrap())));
         assert_eq!(checker.verdicts().is_some(), expected[0].starts_with("0 PASS"), "{source}");
     }
+}
+
+/// `Audit::finish` repeats some checks, which would hide their loss. The simulation needs them to stop at the first
+/// wrong line.
+#[test]
+fn audit_checks_every_property_except_restarts_before_the_end() {
+    let mut unreported = Property::ALL.to_vec();
+    for row in rows().iter().filter(|row| !row.source.contains(" gap") && !row.source.contains("next run")) {
+        let mut audit = Audit::new();
+        let events = row.lines.iter().map(|(_, line)| Arc::new(Mark::strip(line).parse().unwrap()));
+        for violation in events.flat_map(|event| audit.observe(&event)) {
+            unreported.retain(|property| *property != violation.property);
+        }
+    }
+    assert_eq!(unreported, [Property::KeptOnDisk]);
 }

@@ -302,6 +302,14 @@ fn restart_check_agrees_with_comparing_all_pairs() {
     assert!(counts.iter().all(|count| *count > 200), "runs without and with a loss: {counts:?}");
 }
 
+/// The last two processes differ only in the log that they start with. Only the first and the last conflict.
+#[test]
+fn loss_is_found_among_processes_that_append_nothing_of_their_term() {
+    let commit = |term, index| [(term, format!("COMMIT     {index}@1 no-op"))];
+    let processes = [(2, 3, commit(2, 2)), (3, 3, commit(3, 1)), (4, 3, commit(4, 3)), (4, 1, commit(4, 3))];
+    assert!(has_lost_state(&processes.map(|(term, last, texts)| process_events(term, EntryId::new(last, 1), &texts))));
+}
+
 #[test]
 fn time_is_linear_in_the_number_of_restarts() {
     assert_linear_time(|size| {
