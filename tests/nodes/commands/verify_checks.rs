@@ -111,7 +111,8 @@ fn live_checker_confirms_only_correct_runs() {
     for Row { source, lines, expected } in rows().iter().filter(|row| !row.expected[0].starts_with("3 INCOMPLETE")) {
         let mut checker = LiveChecker::new(lines.len());
         lines.iter().for_each(|(_, line)| checker.observe(line, &Arc::new(Mark::strip(line).parse().unwrap())));
-        assert_eq!(checker.verdicts().is_some(), expected[0].starts_with("0 PASS"), "{source}");
+        let is_verified = expected[0].starts_with("0 PASS") && !expected[0].contains("without a valid mark");
+        assert_eq!(checker.verdicts().is_some(), is_verified, "{source}");
     }
 }
 
