@@ -130,7 +130,8 @@ fn valid_output_passes_all_checks() {
         0,
         &["\n(stdin): PASS: no violation found; checked 14 of 14 properties\n"],
     );
-    assert_eq!(report.matches("PASS  ").count(), 14, "{report}");
+    let counts = report.lines().filter_map(|line| line.strip_prefix("PASS  ")?.rsplit(' ').next()?.parse().ok());
+    assert_eq!(counts.collect::<Vec<u64>>(), [4, 2, 2, 2, 51, 9, 3, 3, 11, 11, 2, 1, 4, 51], "{report}");
     assert_eq!(report.matches("\nseen      ").count(), 4, "{report}");
     assert!(!report.contains("\ngap") && !report.contains('\x1b'), "{report}");
     assert!(report.lines().count() < 40, "the report must fit on one screen: {report}");
