@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use raft_lab::event::Event;
 use raft_lab::event::mark::Mark;
@@ -42,8 +42,9 @@ pub enum FeedItem<L = WatchedLine> {
     Backlog(Vec<String>),
     /// The client has connected to the node. This item is sent after the node's backlog.
     Connected(NodeId),
-    /// The client has no connection to the node. Contains the error. Lines may be lost until the client reconnects.
-    Disconnected(NodeId, NoAnswer),
+    /// The client has no connection to the node. Contains the error and its time. Lines may be lost until the client
+    /// reconnects.
+    Disconnected(NodeId, NoAnswer, SystemTime),
     /// The node's process has exited: its standard output and standard error are closed. Contains the process id. Sent
     /// only for child processes of this program.
     Exited(NodeId, u32),
@@ -130,7 +131,7 @@ impl Watcher {
                 Ok(()) => {}
                 Err(StopReason::Disconnected(error)) => {
                     if self.last_sent_connected.replace(false) != Some(false)
-                        && sender.send(FeedItem::Disconnected(self.node, error)).is_err()
+                        && sender.send(FeedItem::Disconnected(self.node, error, SystemTime::now())).is_err()
                     {
                         return;
                     }
@@ -263,6 +264,12 @@ impl From<String> for WatchedLine {
     }
 }
 
+impl AsRef<str> for WatchedLine {
+    fn as_ref(&self) -> &str {
+        &self.text
+    }
+}
+
 /// Parses the lines of several nodes, and sorts them so that causes precede their effects.
 pub fn parse_and_sort_lines<'a>(lines: impl IntoIterator<Item = &'a str>) -> Vec<WatchedLine> {
     let mut lines = lines.into_iter().map(WatchedLine::parse).collect();
@@ -357,7 +364,7 @@ mod tests {
             // Keep only the timestamp.
             FeedItem::Line(_, line) => line.text()[..12].to_string(),
             FeedItem::Connected(node) => format!("{node} connected"),
-            FeedItem::Disconnected(node, error) => format!("{node} disconnected: {}", &error[..10]),
+            FeedItem::Disconnected(node, error, _) => format!("{node} disconnected: {}", &error[..10]),
             FeedItem::Backlog(lines) => format!("backlog of {}", lines.len()),
             FeedItem::Exited(..) => "exited".to_string(),
         };

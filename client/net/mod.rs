@@ -4,11 +4,13 @@
 //!   `writer` performs exactly-once writes, and `pages` reads paginated responses. `status` polls all nodes, and
 //!   `faults` injects and removes faults.
 //! - Messages for the user: `explain` describes why a request is pending or has failed, and `advice` suggests a fix.
-//! - Log output: `feed` streams it from running nodes, `saved_logs` reads it from files, and `throttle` rate-limits it.
+//! - Log output: `feed` streams it from running nodes, and `batches` groups it for sorting. `saved_logs` reads it from
+//!   files, and `throttle` rate-limits it.
 //! - Local processes: `process` runs a node, and `console` reads the user's commands to stop and start nodes.
 //!   `temp_dir` creates temporary directories, and `thread` spawns threads.
 
 pub mod advice;
+pub mod batches;
 pub mod connection;
 pub mod console;
 pub mod explain;

@@ -12,14 +12,14 @@ mod uncommitted;
 
 use std::collections::BTreeSet;
 use std::env;
-use std::sync::mpsc::{Receiver, sync_channel};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::sync::mpsc::sync_channel;
+use std::time::Duration;
 
 use raft_lab::event::{EventKind, order};
 use raft_lab::types::NodeId;
 
-use crate::net::feed::{self, FeedItem, WatchedLine, receive_batch};
+use crate::net::batches::Batches;
+use crate::net::feed::{self, FeedItem, WatchedLine};
 use crate::net::throttle::{self, Throttle};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_stderr};
@@ -31,8 +31,9 @@ pub const COMMAND: Command = Command {
     usage: "watch [OPTIONS]",
     summary: "Follow the events of all nodes in one stream",
     help: "Follow the events of all nodes in one stream, until Ctrl-C. Events are sorted by
-time, but a cause always comes before its effect. Lost and restored connections
-to the nodes are reported on standard error.
+time, but a cause comes before its effect, unless the client reconnects to a
+node more than 2 s after its peers. Lost and restored connections to the nodes
+are reported on standard error.
 
 On a terminal, the output starts at the last election and uses a short format:
   - F, P, C and L mean follower, pre-candidate, candidate and leader.
@@ -57,11 +58,6 @@ Options:
 /// The maximum number of lines waiting to be printed. When the queue is full, the client stops reading from its
 /// sockets. If that lasts too long, the node closes the connection.
 const QUEUE_CAPACITY: usize = 10_000;
-/// The maximum number of times that [`receive_until_quiet`] sleeps and checks for more lines.
-const MAX_QUIET_CHECKS: usize = 5;
-/// How long to wait at startup for every node's backlog, when printing to a terminal. The backlog consists of the lines
-/// that the node logged before the client connected.
-const BACKLOG_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Output to a pipe is throttled once the client has spent this much time printing while it lags behind the nodes.
 const SLOW_PIPE_THRESHOLD: Duration = Duration::from_secs(3);
 
@@ -78,15 +74,15 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let colors = if only_restarted { palette::nodes_use_colors() } else { palette::use_colors() };
     let omits_marks = only_restarted && env::var("MARKS").is_ok_and(|marks| marks == "off");
     let mut rows = (width::is_interactive() && !only_restarted).then(|| LiveRows::new(colors, None));
-    let mut initial_batch = rows.as_mut().map(|rows| receive_initial_batch(&incoming, options.cluster.size(), rows));
+    let mut batches = Batches::new(incoming);
+    let mut initial_batch = rows
+        .as_mut()
+        .and_then(|rows| Some(start_at_last_election(batches.receive_first(options.cluster.size())?, rows)));
     let show_heartbeats = !arguments.has("--no-heartbeats");
     let (mut disconnected, mut throttle, mut lagging_print_time) =
         (BTreeSet::new(), Throttle::default(), Duration::ZERO);
-    while let Some(mut batch) = initial_batch.take().or_else(|| receive_batch(&incoming, Duration::MAX)) {
+    while let Some(mut batch) = initial_batch.take().or_else(|| batches.receive()) {
         let is_lagging = batch.len() >= feed::MAX_BATCH_LEN;
-        if !disconnected.is_empty() && !is_lagging {
-            batch.extend(receive_until_quiet(&incoming));
-        }
         if only_restarted {
             batch.retain(|item| matches!(item, FeedItem::Line(..)));
         }
@@ -98,8 +94,11 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
                 other => other_items.push(other),
             }
         }
-        // Omit the notice "node_N is back" if the terminal will show that node's START row, which makes it redundant.
-        let has_start_row = |node| rows.is_some() && lines.iter().any(|line| is_start_line_of(line, node));
+        // Omit the notice "node_N is back" if the terminal will show that node's START row below "node_N is lost".
+        let reported_lost = disconnected.clone();
+        let has_start_row = |node| {
+            rows.is_some() && reported_lost.contains(&node) && lines.iter().any(|line| is_start_line_of(line, node))
+        };
         let notices: String = other_items
             .into_iter()
             .filter_map(|item| connection_notice(item, &mut disconnected, has_start_row))
@@ -135,21 +134,13 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Receives the nodes' backlogs, and returns the backlog lines from the start of the last election onwards. Any other
-/// items that arrive in the meantime are appended to the result.
-fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows: &mut LiveRows) -> Vec<FeedItem> {
-    let deadline = Instant::now() + BACKLOG_TIMEOUT;
-    let (mut backlog, mut items, mut responded) = (Vec::new(), Vec::new(), BTreeSet::new());
-    while (responded.len() as u64) < cluster_size
-        && let Some(remaining) = deadline.checked_duration_since(Instant::now())
-        && let Ok(item) = receiver.recv_timeout(remaining)
-    {
+/// Replaces the backlogs in the first batch with their lines from the start of the last election onwards. A backlog
+/// consists of the lines that a node logged before the client connected.
+fn start_at_last_election(batch: Vec<FeedItem>, rows: &mut LiveRows) -> Vec<FeedItem> {
+    let (mut backlog, mut items) = (Vec::new(), Vec::new());
+    for item in batch {
         match item {
             FeedItem::Backlog(lines) => backlog.extend(lines.iter().map(|line| WatchedLine::parse(line))),
-            FeedItem::Connected(node) | FeedItem::Disconnected(node, _) => {
-                responded.insert(node);
-                items.push(item);
-            }
             _ => items.push(item),
         }
     }
@@ -160,24 +151,6 @@ fn receive_initial_batch(receiver: &Receiver<FeedItem>, cluster_size: u64, rows:
     shown.into_iter().filter_map(|line| Some(FeedItem::Line(line.event()?.node, line))).chain(items).collect()
 }
 
-/// Receives items until none have arrived for twice [`feed::RECONNECT_DELAY`].
-///
-/// The caller uses this to delay the output while a node is disconnected. When the node restarts, its peers log their
-/// new connections to it before this client has reconnected. The delay lets the node's START line arrive in time to be
-/// printed before the peers' lines.
-fn receive_until_quiet(receiver: &Receiver<FeedItem>) -> Vec<FeedItem> {
-    let mut items = Vec::new();
-    for _ in 0..MAX_QUIET_CHECKS {
-        let previous_len = items.len();
-        thread::sleep(2 * feed::RECONNECT_DELAY);
-        items.extend(receiver.try_iter().take(QUEUE_CAPACITY));
-        if items.len() == previous_len || items.len() >= feed::MAX_BATCH_LEN {
-            break;
-        }
-    }
-    items
-}
-
 /// Updates `disconnected`, and returns a notice for standard error if a node has disconnected or reconnected.
 fn connection_notice(
     item: FeedItem,
@@ -185,7 +158,7 @@ fn connection_notice(
     has_start_row: impl Fn(NodeId) -> bool,
 ) -> Option<String> {
     match item {
-        FeedItem::Disconnected(node, reason) => {
+        FeedItem::Disconnected(node, reason, _) => {
             disconnected.insert(node);
             Some(format!("-- {node} is lost: {reason}\n"))
         }

@@ -121,7 +121,7 @@ impl Harness {
                 FeedItem::Backlog(_) | FeedItem::Connected(_) => {}
                 // Lines may be lost while the node is disconnected, so insert an unparsable line. The log checker
                 // (`client verify`) takes it for a truncated line, and then tolerates missing lines at this point.
-                FeedItem::Disconnected(node, _) => {
+                FeedItem::Disconnected(node, ..) => {
                     self.received
                         .push((node, WatchedLine::parse(&format!("00:00:00.000 {node} was disconnected here"))));
                 }

@@ -80,7 +80,7 @@ impl ScenarioNodes {
         let mut awaiting_connection: BTreeSet<NodeId> = statuses_of(&polled).map(|status| status.node).collect();
         watch_nodes(cluster.members().filter(|(node, _)| awaiting_connection.contains(node)), false, &sender)?;
         while !awaiting_connection.is_empty() {
-            if let Ok(FeedItem::Connected(node) | FeedItem::Disconnected(node, _)) = receiver.recv() {
+            if let Ok(FeedItem::Connected(node) | FeedItem::Disconnected(node, ..)) = receiver.recv() {
                 awaiting_connection.remove(&node);
             }
         }
