@@ -52,6 +52,8 @@ pub struct ClusterConnection {
     pub is_quiet: bool,
     /// If set, requests never time out.
     pub retries_forever: bool,
+    /// If set, requests time out at this time at the latest. For a caller that has used up a part of the timeout.
+    pub deadline: Option<Instant>,
 }
 
 impl ClusterConnection {
@@ -68,6 +70,7 @@ impl ClusterConnection {
             wait_reason_changed_at: Duration::ZERO,
             is_quiet,
             retries_forever: false,
+            deadline: None,
         }
     }
 
@@ -120,7 +123,9 @@ impl ClusterConnection {
             }
             self.report_waiting(exchange);
             let now = self.now();
-            let received = match self.route.next(now, exchange) {
+            let is_overdue = self.deadline.is_some_and(|deadline| Instant::now() >= deadline);
+            let step = if is_overdue { Step::GiveUp } else { self.route.next(now, exchange) };
+            let received = match step {
                 Step::Exchange { connection, requests, limit } => connection.poll(&requests, limit.min(POLL_INTERVAL)),
                 Step::Probe(probe) => {
                     self.start_probe(probe);

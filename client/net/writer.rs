@@ -5,6 +5,7 @@
 //! decides which requests to send, and [`Writer`] sends them.
 
 use std::fmt;
+use std::time::Instant;
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::{Changes, CommittedChange, Outcome};
@@ -135,6 +136,11 @@ impl Writer {
     /// Returns true if this writer has the given target and the timeout in `options`.
     pub fn is_configured_for(&self, options: &Options, target: Target) -> bool {
         self.connection.route.whom == target && self.connection.options.timeout == options.timeout
+    }
+
+    /// See [`ClusterConnection::deadline`].
+    pub fn set_deadline(&mut self, deadline: Option<Instant>) {
+        self.connection.deadline = deadline;
     }
 
     /// Writes one change, and waits until it is committed. Returns the id of its log entry. The id is `None` if the

@@ -8,6 +8,7 @@ use std::time::Instant;
 use super::nodes::{BuiltinNodes, NodeControl};
 use super::pool::{Pool, WriterPool};
 use super::restart::Restarter;
+use super::write_order::WriteOrder;
 use crate::net::pages::PageReader;
 use crate::page::play::{BuiltInPlayer, Player};
 use crate::page::tape::Tape;
@@ -38,6 +39,7 @@ pub struct Gateway {
     pub player: Mutex<Box<dyn Player>>,
     /// Idle client sessions for writes.
     pub writers: WriterPool,
+    pub write_order: WriteOrder,
     /// Idle connections for reads. Each connection targets either a specific node or the leader.
     pub readers: Pool<PageReader>,
     /// The pending appends from the page, each with the time when it was queued.
@@ -58,6 +60,7 @@ impl Gateway {
             restarter: Restarter::Manual,
             player: Mutex::new(Box::new(BuiltInPlayer)),
             writers: Pool::default(),
+            write_order: WriteOrder::default(),
             readers: Pool::default(),
             append_queue: Mutex::default(),
             split_vote_lock: Mutex::default(),

@@ -1,6 +1,7 @@
 //! Pools idle connections and sessions for reuse by later requests.
 
 use std::sync::Mutex;
+use std::time::Instant;
 
 use raft_lab::session::change::Change;
 use raft_lab::session::endpoints::Target;
@@ -47,10 +48,17 @@ impl<T> Pool<T> {
 impl WriterPool {
     /// Writes the change through an idle session, or through a new session if none is idle. Returns the id of the
     /// change's log entry, or `None` if the cluster no longer remembers the id. On failure, the `bool` is true if the
-    /// change may still be committed.
-    pub fn write(&self, options: &Options, target: Target, change: Change) -> Result<Option<EntryId>, (Failure, bool)> {
+    /// change may still be committed. A `deadline` shortens the timeout in `options`.
+    pub fn write(
+        &self,
+        options: &Options,
+        target: Target,
+        change: Change,
+        deadline: Option<Instant>,
+    ) -> Result<Option<EntryId>, (Failure, bool)> {
         let idle_writer = self.take(|writer| writer.is_configured_for(options, target));
         let mut writer = idle_writer.unwrap_or_else(|| Writer::for_independent_changes(options, target));
+        writer.set_deadline(deadline);
         // On failure, `?` drops the session instead of returning it to the pool. Its next write would have to wait for
         // the outcome of the failed write.
         let id = writer.write(change).map_err(|failure| (failure, writer.may_be_committed()))?;

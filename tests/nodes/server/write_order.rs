@@ -1,0 +1,76 @@
+//! Tests the order of HTTP writes that are pending at the same time.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::*;
+use crate::common::client_harness::SESSION_REPLY;
+
+/// Longer than the time after which a pending write delays the next one.
+const STALL: Duration = Duration::from_secs(1);
+
+fn put(value: &str) -> String {
+    format!(r#"{{"type":"PUT","value":"{value}"}}"#)
+}
+
+/// Starts a server for a mock leader that rejects each value containing `slow` as "busy", until the flag is set.
+fn start(timeout: &str) -> (MockNode, WebServer, Arc<AtomicBool>) {
+    let is_released = Arc::new(AtomicBool::new(false));
+    let flag = is_released.clone();
+    let node = MockNode::with_status(LEADER_STATUS, move |line| match line {
+        "session" => reply_line(SESSION_REPLY.trim_end()),
+        _ if line.contains("slow") && !is_released.load(Ordering::SeqCst) => reply_line("error busy not now"),
+        _ => reply_line("ok 8@3"),
+    });
+    let web = WebServer::start_for_cluster(&node.address, 1, &["--timeout", timeout]);
+    (node, web, flag)
+}
+
+/// Sends a write, and closes the connection as Ctrl-C would. Returns once the write has been pending for [`STALL`].
+fn abandon_write(node: &MockNode, web: &WebServer, path: &str, value: &str) {
+    let (body, started_at) = (put(value), Instant::now());
+    let headers = format!("Host: localhost\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
+    write!(TcpStream::connect(web.address(1)).unwrap(), "POST {path} HTTP/1.1\r\n{headers}\r\n\r\n{body}").unwrap();
+    while !node.requests().iter().any(|line| line.contains(value)) {
+        assert!(started_at.elapsed() < TEST_TIMEOUT, "the write was not forwarded");
+        thread::sleep(STALL / 50);
+    }
+    thread::sleep(STALL);
+}
+
+#[test]
+fn forwarded_write_follows_abandoned_write_to_its_key() {
+    let (node, web, is_released) = start("600");
+    abandon_write(&node, &web, "/keys/a", "slow typo");
+    thread::scope(|scope| {
+        let correction = scope.spawn(|| web.post(1, "/keys/a", &put("grüße")).status);
+        // A write with `only=node` neither delays another write nor waits for one.
+        abandon_write(&node, &web, "/keys/b?only=node", "slow direct");
+        for path in ["/keys/b", "/keys/a?only=node"] {
+            web.post(1, path, &put("other")).expect_status(204);
+        }
+        assert!(!correction.is_finished(), "the correction overtook the abandoned write");
+        is_released.store(true, Ordering::SeqCst);
+        assert_eq!(correction.join().unwrap(), 204);
+    });
+    let last_write = node.requests().into_iter().rfind(|line| line.contains("\"a\"")).unwrap();
+    assert!(last_write.contains("grüße"), "{last_write}");
+}
+
+#[test]
+fn wait_for_earlier_write_counts_towards_timeout() {
+    let (node, web, _) = start("5");
+    abandon_write(&node, &web, "/keys/a", "slow typo");
+    let duration_of_write = |path| {
+        let started_at = Instant::now();
+        let error = web.post(1, path, &put("slow correction")).expect_status(503).error();
+        assert!(error.contains("within 5 s"), "{error}");
+        started_at.elapsed()
+    };
+    let ratio = thread::scope(|scope| {
+        let without_wait = scope.spawn(|| duration_of_write("/keys/b"));
+        duration_of_write("/keys/a").div_duration_f64(without_wait.join().unwrap())
+    });
+    // A new timeout after the wait would give a ratio of 1.8.
+    assert!(ratio < 1.5, "{ratio}");
+}
