@@ -34,7 +34,9 @@ pub fn write_failed(failure: &Failure, may_still_happen: bool) -> Response {
     if let Failure::Refused(reason) = failure {
         return error(507, reason);
     }
-    json(503, members! { error: failure.message(), may_still_happen: may_still_happen }).with("Retry-After", 1)
+    let response = json(503, members! { error: failure.message(), may_still_happen: may_still_happen });
+    // If the write may still be committed, a retry could apply it twice.
+    if may_still_happen { response } else { response.with("Retry-After", 1) }
 }
 
 /// Returns the response for a request whose node is unreachable.

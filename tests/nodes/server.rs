@@ -228,6 +228,7 @@ fn error_503_states_whether_write_may_still_commit() {
             "{}",
             response.body
         );
+        assert_eq!(response.header("Retry-After").is_some(), !may_still_commit, "{}", response.head);
         assert!(response.error().contains(reason), "{}", response.body);
         assert!(!response.error().contains(" --"), "the error mentions a command-line flag: {}", response.body);
     };
