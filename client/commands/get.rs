@@ -7,7 +7,7 @@ use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES};
 use raft_lab::wire::client::Answer;
 
 use crate::commands::log;
-use crate::net::pages::{PageReader, ResponsePage, UNLIMITED_BYTES, local_read_help};
+use crate::net::pages::{CHANGING_LIST_HELP, PageReader, ResponsePage, UNLIMITED_BYTES, local_read_help};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_stderr};
 
@@ -44,7 +44,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let key: Arc<str> = key.as_str().into();
     let list = page_reader.read_list(&key, UNLIMITED_BYTES)?;
     let quoted_key = quote(&key);
-    let list = list.ok_or_else(|| Failure::Failed(format!("{quoted_key} changes faster than it can be read")))?;
+    let list = list.ok_or_else(|| {
+        Failure::Failed(format!("{quoted_key} changes faster than it can be read\n{CHANGING_LIST_HELP}"))
+    })?;
     if let Answer::NoKey { .. } = list.end {
         return Err(Failure::Failed(format!(
             "no such key: {quoted_key}\nhelp: `{}` lists all keys",

@@ -55,6 +55,8 @@ pub struct ResponsePage {
 /// The `max_bytes` value that makes [`PageReader::read_list`] and [`PageReader::read_keys`] read everything. It is
 /// larger than the capacity of the nodes' key/value store.
 pub const UNLIMITED_BYTES: usize = 128 * 1024 * 1024;
+/// The advice for a list that [`PageReader::read_list`] cannot read, because it keeps changing.
+pub const CHANGING_LIST_HELP: &str = "help: pause the clients that write to this key, and try again";
 
 impl From<question::Page> for ResponsePage {
     fn from(question::Page { items, end }: question::Page) -> ResponsePage {

@@ -7,6 +7,7 @@ use std::thread;
 
 use crate::common::TestCluster;
 use crate::common::client_harness::*;
+use crate::common::web::WebServer;
 
 /// The last two fields of a read reply. `applied` is the node's applied index. `heard` is the number of seconds since
 /// the node last had contact with a leader or a majority.
@@ -131,6 +132,18 @@ fn get_restarts_when_list_changes_between_pages() {
         }
     });
     assert_success(&run_client(&[&node.address], &["get", "a"]), "\"11\"\n\"22\"\n");
+}
+
+#[test]
+fn error_for_list_that_keeps_changing_suggests_pausing_the_writer() {
+    let node = MockNode::with_status(LEADER_STATUS, |line| {
+        let next = if line.contains("from=2") { 3 } else { 2 };
+        reply_line(&format!("value \"ü\"\nend-of-values next={next} total=2 changed={next}@1 {FRESHNESS_FIELDS}"))
+    });
+    let output = run_client(&[&node.address], &["get", "a", "--timeout", "1"]);
+    assert_failure(&output, 1, &["changes faster than it can be read\nhelp: pause the clients that write"]);
+    let web = WebServer::start_for_cluster(&node.address, 1, &["--timeout", "1"]);
+    assert!(web.get(1, "/keys/a").expect_status(503).error().contains("help: pause the clients that write"));
 }
 
 #[test]
