@@ -6,7 +6,7 @@ use raft_lab::types::WriteKind;
 use crate::commands::append::write_changes;
 use crate::net::writer::Writer;
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::Failure;
+use crate::terminal::output::{Failure, print_stderr};
 
 pub const COMMAND: Command = Command {
     usage: "put [OPTIONS] KEY [VALUE…]",
@@ -35,6 +35,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let Some((key, values)) = arguments.positional.split_first() else {
         return Err(Failure::Usage("put expects KEY VALUE…, or KEY alone for an empty list".to_string()));
     };
+    if arguments.before_separator().skip(1).any(|value| value == "-") {
+        print_stderr("client: put stores \"-\" as a value; only `append --key KEY -` reads standard input\n");
+    }
     let change = Change::write(WriteKind::Put, key, values.iter().map(String::as_str));
     write_changes(Writer::from_arguments(options, arguments)?, vec![change])
 }

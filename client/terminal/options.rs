@@ -155,6 +155,11 @@ impl Arguments {
         self.value(flag).map(|text| parse(text).ok_or_else(|| usage_error(text))).transpose()
     }
 
+    /// Returns the positional arguments before the separator `--`. Only among these can `-` mean standard input.
+    pub fn before_separator(&self) -> impl Iterator<Item = &String> {
+        self.positional.iter().take(self.separator_index.unwrap_or(usize::MAX))
+    }
+
     /// Returns a usage error if there are any positional arguments.
     pub fn expect_no_positional(&self, command: &str) -> Result<(), Failure> {
         match self.positional.first() {

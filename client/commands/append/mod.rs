@@ -55,8 +55,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let (key, texts) = (arguments.value("--key"), &arguments.positional[..]);
     let usage_error = |message: &str| Err(Failure::Usage(message.to_string()));
     let writer = Writer::from_arguments(options, arguments)?;
-    // After the `--` separator, `-` is an ordinary string and does not mean standard input.
-    let reads_stdin = texts.iter().take(arguments.separator_index.unwrap_or(usize::MAX)).any(|text| text == "-");
+    let reads_stdin = arguments.before_separator().any(|text| text == "-");
     match texts {
         [] => usage_error("append expects TEXT…, or - to read standard input"),
         [_] if reads_stdin => append_stdin_lines(writer, key, arguments),
