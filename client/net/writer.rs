@@ -43,7 +43,7 @@ pub fn format_committed(committed: &[CommittedChange]) -> String {
 #[derive(Clone, Copy)]
 pub struct ResumeToken {
     session: ClientId,
-    earlier_changes: u64,
+    pub earlier_changes: u64,
 }
 
 impl ResumeToken {

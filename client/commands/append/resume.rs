@@ -94,6 +94,11 @@ impl ResumeChecker {
                 from = id.index + 1;
             }
         }
+        // A node learns of a session only from its first write, so it cannot reject a mistyped session ID.
+        if old_line_count == token.earlier_changes {
+            let line = old_line_count + 1;
+            print_stderr(format!("client: session {token} has committed nothing; appending starts at line {line}\n"));
+        }
         Ok(checker)
     }
 

@@ -141,3 +141,18 @@ fn resume_detects_late_write_of_interrupted_command() {
     assert!(output.status.code() == Some(1) && output.stdout.is_empty(), "{output:?}");
     assert!(utf8(&output.stderr).contains("line 2 is \"pay 6000\", but entry "), "{output:?}");
 }
+
+#[test]
+fn resume_reports_session_that_has_committed_nothing() {
+    let (cluster, input) = (TestCluster::start(1), numbered_lines(3));
+    let session = append_in_new_session(&cluster, &[], &input);
+    let output = run_resume(&cluster, &session, &[], &input);
+    assert!(output.status.success() && !utf8(&output.stderr).contains("committed nothing"), "{output:?}");
+    let index = session.split_once('-').unwrap().0;
+    for (mistyped, line) in [(format!("{index}-00000000000000aa"), 1), (format!("{index}-00000000000000bb+2"), 3)] {
+        let output = run_resume(&cluster, &mistyped, &[], &input);
+        let warning = format!("client: session {mistyped} has committed nothing; appending starts at line {line}\n");
+        assert!(output.status.success() && utf8(&output.stderr).contains(&warning), "{output:?}");
+        assert!(utf8(&output.stdout).lines().next().unwrap().ends_with(&format!("\"row {line}\"")), "{output:?}");
+    }
+}
