@@ -60,9 +60,11 @@ pub fn rejection_error<C>(route: &Route<C>, reason: &str) -> String {
 }
 
 /// Formats the error for a request that has timed out. It lists the problem at each address, and suggests a fix.
-pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
+///
+/// Returns the outcome alone, such as `no leader was found`, and the whole message.
+pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> (String, String) {
     if let (Target::One(node), false) = (route.whom, route.retries) {
-        return single_node_error(route, node, options);
+        return (format!("{node} did not answer"), single_node_error(route, node, options));
     }
     let (separator, help_separator) = match options.audience {
         Audience::Terminal => ("\n  ", "\n"),
@@ -128,7 +130,8 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> String {
             })
             .collect(),
     };
-    format!("{outcome} within {} s{problem_list}{help_separator}{help}", options.timeout.as_secs_f64())
+    let message = format!("{outcome} within {} s{problem_list}{help_separator}{help}", options.timeout.as_secs_f64());
+    (outcome, message)
 }
 
 /// Formats the error for a request that only `node` may serve, and that is not retried.

@@ -54,6 +54,8 @@ pub struct ClusterConnection {
     pub retries_forever: bool,
     /// If set, requests time out at this time at the latest. For a caller that has used up a part of the timeout.
     pub deadline: Option<Instant>,
+    /// The outcome of the last request that timed out, such as `no leader was found`.
+    pub timeout_outcome: Option<String>,
 }
 
 impl ClusterConnection {
@@ -71,6 +73,7 @@ impl ClusterConnection {
             is_quiet,
             retries_forever: false,
             deadline: None,
+            timeout_outcome: None,
         }
     }
 
@@ -143,7 +146,11 @@ impl ClusterConnection {
                     self.route.begin(now);
                     continue;
                 }
-                Step::GiveUp => return Err(Failure::Failed(explain::timeout_error(&self.route, &self.options))),
+                Step::GiveUp => {
+                    let (outcome, message) = explain::timeout_error(&self.route, &self.options);
+                    self.timeout_outcome = Some(outcome);
+                    return Err(Failure::Failed(message));
+                }
             };
             if let Some(outcome) = self.handle_received(received, exchange)? {
                 return Ok(outcome);

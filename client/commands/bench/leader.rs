@@ -59,9 +59,8 @@ impl LeaderSearch {
             Some(_) if let Some(overload) = problems.find(|problem| problem.why == NoAnswerKind::Crowded) => {
                 Err(overload)
             }
-            // Cut the message before " within <duration>" and the details, so that the benchmark report can count
-            // identical errors together.
-            Some(error) => Err(error.split(" within ").next().unwrap_or_default().into()),
+            // Omit the details of a timeout, so that the benchmark report can count identical errors together.
+            Some(error) => Err(connection.timeout_outcome.as_deref().unwrap_or(error).into()),
         };
         self.cached = Some((Instant::now(), result.clone()));
         result

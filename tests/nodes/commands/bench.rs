@@ -74,6 +74,7 @@ fn bench_reports_unreachable_cluster() {
     let output = run_bench("127.0.0.1:1", &["--clients", "1", "--seconds", "1"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(utf8(&output.stderr).contains("no request succeeded: no leader"), "{}", utf8(&output.stderr));
+    assert!(utf8(&output.stdout).contains("  no leader was found\n"), "{output:?}");
     assert!(utf8(&output.stderr).contains("\n  127.0.0.1:1: "), "{}", utf8(&output.stderr));
 }
 
