@@ -298,6 +298,7 @@ fn invalid_arguments_or_input_are_rejected() {
         (&["-"], &ten_nodes, "no line has the format of a log line; the first is at (stdin):1"),
         (&["-"], "GIF89a", "an image"),
         (&["-"], "%PDF-1.4", "a PDF"),
+        (&["-"], include_str!("../../../client/page/browser/index.html"), "click \"Save the log output\""),
     ] {
         let (code, report, stderr) = run_verify(arguments, input);
         assert_eq!((code, &*report, stderr.lines().count()), (Some(2), "", 1), "{stderr}");

@@ -7,6 +7,7 @@
 use raft_lab::event::mark::Mark;
 
 use super::*;
+use crate::common::client_harness::assert_failure;
 
 #[test]
 #[ignore = "long, needs chromedriver"]
@@ -30,6 +31,11 @@ fn saved_page_and_replay_match_live_run() {
     assert_eq!(browser.eval(&format!("JSON.stringify({current_state})")), expected_state);
     assert!(browser.eval("document.querySelector('#verdict').textContent").contains("No safety violation"));
     assert!(browser.console_errors().is_empty());
+
+    // `verify` cannot read the saved page, and names a button that the page has.
+    let output = clean_command(binary_path("client")).arg("verify").arg(&path).output().unwrap();
+    assert_failure(&output, 2, &["is a saved web page: open it, click \"Save the log output\""]);
+    assert!(browser.eval("document.querySelector('#pane-keep').textContent").contains("Save the log output"));
 
     // Save the nodes' log output, and replay it.
     let log = dir.path().join("run.log");

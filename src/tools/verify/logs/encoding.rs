@@ -1,4 +1,4 @@
-//! Detects from a file's first bytes whether it is UTF-8, UTF-16 or a binary format.
+//! Detects from a file's first bytes whether it is UTF-8, UTF-16 or a format that is not log output.
 
 use crate::text::utf16::ByteOrder;
 
@@ -7,7 +7,7 @@ pub enum FileKind {
     Utf8,
     /// Written by `>` in Windows PowerShell.
     Utf16(ByteOrder),
-    /// A binary format, with a description for the error message.
+    /// Another format, with a description for the error message.
     Other(&'static str),
 }
 
@@ -29,6 +29,9 @@ const MAGIC_NUMBERS: [(&[u8], &str); 11] = [
 pub fn detect(head: &[u8]) -> FileKind {
     if let Some((_, description)) = MAGIC_NUMBERS.iter().find(|(magic, _)| head.starts_with(magic)) {
         return FileKind::Other(description);
+    }
+    if head.starts_with(b"<!") && String::from_utf8_lossy(head).contains("<title>raft-lab") {
+        return FileKind::Other("a saved web page: open it, click \"Save the log output\", and pass that file");
     }
     match head {
         // UTF-16 without a byte order mark: each ASCII character has one zero byte.
