@@ -54,7 +54,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     print_line(format_args!("{} is the leader of term {}.", status.node, status.term))?;
     if at_start && let Some(entry) = log::find_entry(options, SAMPLE_STRINGS[0])? {
         print_line(format_args!("The log already has the sample strings, starting at {entry}."))?;
-        let demo_command = options.runner().client_command("demo");
+        let demo_command = options.client_command("demo");
         print_line(format_args!("Nothing was appended. To append them again: {demo_command}"))?;
         return print_next_steps(options);
     }
@@ -102,7 +102,7 @@ fn print_next_steps(options: &Options) -> Result<(), Failure> {
     }
     print_line(format_args!(
         "To append a string, run `{}` in a second terminal.",
-        runner.client_command("append hello")
+        options.client_command("append hello")
     ))?;
     print_line(format_args!("To see an election, {}.", runner.action_hint("stop", &[leader])))
 }

@@ -50,7 +50,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     if let Answer::NoKey { .. } = list.end {
         return Err(Failure::Failed(format!(
             "no such key: {quoted_key}\nhelp: `{}` lists all keys",
-            options.runner().client_command("keys")
+            options.client_command("keys")
         )));
     }
     if list.items.is_empty() {

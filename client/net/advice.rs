@@ -8,8 +8,8 @@ use raft_lab::types::{NodeId, majority};
 use raft_lab::wire::client::NodeStatus;
 
 use crate::net::status::untrusted_nodes;
-use crate::terminal::container::Runner;
 use crate::terminal::options::{Audience, Options};
+use crate::terminal::runner::Runner;
 
 /// The nodes that have not replied, grouped by the likely cause. The cause is a guess: a node that is disconnected from
 /// the network can appear in either group.
@@ -34,7 +34,7 @@ impl UnreachableNodes {
     pub fn unpause_hint(&self, runner: Runner) -> Option<String> {
         let action = match runner {
             Runner::Compose => runner.action_hint("unpause", &self.timed_out),
-            Runner::ClientCluster => "use `kill -CONT`".to_string(),
+            _ => "use `kill -CONT`".to_string(),
         };
         Some(format!("If {} paused, {action}, or wait until the `pause` fault ends", nodes_with_verb(&self.timed_out)?))
     }
@@ -59,8 +59,8 @@ impl UnreachableNodes {
     }
 }
 
-pub fn heal_hint(runner: Runner) -> String {
-    format!("To remove all faults, run `{}`", runner.client_command("heal"))
+pub fn heal_hint(options: &Options) -> String {
+    format!("To remove all faults, run `{}`", options.client_command("heal"))
 }
 
 pub fn join_sentences<const N: usize>(sentences: [Option<String>; N]) -> Option<String> {
@@ -98,14 +98,14 @@ pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses
     let data_loss_count =
         untrusted_nodes(statuses).len() + statuses.iter().filter(|status| status.has_missing_entry()).count();
     let heal_advice = (stopped.len() + unreachable.timed_out.len() + data_loss_count + majority(size) <= size)
-        .then(|| heal_hint(runner));
+        .then(|| heal_hint(options));
     let with_hints = |first: String, hint| join_sentences([Some(first), hint, heal_advice]).unwrap_or_default();
     match (has_running_majority, runner) {
         _ if options.audience == Audience::Http => format!("{general_help}; see GET /admin/cluster"),
         _ if let Some(problem) = describe_data_loss(statuses) => {
             let details = match statuses.iter().any(|status| status.has_missing_entry()) {
                 true => "\"A missing entry\" in client/docs/data.md".to_string(),
-                false => format!("`{}`", runner.client_command("status")),
+                false => format!("`{}`", options.client_command("status")),
             };
             with_hints(format!("help: {problem}; see {details}"), unreachable.hint_after_data_loss(runner, statuses))
         }
@@ -114,17 +114,18 @@ pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses
         (_, Runner::Compose) if stopped.len() == size => {
             "help: no node is reachable. If the cluster is stopped, run `docker compose up -d`".into()
         }
-        _ if stopped.len() == size => {
+        (_, Runner::ClientCluster) if stopped.len() == size => {
             "help: no node is reachable. Run `client cluster`; if it is already running, type `start N` in its terminal"
                 .into()
         }
+        _ if stopped.len() == size => "help: no node is reachable. Check the addresses, or start the nodes".into(),
         _ => format!("help: no majority is reachable. If {} are stopped, {start_hint}", join_with_and(stopped)),
     }
 }
 
 pub fn status_help(options: &Options) -> String {
     match options.audience {
-        Audience::Terminal => format!("help: for details, run `{}`", options.runner().client_command("status")),
+        Audience::Terminal => format!("help: for details, run `{}`", options.client_command("status")),
         Audience::Http => "help: see GET /admin/cluster".to_string(),
     }
 }

@@ -22,9 +22,8 @@ use crate::net::thread::start_thread;
 use crate::terminal::container;
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::{Failure, print_stderr};
+use crate::terminal::runner::FIRST_LOCAL_PORT;
 
-/// The default port of node 1 of `client cluster`.
-pub const FIRST_LOCAL_PORT: u16 = 26001;
 /// The timeout for a reply from a guessed address during discovery.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The lower bound of a node's default election timeout.

@@ -18,7 +18,6 @@ use raft_lab::types::{ClientId, EntryId, Index, LOG_KEY, Session};
 use raft_lab::wire::client::{Answer, ErrorCode};
 
 use crate::net::leader::ClusterConnection;
-use crate::terminal::container::Runner;
 use crate::terminal::options::{Arguments, Options};
 use crate::terminal::output::Failure;
 use crate::terminal::shell::quote_word;
@@ -122,7 +121,7 @@ impl Writer {
                 Err(Failure::Failed(format!(
                     "--resume {token}: the session has expired ({text}); nothing was appended\nhelp: find the last \
                      appended line with `{}` or `get`, and append the rest",
-                    self.connection.options.runner().client_command("log")
+                    self.connection.options.client_command("log")
                 )))
             }
         }
@@ -209,14 +208,14 @@ impl Writer {
                 return Err(self.unconfirmed_error(&format!(
                     "{text}. Its data was restored from a backup, or replaced\nhelp: run `{}` to see what is \
                      missing, and write it again",
-                    verification_command(&change, self.connection.options.runner())
+                    verification_command(&change, &self.connection.options)
                 )));
             }
             Outcome::SessionExpired(change, _) => {
                 return Err(self.unconfirmed_error(&format!(
                     "it may have been sent before, and the cluster no longer knows the session; help: check with `{}` \
                      whether it was applied before you send it again",
-                    verification_command(&change, self.connection.options.runner())
+                    verification_command(&change, &self.connection.options)
                 )));
             }
         }
@@ -256,13 +255,13 @@ fn preview(change: &Change) -> String {
 }
 
 /// Returns the command with which the user can check whether the change was applied.
-fn verification_command(change: &Change, runner: Runner) -> String {
+fn verification_command(change: &Change, options: &Options) -> String {
     match change {
         Change::Write(write) if &*write.key != LOG_KEY => {
             // Shell-quote an ordinary key. Escape a key with control characters, which must not reach the terminal.
             let key = if plain(&write.key) == *write.key { quote_word(&write.key) } else { quote(&write.key) };
-            runner.client_command(&format!("get {key}"))
+            options.client_command(&format!("get {key}"))
         }
-        _ => runner.client_command("log"),
+        _ => options.client_command("log"),
     }
 }

@@ -32,11 +32,7 @@ impl Restarter {
             Restarter::Docker => {
                 Err(format!("this server cannot start containers; help: docker container start {node}"))
             }
-            Restarter::Manual => Err(format!(
-                "this server did not start the nodes; help: type `start {}` in the terminal of `client cluster`, or \
-                 restart your `node` process",
-                node.0
-            )),
+            Restarter::Manual => Err(format!("this server did not start the nodes; help: restart {node} yourself")),
         }
     }
 }

@@ -14,8 +14,8 @@ use raft_lab::settings::flags::{self, Flag};
 use raft_lab::text::{MAX_NUMBER, nearest, shorten};
 use raft_lab::types::NodeId;
 
-use crate::terminal::container::Runner;
 use crate::terminal::output::Failure;
+use crate::terminal::runner::{self, Runner};
 
 /// The default value of `--timeout`.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -189,6 +189,11 @@ impl Options {
     /// Returns the tool that started the nodes, which determines the commands that error messages suggest.
     pub fn runner(&self) -> Runner {
         Runner::infer(&self.cluster)
+    }
+
+    /// See [`runner::client_command`].
+    pub fn client_command(&self, command: &str) -> String {
+        runner::client_command(&self.cluster, command)
     }
 
     /// Returns the node selected by `--node N`, if that flag is given.

@@ -82,7 +82,7 @@ fn status_suggests_starting_stopped_node_with_lost_entry() {
     }
     let expected = "Cannot commit: no node can get a majority, \
                     because node_1 and node_2 are missing a committed entry. \
-                    Unless you have just restored a backup, type `start 3`";
+                    Unless you have just restored a backup, start node_3";
     let status_output = || client_harness::run_client(&[&cluster.peer_list()], &["status"]).stdout;
     cluster.wait_until(expected, || client_harness::utf8(&status_output()).contains(expected).then_some(()));
 }
@@ -199,7 +199,7 @@ fn deleting_committed_file_abandons_missing_entry() {
         &[&cluster.peer_list()],
         &["--timeout", client_harness::CLOSED_PORT_TIMEOUT, "append", "x"],
     );
-    client_harness::assert_gave_up(&output, &["help: node_1 is missing a committed entry", "`start 3`"]);
+    client_harness::assert_gave_up(&output, &["help: node_1 is missing a committed entry", "start node_3"]);
     cluster.kill(1);
     fs::remove_file(cluster.data_dir(1).join("committed")).unwrap();
     cluster.start_node(1);

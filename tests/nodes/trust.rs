@@ -132,6 +132,6 @@ fn failed_append_lists_paused_and_untrusted_nodes() {
     cluster.wait_for_log_lines(1, "node_2 connected with unknown disk", 1);
     client_harness::assert_gave_up(
         &try_append(&cluster),
-        &["help: node_2 is not trusted; ", "If node_3 is stopped, type `start 3`"],
+        &["help: node_2 is not trusted; ", "If node_3 is stopped, start node_3"],
     );
 }

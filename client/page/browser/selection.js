@@ -164,7 +164,7 @@
       if (this.power.hidden && !up) {
         if (returns) this.orders.say(`node_${id} restarts by itself.`);
         else if (this.starter === 'docker') this.orders.say('To start it, type in a terminal: ', `docker container start node_${id}`);
-        else this.orders.say('Restart its process, or type in the terminal of client cluster: ', `start ${id}`);
+        else this.orders.say('Restart it in the terminal where you started it.');
       }
       // In a story, a leader's timer sends a heartbeat. Running nodes of a student cannot be made to time out.
       const beats = mode === 'play' && up && role === 'LEADER';

@@ -158,10 +158,7 @@ fn fault_commands_fail_with_hint_when_faults_are_disabled() {
     let follower = leader % 3 + 1;
     cluster.kill(follower);
     let error = expect_failure(&cluster, &["split-vote"], 1);
-    assert!(
-        error.ends_with(&format!("help: type `start {follower}` in the terminal of `client cluster`\n")),
-        "{error}"
-    );
+    assert!(error.contains(&format!("help: start node_{follower}")), "{error}");
 }
 
 #[test]
@@ -340,5 +337,5 @@ fn split_vote_needs_majority_of_followers() {
     let stopped = cluster.other_nodes(cluster.wait_for_leader())[0];
     cluster.kill(stopped);
     let error = expect_failure(&cluster, &["split-vote"], 1);
-    assert!(error.contains(&format!("to win a pre-vote; help: type `start {stopped}`")), "{error}");
+    assert!(error.contains(&format!("to win a pre-vote; help: start node_{stopped}")), "{error}");
 }

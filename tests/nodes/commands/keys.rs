@@ -304,7 +304,7 @@ fn readmit_distinguishes_trusted_from_disconnected_node() {
     assert_eq!((output.status.code(), utf8(&output.stdout)), (Some(1), ""));
     let stderr_lines: Vec<&str> = utf8(&output.stderr).lines().collect();
     assert_eq!(stderr_lines.len(), 3, "{stderr_lines:?}");
-    assert_eq!(stderr_lines[2], "help: type `start 3` in the terminal of `client cluster`, then try again");
+    assert_eq!(stderr_lines[2], "help: start node_3, then try again");
     assert_eq!(stderr_lines[0], "-- waiting for node_3 to connect to the leader, node_1");
     assert!(
         stderr_lines[1].starts_with("client: cannot readmit node_3: it is not connected to the leader, node_1"),

@@ -1,6 +1,7 @@
 //! Tests the client's subcommands in `client/commands`. The tests of `client exam` are in `tests/nodes/exam.rs`, and
 //! those of `client web` are in `tests/nodes/server.rs`.
 
+mod advice;
 mod bench;
 mod closed_output;
 mod cluster;

@@ -220,7 +220,7 @@ fn commands_report_no_error_before_first_election() {
         stdout.contains(&format!("The leader is node_{leader}.\n")) && stdout.contains(" append hello`"),
         "{stdout}"
     );
-    assert!(stdout.ends_with(&format!("type `stop {leader}` in the terminal of `client cluster`.\n")), "{stdout}");
+    assert!(stdout.contains(&format!("To see an election, stop node_{leader}")), "{stdout}");
 }
 
 /// After a long election, the client learns of the new leader from the follower, before the leader itself has replied.

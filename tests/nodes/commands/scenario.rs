@@ -189,7 +189,7 @@ fn scenario_suggests_starting_stopped_node() {
     cluster.kill(3);
     // `four-runs` selects scenarios 1 to 4, and `1` adds a fifth run. Each run must print the hint.
     let output = run_client(&["--cluster", &cluster.peer_list(), "scenario", "four-runs", "1", "--quiet"], b"");
-    assert_eq!(combined_output(&output).matches("help: type `start 3`").count(), 5, "{}", combined_output(&output));
+    assert_eq!(combined_output(&output).matches("help: start node_3").count(), 5, "{}", combined_output(&output));
 }
 
 #[test]
