@@ -2,11 +2,12 @@
 
 use std::fmt::Display;
 
-use raft_lab::session::no_answer::NoAnswerKind;
+use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, majority};
 use raft_lab::wire::client::NodeStatus;
 
+use crate::net::connection::is_other_service;
 use crate::net::status::untrusted_nodes;
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::runner::Runner;
@@ -57,6 +58,12 @@ impl UnreachableNodes {
             false => self.recovery_hint(runner),
         }
     }
+}
+
+/// Returns the `help:` line for an error that starting a node or removing a fault would not fix.
+pub fn specific_help(error: &NoAnswer) -> Option<&'static str> {
+    let help = "help: check the addresses in --cluster or CLUSTER: they must be the nodes' own ports, not HTTP ports";
+    error.why.help().or(is_other_service(error).then_some(help))
 }
 
 pub fn heal_hint(options: &Options) -> String {

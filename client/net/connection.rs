@@ -7,6 +7,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
+use raft_lab::text::shorten;
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::lines::{Line, LineError, LineReader};
 
@@ -16,6 +17,9 @@ use crate::net::thread::start_thread;
 /// The minimum socket timeout. The standard library rejects a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 const IPV6_ONLY_HINT: &str = "the name has only IPv6 addresses, but without --listen a node listens on 0.0.0.0";
+/// Identifies an error that is caused by another protocol. [`NoAnswerKind`] is public, so a new variant would break
+/// programs that use the library.
+const OTHER_SERVICE: &str = "another service answers";
 
 pub struct Connection {
     lines: LineReader<Stream>,
@@ -86,7 +90,7 @@ impl Connection {
             }
             Ok(Line::End) | Err(LineError::Cut) => NoAnswerKind::Closed.into(),
             Err(LineError::Io(error)) => classify_error(&error),
-            Err(error) => format!("invalid answer: {error}").into(),
+            Err(error) => format!("{OTHER_SERVICE}: {error}").into(),
         };
         if error.why == NoAnswerKind::Silent { Ok(None) } else { Err(error) }
     }
@@ -146,7 +150,15 @@ fn encode<'a>(requests: impl IntoIterator<Item = &'a Request>) -> String {
 }
 
 fn decode(line: &str) -> Result<Answer, NoAnswer> {
-    Answer::decode(line).map_err(|error| format!("cannot parse the answer: {error}").into())
+    Answer::decode(line).map_err(|error| match line.contains("node=node_") {
+        true => format!("cannot parse the node's status: {error}").into(),
+        false => format!("{OTHER_SERVICE}: {}", shorten(line)).into(),
+    })
+}
+
+/// Returns true if the reply that caused the error did not come from a node.
+pub fn is_other_service(error: &NoAnswer) -> bool {
+    error.contains(OTHER_SERVICE)
 }
 
 fn classify_error(error: &io::Error) -> NoAnswer {

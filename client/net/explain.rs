@@ -9,7 +9,8 @@ use raft_lab::session::route::Route;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::{NodeId, majority};
 
-use crate::net::advice::{UnreachableNodes, majority_help, nodes_with_verb, status_help};
+use crate::net::advice::{UnreachableNodes, majority_help, nodes_with_verb, specific_help, status_help};
+use crate::net::connection::is_other_service;
 use crate::terminal::options::{Audience, Options};
 
 const NODE_NOT_FOUND: &str = "not found at any address of the cluster";
@@ -30,6 +31,9 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
         _ if stopped.is_empty() && route.endpoints().all.iter().any(reports_leader) => "no answer yet from the leader",
         _ => "no leader yet",
     };
+    if let Some(other) = route.endpoints().all.iter().find(|one| one.problem.as_ref().is_some_and(is_other_service)) {
+        return format!("{reason}; another service answers at {}", other.address);
+    }
     nodes_with_verb(&stopped).map_or(reason.to_string(), |subject| format!("{reason}; {subject} unreachable"))
 }
 
@@ -119,8 +123,8 @@ pub fn timeout_error<C>(route: &Route<C>, options: &Options) -> (String, String)
     let slow_disk_help = route
         .slow_disk()
         .map(|node| format!("help: the disk of {node} is slow. {timeout_hint}, or move its data to a faster disk"));
-    let overload_help = problems.iter().find_map(|(_, problem)| problem.why.help());
-    let help = overload_help.or(slow_disk_help.as_deref()).unwrap_or(&help);
+    let problem_help = problems.iter().find_map(|(_, problem)| specific_help(problem));
+    let help = problem_help.or(slow_disk_help.as_deref()).unwrap_or(&help);
     let problem_list: String = match problems.is_empty() {
         true => format!("{separator}{NODE_NOT_FOUND}"),
         false => problems

@@ -19,6 +19,7 @@ use super::interpreter::Interpreter;
 use super::narrator::Narrator;
 use super::nodes::ScenarioNodes;
 use super::runnable_story::RunnableStory;
+use crate::net::advice::specific_help;
 use crate::net::status::{find_leader_status, poll_all, statuses_of};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
@@ -126,6 +127,10 @@ impl SplitVote {
         let is_candidate = |node: &NodeId| requested_candidates.is_empty() || requested_candidates.contains(node);
         let (candidates, voters): (Vec<NodeId>, Vec<NodeId>) = up.into_iter().partition(is_candidate);
         if candidates.len() < requested_candidates.len().max(2) {
+            let mut errors = polled.iter().filter_map(|node| node.status.as_ref().err());
+            if let Some((error, help)) = errors.find_map(|error| Some((error, specific_help(error)?))) {
+                return Err(Failure::Failed(format!("split-vote: {error}; {help}")));
+            }
             let down: Vec<NodeId> = down.into_iter().filter(is_candidate).collect();
             let help = if down.is_empty() {
                 "use a cluster of at least three nodes".into()

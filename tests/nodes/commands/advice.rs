@@ -1,6 +1,8 @@
 //! Tests that the client's hints fit the addresses that the user has given.
 
-use crate::common::client_harness::{LEADER_STATUS, MockNode, reply_line, run_client, unused_address, utf8};
+use crate::common::client_harness::{
+    FOLLOWER_STATUS, LEADER_STATUS, MockNode, reply_line, run_client, unused_address, utf8,
+};
 
 #[test]
 fn suggested_command_addresses_the_same_cluster() {
@@ -15,4 +17,31 @@ fn suggested_command_addresses_the_same_cluster() {
         let output = run_client(&[&node.address], command);
         assert!(utf8(&output.stdout).contains(suggestion) && !utf8(&output.stdout).contains("--cluster"), "{output:?}");
     }
+}
+
+#[test]
+fn other_service_is_not_reported_as_missing_majority() {
+    let services =
+        ["HTTP/1.1 400 Bad Request\r", "\0\x01binary"].map(|reply| MockNode::new(move |_| reply_line(reply)));
+    let addresses = [&*services[0].address, &services[1].address];
+    for command in [&["status"][..], &["append", "x"], &["log", "--stale"], &["heal"], &["split-vote"]] {
+        let output = run_client(&addresses, &[&["--timeout", "1"], command].concat());
+        let text = [utf8(&output.stdout), utf8(&output.stderr)].concat();
+        assert_eq!(output.status.code(), Some(1), "{text}");
+        assert!(text.contains("another service answers: \"HTTP/1.1 400"), "{text}");
+        assert!(text.contains("help: check the addresses") && !text.contains("majority"), "{text}");
+    }
+
+    let status = FOLLOWER_STATUS.replace("leader=node_1", "leader=none");
+    let node = MockNode::with_status(&status, |_| reply_line("end-of-faults"));
+    let output = run_client(&[addresses[0], &node.address, addresses[1]], &["status"]);
+    let text = utf8(&output.stdout);
+    assert!(text.matches("another service answers").count() == 2 && !text.contains("majority"), "{text}");
+}
+
+#[test]
+fn node_with_unreadable_status_is_not_called_another_service() {
+    let node = MockNode::new(|_| reply_line("status node=node_1 role=witness"));
+    let output = run_client(&[&node.address], &["status"]);
+    assert!(utf8(&output.stdout).contains("cannot parse the node's status: "), "{output:?}");
 }
