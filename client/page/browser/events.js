@@ -106,6 +106,11 @@
       const did = behind.every((one) => earlier.includes(one)) ? 'timed out earlier' : 'also timed out';
       return `${entries.ids(behind)} ${did}, but ${behind.length > 1 ? 'their logs were' : 'its log was'} less up-to-date than a voter's (§5.4.1).`;
     }
+    const term = tape.lines[pos].term - 1;
+    const previous = near(tape.lines, pos).filter((one) => one.term === term);
+    const split = previous.filter((one) => one.kind === 'voteSelf').map(({ node }) => node);
+    const hadLeader = previous.some((one) => one.role === 'LEADER' || one.kind === 'beatHeard');
+    if (split.length > 1 && !hadLeader) return `In term ${term}, ${names(split)} had split the vote.`;
     if (earlier.length) return `${entries.ids(earlier)} timed out earlier, but did not win.`;
     // With several candidates the timers do not tell why this one has won.
     if (!timedOut || votes.filter((one) => one.kind === 'voteSelf').length !== 1) return '';

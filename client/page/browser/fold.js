@@ -346,6 +346,8 @@
   // A name that does not resolve proves no stop: the node may be running, and disconnected from the network.
   const absence = (node) => (node.downLine?.unresolved ? 'unreachable' : 'down');
 
+  const hasLinkFault = ({ cut, delay, loss, hold }) => [cut, delay, loss, hold].flatMap(Object.values).some(Boolean);
+
   // What disturbs messages from one node to another: {kind, words}, or null.
   function trouble(state, from, to) {
     // The faults of a node end with its process. Those of a student's nodes are in the network.
@@ -366,6 +368,6 @@
     return lead.match[id] ? lead.match[id] + 1 : lead.opens;
   }
 
-  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, end, cell, holds, isCommitted, isKnown, fateOf, textOf, strings };
+  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, end, cell, holds, hasLinkFault, isCommitted, isKnown, fateOf, textOf, strings };
   Object.assign(Page, { fold });
 })();

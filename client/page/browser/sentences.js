@@ -85,7 +85,7 @@
   const isPause = (line) => line.kind === 'fault' && line.does === 'pause' && line.by > 0;
 
   /** @param {Line} line */
-  const isNetworkFault = (line) => line.kind === 'fault' && ['cut', 'delay', 'loss', 'hold', 'flow', 'heal'].includes(line.does);
+  const isNetworkFault = (line) => line.kind === 'fault' && !line.keepsLinks && ['cut', 'delay', 'loss', 'hold', 'flow', 'heal'].includes(line.does);
 
   /** @param {Line} line that denies a vote. True if the reason is that the voter has an active leader, or is one. */
   const citesLeader = (line) => line.pre && ['leads', 'heardLeader'].includes(line.reason?.type);

@@ -170,6 +170,8 @@
         const line = this.lines[pos];
         // A TRUNCATE line has only the ids of its entries. Their strings are in the state before it.
         if (line.kind === 'truncate') line.words ||= fold.strings(fold.of(state, line.node), line);
+        // A heal that only resumes timers, like the last one of `client split-vote`, is no change of the network.
+        if (line.does === 'heal') line.keepsLinks = !fold.hasLinkFault(fold.of(state, line.node));
         fold.apply(state, line);
         if (keep && (pos + 1) % this.step === 0 && this.checkpoints[this.checkpoints.length - 1].pos < pos + 1) {
           this.checkpoints.push({ pos: pos + 1, state: fold.clone(state) });

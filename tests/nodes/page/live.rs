@@ -6,6 +6,7 @@
 use std::io::Write;
 
 use super::*;
+use crate::common::client_harness::run_client;
 use crate::output_under_load::append_items;
 
 const ESCAPE: &str = "\u{e00c}";
@@ -109,6 +110,18 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     browser.wait_until("document.querySelectorAll('#ring .link.cut').length === 2");
     assert!(cluster.request(voter, "faults").unwrap().iter().any(|line| line.contains("cut")));
     assert_no_page_errors(&browser);
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn forced_split_vote_and_next_election_stay_the_last_event() {
+    let (cluster, _web, browser) = open_page_for_cluster(Browser::start(), TestCluster::start_without_split_votes());
+    let output = run_client(&[&cluster.peer_list()], &["split-vote"]);
+    assert!(output.status.success(), "{output:?}");
+    browser.wait_until("Page.run.state().nodes.every(node => node.term > 2 && !node.timerOff)");
+    browser.wait_until(&caption_contains("node_2 and node_3 had split the vote."));
+    let steps = ["Before: node_1 is the leader", " in term 2", "A split vote", "became the leader"];
+    assert_contains_in_order(&walkthrough_captions(&browser), &steps);
 }
 
 /// Each case generates its log output by running a story (a script for `client play`), so the output is deterministic.

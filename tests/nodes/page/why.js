@@ -153,6 +153,8 @@ const CLAIMS = [
   [`${N} was elected leader of term (\\d+) by (\\d) of (\\d) nodes: itself(?:,| and) ${LIST}\\.`, (name, term, count, size, list) => (election = electionOf(node(name), term)) && +count === majority() && +size === all().length
     && named(list).length === count - 1 && named(list).every((one) => one.term > term || one.vote === node(name).id)],
   [`${N}'s random election timeout expired first; ${N} had 1\\.0 s left\\.`, (name) => node(name) === election.winner && election.rivals.length === 0],
+  [`In term (\\d+), ${LIST} had split the vote\\.`, (term, list) => named(list).length > 1 && !all().some((one) => hasLed(one, term))
+    && same(named(list), all().filter(({ id }) => new RegExp(`node_${id} t${term} +CANDIDATE`).test(output)))],
   [`${LIST} timed out earlier, but did not win\\.`, (list) => named(list).every((one) => election.earlier.includes(one))],
   [`${LIST} (timed out earlier|also timed out), but (?:its log was|their logs were) less up-to-date than a voter's \\(§5\\.4\\.1\\)\\.`, (list, did) => named(list)
     .every((one) => election[did.endsWith('earlier') ? 'earlier' : 'rivals'].includes(one) && election.lines.some((line) => line.includes(`denied to node_${one.id}: its log ends`)))],
