@@ -32,6 +32,8 @@
       heard: true, resetAt: 0, low: 0, high: 0, pausedUntil: 0, votedFor: 0, ...FORGOTTEN, ...HEALED,
       // The line of its first election timeout since the last election, until it knows a leader again.
       timedOut: null,
+      // Whether a line of this node or of a peer has shown it running.
+      hasRun: false,
       // `cells`: the entries from index `first` on, {t, w, at}: their terms, their strings, and when they came. The
       // node also has the entries before `first`, but their terms and strings are not kept. `opens`: if the node leads,
       // the index of the first entry of its term.
@@ -318,9 +320,10 @@
     // A line may name a node that has not logged anything yet.
     of(state, Math.max(line.peer || 0, line.source || 0));
     const node = of(state, line.node);
+    if (line.peer && line.state !== 'offline') of(state, line.peer).hasRun = true;
     // A student's dead node can still have lines: for faults, and for calls that end late.
     const lives = node.up || !node.known || !state.student || line.kind === 'start';
-    Object.assign(node, { known: true, heard: true, up: lives, returns: false });
+    Object.assign(node, { known: true, hasRun: true, heard: true, up: lives, returns: false });
     // In a new term the node knows no leader at first.
     if (node.term !== line.term) Object.assign(node, { term: line.term, leader: 0, votedFor: 0 });
     const oldRole = node.role;

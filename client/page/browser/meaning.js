@@ -147,7 +147,7 @@
     story: (line) => [/^[#?]/.test(line.words) ? 'The narration of the story.' : /^goal/.test(line.words) ? 'The goal. Your moves count from here.' : 'A command of the story, or one of your moves.', ''],
     claim: ({ words, holds, why, lines }) => [`The story claims that there is ${words.startsWith('never') ? 'no such line' : 'such a line'} above. This ${holds ? 'holds.' : `does not hold: ${why}${lines.length ? '' : '.'}`}`, ''],
     read: () => ['A client reads the strings. The leader replies once a majority has confirmed its leadership, so the reply is never stale.', 'thesis §6.4'],
-    webLost: (line) => [`The web server lost its connection to ${name(line.peer)}: ${line.why}. This node's state may now be out of date.`, ''],
+    webLost: (line) => [`The web server has no connection to ${name(line.peer)}: ${line.why}. This node's state may be out of date.`, ''],
     webHeard: (line) => [`The web server is connected to ${name(line.peer)}, and receives its log output.`, ''],
     webSkipped: () => ['The nodes log more entries than this page can show, so it skips lines. The log output of the nodes has all of them.', ''],
     order: () => ['Requested on this page. The FAULT lines of the nodes show the result.', ''],

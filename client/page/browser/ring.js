@@ -203,7 +203,7 @@
       const stale = meaning.stale(state, node);
       let note = '';
       if (condition === 'unknown') note = 'not seen yet';
-      else if (condition === 'down') note = fold.absence(node) + (state.held || now - node.downLine.at < 1000 ? '' : ` ${lasted(now - node.downLine.at)}`);
+      else if (condition === 'down') note = fold.absence(node) + (state.held || !node.hasRun || now - node.downLine.at < 1000 ? '' : ` ${lasted(now - node.downLine.at)}`);
       else if (condition === 'lost') note = 'no connection';
       else if (paused) note = `paused, ${lasted(node.pausedUntil - now)} left`;
       else if (node.role === 'LEADER') note = stale || 'leader';

@@ -66,7 +66,7 @@
    */
   function stopped(line) {
     if (line.kind === 'fault') return line.does === 'crash' ? line.node : 0;
-    return (line.kind === 'webLost' || line.kind === 'peer') && line.down ? line.peer : 0;
+    return line.isStop ? line.peer : 0;
   }
 
   /** @param {Line} line that says that a node has stopped, or seems to */

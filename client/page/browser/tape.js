@@ -21,7 +21,7 @@
     voteSelf: () => MARK.election,
     state: (line) => (line.role === 'LEADER' ? MARK.leader : 0),
     fault: (line) => (line.does === 'crash' ? MARK.crash : MARK.fault),
-    webLost: (line) => (line.down ? MARK.crash : 0),
+    webLost: (line) => (line.isStop ? MARK.crash : 0),
     append: (line) => (line.client ? MARK.append : 0),
     passes: (line) => (line.words ? MARK.append : 0),
   };
@@ -172,6 +172,8 @@
         if (line.kind === 'truncate') line.words ||= fold.strings(fold.of(state, line.node), line);
         // A heal that only resumes timers, like the last one of `client split-vote`, is no change of the network.
         if (line.does === 'heal') line.keepsLinks = !fold.hasLinkFault(fold.of(state, line.node));
+        // A node that is down has stopped only if it was running before.
+        if (line.down) line.isStop = fold.of(state, line.peer).hasRun;
         fold.apply(state, line);
         if (keep && (pos + 1) % this.step === 0 && this.checkpoints[this.checkpoints.length - 1].pos < pos + 1) {
           this.checkpoints.push({ pos: pos + 1, state: fold.clone(state) });

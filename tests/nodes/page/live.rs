@@ -12,7 +12,7 @@ use crate::output_under_load::append_items;
 const ESCAPE: &str = "\u{e00c}";
 
 /// Opens the walkthrough, steps through it with the arrow key, and returns its captions, one per line.
-fn walkthrough_captions(browser: &Browser) -> String {
+pub fn walkthrough_captions(browser: &Browser) -> String {
     click(browser, "See it again, slowly");
     click(browser, "Pause");
     browser.run_script("while (Page.run.walkthrough.at > 0) Page.run.step(-1)");
@@ -28,7 +28,7 @@ fn walkthrough_captions(browser: &Browser) -> String {
 }
 
 #[track_caller]
-fn assert_contains_in_order(text: &str, parts: &[&str]) {
+pub fn assert_contains_in_order(text: &str, parts: &[&str]) {
     let mut rest = text;
     for part in parts {
         rest = rest.split_once(part).unwrap_or_else(|| panic!("{part:?} is missing or out of order in\n{text}")).1;

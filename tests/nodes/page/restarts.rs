@@ -1,0 +1,40 @@
+//! Tests that the page (the web UI) claims only what the log lines show, whenever the nodes and the web server start.
+
+use super::live::{assert_contains_in_order, walkthrough_captions};
+use super::*;
+
+const CAPTION: &str = "document.querySelector('#caption .words').textContent";
+
+/// Returns three stopped nodes that start an election only on request.
+fn stopped_cluster() -> TestCluster {
+    TestCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "100000-200000"), ("HEARTBEAT_INTERVAL_MS", "500")])
+}
+
+/// Starts the nodes, and makes the first one the leader.
+fn start_and_elect(cluster: &mut TestCluster, nodes: &[usize]) {
+    nodes.iter().for_each(|node| cluster.start_node(*node));
+    cluster.start_election(nodes[0]);
+}
+
+fn open(cluster: &TestCluster) -> (WebServer, Browser) {
+    let (web, browser) = (WebServer::start(cluster, &[]), Browser::start());
+    browser.open(&web.url(1, "/"));
+    (web, browser)
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn node_that_never_ran_has_not_stopped() {
+    let mut cluster = stopped_cluster();
+    let (_web, browser) = open(&cluster);
+    browser.wait_until(&caption_contains("No node is up."));
+    assert_eq!(browser.eval(CAPTION), "No node is up.");
+    start_and_elect(&mut cluster, &[1, 2]);
+    browser.wait_until(&caption_contains("node_1 was elected"));
+    let steps = walkthrough_captions(&browser);
+    assert_contains_in_order(&steps, &["started in the follower state", "node_1 became the leader"]);
+    assert!(!steps.contains("stopped"), "{steps}");
+    assert_eq!(browser.eval("Page.run.tape.rows.some(row => row.flags & Page.MARK.crash)"), "false");
+    cluster.kill(2);
+    browser.wait_until(&caption_contains("node_2 stopped."));
+}
