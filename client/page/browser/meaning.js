@@ -74,8 +74,8 @@
     order: (line) => (line.peer ? `${name(line.peer)}: ${line.words}` : line.words),
     story: (line) => line.words,
     claim: (line) => line.words,
-    webLost: (line) => `connection to ${name(line.peer)} lost`,
-    webHeard: (line) => `connected to ${name(line.peer)}`,
+    webLost: (line) => `${name(line.peer)} offline`,
+    webHeard: (line) => `${name(line.peer)} online`,
     webSkipped: (line) => `${line.skipped} skipped`,
   };
 

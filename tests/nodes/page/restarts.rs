@@ -38,3 +38,17 @@ fn node_that_never_ran_has_not_stopped() {
     cluster.kill(2);
     browser.wait_until(&caption_contains("node_2 stopped."));
 }
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn labels_of_stop_and_start_fit_on_a_laptop() {
+    let mut cluster = stopped_cluster();
+    cluster.start_node(2);
+    let (_web, browser) = open(&cluster);
+    browser.set_viewport(1366, 768);
+    let labels = "[...document.querySelectorAll('.k-webLost .text, .k-webHeard .text')]";
+    browser
+        .wait_until(&format!("['node_1', 'node_2'].every(name => {labels}.some(at => at.innerText.includes(name)))"));
+    let clipped = format!("{labels}.filter(at => at.scrollWidth > at.clientWidth).map(at => at.innerText).join()");
+    assert_eq!(browser.eval(&clipped), "");
+}
