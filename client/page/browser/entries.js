@@ -79,19 +79,29 @@
   }
 
   /**
+   * The other nodes that may have an entry, because the lines do not show their logs.
+   * @type {(state: State, holders: Node[]) => Node[]}
+   */
+  const possibleHolders = (state, holders) => state.nodes.filter((/** @type {Node} */ node) => !holders.includes(node) && !fold.isLogKnown(node));
+
+  /** @type {(state: State, holders: Node[], atLeast?: string) => string} `2 of 3`, or `at least 2 of 3` */
+  const copies = (state, holders, atLeast = 'at least ') => `${possibleHolders(state, holders).length ? atLeast : ''}${holders.length} of ${state.nodes.length}`;
+
+  /**
    * Names the nodes that lack an entry, and why.
    * @param {State} state
    * @param {Node[]} holders
    */
   function missing(state, holders) {
     const lead = currentLeader(state);
-    const lacking = state.nodes.filter((/** @type {Node} */ node) => !holders.includes(node));
+    const lacking = state.nodes.filter((/** @type {Node} */ node) => !holders.includes(node) && fold.isLogKnown(node));
+    const unknown = ids(possibleHolders(state, holders));
     const senders = holders.includes(lead) ? [lead] : holders.filter(({ up }) => up);
     const why = (/** @type {Node} */ node) => {
       const all = senders.map((sender) => obstacle(state, node, [sender, node], ENTRIES));
       return !node.up ? fold.absence(node) : all.every((one) => one === all[0]) ? all[0] || '' : '';
     };
-    return lacking.length ? ` Missing on ${grouped(lacking, why)}.` : '';
+    return (lacking.length ? ` Missing on ${grouped(lacking, why)}.` : '') + (unknown && ` The page cannot tell whether it is on ${unknown}.`);
   }
 
   /**
@@ -117,6 +127,7 @@
     const by = `node_${line.source || line.reason?.node}, the leader of term ${line.term}, overwrote it`;
     if (fold.isCommitted(state, i, t)) return `${subject} is committed, although ${by} on node_${line.node}.`;
     const holders = holdersOf(state, { i, t });
+    if (possibleHolders(state, holders).length) return `${subject} is not committed: ${by} on node_${line.node}.${copyOf(state, { t, w })}`;
     if (holders.length) return `${subject} is not committed: ${by}, and the entry remains only on ${ids(holders)}.`;
     // Without all later entries, a copy cannot be ruled out.
     const isLost = w.includes('"') && state.nodes.every((/** @type {Node} */ node) => node.first <= i);
@@ -151,19 +162,21 @@
     const { retry, first, why } = fate?.skipped || {};
     if (retry) return `${subject} is a client's retry of ${first ? `entry ${first}` : 'an earlier entry'}: it is in the log twice, but applied only once.`;
     if (why) return `${subject} is committed, but has no effect: ${why}.`;
-    const on = `on ${holders.length} of ${state.nodes.length} nodes`;
+    const on = `on ${copies(state, holders)} nodes`;
     if (fate) return overwritten(state, fate, subject);
     const hasRival = holdersOf(state, { i, t }).length > holders.length;
     if (hasRival ? holders.some(({ commit }) => commit >= i) : fold.isCommitted(state, i, t)) return `${subject} is committed: it is ${on}.${missing(state, holders)}`;
     if (!fold.isKnown(state, i, t)) return `${subject}: the page has skipped the lines that show whether it is committed.`;
     if (!holders.length) return `${subject} is no longer in any log.`;
-    // An entry without a text was appended before the first line, and may have been committed then.
-    const open = `${subject} is not ${text ? '' : 'known to be '}committed`;
+    // An entry without a text was appended before the first line, and may have been committed then. So may an entry
+    // of an earlier leader whose lines are missing.
+    const isCertain = text && (lead?.term === t || state.nodes.every(fold.isLogKnown));
+    const open = `${subject} is not ${isCertain ? '' : 'known to be '}committed`;
     if (lead && lead.term > t && !holders.includes(lead)) return `${open}: it is on ${ids(holders)}, but not on the leader, node_${lead.id}.${copyOf(state, { t, w: text })}`;
     if (holders.length < needs(state)) return `${open}: it is ${on}, and needs ${needs(state)}.${missing(state, holders)}`;
     return `${open}: it is ${on}, but ${holders.includes(lead) ? uncounted(state, id, lead, holders) : 'no leader can commit it now.'}`;
   }
 
-  const entries = { ENTRIES, currentLeader, explain, grouped, holdersOf, ids, needs, obstacle, rule, uncommitted };
+  const entries = { ENTRIES, copies, currentLeader, explain, grouped, holdersOf, ids, needs, obstacle, rule, uncommitted };
   Object.assign(Page, { entries });
 })();

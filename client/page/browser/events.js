@@ -74,7 +74,7 @@
     const { i, t } = line.last;
     if (line.kind === 'append' || fold.fateOf(state, i, t)) return entries.explain(state, { i, t, w: line.end });
     const holders = entries.holdersOf(state, { i, t, w: line.end });
-    return `node_${line.node}, the leader of term ${t}, committed ${clipped(line.end)} at index ${i}: the entry is on ${holders.length} of ${state.nodes.length} nodes.`;
+    return `node_${line.node}, the leader of term ${t}, committed ${clipped(line.end)} at index ${i}: the entry is on ${entries.copies(state, holders)} nodes.`;
   }
 
   /**
@@ -118,7 +118,7 @@
     const old = entries.currentLeader(tape.stateAt(Math.max(0, tape.posOf(timedOut))));
     if (old) return `node_${id} timed out while node_${old.id} was still the leader of term ${old.term}.`;
     // The random timeouts have decided only if each running node could have timed out, and no other one did.
-    const isExcluded = (/** @type {any} */ node) => node.up && (node.timerOff || node.missing || node.pausedUntil > state.at || !node.heard);
+    const isExcluded = (/** @type {any} */ node) => node.up && (node.timerOff || node.missing || node.pausedUntil > state.at || !node.heard || !node.known);
     if (rivals.length || state.nodes.some(isExcluded)) return '';
     const [next] = votes.filter(meaning.hasTimer).sort((a, b) => a.timerLeft - b.timerLeft);
     return next?.timerLeft ? `node_${id}'s random election timeout expired first; node_${next.node} had ${meaning.timerLeft(next)} left.` : '';

@@ -29,11 +29,15 @@
   function fresh(id) {
     return {
       id, known: false, term: 0, role: 'FOLLOWER', since: 0, leader: 0, votes: 0, up: true, downLine: null, downWhy: '', returns: false,
-      heard: true, resetAt: 0, low: 0, high: 0, pausedUntil: 0, votedFor: 0, ...FORGOTTEN, ...HEALED,
+      heard: true, resetAt: 0, low: 0, high: 0, pausedUntil: 0, ...FORGOTTEN, ...HEALED,
+      // 0: nobody. null: unknown, because its term began before its first line.
+      votedFor: null,
       // The line of its first election timeout since the last election, until it knows a leader again.
       timedOut: null,
       // Whether a line of this node or of a peer has shown it running.
       hasRun: false,
+      // Whether a line has shown where its log ends. Until then, `cells` is empty, but the log may not be.
+      hasLog: false,
       // `cells`: the entries from index `first` on, {t, w, at}: their terms, their strings, and when they came. The
       // node also has the entries before `first`, but their terms and strings are not kept. `opens`: if the node leads,
       // the index of the first entry of its term.
@@ -50,6 +54,9 @@
   const end = (node) => node.first + node.cells.length - 1;
   const cell = (node, i) => node.cells[i - node.first];
   const has = (node, i, t) => (i < node.first ? i > 0 : Boolean(cell(node, i)) && cell(node, i).t === t);
+
+  // Do the lines show the node's present log? A running node may append entries while the page has no connection to it.
+  const isLogKnown = (node) => node.hasLog && (node.heard || !node.up);
 
   // Has any node ever committed this entry? A restart does not change that.
   const isCommitted = (state, i, t) => state.committed[t] >= i || state.nodes.some((node) => node.commit >= i && cell(node, i)?.t === t);
@@ -284,6 +291,8 @@
     peer: (state, node, line) => {
       node.peers[line.peer] = line.state;
       const peer = of(state, line.peer);
+      // If the lines of a node are missing, only its peers show that it has started.
+      if (line.state === 'connected' && !peer.known) peer.up = true;
       if (line.state === 'connected' || !peer.up || !line.down) return;
       // Nobody listens at the address of that node any more. (In a live run the web server notices this sooner.)
       Object.assign(peer, { up: false, downLine: line, downWhy: `${line.why} (says node_${node.id})` });
@@ -323,14 +332,15 @@
     if (line.peer && line.state !== 'offline') of(state, line.peer).hasRun = true;
     // A student's dead node can still have lines: for faults, and for calls that end late.
     const lives = node.up || !node.known || !state.student || line.kind === 'start';
-    Object.assign(node, { known: true, hasRun: true, heard: true, up: lives, returns: false });
     // In a new term the node knows no leader at first.
-    if (node.term !== line.term) Object.assign(node, { term: line.term, leader: 0, votedFor: 0 });
+    if (node.term !== line.term) Object.assign(node, { term: line.term, leader: 0, votedFor: node.known ? 0 : null });
+    Object.assign(node, { known: true, hasRun: true, heard: true, up: lives, returns: false });
     const oldRole = node.role;
     if (node.role !== line.role) node.since = line.at;
     node.role = line.role;
     // A student's node forgets its term when it ends.
     state.top = state.student ? Math.max(...state.nodes.map(({ term }) => term)) : Math.max(state.top, line.term);
+    node.hasLog ||= ['start', 'append', 'commit', 'installed'].includes(line.kind);
     if (ROLE[line.kind]) ROLE[line.kind](state, node, line, oldRole);
     if (node.role === 'LEADER') node.leader = node.id;
     if (node.leader) node.steppedDown = null;
@@ -371,6 +381,6 @@
     return lead.match[id] ? lead.match[id] + 1 : lead.opens;
   }
 
-  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, end, cell, holds, hasLinkFault, isCommitted, isKnown, fateOf, textOf, strings };
+  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, end, cell, holds, hasLinkFault, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings };
   Object.assign(Page, { fold });
 })();

@@ -62,7 +62,7 @@
       const widths = this.widths(state, last);
       const room = widths.length;
       const key = JSON.stringify([widths, picked, state.fates.length, state.fates.at(-1)?.i, state.nodes.map((node) => [
-        node.first, node.cells.length, node.commit, node.snap, node.term, node.role, node.up, node.known, node.heard, node.match, node.cut, node.votedFor,
+        node.first, node.cells.length, node.commit, node.snap, node.term, node.role, node.up, node.known, node.hasLog, node.heard, node.match, node.cut, node.votedFor,
         node.cells.slice(-room).map((cell) => [cell.t, cell.w]),
       ])]);
       if (key === this.box.said || (isNewest && this.aimed())) return;
@@ -135,7 +135,7 @@
         row.append(old);
       }
       for (const i of columns) row.append(this.cell(node, i, lead, picked, state));
-      row.append(make('td', 'voted', String(node.votedFor || '–')), make('td', 'commit', String(node.commit)));
+      row.append(make('td', 'voted', String((node.votedFor ?? '?') || '–')), make('td', 'commit', String(node.hasLog ? node.commit : '?')));
       const follows = lead && lead.id !== node.id;
       row.append(make('td', 'match', follows ? String(lead.match[node.id] || 0) : '–'));
       row.append(make('td', 'next', follows ? String(fold.nextIndex(state, lead, node.id)) : '–'));
@@ -147,6 +147,10 @@
       const entry = i < node.first ? null : fold.cell(node, i);
       if (i < node.first && i <= fold.end(node) && i <= Math.max(node.snap, node.first - 1) && node.known) {
         td.append(Object.assign(make('span', 'long', node.snap >= i ? '▪' : '·'), { title: node.snap >= i ? 'in the snapshot' : 'the page has no line about this entry' }));
+        return td;
+      }
+      if (!entry && !fold.isLogKnown(node)) {
+        td.append(Object.assign(make('span', 'long', '?'), { title: `the page has no line that shows whether node_${node.id} has this entry` }));
         return td;
       }
       if (!entry) {
@@ -180,8 +184,8 @@
       addRow('stored on', columns.map((i) => {
         // Counts the copies of the leader's entry. If it has none there, the entry that most nodes have counts.
         const terms = (lead && fold.cell(lead, i) ? [lead] : state.nodes).flatMap((node) => fold.cell(node, i)?.t ?? []);
-        const [count = 0, t] = terms.map((term) => [entries.holdersOf(state, { i, t: term }).length, term]).sort((a, b) => b[0] - a[0])[0] || [];
-        return make('td', fold.isCommitted(state, i, t) ? 'most' : 'few', count ? `${count} of ${state.nodes.length}` : '');
+        const [holders, t] = terms.map((term) => [entries.holdersOf(state, { i, t: term }), term]).sort((a, b) => b[0].length - a[0].length)[0] || [];
+        return make('td', fold.isCommitted(state, i, t) ? 'most' : 'few', holders ? entries.copies(state, holders, '≥') : '');
       }));
       const lost = columns.map((i) => state.fates.findLast((fate) => fate.line && fate.i === i));
       if (lost.some(Boolean)) {

@@ -214,7 +214,7 @@
       write(part.note, note);
       part.note.classList.toggle('warn', Boolean(stale));
       const why = condition === 'down' ? `, ${node.downWhy}` : '';
-      const words = `node_${node.id}: ${condition === 'up' && !note.startsWith(meaning.role(node)) ? `${meaning.role(node)}, ` : ''}${note.replace(' ❚❚', ', timers paused')}, term ${node.term}${why}`;
+      const words = `node_${node.id}: ${condition === 'up' && !note.startsWith(meaning.role(node)) ? `${meaning.role(node)}, ` : ''}${note.replace(' ❚❚', ', timers paused')}, term ${node.known ? node.term : 'unknown'}${why}`;
       write(part.title, words);
       set(part.group, 'aria-label', words);
       const timer = `${node.role === 'LEADER' ? 'Heartbeat from' : 'Time out'} node_${node.id}`;

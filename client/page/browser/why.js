@@ -75,7 +75,7 @@
     const hasVoted = (/** @type {Node} */ voter) => candidate.ballots[voter.id] === true || (!reach(state, candidate).includes(voter) && silence(state, candidate, voter) === 'reply in flight');
     const canWin = (/** @type {Node} */ node) => new Set([...wouldVote(node), ...(node === candidate ? state.nodes.filter(hasVoted) : [])]).size >= needs(state);
     // If a snapshot has replaced a whole log, its last term is unknown.
-    const able = upNodes(state).some((node) => node.snap && !node.cells.length) ? [] : upNodes(state).filter(canWin);
+    const able = upNodes(state).some((node) => !node.hasLog || (node.snap && !node.cells.length)) ? [] : upNodes(state).filter(canWin);
     if (!able.length || able.includes(candidate)) return '';
     const paused = able.every(({ timerOff }) => timerOff) ? `, and ${able.length > 1 ? 'their timers are' : 'its timer is'} paused` : '';
     return rule(state, `With these logs, only ${ids(able)} can win an election${paused}.`);
@@ -239,7 +239,7 @@
   function lag(state, node) {
     const lead = currentLeader(state);
     const last = lead?.cells.at(-1);
-    if (last && !fold.holds(state, node, fold.end(lead), last.t)) {
+    if (last && node.hasLog && !fold.holds(state, node, fold.end(lead), last.t)) {
       const why = obstacle(state, node, [lead, node], ENTRIES);
       return stranded(state, node) || `node_${node.id} lacks the leader's entry ${fold.end(lead)}${why && ` (${why})`}.`;
     }

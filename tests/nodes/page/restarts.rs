@@ -52,3 +52,32 @@ fn labels_of_stop_and_start_fit_on_a_laptop() {
     let clipped = format!("{labels}.filter(at => at.scrollWidth > at.clientWidth).map(at => at.innerText).join()");
     assert_eq!(browser.eval(&clipped), "");
 }
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn log_of_node_that_stopped_before_the_web_server_started_is_unknown() {
+    let mut cluster = stopped_cluster();
+    start_and_elect(&mut cluster, &[1, 2]);
+    cluster.wait_for_log_lines(1, "node_3 offline", 1);
+    cluster.start_node(3);
+    cluster.wait_until_all_nodes_trusted();
+    let entry = format!("Page.entries.explain(Page.run.state(), {{ i: {}, t: 1 }})", cluster.append("grüße").index);
+    cluster.wait_for_equal_logs();
+    cluster.kill(3);
+    let (_web, browser) = open(&cluster);
+    // The lines of its peers show that it was running.
+    browser.wait_until(&caption_contains("node_3 stopped."));
+    let texts =
+        |cells| format!("[...new Set([...document.querySelectorAll('#logs {cells}')].map(at => at.innerText))].join()");
+    assert_eq!(browser.eval(&texts("tbody tr:last-child :is(.at, .voted, .commit)")), "?");
+    assert_eq!(browser.eval(&texts("tfoot td")), "≥2 of 3");
+    let sentence = browser.eval(&entry);
+    assert!(
+        sentence.ends_with("on at least 2 of 3 nodes. The page cannot tell whether it is on node_3."),
+        "{sentence}"
+    );
+    cluster.start_node(3);
+    browser.wait_until(&format!("{} === '3 of 3' && {entry}.endsWith('is on 3 of 3 nodes.')", texts("tfoot td")));
+    // A START line does not say how the node has voted.
+    assert_eq!(browser.eval(&texts("tbody .voted")), "1,?");
+}
