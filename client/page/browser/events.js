@@ -6,7 +6,8 @@
   /**
    * @typedef {any} Line see client/page/line.rs
    * @typedef {any} State see entries.js
-   * @typedef {{lines: Line[], stateAt: (pos: number) => State, posOf: (line: Line) => number}} Tape
+   * @typedef {{lines: Line[], stateAt: (pos: number) => State, posOf: (line: Line) => number,
+   *   sameCluster: (pos: number, from: number, to: number) => Line[]}} Tape
    * @typedef {'election' | 'candidates' | 'denial' | 'string' | 'rejection' | 'truncate' | 'crash' | 'start' | 'fault'} Kind
    *
    * `line`: the line that makes it an event. `words(state)`: its sentence.
@@ -17,7 +18,7 @@
   // If the sentence on top would have more characters than this, it leaves out the details of the last event.
   const ROOM = 190;
 
-  const near = (/** @type {Line[]} */ lines, /** @type {number} */ pos) => lines.slice(Math.max(0, pos - NEAR), pos + 1);
+  const near = (/** @type {Tape} */ tape, /** @type {number} */ pos) => tape.sameCluster(pos, pos - NEAR, pos + 1);
   const isElected = (/** @type {Line} */ line) => line.kind === 'state' && line.role === 'LEADER';
 
   /**
@@ -32,13 +33,13 @@
 
   /**
    * The kind of event that the line at `pos` is, or null.
-   * @param {Line[]} lines
+   * @param {Tape} tape
    * @param {number} pos
    * @param {State} state at the moment that is shown
    * @returns {Kind | null}
    */
-  function kindOf(lines, pos, state) {
-    const line = lines[pos];
+  function kindOf(tape, pos, state) {
+    const line = tape.lines[pos];
     if (stopped(line)) {
       // Several lines report the same crash. The first one counts.
       const node = state.nodes[stopped(line) - 1];
@@ -49,7 +50,7 @@
     if ((line.kind === 'append' || line.kind === 'commit') && line.role === 'LEADER' && isRetry(line, state)) return null;
     switch (line.kind) {
       case 'state': return isElected(line) ? 'election' : null;
-      case 'voteSelf': return near(lines, pos).some((one) => one.role === 'LEADER' && one.term >= line.term) ? null : 'candidates';
+      case 'voteSelf': return near(tape, pos).some((one) => one.role === 'LEADER' && one.term >= line.term) ? null : 'candidates';
       // Other denials belong to an election.
       case 'denied': return sentences.citesLeader(line) ? 'denial' : null;
       case 'append': return line.client ? 'string' : null;
@@ -107,7 +108,7 @@
       return `${entries.ids(behind)} ${did}, but ${behind.length > 1 ? 'their logs were' : 'its log was'} less up-to-date than a voter's (§5.4.1).`;
     }
     const term = tape.lines[pos].term - 1;
-    const previous = near(tape.lines, pos).filter((one) => one.term === term);
+    const previous = near(tape, pos).filter((one) => one.term === term);
     const split = previous.filter((one) => one.kind === 'voteSelf').map(({ node }) => node);
     const hadLeader = previous.some((one) => one.role === 'LEADER' || one.kind === 'beatHeard');
     if (split.length > 1 && !hadLeader) return `In term ${term}, ${names(split)} had split the vote.`;
@@ -130,7 +131,7 @@
    */
   function ofElection(tape, pos) {
     const { node, term } = tape.lines[pos];
-    const votes = near(tape.lines, pos).filter((one) => one.term === term && !one.pre);
+    const votes = near(tape, pos).filter((one) => one.term === term && !one.pre);
     // The leader does not wait for further votes. A student's candidate has no line for a vote.
     const voters = votes.filter((one) => one.kind === 'received' && one.node === node);
     const by = voters.length ? ` by ${voters.length + 1} of ${voters[0].size} nodes: itself${voters.length > 1 ? ',' : ' and'} ${names(voters.map(({ peer }) => peer))}` : '';
@@ -175,10 +176,10 @@
     const { lines } = tape;
     const isSplit = Boolean(why.splitVote(state));
     for (let pos = count - 1; pos >= 0; pos--) {
-      const kind = kindOf(lines, pos, state);
+      const kind = kindOf(tape, pos, state);
       if (!kind || (isSplit && kind === 'fault')) continue;
       // The page may show the middle of an election whose winner is on the tape already.
-      const won = kind === 'candidates' && lines.slice(pos, pos + NEAR).find((one) => isElected(one) && one.term === lines[pos].term);
+      const won = kind === 'candidates' && tape.sameCluster(pos, pos, pos + NEAR).find((one) => isElected(one) && one.term === lines[pos].term);
       return { kind: won ? 'election' : kind, line: won || lines[pos], words: wordsOf(kind, tape, pos) };
     }
     return null;

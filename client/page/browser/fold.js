@@ -19,9 +19,10 @@
   // the nodes run a student's program, and their lines are calls. `held`: each node has its own time, which passes only
   // when a story lets it. `committed`: for each term, the highest index that any node has ever committed. `fates`: the
   // last entries that were overwritten or skipped. `notice`: the newest of them, until the next write, election or
-  // fault. `gaps`: lines about entries were skipped.
+  // fault. `gaps`: lines about entries were skipped. `origins`: the first line of each cluster that has replaced an
+  // earlier one.
   function empty(size) {
-    const state = { nodes: [], sends: [], at: 0, top: 0, size, faults: false, student: false, held: false, committed: {}, fates: [], notice: null, gaps: false };
+    const state = { nodes: [], sends: [], at: 0, top: 0, size, faults: false, student: false, held: false, committed: {}, fates: [], notice: null, gaps: false, origins: [], firstCommitAt: Infinity };
     of(state, size);
     return state;
   }
@@ -38,6 +39,8 @@
       hasRun: false,
       // Whether a line has shown where its log ends. Until then, `cells` is empty, but the log may not be.
       hasLog: false,
+      // The START line in which it got an empty disk, although it had entries, or the cluster had committed some.
+      wiped: null,
       // `cells`: the entries from index `first` on, {t, w, at}: their terms, their strings, and when they came. The
       // node also has the entries before `first`, but their terms and strings are not kept. `opens`: if the node leads,
       // the index of the first entry of its term.
@@ -121,6 +124,7 @@
     // A student's node keeps nothing on a disk: its strings are gone.
     for (const send of state.sends) send.signs = { ...send.signs, [node.id]: '' };
     of(state, line.size);
+    if (line.newDisk && (end(node) || state.firstCommitAt < line.at)) node.wiped = line;
     const kept = line.newDisk ? 0 : line.last.i;
     cutTail(node, kept + 1);
     if (kept > end(node)) {
@@ -135,6 +139,20 @@
     // The faults of a student's nodes are in the network, which does not restart with the node.
     if (!state.student) Object.assign(node, HEALED);
     if (line.snapshot.i >= node.first) dropHead(node, line.snapshot.i);
+  }
+
+  const isWiped = (node) => node.wiped && !end(node);
+
+  // A node with an empty disk can win an election only in a new cluster. Its terms and indexes start again at 1, so
+  // nothing that is known of the old cluster applies.
+  function beginCluster(state, term) {
+    const [origin] = state.nodes.filter(isWiped).map(({ wiped }) => wiped).sort((a, b) => a.n - b.n);
+    for (const node of state.nodes) {
+      const { id, up, heard, downLine, downWhy } = node;
+      Object.assign(node, isWiped(node) ? { wiped: null } : { ...fresh(id), up, heard, downLine, downWhy });
+    }
+    const sends = state.sends.filter((send) => send.state === 'asked');
+    Object.assign(state, { top: term, committed: {}, firstCommitAt: Infinity, fates: [], gaps: false, sends, origins: [...state.origins, origin] });
   }
 
   function dropHead(node, through) {
@@ -229,6 +247,7 @@
     beatSent: (state, node, line) => { node.resetAt = line.at; },
     start: startNode,
     state: (state, node, line, oldRole) => {
+      if (line.role === 'LEADER' && isWiped(node)) beginCluster(state, line.term);
       node.since = line.at;
       node.resetAt = line.at;
       node.leader = line.role === 'LEADER' ? node.id : 0;
@@ -267,6 +286,7 @@
     commit: (state, node, line) => {
       for (let i = Math.max(line.first.i, node.first); i < Math.min(line.last.i, end(node) + 1); i++) markCommitted(state, { i, t: cell(node, i).t });
       markCommitted(state, line.last);
+      state.firstCommitAt = Math.min(state.firstCommitAt, line.at);
       node.commit = Math.max(node.commit, line.last.i);
       // A follower learns of a commit by a message of its leader.
       if (line.role === 'FOLLOWER') node.resetAt = line.at;

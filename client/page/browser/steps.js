@@ -5,7 +5,8 @@
   const { did, isNetworkFault, isPause, names, ofCrash, stopped } = sentences;
   /**
    * @typedef {any} Line see client/page/line.rs
-   * @typedef {{lines: Line[], head: any, stateAt: (pos: number) => any, posOf: (line: Line) => number}} Tape
+   * @typedef {{lines: Line[], head: any, stateAt: (pos: number) => any, posOf: (line: Line) => number,
+   *   sameCluster: (pos: number, from: number, to: number) => Line[]}} Tape
    * @typedef {{line: Line, words: string}} Step
    *
    * The line of an event, and the lines before and after it.
@@ -227,7 +228,7 @@
   function stepsOf(tape, { kind, line }) {
     const { lines } = tape;
     const pos = tape.posOf(line);
-    const place = { tape, line, before: lines.slice(Math.max(0, pos - FAR), pos), after: lines.slice(pos + 1, pos + FAR) };
+    const place = { tape, line, before: tape.sameCluster(pos, pos - FAR, pos), after: tape.sameCluster(pos, pos + 1, pos + FAR) };
     const found = [...new Set(STEPS[kind](place))].filter(Boolean).map((one) => (one.line ? one : { line: one }));
     found.sort((a, b) => a.line.n - b.line.n);
     /** @type {Step[]} */

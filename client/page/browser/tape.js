@@ -218,7 +218,7 @@
       if (line.kind !== 'beatSent' && line.kind !== 'beatHeard') return false;
       // The reader has moved this heartbeat by hand.
       if (this.head.held && !this.runs.has(line.step)) return false;
-      const key = `${line.kind}${line.node}.${line.term}`;
+      const key = `${line.kind}${line.node}.${line.term}.${this.head.origins.findLastIndex(({ n }) => n <= line.n)}`;
       if (this.firstBeats[key] === undefined || this.firstBeats[key] === line) {
         this.firstBeats[key] = line;
         return false;
@@ -294,6 +294,12 @@
         if (this.rows[middle].b < pos) low = middle + 1; else high = middle;
       }
       return Math.max(0, low);
+    }
+
+    // The lines from `from` to before `to` that belong to the same cluster as the line at `pos`.
+    sameCluster(pos, from, to) {
+      const origins = this.head.origins.map((line) => this.posOf(line));
+      return this.lines.slice(Math.max(0, from, ...origins.filter((at) => at <= pos)), Math.min(to, ...origins.filter((at) => at > pos)));
     }
 
     // The position of a line; -1 if it is not on the tape any more.

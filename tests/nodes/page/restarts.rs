@@ -81,3 +81,46 @@ fn log_of_node_that_stopped_before_the_web_server_started_is_unknown() {
     // A START line does not say how the node has voted.
     assert_eq!(browser.eval(&texts("tbody .voted")), "1,?");
 }
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn nodes_with_empty_directories_are_a_new_cluster() {
+    let mut cluster = stopped_cluster();
+    start_and_elect(&mut cluster, &[1, 2, 3]);
+    let (_web, browser) = open(&cluster);
+    for text in ["old", "old too", "old last"] {
+        cluster.append(text);
+    }
+    browser.wait_until(&shown_committed_on("old last", 3));
+    // If the first leader's lines arrive last, its start with an empty disk does not begin a new cluster.
+    let count_new_clusters = "const tape = new Page.Tape();
+        tape.add(Page.run.tape.lines.map(line => ({ ...line })).sort((a, b) => b.node - a.node));
+        return String(tape.head.origins.length)";
+    assert_eq!(browser.run_script(count_new_clusters), "0");
+    let wipe = |cluster: &mut TestCluster, node| {
+        cluster.kill(node);
+        fs::remove_dir_all(cluster.data_dir(node)).unwrap();
+    };
+    // One lost disk does not make a new cluster.
+    wipe(&mut cluster, 2);
+    cluster.start_node(2);
+    browser.wait_until(&format!("{} && {}", caption_contains("node_2 started."), shown_committed_on("old last", 2)));
+
+    (1..=3).for_each(|node| wipe(&mut cluster, node));
+    browser.wait_until(&caption_contains("No node is up."));
+    start_and_elect(&mut cluster, &[1, 2]);
+    browser.wait_until(&caption_contains("node_1 was elected leader of term 1 by 2 of 3 nodes: itself and node_2."));
+    let steps = walkthrough_captions(&browser);
+    assert!(steps.matches("voted for node_1").count() == 1 && !steps.contains("node_3"), "{steps}");
+    assert_eq!(browser.eval("[...document.querySelectorAll('#logs .string')].length"), "0");
+
+    // The old cluster has committed another entry with the same index and term.
+    cluster.append("first");
+    cluster.kill(2);
+    browser.wait_until(&caption_contains("node_2 stopped."));
+    submit_string(&browser, "grüße");
+    browser.run_script("document.activeElement.blur()");
+    browser.wait_until(&caption_contains("(\"grüße\") is not committed"));
+    let steps = walkthrough_captions(&browser);
+    assert!(steps.contains("node_1 appended \"grüße\"") && !steps.contains("\"old"), "{steps}");
+}
