@@ -308,13 +308,6 @@ pub fn loopback_cluster(first_port: u16, size: u64) -> Result<Cluster, Failure> 
     Cluster::parse_in_order(&addresses.join(",")).map_err(Failure::Usage)
 }
 
-/// Returns true if `cluster` uses the default local ports, so that other clients can find it without `--cluster`.
-/// Always returns false in a container, where discovery does not try these ports.
-pub fn is_discoverable(cluster: &Cluster) -> bool {
-    !container::in_project_container()
-        && loopback_cluster(FIRST_LOCAL_PORT, cluster.size()).is_ok_and(|addresses| addresses == *cluster)
-}
-
 /// Discovers a cluster started by `client cluster`, whose node 1 listens on `first_port`. The ports above `first_port`
 /// may belong to another cluster, so a reply counts only if node N is on the Nth port.
 fn discover_local(first_port: u16, timeout: Duration) -> Result<Cluster, Failure> {

@@ -57,6 +57,12 @@ impl Runner {
     }
 }
 
+/// Returns true if `cluster` uses the default local ports, so that other clients can find it without `--cluster`.
+/// Always returns false in a container, where discovery does not try these ports.
+pub fn is_discoverable(cluster: &Cluster) -> bool {
+    Runner::infer(cluster) == Runner::ClientCluster && !in_project_container()
+}
+
 /// Returns the command line that runs the client's subcommand `command` for `cluster`. It has the option `--cluster`
 /// unless the client would use the same addresses without it.
 pub fn client_command(cluster: &Cluster, command: &str) -> String {
@@ -64,7 +70,7 @@ pub fn client_command(cluster: &Cluster, command: &str) -> String {
         (Runner::Compose, _) => {
             ("docker exec lab client".into(), Cluster::of_size(cluster.size()).as_ref() == Ok(cluster))
         }
-        (runner, "") => (quoted_program_name(), runner == Runner::ClientCluster && !in_project_container()),
+        (_, "") => (quoted_program_name(), is_discoverable(cluster)),
         (_, list) => (quoted_program_name(), Cluster::parse(list).as_ref() == Ok(cluster)),
     };
     let list = quote_word(&Vec::from_iter(cluster.members().map(|(_, address)| address)).join(","));
