@@ -57,7 +57,7 @@ mod tests {
         let started_at = Instant::now();
         let first_write = order.run("ä", Duration::ZERO, |_| {
             assert!(runs_at_once("ä") || started_at.elapsed() > STALLED_AFTER);
-            thread::sleep(STALLED_AFTER);
+            thread::sleep(2 * STALLED_AFTER);
             [runs_at_once("b"), runs_at_once("ä")]
         });
         assert_eq!(first_write, Some([true, false]));
