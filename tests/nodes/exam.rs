@@ -6,9 +6,10 @@
 //!
 //! A seed determines the nodes' random election timeouts. Most tests pick a new seed on each run.
 //!
-//! The main submodules test the question below a FAIL (`hints`), unfinished nodes (`stages`), the search for a string in
-//! a node's log (`same_log`), a node's output streams (`output`), `client cluster FILE.py` (`cluster`),
-//! `client play FILE.py` (`virtual_time`) and an imitated macOS (`macos`).
+//! The main submodules test the question below a FAIL (`hints`), that a bug fails only its own check (`one_bug`),
+//! unfinished nodes (`stages`), the search for a string in a node's log (`same_log`), a node's output streams
+//! (`output`), `client cluster FILE.py` (`cluster`), `client play FILE.py` (`virtual_time`) and an imitated macOS
+//! (`macos`).
 //!
 //! # How to add a broken student node
 //!
@@ -22,6 +23,7 @@ mod cluster;
 mod exit_codes;
 mod hints;
 mod macos;
+mod one_bug;
 mod output;
 mod same_log;
 mod stages;
@@ -58,6 +60,11 @@ struct Variant {
 /// Returns the unchanged reference node under the given name.
 fn reference_node_named(name: &'static str) -> Variant {
     Variant { expected: "ok", checks: Vec::new(), name, code: REFERENCE_NODE.to_string() }
+}
+
+/// Returns the reference node with `change`, a diff, applied to its code.
+fn variant_with_change(name: &'static str, change: &str) -> Variant {
+    Variant { code: apply_change(REFERENCE_NODE, change, name), ..reference_node_named(name) }
 }
 
 /// Returns all variants defined in `exam/changes.txt`.

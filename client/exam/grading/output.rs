@@ -7,18 +7,17 @@ use raft_lab::types::NodeId;
 
 use super::result::{CheckError, CheckResult};
 use super::startup::start_serving_nodes;
-use super::three_nodes::{expect_append, start_with_leader};
+use super::three_nodes::start_with_leader;
 use super::trial::{TEST_ENTRY, Trial};
 use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE};
-use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::RecordedCall;
-use crate::exam::student::rules::{EvidenceLine, RULE_REPLICATE};
+use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
 
 /// The time after a call within which a line counts as a report of that call.
 const PRINT_DELAY: f64 = 1.5;
 
-// The rule has two lines: a requirement of the assignment, and a hint in the form of a question.
+// The rule has two lines: a requirement of the assignment, and a hint.
 const RULE_OUTPUT: &str =
     "The output shows all major events: elections, vote requests, heartbeats, entries. The wording is up to you.
   Print a line for each of these events, also in request_vote() and heartbeat().";
@@ -34,6 +33,7 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
     trial.sleep(PRINT_DELAY)?;
     let mut unlogged_events: Vec<(&str, EvidenceLine)> = Vec::new();
     if !callee_has_printed(&trial, &vote_call) {
+        inconclusive_if_exception(&trial)?;
         unlogged_events.push(("no line shows a vote request", vote_call.evidence_line("node_1 prints nothing")));
     }
     // A candidate may print its line shortly before it sends the request.
@@ -47,25 +47,29 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
     // Second, test the output for heartbeats and entries, with all three nodes running.
     let (mut trial, leader) = start_with_leader(world, &[])?;
     let has_held_election = !trial.calls_since(0.0, |call| call.is_vote_request() || call.is_custom()).is_empty();
-    expect_append(&mut trial, leader, TEST_ENTRY, "", RULE_REPLICATE)?;
-    trial.sleep(trial.max_heartbeat_interval())?;
+    // Other checks test replication. This one passes as soon as one follower prints the string.
+    trial.wait_between_heartbeats()?;
+    let leader = trial.wait_for_leader()?.unwrap_or(leader);
+    let client_call = trial.append_with_retries(leader, TEST_ENTRY)?;
+    let follower_has_printed_entry =
+        |trial: &Trial| trial.has_printed(|node, _, text| node != leader && text.contains(TEST_ENTRY));
+    let is_entry_printed =
+        trial.wait_until(trial.replication_secs() + trial.max_heartbeat_interval(), follower_has_printed_entry)?;
     let heartbeats = trial.calls_since(0.0, RecordedCall::is_heartbeat);
-    if !heartbeats.iter().any(|call| callee_has_printed(&trial, call)) {
-        unlogged_events.extend(
-            heartbeats
-                .first()
-                .map(|heartbeat| ("no line shows a heartbeat", heartbeat.evidence_line("no follower prints anything"))),
-        );
+    if !heartbeats.is_empty() && !heartbeats.iter().any(|call| callee_has_printed(&trial, call)) {
+        inconclusive_if_exception(&trial)?;
+        unlogged_events.push(("no line shows a heartbeat", heartbeats[0].evidence_line("no follower prints anything")));
     }
-    let has_printed_entry =
-        |node: &&NodeId| trial.has_printed(|source, _, text| source == **node && text.contains(TEST_ENTRY));
-    if ALL_NODES.iter().filter(has_printed_entry).count() < 2 {
-        let call = trial.calls_since(0.0, |call| call.contains_text(TEST_ENTRY)).first().copied();
-        unlogged_events.extend(
-            call.map(|call| ("fewer than two nodes print the string", call.evidence_line("both must print it"))),
-        );
+    // A follower may print a string only once it is committed.
+    let delivery = heartbeats.iter().find(|call| call.contains_text(TEST_ENTRY) && call.is_accepted());
+    if let Some(delivery) = delivery.filter(|_| client_call.returned_truthy() && !is_entry_printed) {
+        unlogged_events.push(("no follower prints the string", delivery.evidence_line("it must print the string")));
     }
     if unlogged_events.is_empty() {
+        if !is_entry_printed {
+            trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
+            return trial.inconclusive_with_problem("the check needs a leader that replicates strings");
+        }
         let hint = if trial.world.is_output_buffered() { BUFFERED_OUTPUT_HINT } else { "" };
         return match has_held_election {
             true => Ok(format!("elections, votes, heartbeats and entries are printed{hint}")),
@@ -81,6 +85,12 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
         failure.story = [single_node_story, vec![comment]].concat();
     }
     result
+}
+
+/// An exception in a method may skip the line that prints. Other checks report the exception.
+fn inconclusive_if_exception(trial: &Trial) -> Result<(), CheckError> {
+    let call = trial.world.history.calls.iter().find(|call| call.exception_location.is_some());
+    call.and_then(RecordedCall::exception_message).map_or(Ok(()), |message| trial.inconclusive(message))
 }
 
 fn callee_has_printed(trial: &Trial, call: &RecordedCall) -> bool {

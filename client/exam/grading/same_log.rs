@@ -37,6 +37,10 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
     trial.record_claim(&format!("see leader {}", leader.0))?;
     let mut calls = Vec::new();
     for text in TEST_ENTRIES {
+        // Let a round of empty heartbeats end, because `mid-round` tests a string that arrives during one.
+        trial.wait_until(1.0, |Trial { world, .. }| {
+            world.in_flight.iter().all(|message| world.history.calls[message.call].contains_text(TEST_ENTRIES[0]))
+        })?;
         let call = trial.append_with_retries(leader, text)?;
         if !call.returned_truthy() {
             return trial.inconclusive_with_problem(&format!("the client does not get True for \"{text}\""));

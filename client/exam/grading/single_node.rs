@@ -90,6 +90,7 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
 /// only because it never returns True.
 fn append_until_sent(trial: &mut Trial) -> Result<RecordedCall, CheckError> {
     for _ in 0..MAX_APPENDS {
+        trial.wait_between_heartbeats()?;
         let client_call = trial.append(STUDENT_NODE, TEST_ENTRY)?;
         if client_call.returned_truthy()
             || trial.wait_until(trial.max_heartbeat_interval(), |trial| trial.has_sent(TEST_ENTRY))?
@@ -140,6 +141,7 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<bool, CheckError>
 /// Returns the client's first call.
 fn check_with_stopped_followers(world: &mut World) -> Result<RecordedCall, CheckError> {
     let mut trial = start_as_leader(world)?;
+    trial.wait_between_heartbeats()?;
     trial.execute("crash 2 3")?;
     let append = |trial: &mut Trial, text| {
         let client_call = trial.append(STUDENT_NODE, text)?;
@@ -148,7 +150,8 @@ fn check_with_stopped_followers(world: &mut World) -> Result<RecordedCall, Check
             None => Ok(client_call),
         }
     };
-    // Append once immediately, and once more after the leader has had time to detect that its heartbeats fail.
+    // Append immediately, which catches a leader that relies on the answers to its last heartbeat. Append once more
+    // after the leader has had time to detect that its heartbeats fail.
     let first_call = append(&mut trial, TEST_ENTRY)?;
     trial.wait_for_replication()?;
     if first_call.ended_at.is_some() && trial.leaders() == [STUDENT_NODE] {
@@ -161,8 +164,10 @@ fn check_with_stopped_followers(world: &mut World) -> Result<RecordedCall, Check
 pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
     let mut trial = start_as_leader(world)?;
     trial.record_claim("see leader 1")?;
+    trial.wait_between_heartbeats()?;
     trial.execute("crash 3")?;
     trial.wait_for_replication()?;
+    trial.wait_between_heartbeats()?;
     if trial.exited_node().is_some() {
         let message = "node_3 is stopped, and node_1 does not stay the leader";
         return trial.fail_with_problem(RULE_ONE_FOLLOWER_SUFFICES, message, Vec::new(), "see leader");
@@ -227,7 +232,6 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
     }
     // A leader may refuse strings during a round, but must take them at other times.
     if !appends.iter().any(|(_, text)| trial.has_sent(text)) {
-        trial.wait_between_heartbeats()?;
         append_until_sent(&mut trial)?;
     }
     Ok("if an append arrives midway through a heartbeat round and is confirmed, both followers have it".to_string())

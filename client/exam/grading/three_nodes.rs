@@ -103,7 +103,7 @@ pub fn start_with_leader<'a>(world: &'a mut World, setup_commands: &[&str]) -> R
 
 /// Appends `text`. Checks that the leader returns True, and that every running follower receives the entry. If a
 /// follower does not, the failure cites `rule`. `situation` starts the failure message.
-pub fn expect_append(
+fn expect_append(
     trial: &mut Trial,
     leader: NodeId,
     text: &str,
@@ -187,6 +187,7 @@ pub fn check_follower_crash(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
     let follower = trial.other_nodes(leader)[0];
     trial.wait_for_replication()?;
+    trial.wait_between_heartbeats()?;
     expect_same_leader(&mut trial, leader, "")?;
     trial.execute(&format!("crash {}", follower.0))?;
     trial.sleep(8.0)?;
@@ -202,6 +203,7 @@ pub fn check_follower_crash(world: &mut World) -> CheckResult {
 pub fn check_leader_crash(world: &mut World) -> CheckResult {
     let (mut trial, old_leader) = start_with_leader(world, &[])?;
     trial.wait_for_replication()?;
+    trial.wait_between_heartbeats()?;
     expect_same_leader(&mut trial, old_leader, "")?;
     trial.execute(&format!("crash {}", old_leader.0))?;
     let crashed_at = trial.now();

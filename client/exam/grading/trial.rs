@@ -171,6 +171,7 @@ impl<'a> Trial<'a> {
                 return Ok(call);
             }
             self.sleep(self.max_heartbeat_interval())?;
+            self.wait_between_heartbeats()?;
         }
         let last_call = self.append(node, text)?;
         if !last_call.returned_truthy() {
@@ -267,13 +268,13 @@ impl<'a> Trial<'a> {
         2.0 * self.max_heartbeat_interval() + 1.0
     }
 
-    /// Call this before stopping a node, because the assignment promises that no node is stopped during replication.
+    /// Call this between an append and a stop, because the assignment promises that no node stops during replication.
     pub fn wait_for_replication(&mut self) -> Result<(), CheckError> {
         self.sleep(self.replication_secs())
     }
 
-    /// Waits until the leader is between two rounds of heartbeats. Checks call this before an append, so that a race
-    /// between an append and a heartbeat fails only `mid-round`, the check for that race.
+    /// Waits until the leader is between two rounds of heartbeats. Checks call this before each append and each stop,
+    /// so that a race with a heartbeat fails only `mid-round`, the check for that race.
     pub fn wait_between_heartbeats(&mut self) -> Result<(), CheckError> {
         for _ in 0..50 {
             if self.is_between_heartbeats() {

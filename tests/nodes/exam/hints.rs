@@ -4,16 +4,11 @@
 use std::fs;
 
 use super::{
-    REFERENCE_NODE, Variant, apply_change, collect_failures, create_venv_with, exam_command, reference_node_named,
-    run_exam, run_to_completion, variant,
+    REFERENCE_NODE, Variant, collect_failures, create_venv_with, exam_command, reference_node_named, run_exam,
+    run_to_completion, variant, variant_with_change,
 };
 use crate::common::TempDir;
 use crate::common::client_harness::utf8;
-
-/// Returns the reference node with `change`, a diff, applied to its code.
-fn variant_with_change(name: &'static str, change: &str) -> Variant {
-    Variant { code: apply_change(REFERENCE_NODE, change, name), ..reference_node_named(name) }
-}
 
 #[test]
 #[ignore = "long, needs python3"]

@@ -206,12 +206,12 @@ fn report_explains_each_cause_once_and_saves_every_failure() {
     let output = run_to_completion(exam_command().current_dir(dir.path()).args(arguments));
     let (report, csv) = (utf8(&output.stderr), utf8(&output.stdout));
     let lines_after = |prefix: &str| report.lines().filter_map(|line| line.strip_prefix(prefix)).collect::<Vec<_>>();
-    assert_eq!(lines_after("узел.py: "), ["1 passed, 1 inconclusive, 4 of 6 checks failed"], "{report}");
-    assert_eq!(lines_after("  Checks with the same problem: "), ["dead-leader, output"], "{report}");
+    assert_eq!(lines_after("узел.py: "), ["1 passed, 2 inconclusive, 3 of 6 checks failed"], "{report}");
+    assert_eq!(lines_after("  Checks with the same problem: "), ["dead-leader"], "{report}");
     let counts = ["  FAIL  ", "        first problem: ", "FAIL  ", "  See it: "].map(|start| lines_after(start).len());
-    assert_eq!(counts, [4, 2, 2, 2], "{report}");
+    assert_eq!(counts, [3, 2, 2, 2], "{report}");
     assert_eq!(csv.matches("; first problem: ").count(), 5, "{csv}");
-    assert_eq!(fs::read_dir(dir.path().join("pages")).unwrap().count(), 4, "{report}");
+    assert_eq!(fs::read_dir(dir.path().join("pages")).unwrap().count(), 3, "{report}");
 }
 
 /// The exceptions do no harm: the leader ignores the answer to an empty heartbeat, and the thread has nothing to do.
