@@ -12,8 +12,9 @@ requirement, the calls to your node that violate it, a hint, and a command to
 replay the failure in the browser.
 
 If FILE is a directory, its Python files (.py, or renamed to .py.txt) are
-tested. If no name ends with .py, each subdirectory also counts as one student's
-submission.
+tested, and so are the nodes in its subdirectories. If no name ends with .py,
+each subdirectory counts as one student's submission. The report ends with a
+list of the entries that were not graded.
 
 Options:
   --only CHECKS   Run only these checks, like votes,majority

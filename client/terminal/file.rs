@@ -100,17 +100,14 @@ impl OutputFileKind {
             Failure::Usage(format!("{flag}: {display_name} {reason}, so it was not overwritten; choose another name"))
         };
         let metadata = fs::metadata(path);
-        let mut head = Vec::new();
+        let mut head = String::new();
         match &metadata {
             Ok(metadata) if metadata.is_dir() => return Err(refusal("is a folder".to_string())),
             Ok(metadata) if !metadata.is_file() => return Ok(Destination::Device(path.to_owned(), None)),
-            Ok(_) => {
-                let result = File::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
-                result.map_err(|error| refusal(format!("exists and cannot be read ({error})")))?;
-            }
+            Ok(_) => head = read_head(path).map_err(|error| refusal(format!("exists and cannot be read ({error})")))?,
             Err(_) => {}
         }
-        if !head.is_empty() && !has_expected_format(&String::from_utf8_lossy(&head)) {
+        if !head.is_empty() && !has_expected_format(&head) {
             return Err(refusal(format!("exists and is not {description}")));
         }
         let write_error = |error| write_failure(flag, display_name, &error);
@@ -182,6 +179,13 @@ impl OutputWriter {
     pub fn is_stdout(&self) -> bool {
         matches!(self.destination, Destination::Stdout)
     }
+}
+
+/// Returns the start of a file, which is enough to recognise its format.
+pub fn read_head(path: &Path) -> io::Result<String> {
+    let mut head = Vec::new();
+    File::open(path)?.take(HEAD_BYTES).read_to_end(&mut head)?;
+    Ok(String::from_utf8_lossy(&head).into_owned())
 }
 
 fn write_failure(flag: &str, display_name: &str, error: &io::Error) -> Failure {

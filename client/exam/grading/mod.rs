@@ -57,7 +57,9 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     arguments.number("--jobs", 1, 100)?;
     let mut csv_writer =
         arguments.value("--csv").map(|name| CSV_FILE.open(name.as_ref())).transpose().map_err(as_usage_error)?;
-    let submissions = Submissions::find(&arguments.positional)?;
+    // The last two are the file to which the shell may have redirected the report.
+    let outputs = [arguments.value("--csv"), arguments.value("--save"), Some("/dev/stdout"), Some("/dev/stderr")];
+    let submissions = Submissions::find(&arguments.positional, &outputs)?;
     let (paths, python) = (submissions.absolute_paths()?, Python::require("exam")?);
     let pages_dir = arguments.value("--save").map(Path::new);
     if let Some(dir) = pages_dir {
@@ -89,21 +91,23 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
         exit_codes.push(exit_code);
         print_report(&(report::format_report(&name, &results) + &submissions.skip_notice(file)))?;
         if let Some(dir) = pages_dir {
-            print_report(&save_pages(dir, &name, &results)?)?;
+            print_report(&save_pages(dir, &name, &results))?;
         }
         add_row(report::csv_row(&checks, &results, &name))?;
     }
     if exit_codes.len() > 1 {
         print_report(&format!("\n{} files\n{all_summaries}", exit_codes.len()))?;
     }
+    print_report(&submissions.ungraded_section())?;
     csv_writer
         .map_or(Ok(()), |mut writer| writer.add_bom_unless_ascii().and_then(|()| writer.finish()))
         .map_err(as_usage_error)?;
     combine_exit_codes(&exit_codes)
 }
 
-/// Writes an HTML page that replays the story of each failed check. Returns one report line per page, with its path.
-fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String, Failure> {
+/// Writes an HTML page that replays the story of each failed check. Returns one report line per page, with its path,
+/// or with the reason why it was not saved.
+fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> String {
     let (mut report_lines, file_prefix) = (String::new(), file.trim_end_matches(".py").replace(['/', '\\'], "-"));
     for CheckOutcome { check, result, .. } in results {
         let Err(CheckError::Fail(failure)) = result else { continue };
@@ -115,11 +119,14 @@ fn save_pages(dir: &Path, file: &str, results: &[CheckOutcome]) -> Result<String
             members.push(("notes".to_string(), Json::Array(vec![format!("See it: {command}").into()])));
         }
         let path = dir.join(format!("{}-{}.html", file_prefix.trim_start_matches(['.', '-']), check.name));
-        let mut output = HTML_FILE.open(&path).map_err(as_usage_error)?;
-        output.append(&browser::standalone_page(&page)).and_then(|()| output.finish()).map_err(as_usage_error)?;
-        report_lines.push_str(&format!("  a page on {}: {}\n", check.name, plain(&path.display().to_string())));
+        let html = browser::standalone_page(&page);
+        let saved = HTML_FILE.open(&path).and_then(|mut output| output.append(&html).and_then(|()| output.finish()));
+        report_lines.push_str(&match saved {
+            Ok(()) => format!("  a page on {}: {}\n", check.name, plain(&path.display().to_string())),
+            Err(error) => format!("  no page on {}: {}\n", check.name, error.message()),
+        });
     }
-    Ok(report_lines)
+    report_lines
 }
 
 /// Returns the checks listed in `--only`, or all checks if the flag is absent.

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use super::problem::Problem;
 use super::result::{CheckError, CheckResult, fail, inconclusive};
-use super::submissions::is_zip;
+use super::submissions::obstacle;
 use super::trial::Trial;
 use crate::exam::student::history::{Caller, NodeState};
 use crate::exam::student::rules::{RULE_SERVE_ON_PORT, STDLIB_ONLY_HINT};
@@ -26,12 +26,12 @@ const RULE_ACCEPT_CONNECTIONS: &str =
 
 /// Checks that each node starts and replies to `is_leader()`.
 pub fn check_nodes_start(world: &mut World) -> CheckResult {
+    if let Some(reason) = obstacle(&world.file) {
+        return inconclusive(reason);
+    }
     // The path is a directory only if `submissions.rs` found no Python file in the student's directory.
     if world.file.is_dir() {
         return fail(RULE_ONE_FILE, "the folder holds no Python file".to_string(), Vec::new(), Vec::new());
-    }
-    if is_zip(&world.file) {
-        return inconclusive("handed in as .zip: unpack it");
     }
     let hint = diagnose_startup(world, "");
     match (Trial::start(world, &[]).and_then(|mut trial| wait_until_serving(&mut trial)), hint) {

@@ -74,16 +74,136 @@ fn each_student_directory_gets_csv_row() {
     ];
     assert_eq!(rows, expected, "{report}");
     assert!(report.contains("\nskipped (no request_vote): client.py, more/helper.py\n"), "{report}");
-    // If the input directory itself contains Python files, the exam grades each of them and skips the subdirectories.
+    assert!(report.ends_with("\nnot graded:\n  in/link: not a regular file\n"), "{report}");
+    // If the input directory itself contains Python files, the exam grades each of them, and each node below it.
     let (report, csv) = grade(&dir, "-", "in/Dora_4");
     assert_eq!(csv.lines().count(), 3, "{report}");
     write_files(dir.path(), &[("in/node.py", REFERENCE_NODE)]);
     let (report, csv) = grade(&dir, "-", "in");
-    assert_eq!(csv, "file,starts,ok,findings\r\nin/node.py,ok,1,\r\n");
+    let rows: Vec<&str> = csv.lines().skip(1).collect();
+    assert_eq!(rows, [expected[0], expected[2], expected[5], "in/node.py,ok,1,"], "{report}");
+    let no_node = "no Python file in it contains request_vote";
+    assert!(report.contains(&format!("\nnot graded:\n  in/Ben_2: {no_node}\n  in/Dora_4: {no_node}\n")), "{report}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn each_entry_without_row_is_listed_and_does_not_change_exit_code() {
+    let dir = TempDir::new();
+    let listed = [
+        ("ben 2 lab.RAR", "handed in as .rar: unpack it"),
+        ("cem_3_node.ipynb", "its name does not end with .py"),
+        ("dora_4", "handed in as .zip: unpack it"),
+        ("узел_5", "its name does not end with .py"),
+    ];
+    let others = ["dora_4/lab.zip", ".DS_Store", "Thumbs.db", "Desktop.ini", "ada_1.py:Zone.Identifier"];
+    let names = [listed[0].0, listed[1].0, listed[3].0, "ada_1.py"].into_iter().chain(others);
+    write_files(dir.path(), &names.map(|name| (name, REFERENCE_NODE)).collect::<Vec<_>>());
+    let report_file = fs::File::create(dir.path().join("report.txt")).unwrap();
+    let arguments = ["--only", "starts", "--csv", "grades.csv", "."];
+    let output = run_to_completion(exam_command().current_dir(dir.path()).args(arguments).stdout(report_file));
+    let report = fs::read_to_string(dir.path().join("report.txt")).unwrap();
+    // Only Linux reveals the file behind /dev/stdout.
+    #[cfg(not(target_os = "linux"))]
+    let report = report.replace("  report.txt: its name does not end with .py\n", "");
+    let list = listed.map(|(name, reason)| format!("  {name}: {reason}\n")).concat();
+    assert!(report.ends_with(&format!("\nada_1.py: all ok\n\nnot graded:\n{list}")), "{report}");
+    assert_eq!(output.status.code(), Some(0), "{report}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn directory_with_only_an_archive_is_inconclusive() {
+    let dir = TempDir::new();
+    write_files(dir.path(), &[("in/Ada 1/lab.zip", "PK"), ("in/Ada 1/report.pdf", ""), ("in/Bär 2/src/lab.7z", "")]);
+    fs::create_dir(dir.path().join("in/Cem 3")).unwrap();
+    let expected = "file,starts,ok,findings\r\n\
+                    in/Ada 1,-,0,starts: handed in as .zip: unpack it\r\n\
+                    in/Bär 2,-,0,starts: handed in as .7z: unpack it\r\n\
+                    in/Cem 3,FAIL,0,starts: the folder holds no Python file\r\n";
+    assert_eq!(grade(&dir, "-", "in").1, expected);
+    // An empty directory among several arguments, as from `in/*`, is no usage error.
+    let arguments = ["--only", "starts", "--csv", "-", "in/Ada 1", "in/Cem 3"];
+    let output = run_to_completion(exam_command().current_dir(dir.path()).args(arguments));
+    let rows: Vec<&str> = utf8(&output.stdout).lines().skip(1).collect();
     assert!(
-        report.contains("the folders Ada Example_1, Ben_2, Cem_3, Dora_4, Eva_5, because there are Python files next to them; name them to test them"),
-        "{report}"
+        matches!(rows[..], [ada, cem] if ada.starts_with("in/Ada 1/lab.zip,-,") && expected.contains(cem)),
+        "{rows:?}"
     );
+}
+
+/// One page's name is too long, and another page's name belongs to a file of the teacher. The second run finds the
+/// output of the first among the submissions.
+#[test]
+#[ignore = "needs python3"]
+fn page_that_cannot_be_saved_does_not_end_exam() {
+    let dir = TempDir::new();
+    let long_name = format!("A{0}/{0}.py", "я".repeat(100));
+    write_files(
+        dir.path(),
+        &[(&long_name, ""), ("Ben/b.py", ""), ("Cem/c.py", ""), ("pages/Ben-b-starts.html", "mine")],
+    );
+    let arguments = ["--only", "starts", "--csv", "grades.csv", "--save", "pages", "."];
+    let output = run_to_completion(exam_command().current_dir(dir.path()).args(arguments));
+    let report = utf8(&output.stdout);
+    for expected in ["no page on starts: --save: cannot write pages/Aя", "pages/Ben-b-starts.html exists and is not"] {
+        assert!(report.contains(expected), "{output:?}");
+    }
+    assert!(report.contains("a page on starts: pages/Cem-c-starts.html\n\n3 files\n"), "{report}");
+    assert_eq!(fs::read_to_string(dir.path().join("grades.csv")).unwrap().matches(",FAIL,").count(), 3);
+    assert_eq!(output.status.code(), Some(1));
+
+    fs::remove_file(dir.path().join("pages/Ben-b-starts.html")).unwrap();
+    let (report, _) = grade(&dir, "-", ".");
+    assert!(report.contains("\n3 files\n") && !report.contains("not graded"), "{report}");
+}
+
+/// The first files kill the process that has started them. The last one has a name in Latin-1, as from an old archive.
+#[test]
+#[cfg(target_os = "linux")] // macOS rejects such a name
+#[ignore = "needs python3"]
+fn unreadable_or_destructive_submission_affects_only_its_row() {
+    use std::os::unix::ffi::OsStrExt;
+    use std::os::unix::fs::{PermissionsExt, chown};
+    use std::process::Command;
+
+    use crate::common::{as_user, copy_program, unprivileged_user};
+
+    let dir = TempDir::new();
+    let kills_parent = "import os, sys\nif sys.argv[1] == '3': os.kill(os.getppid(), 9)\n";
+    let files = ["in/0/node.py", "in/1/node.py", "in/2/node.py", "in/3/node.py", "in/3/data/x", "in/b.py.txt"];
+    write_files(dir.path(), &files.map(|name| (name, REFERENCE_NODE)));
+    // There is one of these for each thread of the exam.
+    for number in 0..8 {
+        write_files(dir.path(), &[(&format!("in/0/{number}.py"), &format!("{kills_parent}request_vote"))]);
+    }
+    fs::write(dir.path().join(std::ffi::OsStr::from_bytes(b"in/j\xf6rg.py.txt")), REFERENCE_NODE).unwrap();
+    // Copy the binary, because the unprivileged user may have no access to the build directory.
+    let (client, user) = (dir.path().join("client"), unprivileged_user());
+    copy_program("client", &client);
+    chown(dir.path(), user, None).unwrap();
+    let set_modes = |mode| {
+        for name in ["in/1", "in/2/node.py", "in/3/data", "in/b.py.txt"] {
+            fs::set_permissions(dir.path().join(name), fs::Permissions::from_mode(mode)).unwrap();
+        }
+    };
+    set_modes(0);
+    let mut command = as_user(user, Command::new(&client));
+    command.env("TMPDIR", dir.path()).current_dir(dir.path());
+    let output = run_to_completion(command.args(["exam", "--only", "starts", "--csv", "-", "in"]));
+    set_modes(0o700);
+    let unreadable = |row, path| {
+        format!("{row},-,0,starts: cannot read {}: Permission denied (os error 13)", dir.path().join(path).display())
+    };
+    let expected = [
+        "in/0/node.py,ok,1,",
+        &unreadable("in/1", "in/1"),
+        &unreadable("in/2", "in/2/node.py"),
+        "in/3/node.py,ok,1,",
+        &unreadable("in/b.py.txt", "in/b.py.txt"),
+        "in/j\u{fffd}rg.py.txt,ok,1,",
+    ];
+    assert_eq!(utf8(&output.stdout).lines().skip(9).collect::<Vec<_>>(), expected, "{output:?}");
 }
 
 /// Canvas puts the files of all students into one directory, and renames them. A node may be named `*.py.txt`.
@@ -102,9 +222,11 @@ fn txt_file_is_graded_and_zip_file_is_reported() {
     let base_rows = "in/ben_2_node.py.txt,ok,1,\r\nin/cem_3_lab.ZIP,-,0,starts: handed in as .zip: unpack it\r\n";
     assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{base_rows}"));
     // The `.py.txt` and `.zip` files must not hide other submissions: first a student's directory, then a `.py` file.
+    let mut rows = String::new();
     for file in ["in/ada_1/node.py.txt", "in/ada_1_node.py"] {
+        rows += &format!("{file},ok,1,\r\n");
         write_files(dir.path(), &[(file, REFERENCE_NODE)]);
-        assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{file},ok,1,\r\n{base_rows}"));
+        assert_eq!(grade(&dir, "-", "in").1, format!("file,starts,ok,findings\r\n{rows}{base_rows}"));
     }
     // A `.py.txt` file can also be passed directly. The report's command to replay a failure must use that file name.
     write_files(dir.path(), &[("wrong.py.txt", "print('heartbeat')")]);

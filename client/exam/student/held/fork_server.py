@@ -2,7 +2,7 @@
 closes, and this process ends all nodes.
 
 Each line of its input is a command, with tabs between the words: `start` and the arguments of
-`node.live`, or `end` and a process ID. The answer to `start` is the ID of the new process.
+`node.live`, `end` and a process ID, or `ping`. The answer to `start` is the ID of the new process.
 """
 import os
 import resource
@@ -41,6 +41,9 @@ def main() -> None:
     started: Set[int] = set()
     for command in sys.stdin:
         word, *rest = command.rstrip('\n').split('\t')
+        if word == 'ping':
+            print('ready', flush=True)
+            continue
         if word == 'end':
             started.remove(int(rest[0]))
             end(int(rest[0]))

@@ -113,6 +113,15 @@ impl ForkServer {
         let _ = self.send(&format!("end\t{pid}\n"));
     }
 
+    /// A node can kill its parent, which is this server. That must not affect the next student's file. If the restart
+    /// fails, [`ForkServer::fork`] returns an error.
+    pub fn restart_if_exited(&mut self, python: &Arc<Python>) {
+        // `try_wait` would miss a process that has been killed, but has not exited yet.
+        if !self.send("ping\n").and_then(|()| self.read_response()).is_ok_and(|response| response == "ready") {
+            let _ = ForkServer::start(python).map(|server| *self = server);
+        }
+    }
+
     fn send(&mut self, line: &str) -> io::Result<()> {
         let stdin = self.stdin.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
         stdin.write_all(line.as_bytes())

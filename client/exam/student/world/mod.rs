@@ -189,6 +189,7 @@ impl World {
             self.fork_server.kill(process.pid);
         }
         let _ = files::remove_dir_all(&self.story_dir());
+        self.fork_server.restart_if_exited(&self.python);
         self.story_number += 1;
         self.limits = Limits::PAGE;
         (self.history, self.page_writer, self.counters) =

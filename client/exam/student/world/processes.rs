@@ -48,7 +48,8 @@ impl World {
     /// Copies the student's file into the node's own directory, and starts a process that runs the copy.
     fn spawn_node(&mut self, id: NodeId) -> io::Result<()> {
         let node_dir = self.story_dir().join(id.to_string());
-        let file_copy = node_dir.join(self.file.file_name().unwrap_or_default());
+        // The fork server gets the path as text, so the copy's name must be valid UTF-8.
+        let file_copy = node_dir.join(&*self.file.file_name().unwrap_or_default().to_string_lossy());
         fs::create_dir_all(&node_dir).and_then(|()| fs::write(&file_copy, fs::read(&self.file)?))?;
         let previous = std::mem::take(self.node(id));
         let (now, start_count) = (previous.now.max(rounds_to_seconds(self.counters.rounds)), previous.start_count + 1);
