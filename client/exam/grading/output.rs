@@ -20,7 +20,7 @@ const PRINT_DELAY: f64 = 1.5;
 // The rule has two lines: a requirement of the assignment, and a hint.
 const RULE_OUTPUT: &str =
     "The output shows all major events: elections, vote requests, heartbeats, entries. The wording is up to you.
-  Print a line for each of these events, also in request_vote() and heartbeat().";
+  Print a line for each, also in request_vote() and heartbeat(). logging.info() needs basicConfig(level='INFO').";
 const BUFFERED_OUTPUT_HINT: &str = " (tip: in Docker, print() needs flush=True to show them at once)";
 
 pub fn check_event_output(world: &mut World) -> CheckResult {

@@ -1,7 +1,7 @@
 //! Explains why something that a check expects has not happened. Goes through the steps of the protocol in order, and
 //! finds the first one that the recorded calls show to be missing or broken:
 //!
-//! 1. The nodes keep running, and their methods return an answer.
+//! 1. The nodes keep running, and their methods return an answer in time.
 //! 2. A candidate requests votes, gets one, and leads.
 //! 3. The leader sends heartbeats, they prevent new elections, and it stays the leader.
 //! 4. The leader takes a string from the client and sends it, and a follower accepts it.
@@ -31,6 +31,8 @@ const RULE_NO_EXCEPTION: &str = "A node keeps its timers running, and answers ea
   An exception skips the code after it, and ends its thread unless it is caught. Why does that line raise one?";
 pub const RULE_TOLERATE_CRASHES: &str = "Nodes may go offline at any time, and the others continue.
   A call to a stopped node raises an exception. What does the calling thread do next?";
+const RULE_ANSWER_CALLS: &str = "A node answers calls at any time, also while it waits for another node.
+  Does a node hold a lock, or the server's only thread, while it calls another? Which path does not release a lock?";
 const RULE_RETURN_BOOL: &str = "is_leader() returns True or False.
   Python's `if` treats any non-empty string as True. Does the method return the state, or compare it?";
 const RULE_ADDRESSES: &str = "A node reaches the others at http://node_1:1234 to http://node_3:1234.
@@ -44,6 +46,8 @@ const RULE_GRANT_VOTE: &str = "A node grants its vote to the first candidate of 
   Does the candidate increase its term? When does request_vote() return True, and does it wait for a lock?";
 pub const RULE_BECOME_LEADER: &str = "A candidate becomes the leader with two of three votes, including its own.
   Which answers does it count, and what does it compare the count with? Does is_leader() see the result?";
+const RULE_ASK_OTHERS: &str = "A candidate votes for itself, and needs one more vote from the other two nodes.
+  Does its own False replace its vote? Does the list of the others compare numbers with sys.argv[1], a string?";
 const RULE_IS_LEADER: &str = "Only the leader sends heartbeats, and its is_leader() returns True.
   Which variable does is_leader() read, and what changes it?";
 const RULE_SEND_HEARTBEATS: &str = "The leader calls heartbeat() of both followers every 2 s.
@@ -65,11 +69,14 @@ pub struct Problem {
     /// Distinguishes problems with the same rule: the exception with its line, or the method that failed. Often empty.
     source: String,
     pub evidence: Vec<EvidenceLine>,
+    /// The node whose step is missing, if only one node could have taken it.
+    pub node: Option<NodeId>,
 }
 
 impl Problem {
     fn new(rule: &'static str, text: impl Into<String>, evidence: impl IntoIterator<Item = EvidenceLine>) -> Problem {
-        Problem { rule, text: text.into(), source: String::new(), evidence: evidence.into_iter().collect() }
+        let evidence = evidence.into_iter().collect();
+        Problem { rule, text: text.into(), source: String::new(), evidence, node: None }
     }
 
     /// Returns the first problem of the run so far, if there is one.
@@ -79,16 +86,18 @@ impl Problem {
         run.exit()
             .or_else(|| run.string_from_is_leader())
             .or_else(|| run.failed_call(has_leader))
+            .or_else(|| run.unanswered_call())
             .or_else(|| if has_leader { run.heartbeats().or_else(|| run.replication()) } else { run.election() })
     }
 
     /// Returns the problem of a call that raised an exception, or returned None to a server that cannot send it.
     pub fn of_call(call: &RecordedCall) -> Option<Problem> {
-        let (text, evidence) = (call.exception_message()?, vec![call.evidence_line("")]);
-        Some(match call.exception_summary() {
-            Some(source) => Problem { rule: rule_for_exception(&source), text, source, evidence },
-            None => Problem { rule: RULE_RETURN_VALUE, text, source: call.request.method.clone(), evidence },
-        })
+        let (rule, source) = match call.exception_summary() {
+            Some(source) => (rule_for_exception(&source), source),
+            None => (RULE_RETURN_VALUE, call.request.method.clone()),
+        };
+        let problem = Problem::new(rule, call.exception_message()?, [call.evidence_line("")]);
+        Some(Problem { source, node: Some(call.to), ..problem })
     }
 
     /// Identifies the problem across checks, in which it may affect different nodes at different times.
@@ -116,7 +125,7 @@ struct Run<'a> {
 impl Run<'_> {
     fn exit(&self) -> Option<Problem> {
         let node = self.history.exited_node()?;
-        Some(self.with_exception(Problem::new(RULE_KEEP_RUNNING, format!("{node} exits"), None)))
+        Some(self.with_exception(Some(node), Problem::new(RULE_KEEP_RUNNING, format!("{node} exits"), None)))
     }
 
     /// Ignores the client's calls, which belong to a later step, and the exam's own vote requests.
@@ -125,6 +134,29 @@ impl Run<'_> {
         // A failed vote request only denies a vote, so it does no harm once there is a leader.
         let is_harmful = |call: &&RecordedCall| !(has_leader && call.is_vote_request());
         self.history.calls.iter().filter(is_relevant).filter(is_harmful).find_map(Problem::of_call)
+    }
+
+    /// Finds a call between running nodes that has waited for an election timeout. A blocked thread also looks like a
+    /// timer that does not fire, so this must come before the steps that depend on timers.
+    fn unanswered_call(&self) -> Option<Problem> {
+        let wait = |call: &RecordedCall| call.ended_at.unwrap_or(self.now) - call.at;
+        let calls = self.history.calls.iter().filter(|call| {
+            let is_between_running_nodes = matches!(call.from, Caller::Node(from)
+                if self.has_run_since(from, call.at) && self.has_run_since(call.to, call.at));
+            // A message of the nodes' own protocol may not need an answer.
+            wait(call) >= MIN_TIMEOUT && is_between_running_nodes && call.is_assignment_method()
+        });
+        let call = calls.clone().find(|call| call.at + wait(call) >= self.since)?;
+        let (from, to, method) = (call.calling_node()?, call.to, &call.request.method);
+        let text = format!("{from} calls {method}(), and {to} does not answer for {:.0} s", wait(call));
+        let evidence = calls.take(2).map(|call| call.evidence_line(""));
+        Some(self.with_exception(Some(to), Problem::new(RULE_ANSWER_CALLS, text, evidence)))
+    }
+
+    /// Returns true if the node has been running the student's file from the time `at` until now.
+    fn has_run_since(&self, node: NodeId, at: f64) -> bool {
+        self.history.started_at.get(&node).is_some_and(|started_at| *started_at <= at)
+            && !matches!(self.history.nodes.get(&node), Some(NodeState::Stopped))
     }
 
     fn string_from_is_leader(&self) -> Option<Problem> {
@@ -149,15 +181,20 @@ impl Run<'_> {
             let text = format!("{} sends a heartbeat, but is_leader() does not return True", heartbeat.calling_node()?);
             // If `is_leader()` has worked before, the node has probably led too briefly for a poll to see it.
             let has_led = self.history.calls.iter().any(RecordedCall::confirms_leadership);
-            let rule = if has_led || self.own_heartbeat().is_some() { RULE_STABLE_LEADER } else { RULE_IS_LEADER };
-            let evidence = self.own_heartbeat().into_iter().chain([heartbeat.evidence_line("")]);
+            let own_heartbeat = self.own_call(RecordedCall::is_heartbeat);
+            let rule = if has_led || own_heartbeat.is_some() { RULE_STABLE_LEADER } else { RULE_IS_LEADER };
+            let evidence = own_heartbeat.into_iter().chain([heartbeat.evidence_line("")]);
             return Some(Problem::new(rule, text, evidence));
         }
         let requests = calls.filter(|call| call.is_vote_request());
         if let Some(vote) = requests.clone().find(|call| call.returned_truthy()) {
-            let text = format!("{} gets a vote, but does not lead", vote.calling_node()?);
-            let evidence = [vote.evidence_line("two votes including its own")];
-            return Some(self.with_exception(Problem::new(RULE_BECOME_LEADER, text, evidence)));
+            let (candidate, is_refused) = (vote.calling_node()?, |call: &RecordedCall| !call.returned_truthy());
+            let own_request = self.own_call(|call| call.to == candidate && call.is_vote_request() && is_refused(call));
+            let rule = if own_request.is_some() { RULE_ASK_OTHERS } else { RULE_BECOME_LEADER };
+            let detail = if own_request.is_some() { "; it also asks itself, and refuses" } else { "" };
+            let text = format!("{candidate} gets a vote, but does not lead{detail}");
+            let evidence = own_request.into_iter().chain([vote.evidence_line("two votes including its own")]);
+            return Some(self.with_exception(Some(candidate), Problem::new(rule, text, evidence)));
         }
         // A stub may refuse its vote, and so may a node that became a candidate at the same time.
         let may_refuse = |call: &RecordedCall| {
@@ -177,7 +214,8 @@ impl Run<'_> {
             }
             None => (RULE_RETRY_ELECTION, "no vote request reaches a running node"),
         };
-        Some(self.missing_call(rule, text, last_request.map(|call| call.evidence_line("the last request"))))
+        let evidence = last_request.map(|call| call.evidence_line("the last request"));
+        Some(self.missing_call(None, Problem::new(rule, text, evidence)))
     }
 
     fn heartbeats(&self) -> Option<Problem> {
@@ -215,13 +253,14 @@ impl Run<'_> {
         let calls = self.history.peer_calls(last_true.at - POLL_INTERVAL..).take_while(|call| call.at < poll.at);
         let mut calls = calls.filter(|call| call.ended_at.is_none_or(|ended_at| ended_at > last_true.at));
         let evidence = [last_true.evidence_line(""), poll.evidence_line("this must be True")];
-        let evidence = evidence.into_iter().chain(self.own_heartbeat());
+        let evidence = evidence.into_iter().chain(self.own_call(RecordedCall::is_heartbeat));
         let text = format!("{node} stops leading, although no other node calls it");
         (!calls.any(is_challenge)).then(|| Problem::new(RULE_STABLE_LEADER, text, evidence))
     }
 
-    fn own_heartbeat(&self) -> Option<EvidenceLine> {
-        let call = self.history.calls.iter().find(|call| call.from == Caller::Node(call.to) && call.is_heartbeat())?;
+    /// Returns the first call of a node to itself that satisfies `predicate`.
+    fn own_call(&self, predicate: impl Fn(&RecordedCall) -> bool) -> Option<EvidenceLine> {
+        let call = self.history.calls.iter().find(|call| call.from == Caller::Node(call.to) && predicate(call))?;
         Some(call.evidence_line("to itself"))
     }
 
@@ -238,7 +277,8 @@ impl Run<'_> {
             false => format!("{leader} leads, but sends no heartbeat"),
         };
         let evidence = heartbeat.map(|call| call.evidence_line("its last heartbeat"));
-        Some(self.missing_call(RULE_SEND_HEARTBEATS, &text, evidence.into_iter().chain([poll.evidence_line("")])))
+        let evidence = evidence.into_iter().chain([poll.evidence_line("")]);
+        Some(self.missing_call(Some(leader), Problem::new(RULE_SEND_HEARTBEATS, text, evidence)))
     }
 
     fn last_heartbeat(&self, follower: NodeId, before: f64) -> Option<&RecordedCall> {
@@ -271,8 +311,8 @@ impl Run<'_> {
         }
         let texts = self.client_calls().filter_map(RecordedCall::appended_text);
         if !texts.clone().any(|text| self.history.may_have_sent(append.at.., text)) {
-            let text = "no call to a follower contains the string";
-            return Some(self.missing_call(RULE_REPLICATE, text, [append.evidence_line("")]));
+            let (text, evidence) = ("no call to a follower contains the string", [append.evidence_line("")]);
+            return Some(self.missing_call(Some(append.to), Problem::new(RULE_REPLICATE, text, evidence)));
         }
         let has_string = |call: &&RecordedCall| texts.clone().any(|text| call.contains_text(text));
         let mut calls = self.history.peer_calls(append.at..).filter(has_string);
@@ -280,18 +320,13 @@ impl Run<'_> {
         Some(Problem::new(RULE_ACCEPT_STRING, "no follower accepts the string", [refusal.evidence_line("")]))
     }
 
-    /// Builds the problem for a call that was not made. Adds an exception or a wrong address, if there is one.
-    fn missing_call(
-        &self,
-        rule: &'static str,
-        text: &str,
-        evidence: impl IntoIterator<Item = EvidenceLine>,
-    ) -> Problem {
-        let problem = self.with_exception(Problem::new(rule, text, evidence));
+    /// Adds an exception or a wrong address, if there is one, to the problem of a call that `node` has not made.
+    fn missing_call(&self, node: Option<NodeId>, problem: Problem) -> Problem {
+        let (text, problem) = (problem.text.clone(), self.with_exception(node, problem));
         match self.wrong_address() {
             // A wrong address explains a network error, but no other exception.
             Some(address) if problem.rule != RULE_NO_EXCEPTION => {
-                Problem::new(RULE_ADDRESSES, format!("{text}; {address}"), problem.evidence)
+                Problem { node, ..Problem::new(RULE_ADDRESSES, format!("{text}; {address}"), problem.evidence) }
             }
             _ => problem,
         }
@@ -312,10 +347,15 @@ impl Run<'_> {
         unknown_host.chain(history.wrong_port_warning.clone()).chain(own_call).next()
     }
 
-    /// Adds the most serious exception that a node has printed. A correct node may print the network errors that it
-    /// catches, so these do not count.
-    fn with_exception(&self, mut problem: Problem) -> Problem {
-        let exceptions = self.history.exceptions.iter().map(|(at, node, exception)| {
+    /// Adds the most serious exception that `node` has printed since its last start. `None` stands for all running
+    /// nodes. A correct node may print the network errors that it catches, so these do not count.
+    fn with_exception(&self, node: Option<NodeId>, mut problem: Problem) -> Problem {
+        problem.node = node;
+        let exceptions = self.history.exceptions.iter().filter(|(at, source, _)| match node {
+            Some(node) => node == *source && self.history.started_at.get(source).is_some_and(|started| started <= at),
+            None => self.has_run_since(*source, *at),
+        });
+        let exceptions = exceptions.map(|(at, node, exception)| {
             ((exception.ends_thread, !is_network_error(&exception.text)), *at, *node, exception)
         });
         let exceptions = exceptions.filter(|(severity, ..)| *severity > (false, false));

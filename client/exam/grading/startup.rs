@@ -109,6 +109,8 @@ fn diagnose_startup(world: &World, exception: &str) -> Option<String> {
         Some(format!("the assignment allows only one file, but the node needs {name}"))
     } else if exception.starts_with("ModuleNotFoundError") {
         Some(STDLIB_ONLY_HINT.to_string())
+    } else if source.trim().is_empty() {
+        Some("the file is empty".to_string())
     } else if !required_methods.iter().any(|method| source.contains(method)) {
         Some("the file has none of the assignment's four calls. Is it for another assignment?".to_string())
     } else {

@@ -346,8 +346,8 @@ impl<'a> Trial<'a> {
     ) -> Result<T, CheckError> {
         self.inconclusive_if_custom_protocol()?;
         self.record_elapsed_time()?;
-        let exited = self.exited_node();
-        evidence.extend(self.find_last_exception(|node| exited.is_none_or(|exited| exited == node)));
+        let suspect = Problem::find(self.world).and_then(|problem| problem.node);
+        evidence.extend(self.find_last_exception(|node| suspect.is_none_or(|suspect| suspect == node)));
         let claims = claims.lines().map(str::to_string);
         fail(rule, message.into(), evidence, self.story.iter().cloned().chain(claims).collect())
     }

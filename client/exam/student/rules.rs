@@ -37,7 +37,8 @@ const RULE_ACK_AFTER_COMMIT: &str =
 const RULE_COMMIT_NEEDS_FOLLOWER: &str =
     "The client gets True only when the entry is committed: when two of the three nodes have it.
   The leader reaches no follower. Does it count a failed call as a yes, or compare with the nodes that answer?";
-pub const RULE_SERVE_ON_PORT: &str = "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
+pub const RULE_SERVE_ON_PORT: &str =
+    "A node serves is_leader, request_vote, heartbeat and leader_receive_log by XML-RPC on 0.0.0.0, port 1234.
   What does python3 FILE 1 print, in a terminal?";
 pub const RULE_RETURN_VALUE: &str = "Each of the assignment's four methods returns an answer.
   Which path ends with an exception, or without a return? Is the method registered, and does the call match it?";

@@ -47,10 +47,13 @@ impl VirtualTimeOutput {
         events
     }
 
-    /// Parses any unterminated output as a complete line.
+    /// Parses any unterminated output as a complete line. Discards an unfinished traceback: a node prints a traceback
+    /// without a pause, so a later line is not its exception.
     pub fn flush(&mut self) -> Option<RunEvent> {
         let text = std::mem::take(&mut self.partial_line);
-        if text.is_empty() { None } else { self.parse_line(&String::from_utf8_lossy(&text)) }
+        let event = if text.is_empty() { None } else { self.parse_line(&String::from_utf8_lossy(&text)) };
+        self.traceback_parser = TracebackParser::default();
+        event
     }
 
     pub fn last_exception(&self) -> Option<&str> {

@@ -25,6 +25,16 @@ fn report_names_cause_of_failure() {
             "starts",
             "Which thread calls",
         ),
+        (
+            Variant { code: " \r\n".to_string(), ..reference_node_named("empty") },
+            "starts",
+            "the file is empty\n  Requirement: A node serves is_leader, request_vote, heartbeat and leader_receive_log",
+        ),
+        (
+            variant_with_change("logs", "+ from logging import info as print\n  class Node:"),
+            "output",
+            "logging.info() needs basicConfig(level='INFO')",
+        ),
         (variant("missing_module"), "starts", "the assignment forbids modules that are not part of Python"),
         (variant("counts_who_answers"), "honest-answers", "or compare with the nodes that answer?"),
         (variant("needs_all_votes"), "split-vote", "what does it compare the count with?"),

@@ -148,6 +148,69 @@ fn report_names_first_problem_of_leader() {
     assert_first_problems(&LEADER_CASES);
 }
 
+/// Returns the finished node with `slip`, and with `setup` before its server starts.
+fn finished_node(slip: (&str, &str), setup: &str) -> Variant {
+    let node = stage("acks", slip);
+    Variant { code: node.code.replace("server = Server(", &format!("{setup}\nserver = Server(")), ..node }
+}
+
+/// Asserts that each report contains the first text and not the second, and that its link replays the failure.
+fn assert_reports(cases: &[(Variant, &str, &str, &str)]) {
+    let failures = collect_failures(cases, PARALLEL_EXAMS, |(node, check, expected, misleading)| {
+        let report = run_exam([node], &[check], "").report;
+        if !report.contains(expected) || report.contains(misleading) {
+            return Some(format!("expected {expected:?}, and not {misleading:?}, in:\n{report}"));
+        }
+        find_reproduction_error(&node.code, &report, "")
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+#[ignore = "long, needs python3"]
+fn report_names_call_that_blocks_an_election() {
+    let share_a_lock = "import functools
+def locked(function, lock=Lock()):
+    @functools.wraps(function)
+    def with_lock(*given):
+        with lock: return function(*given)
+    return with_lock
+election, request_vote = locked(election), locked(request_vote)";
+    let asks_itself = ("1 + sum(answers)", "call(ME, 'request_vote', term, 0) + sum(answers)");
+    let self_deadlock = ("term, ME) for n in OTHERS", "term, ME) for n in (1, 2, 3)");
+    assert_reports(&[
+        (
+            finished_node(NO_SLIP, share_a_lock),
+            "split-vote",
+            "request_vote(), and node_1 does not answer for",
+            "election timer",
+        ),
+        (finished_node(self_deadlock, share_a_lock), "typical-run", "Does a node hold a lock", "election timer"),
+        (finished_node(asks_itself, ""), "majority", "it also asks itself, and refuses\n", "Which answers"),
+    ]);
+}
+
+/// In each node, a call to a stopped node raises an exception that the caller does not survive.
+#[test]
+#[ignore = "long, needs python3"]
+fn report_names_only_complete_exception_of_node_whose_step_is_missing() {
+    let uncaught = ("except Exception", "except KeyError");
+    let raises_in_caller = "def call(n, method, *args):
+    return getattr(ServerProxy(f'http://node_{n}:1234'), method)(*args)
+def election(elect=election):
+    try: elect()
+    except OSError: raise ValueError from None";
+    let prints_often = "def chat():
+    while not time.sleep(0.02): print('Follower')
+Thread(target=chat, daemon=True).start()";
+    let prints_half = "import traceback; print(traceback.format_exc()[:99]); time.sleep(1); print('Again'); sys.exit()";
+    assert_reports(&[
+        (finished_node(NO_SLIP, raises_in_caller), "dead-follower", "; the code raises socket.gaierror", "ValueError"),
+        (finished_node(uncaught, prints_often), "dead-leader", "; the code raises socket.gaierror", "Follower"),
+        (finished_node(("print(f'node {n} is offline')", prints_half), ""), "dead-leader", "First problem", "Again"),
+    ]);
+}
+
 /// Each node would pass its checks by doing nothing, or by crashing.
 #[test]
 #[ignore = "long, needs python3"]

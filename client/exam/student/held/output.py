@@ -118,8 +118,9 @@ class Text(io.TextIOWrapper):
     mode = 'w'
 
     def write(self, text: str) -> int:
-        """Writes the text. Another thread may run first."""
-        turns.turn(PRINT_COST)
+        """Writes the text. Another thread may run first, except during an exception, so a traceback stays whole."""
+        if sys.exc_info()[0] is None:
+            turns.turn(PRINT_COST)
         count = super().write(text)
         if '\n' in text or '\r' in text:
             buffers.empty(self)
