@@ -26,6 +26,8 @@ mod macos;
 mod one_bug;
 mod output;
 mod same_log;
+#[cfg(target_os = "linux")] // the semaphores are read from /dev/shm
+mod semaphores;
 mod stages;
 mod submissions;
 mod virtual_time;
@@ -197,6 +199,16 @@ fn exam_command() -> Command {
 
 fn run_to_completion(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
+}
+
+#[cfg(target_os = "linux")] // only the tests that read /proc or /dev/shm need it
+#[track_caller]
+fn wait_until(description: &str, condition: impl Fn() -> bool) {
+    let started_at = std::time::Instant::now();
+    while !condition() {
+        assert!(started_at.elapsed() < crate::common::TEST_TIMEOUT, "timed out waiting until {description}");
+        thread::sleep(std::time::Duration::from_millis(20));
+    }
 }
 
 /// Creates a Python virtual environment, and writes `code` to `file_name` in its `site-packages`. Returns the

@@ -157,11 +157,21 @@ socket.socket.bind, socket.socket.listen, socket.socket.getsockname = bind, list
 socket.socket.sendto = sendto
 
 # --- multiprocessing works as in the lab's container.
-import multiprocessing
+import multiprocessing.util, subprocess
 if sys.version_info < (3, 14):              # on macOS the default is 'spawn'
     multiprocessing.context._default_context._default_context = multiprocessing.get_context('fork')
 if len(os.environ['TMPDIR']) >= 64:         # as on macOS. multiprocessing puts sockets there, whose paths must be short
     multiprocessing.current_process()._config['tempdir'] = os.curdir
+
+
+# The resource tracker removes the node's semaphores once the node has ended, so it must not be in its process group.
+def spawn(path, args, files, real=multiprocessing.util.spawnv_passfds):
+    if '_tracker import main' not in str(args[-1]):
+        return real(path, args, files)
+    return subprocess.Popen(args, executable=path, pass_fds=files, start_new_session=True, cwd='/', stderr=subprocess.DEVNULL).pid
+
+
+multiprocessing.util.spawnv_passfds = spawn
 
 # --- The end of the node. It ends all processes that it has started, as in a container.
 def end():

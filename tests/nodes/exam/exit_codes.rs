@@ -147,11 +147,10 @@ fn node_that_floods_heartbeats_is_still_checked() {
 mod killed_cluster {
     use std::path::Path;
     use std::process::Stdio;
-    use std::time::{Duration, Instant};
 
     use super::*;
-    use crate::common::{TEST_TIMEOUT, free_port};
-    use crate::exam::client_command;
+    use crate::common::free_port;
+    use crate::exam::{client_command, wait_until};
 
     /// Returns the command line of every process that has `path` in its command line. Skips the process `excluded_pid`.
     fn processes_using(path: &Path, excluded_pid: u32) -> Vec<String> {
@@ -160,15 +159,6 @@ mod killed_cluster {
         let command_lines = other_processes.filter_map(|process_dir| fs::read(process_dir.join("cmdline")).ok());
         let command_lines = command_lines.map(|line| String::from_utf8_lossy(&line).replace('\0', " "));
         command_lines.filter(|line| line.contains(&path.display().to_string())).collect()
-    }
-
-    #[track_caller]
-    fn wait_until(description: &str, condition: impl Fn() -> bool) {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        while !condition() {
-            assert!(Instant::now() < deadline, "timed out waiting until {description}");
-            thread::sleep(Duration::from_millis(20));
-        }
     }
 
     #[test]

@@ -73,15 +73,25 @@ def waitpid(child: int, options: int) -> Tuple[int, int]:
     return found
 
 
+def spawn_tracker(path: Any, args: Any, files: Any) -> int:
+    """Starts the process that removes the node's semaphores once the node has ended. It is not held."""
+    held, (reader, writer) = os.environ.pop('HELD'), os.pipe()
+    try:
+        # It must outlive the node, so wait until it has left the node's process group and closed the pipe.
+        # Python 3.13 fails to import modules if its working directory is deleted.
+        code = f'import os; os.setsid(); os.chdir("/"); os.close({writer}); {args[-1]}'
+        return int(real.spawn(path, [*args[:-1], code], [*files, writer]))
+    finally:
+        os.environ['HELD'] = held
+        os.close(writer)
+        with control.waits, open(reader, 'rb') as pipe:
+            pipe.read()
+
+
 def spawn(path: Any, args: Any, files: Any) -> int:
     """Starts a second Python for multiprocessing. Its sitecustomize loads this folder."""
-    held = os.environ['HELD']
-    if any('resource_tracker' in str(word) for word in args):
-        del os.environ['HELD']      # this process only reads a pipe, and is not held
-        try:
-            return int(real.spawn(path, args, files))
-        finally:
-            os.environ['HELD'] = held
+    if '_tracker import main' in str(args[-1]):
+        return spawn_tracker(path, args, files)
     child = int(real.spawn(path, [word for word in args if word not in ('-S', b'-S')], files))
     turns.alone = False
     control.ask('forked', child)
@@ -159,6 +169,8 @@ def hold(seed: str) -> None:
         put(getattr(multiprocessing.context, '_default_context'), _default_context=multiprocessing.get_context('fork'))
     if len(os.getenv('TMPDIR', '')) >= 64:  # as on macOS. multiprocessing needs short paths for its sockets
         getattr(multiprocessing.current_process(), '_config')['tempdir'] = os.curdir
+    # The random part of a semaphore's name is the same in each run, and multiprocessing tries only 100 names.
+    getattr(multiprocessing.current_process(), '_config')['semprefix'] = f'/mp{os.getpid()}'
     real.spawn = multiprocessing.util.spawnv_passfds
     put(multiprocessing.util, spawnv_passfds=spawn)
     put(subprocess.Popen, __init__=refuse('subprocess.Popen'))
