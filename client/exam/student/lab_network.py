@@ -164,11 +164,13 @@ if len(os.environ['TMPDIR']) >= 64:         # as on macOS. multiprocessing puts 
     multiprocessing.current_process()._config['tempdir'] = os.curdir
 
 
-# The resource tracker removes the node's semaphores once the node has ended, so it must not be in its process group.
+# The resource tracker removes the node's semaphores once the node has ended. So it must not be in the node's process
+# group, and must not need the temporary directory, which may be deleted while it starts.
 def spawn(path, args, files, real=multiprocessing.util.spawnv_passfds):
     if '_tracker import main' not in str(args[-1]):
         return real(path, args, files)
-    return subprocess.Popen(args, executable=path, pass_fds=files, start_new_session=True, cwd='/', stderr=subprocess.DEVNULL).pid
+    return subprocess.Popen(args, executable=path, pass_fds=files, start_new_session=True, cwd='/',
+                            env=dict(os.environ, PYTHONPATH=''), stderr=subprocess.DEVNULL).pid
 
 
 multiprocessing.util.spawnv_passfds = spawn
