@@ -75,8 +75,7 @@ pub struct Problem {
 
 impl Problem {
     fn new(rule: &'static str, text: impl Into<String>, evidence: impl IntoIterator<Item = EvidenceLine>) -> Problem {
-        let evidence = evidence.into_iter().collect();
-        Problem { rule, text: text.into(), source: String::new(), evidence, node: None }
+        Problem { rule, text: text.into(), source: String::new(), evidence: Vec::from_iter(evidence), node: None }
     }
 
     /// Returns the first problem of the run so far, if there is one.

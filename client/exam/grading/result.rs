@@ -15,7 +15,7 @@ pub type CheckResult = Result<String, CheckError>;
 pub enum CheckError {
     Fail(Box<CheckFailure>),
     /// The check could neither pass nor fail. Contains the reason, and the problem behind it if one was found.
-    Inconclusive(String, Option<Problem>),
+    Inconclusive(String, Option<Box<Problem>>),
 }
 
 /// Describes how the student's node violates a rule of the assignment.
@@ -42,7 +42,7 @@ impl CheckError {
     pub fn finding(&self) -> (&str, Option<&Problem>) {
         match self {
             CheckError::Fail(failure) => (&failure.message, failure.problem.as_ref()),
-            CheckError::Inconclusive(reason, problem) => (reason, problem.as_ref()),
+            CheckError::Inconclusive(reason, problem) => (reason, problem.as_deref()),
         }
     }
 

@@ -330,7 +330,7 @@ impl<'a> Trial<'a> {
     /// Like [`Self::inconclusive`], for something that did not happen. Adds the first [`Problem`], if there is one.
     pub fn inconclusive_with_problem<T>(&self, reason: &str) -> Result<T, CheckError> {
         self.inconclusive_if_custom_protocol()?;
-        Err(CheckError::Inconclusive(reason.to_string(), Problem::find(self.world)))
+        Err(CheckError::Inconclusive(reason.to_string(), Problem::find(self.world).map(Box::new)))
     }
 
     /// Returns a failure for `rule`. If the nodes use their own protocol, returns an inconclusive result instead.
