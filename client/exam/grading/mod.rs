@@ -36,7 +36,7 @@ use submissions::Submissions;
 
 use crate::exam::student::processes::Python;
 use crate::page::browser;
-use crate::terminal::file::{OutputFileKind, OutputWriter};
+use crate::terminal::file::{OutputFileKind, OutputWriter, read_head};
 use crate::terminal::json::Json;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, as_usage_error, combine_exit_codes, print_stdout_or_stderr};
@@ -57,9 +57,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     arguments.number("--jobs", 1, 100)?;
     let mut csv_writer =
         arguments.value("--csv").map(|name| CSV_FILE.open(name.as_ref())).transpose().map_err(as_usage_error)?;
-    // The last two are the file to which the shell may have redirected the report.
-    let outputs = [arguments.value("--csv"), arguments.value("--save"), Some("/dev/stdout"), Some("/dev/stderr")];
-    let submissions = Submissions::find(&arguments.positional, &outputs)?;
+    let submissions = Submissions::find(&arguments.positional, &|path| is_own_output(path, arguments))?;
     let (paths, python) = (submissions.absolute_paths()?, Python::require("exam")?);
     let pages_dir = arguments.value("--save").map(Path::new);
     if let Some(dir) = pages_dir {
@@ -103,6 +101,18 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
         .map_or(Ok(()), |mut writer| writer.add_bom_unless_ascii().and_then(|()| writer.finish()))
         .map_err(as_usage_error)?;
     combine_exit_codes(&exit_codes)
+}
+
+/// Returns true if this run writes to `path` or below it, or if it is a table or a page of an earlier run.
+fn is_own_output(path: &Path, arguments: &Arguments) -> bool {
+    // The last two lead to the file to which the shell may have redirected the report.
+    let outputs = [arguments.value("--csv"), arguments.value("--save"), Some("/dev/stdout"), Some("/dev/stderr")];
+    let mut outputs = outputs.into_iter().flatten().filter_map(|name| fs::canonicalize(name).ok());
+    let head = if path.is_file() { read_head(path).unwrap_or_default() } else { String::new() };
+    let has_page_name = CHECKS.iter().any(|check| path.to_string_lossy().ends_with(&format!("-{}.html", check.name)));
+    fs::canonicalize(path).is_ok_and(|path| outputs.any(|output| output.starts_with(&path)))
+        || report::is_exam_csv(&head)
+        || (has_page_name && browser::is_standalone_page(&head))
 }
 
 /// Writes an HTML page that replays the story of each failed check. Returns one report line per page, with its path,

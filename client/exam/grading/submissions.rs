@@ -11,11 +11,7 @@ use std::path::{self, Path, PathBuf};
 
 use raft_lab::text::plain;
 
-use super::checks::CHECKS;
-use super::report::is_exam_csv;
-use crate::page::browser::is_standalone_page;
 use crate::terminal::container;
-use crate::terminal::file::read_head;
 use crate::terminal::options::is_python_file;
 use crate::terminal::output::Failure;
 
@@ -36,21 +32,18 @@ pub struct Submissions {
     skip_notices: BTreeMap<PathBuf, String>,
     /// The directory entries that are not graded, each with the reason.
     ungraded: BTreeMap<PathBuf, String>,
-    /// The canonical paths to which this run writes.
-    outputs: Vec<PathBuf>,
 }
 
 impl Submissions {
-    /// `outputs` are the paths to which this run writes. They may be among the submissions.
-    pub fn find(names: &[String], outputs: &[Option<&str>]) -> Result<Submissions, Failure> {
+    /// `is_output` recognises what the exam itself has written among the submissions.
+    pub fn find(names: &[String], is_output: &dyn Fn(&Path) -> bool) -> Result<Submissions, Failure> {
         if names.is_empty() {
             return Err(Failure::Usage("exam expects the Python file of a node, like node_JaneDoe.py".to_string()));
         }
-        let outputs = outputs.iter().flatten().filter_map(|name| fs::canonicalize(name).ok()).collect();
-        let mut submissions = Submissions { outputs, ..Submissions::default() };
+        let mut submissions = Submissions::default();
         for path in names.iter().map(Path::new) {
             let is_dir = fs::metadata(path).map_err(|error| Failure::Usage(read_error(path, &error)))?.is_dir();
-            match if is_dir { submissions.add_dir(path) } else { submissions.add_file(path) } {
+            match if is_dir { submissions.add_dir(path, is_output) } else { submissions.add_file(path) } {
                 Err(reason) if names.len() == 1 => return Err(Failure::Usage(reason)),
                 // The argument is one student of several, as in `handed-in/*`. Its row will have the reason.
                 Err(_) => submissions.files.push(path.to_owned()),
@@ -71,7 +64,7 @@ impl Submissions {
 
     /// Adds the Python files, the zip archives and the students' subdirectories. If there are `.py` files, only a
     /// subdirectory with a node counts as a student's.
-    fn add_dir(&mut self, path: &Path) -> Result<(), String> {
+    fn add_dir(&mut self, path: &Path, is_output: &dyn Fn(&Path) -> bool) -> Result<(), String> {
         let DirListing { files, dirs } = DirListing::read(path)?;
         let is_flat = files.iter().any(|file| file.is_file() && extension(file) == "py");
         let (files, stray_files): (Vec<_>, Vec<_>) =
@@ -80,8 +73,12 @@ impl Submissions {
         if files.is_empty() && dirs.iter().all(|(contents, _)| contents.is_empty()) {
             return Err(format!("{} contains no Python file", path.display()));
         }
+        let is_page = |file: &PathBuf| extension(file) == "html" && is_output(file);
+        let has_only_pages =
+            |DirListing { files, dirs }| dirs.is_empty() && !files.is_empty() && files.iter().all(is_page);
         for (contents, dir) in dirs {
-            if !(contents.is_empty() && self.is_own_output(&dir)) {
+            let is_output_dir = || is_output(&dir) || DirListing::read(&dir).is_ok_and(has_only_pages);
+            if !(contents.is_empty() && is_output_dir()) {
                 self.add_subdir(dir, contents, is_flat);
             }
         }
@@ -89,7 +86,7 @@ impl Submissions {
         for file in stray_files {
             if !file.is_file() {
                 self.ungraded.insert(file, "not a regular file".to_string());
-            } else if !self.is_own_output(&file) {
+            } else if !is_output(&file) {
                 let reason = archive_notice(&file).unwrap_or("its name does not end with .py".to_string());
                 self.ungraded.insert(file, reason);
             }
@@ -114,17 +111,6 @@ impl Submissions {
             self.files.extend(other_files);
             self.ungraded.extend(obstacle.map(|reason| (dir, reason)));
         }
-    }
-
-    /// Returns true if this run writes to `path`, or if it is an earlier run's table, page or directory of pages.
-    fn is_own_output(&self, path: &Path) -> bool {
-        let has_only_pages = |DirListing { files, dirs }| {
-            dirs.is_empty() && !files.is_empty() && files.iter().all(|file| is_saved_page(file))
-        };
-        fs::canonicalize(path).is_ok_and(|path| self.outputs.contains(&path))
-            || read_head(path).is_ok_and(|head| is_exam_csv(&head))
-            || is_saved_page(path)
-            || DirListing::read(path).is_ok_and(has_only_pages)
     }
 
     /// Returns the report line about skipped files next to `file`, or an empty string.
@@ -236,13 +222,6 @@ fn archive_notice(file: &Path) -> Option<String> {
 
 fn extension(file: &Path) -> String {
     file.extension().unwrap_or_default().to_string_lossy().to_lowercase()
-}
-
-/// Returns true if `--save` has written the file.
-fn is_saved_page(file: &Path) -> bool {
-    CHECKS.iter().any(|check| file.to_string_lossy().ends_with(&format!("-{}.html", check.name)))
-        && file.is_file()
-        && read_head(file).is_ok_and(|head| is_standalone_page(&head))
 }
 
 /// Lists up to [`MAX_LISTED_FILES`] of the files, with paths relative to `dir`.
