@@ -76,6 +76,7 @@ impl Submissions {
         let is_page = |file: &PathBuf| extension(file) == "html" && is_output(file);
         let has_only_pages =
             |DirListing { files, dirs }| dirs.is_empty() && !files.is_empty() && files.iter().all(is_page);
+        let first_row = self.files.len();
         for (contents, dir) in dirs {
             let is_output_dir = || is_output(&dir) || DirListing::read(&dir).is_ok_and(has_only_pages);
             if !(contents.is_empty() && is_output_dir()) {
@@ -83,6 +84,7 @@ impl Submissions {
             }
         }
         self.files.extend(files);
+        self.files[first_row..].sort();
         for file in stray_files {
             if !file.is_file() {
                 self.ungraded.insert(file, "not a regular file".to_string());

@@ -78,10 +78,10 @@ fn each_student_directory_gets_csv_row() {
     // If the input directory itself contains Python files, the exam grades each of them, and each node below it.
     let (report, csv) = grade(&dir, "-", "in/Dora_4");
     assert_eq!(csv.lines().count(), 3, "{report}");
-    write_files(dir.path(), &[("in/node.py", REFERENCE_NODE)]);
+    write_files(dir.path(), &[("in/Bo.py", REFERENCE_NODE)]);
     let (report, csv) = grade(&dir, "-", "in");
     let rows: Vec<&str> = csv.lines().skip(1).collect();
-    assert_eq!(rows, [expected[0], expected[2], expected[5], "in/node.py,ok,1,"], "{report}");
+    assert_eq!(rows, [expected[0], "in/Bo.py,ok,1,", expected[2], expected[5]], "{report}");
     let no_node = "no Python file in it contains request_vote";
     assert!(report.contains(&format!("\nnot graded:\n  in/Ben_2: {no_node}\n  in/Dora_4: {no_node}\n")), "{report}");
 }
