@@ -68,6 +68,8 @@ impl RetryingClient {
                 Some(Answer::Redirect { address, .. }) => {
                     self.nodes.iter().position(|node| node.to_string() == address)
                 }
+                // Linux refuses to start a thread while the process calls `exec`, as `crash --for` does.
+                Some(Answer::Error { code: ErrorCode::TooManyConnections, .. }) => None,
                 None
                 | Some(Answer::Error { code: ErrorCode::NoLeader | ErrorCode::Busy, .. } | Answer::Unknown { .. }) => {
                     None
