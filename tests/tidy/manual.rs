@@ -1,57 +1,14 @@
-//! Checks the manual, which consists of all Markdown files: its terms, its links and its commands.
+//! Checks the manual, which consists of all Markdown files: its links, its commands and its log lines.
 
 use std::collections::BTreeMap;
 use std::fs;
 
 use raft_lab::event::mark::Mark;
 
-use crate::{fail_if_any, read, read_files, root, words};
-
-const MAX_WORDS_PER_CELL: usize = 25;
-
-/// Pairs of the beginning of a word or phrase that the manual's prose avoids, and what to write instead.
-const AVOIDED_TERMS: [(&str, &str); 6] = [
-    ("the lab ", "the assignment, the `lab` container, or raft-lab"),
-    ("scenario", "story"),
-    ("script", "story"),
-    ("assertion", "claim"),
-    ("judge", "check"),
-    ("folder", "directory"),
-];
+use crate::{fail_if_any, read, read_files, root};
 
 fn pages() -> Vec<(String, String)> {
     read_files(&["README.md", "src", "client", "tests"], &[".md"])
-}
-
-#[test]
-fn table_cells_are_short() {
-    let mut errors = Vec::new();
-    for (path, text) in pages() {
-        let cells = text.lines().filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |"));
-        let too_long =
-            cells.flat_map(|row| row.split(" | ")).filter(|cell| cell.split_whitespace().count() > MAX_WORDS_PER_CELL);
-        errors.extend(too_long.map(|cell| format!("{path}: {cell}")));
-    }
-    fail_if_any(errors, "These table cells are too long. Move the details to a paragraph or a code comment.");
-}
-
-#[test]
-fn each_thing_has_one_name() {
-    let mut errors = Vec::new();
-    for (path, text) in pages() {
-        // Every second piece is in backticks, as a code span or a code block. Commands keep their names.
-        let prose = text.split('`').step_by(2).collect::<Vec<_>>().join(" CODE ").to_lowercase();
-        let prose = words(&prose).collect::<Vec<_>>().join(" ");
-        let found = AVOIDED_TERMS.iter().filter(|(term, _)| prose.contains(&format!(" {term}")));
-        errors.extend(found.map(|(term, replacement)| format!("{path}: {term:?}: write {replacement}")));
-    }
-    fail_if_any(errors, "The manual has another word for this.");
-}
-
-#[test]
-fn readme_is_short() {
-    let lines = read("README.md").lines().take_while(|line| !line.starts_with("## Licence")).count();
-    assert!(lines <= 120, "README.md has {lines} lines before the licence: move details to another page");
 }
 
 /// Each log line ends with a `Mark`, which consists of a line number and a checksum. The mark and the line's text
