@@ -1,0 +1,70 @@
+//! Checks the examples in client/docs/protocol.md: each one is a valid line, and each kind of line has one.
+
+use std::collections::HashSet;
+use std::mem::discriminant;
+
+use super::*;
+use crate::types::Command;
+use crate::wire::client::{Answer, Request};
+use crate::wire::timers;
+
+const PAGE: &str = include_str!("../../client/docs/protocol.md");
+
+/// Returns the lines in the code blocks of `text`, without a direction such as `1→2`.
+fn code_lines(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.split("```").skip(1).step_by(2).flat_map(|block| block.trim().lines());
+    lines.map(|line| line.split_once("  ").filter(|(prefix, _)| prefix.contains('→')).map_or(line, |(_, line)| line))
+}
+
+fn assert_all_kinds_occur(kinds: Vec<&str>, lines: &[&str]) {
+    for kind in kinds {
+        assert!(lines.iter().any(|line| line.split(' ').next() == Some(kind)), "the page has no example of {kind}");
+    }
+}
+
+#[test]
+fn lines_between_nodes_are_valid_and_complete() {
+    let (text, _) = PAGE.split_once("\n## Clients").unwrap();
+    let (mut bodies, mut commands) = (Vec::new(), Vec::new());
+    for line in code_lines(text) {
+        let result = if line.starts_with("hello ") {
+            decode_hello(line).map(drop)
+        } else if line.starts_with(|c: char| c.is_ascii_digit()) {
+            commands.extend(line.split_once(' ').map(|(_, command)| command));
+            let tokens = &mut Tokens::new(line);
+            read_entry(tokens).and_then(|_| tokens.end())
+        } else {
+            decode(line).map(|message| bodies.push(message.body))
+        };
+        result.unwrap_or_else(|error| panic!("{line}: {error}"));
+    }
+    assert_all_kinds_occur(Command::kinds(), &commands);
+    // Two variants can share a keyword, so count the variants of each keyword.
+    for keyword in Body::ROWS {
+        let variants: HashSet<_> = bodies.iter().filter(|body| body.keywords() == *keyword).map(discriminant).collect();
+        let expected = Body::ROWS.iter().filter(|row| *row == keyword).count();
+        assert_eq!(variants.len(), expected, "the page lacks an example of {keyword}");
+    }
+}
+
+#[test]
+fn client_requests_are_valid_and_complete() {
+    let (_, text) = PAGE.split_once("\n## Clients").unwrap();
+    let is_request = |line: &str| line == timers::REQUEST || Request::decode(line).is_ok();
+    let is_answer = |line: &str| timers::election_timeout(line).is_some() || Answer::decode(line).is_ok();
+    for line in code_lines(text) {
+        assert!(is_request(line) || is_answer(line), "invalid line: {line}");
+    }
+    let mut requests = Vec::new();
+    for row in text.lines().filter(|line| line.starts_with("| `")) {
+        let examples = |column| row.split('|').nth(column).unwrap().split('`').skip(1).step_by(2);
+        requests.extend(examples(1));
+        for answer in examples(2).filter(|answer| !answer.ends_with('…')) {
+            assert!(is_answer(answer), "invalid answer: {answer}");
+        }
+    }
+    for request in &requests {
+        assert!(is_request(request), "invalid request: {request}");
+    }
+    assert_all_kinds_occur([Request::kinds(), vec![timers::REQUEST]].concat(), &requests);
+}
