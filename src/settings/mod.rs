@@ -2,8 +2,8 @@
 //! precedence.
 //!
 //! The `SETTINGS` table drives parsing, validation and `--help`. To add a setting, add a row to the table and a field
-//! to `ExtraSettings`, and set that field in `read_all`. Each error is one line that states the flag or variable, the
-//! given value, and the allowed values.
+//! to `ExtraSettings`, set that field in `read_all`, and add it to "Settings" in client/docs/cluster.md. Each error is
+//! one line that states the flag or variable, the given value, and the allowed values.
 
 pub mod cluster;
 #[doc(hidden)]

@@ -89,3 +89,27 @@ fn help_fits_a_terminal() {
         assert!(line.chars().count() <= 80, "{line}");
     }
 }
+
+/// The table must have one row for each setting of a node and each variable of the Compose file, and no others.
+#[test]
+fn manual_lists_each_setting_with_its_option_and_default() {
+    let mut expected: BTreeMap<&str, (&str, String)> =
+        SETTINGS.iter().map(|setting| (setting.variable, (setting.flag, setting.default.to_owned()))).collect();
+    let compose_variables = include_str!("../../docker-compose.yml").split("${").skip(1);
+    let mut compose_defaults: BTreeMap<&str, &str> =
+        compose_variables.filter_map(|rest| rest.split_once('}')?.0.split_once(":-")).collect();
+    // Compose sets this one itself.
+    compose_defaults.remove("COMPOSE_PROJECT_NAME");
+    for (variable, compose_default) in compose_defaults {
+        let (_, default) = expected.entry(variable).or_default();
+        if default != compose_default {
+            let separator = if default.is_empty() { "" } else { ", " };
+            *default += &format!("{separator}in Compose {compose_default}");
+        }
+    }
+    let page = include_str!("../../client/docs/cluster.md").replace('`', "");
+    let rows = page.lines().skip_while(|line| !line.starts_with("| variable | option | default |")).skip(2);
+    let rows = rows.take_while(|line| line.starts_with('|')).map(|row| Vec::from_iter(row.split('|').map(str::trim)));
+    let actual: BTreeMap<_, _> = rows.map(|cells| (cells[1], (cells[2], cells[3].to_owned()))).collect();
+    assert_eq!(actual, expected, "update \"Settings\" in client/docs/cluster.md");
+}

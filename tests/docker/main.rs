@@ -437,7 +437,7 @@ fn fresh_five_node_cluster_is_usable(cluster: &ComposeCluster) {
     let response = docker(&["exec", "node_2", "bash", "-c", request]);
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
     // The manual's commands for five nodes must check and save the log output of all five.
-    let commands = include_str!("../../client/README.md").lines().filter(|line| line.contains(" five logs | "));
+    let commands = include_str!("../../client/docs/cluster.md").lines().filter(|line| line.contains(" five logs | "));
     let commands = Vec::from_iter(commands.map(|command| command.trim_end_matches("> five.log")));
     let [report, saved] = [0, 1].map(|index| run_manual_command(commands[index], ""));
     assert!(report.contains(&format!(" lines of {}, ", FIVE_NODES.join(", "))), "{report}");
