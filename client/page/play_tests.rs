@@ -17,7 +17,7 @@ use crate::stories::SCENARIOS;
 #[path = "../../tests/simulation/released.rs"]
 mod released;
 
-const MANUAL: &str = include_str!("../docs/play.md");
+const MANUAL: &str = include_str!("../docs/stories.md");
 
 /// The stories that run nodes with a deliberate bug. Each tuple contains:
 ///
@@ -211,7 +211,7 @@ fn manual_lists_all_commands() {
         let descriptions =
             [in_virtual_time.unwrap_or(play::NEVER), table_cell(with_processes), table_cell(with_student)];
         let row = format!("| `{}` | {} |", usage.replace('|', "\\|"), descriptions.join(" | "));
-        assert!(MANUAL.contains(&row), "client/docs/play.md lacks this row:\n{row}");
+        assert!(MANUAL.contains(&row), "client/docs/stories.md lacks this row:\n{row}");
     }
 }
 
@@ -219,7 +219,7 @@ fn manual_lists_all_commands() {
 fn manual_lists_all_properties() {
     for property in Property::ALL {
         let row = format!("| `{}` | {property} |", property.short_name());
-        assert!(MANUAL.contains(&row), "client/docs/play.md lacks this row:\n{row}");
+        assert!(MANUAL.contains(&row), "client/docs/stories.md lacks this row:\n{row}");
     }
 }
 
@@ -230,6 +230,9 @@ fn manual_lists_all_claim_keywords() {
         let words =
             play::claim_keywords(is_client).into_iter().filter(|word| *word != word.to_uppercase() || *word == "->");
         let words = words.map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ");
-        assert!(MANUAL.replace('\n', " ").contains(&words), "client/docs/play.md lacks these claim keywords:\n{words}");
+        assert!(
+            MANUAL.replace('\n', " ").contains(&words),
+            "client/docs/stories.md lacks these claim keywords:\n{words}"
+        );
     }
 }

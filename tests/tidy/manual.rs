@@ -79,6 +79,21 @@ fn pages_and_sections_named_in_code_exist() {
     fail_if_any(errors, "Keep the page or heading, because the messages of released versions may name it, too.");
 }
 
+/// Messages of released versions send the reader to these places, and remain in saved log output.
+#[test]
+fn pages_and_sections_named_by_releases_exist() {
+    for (page, text) in [
+        ("data", "# A missing entry\n"),
+        ("data", "# Copies of a running cluster\n"),
+        ("data", "# Files that change while a node runs\n"),
+        ("exam", "# In a container\n"),
+        ("play", "# Write a story\n"),
+        ("verify", "# How to save the log output\n"),
+    ] {
+        assert!(read(&format!("client/docs/{page}.md")).contains(text), "keep {text:?} in client/docs/{page}.md");
+    }
+}
+
 /// Returns the anchor that GitHub generates for the Markdown heading in `line`.
 fn anchor(line: &str) -> String {
     let heading = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");

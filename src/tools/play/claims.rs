@@ -453,7 +453,7 @@ impl WordParser<'_> {
                 "use the prefix `client:` if and only if the claim is about a reply to a client".to_string()
             }
             Some(suggestion) => format!("did you mean {suggestion}?"),
-            None => "remove it; client/docs/play.md lists the allowed words".to_string(),
+            None => "remove it; client/docs/stories.md lists the allowed words".to_string(),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Help texts for the commands of a *story*, a script that drives a cluster step by step.
 //!
 //! A story can run against three kinds of nodes: simulated nodes in virtual time, real raft-lab processes, or the
-//! Python node that a student has written. A test compares [`COMMANDS`] with the table in `client/docs/play.md`.
+//! Python node that a student has written. A test compares [`COMMANDS`] with the table in `client/docs/stories.md`.
 
 use Support::{Differs, Same, Unsupported};
 
@@ -177,7 +177,8 @@ pub const COMMANDS: [CommandHelp; 21] = [
         in_virtual_time: None,
         with_processes: Unsupported,
         with_student: Differs(
-            "the story simulates node_2, which refuses its vote. play 2 votes grants it; play 2 full grants it but refuses every string",
+            "a stub replaces node_2, and denies every vote. With play 2 votes, the stub grants every vote and accepts \
+             every string. With play 2 full, it grants every vote, but rejects every string",
         ),
     },
 ];
