@@ -339,3 +339,25 @@ fn split_vote_needs_majority_of_followers() {
     let error = expect_failure(&cluster, &["split-vote"], 1);
     assert!(error.contains(&format!("to win a pre-vote; help: start node_{stopped}")), "{error}");
 }
+
+/// Performs an exercise of client/docs/faults.md, with the commands from that page.
+#[test]
+fn exercise_makes_terms_grow() {
+    let (_, rest) = include_str!("../../../client/docs/faults.md").split_once("**See terms grow.**").unwrap();
+    let code_spans = Vec::from_iter(rest.split("\n- ").next().unwrap().split('`').skip(1).step_by(2));
+    let [setting, cut_off, heal] = code_spans[..] else { panic!("{code_spans:?}") };
+    let cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], setting.split_once('=').unwrap()]);
+    let leader = cluster.wait_for_leader();
+    let term_of = |node| cluster.status(node).map(|status| status.term);
+    let old_term = term_of(leader).unwrap();
+    // The page calls the leader node_1.
+    let (command, node) = cut_off.rsplit_once(' ').unwrap();
+    let node = [vec![leader], cluster.other_nodes(leader)].concat()[node.parse::<usize>().unwrap() - 1];
+    let run = |command: &str| expect_success(&cluster, &Vec::from_iter(command.split(' ').skip(1)));
+    run(&format!("{command} {node}"));
+    let grown_term = cluster.wait_until("the term of the isolated node has grown twice", || {
+        term_of(node).filter(|term| *term >= old_term + 2)
+    });
+    run(heal);
+    cluster.wait_until("the leader adopts that term", || term_of(leader).filter(|term| *term >= grown_term));
+}
