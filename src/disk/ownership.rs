@@ -3,6 +3,9 @@
 //! Writes to an open file still succeed then, so the node would acknowledge entries that no restart can find. Its paths
 //! may also lead to the files of another node. PostgreSQL rechecks its lock file for the same reason, and SQLite
 //! compares inodes.
+//!
+//! The check misses changes to snapshots and older log files, and edits that keep the log's length. On Windows, it also
+//! misses a log that was replaced by a file of the same length.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};

@@ -101,6 +101,26 @@ pub fn run_manual_command(command: &str, dir: &str) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
+/// Runs each line of a code block of the manual in `dir`, with the test cluster's timers and ports. A block may delete
+/// volumes, so this accepts only commands that cannot reach those of another project.
+pub fn run_manual_block(block: &str, dir: &Path) {
+    for line in block.lines() {
+        let mut command = match Vec::from_iter(line.split(' '))[..] {
+            ["docker", "compose", subcommand, ref arguments @ ..] if !subcommand.starts_with('-') => {
+                let file = concat!(env!("CARGO_MANIFEST_DIR"), "/docker-compose.yml");
+                compose(&[&["-f", file, subcommand], arguments].concat())
+            }
+            ["docker", "cp", source, destination] => {
+                let mut command = Command::new("docker");
+                command.args(["cp", source, destination]);
+                command
+            }
+            _ => panic!("cannot confine this command to the project {PROJECT}: {line}"),
+        };
+        run_ok(command.current_dir(dir));
+    }
+}
+
 pub fn is_compose_1() -> bool {
     run_ok(&mut compose(&["version", "--short"])).starts_with("1.")
 }

@@ -1,8 +1,9 @@
 //! End-to-end tests of the project's Docker images. They cover the Compose cluster and `client exam`, the autograder
 //! for students' Python nodes. `.ci/run` runs them with `cargo test --test docker -- --ignored`.
 //!
-//! `cluster.rs` starts the cluster, and `readme.rs` runs the commands of README.md. Set `COMPOSE=docker-compose` to use
-//! Compose 1. Do not run the browser tests at the same time; `tests/nodes/page.rs` says why.
+//! `cluster.rs` starts the cluster. `readme.rs` runs the commands of README.md, and `data.rs` those of
+//! client/docs/data.md. Set `COMPOSE=docker-compose` to use Compose 1. Do not run the browser tests at the same time;
+//! `tests/nodes/page.rs` says why.
 //!
 //! Besides the nodes, Compose starts three containers. `client` runs a demo and exits, `web` serves HTTP, and `lab`
 //! stays up so that client commands can be executed in it.
@@ -11,6 +12,7 @@
 //! runs several checks on it in sequence. Timeouts are generous, so only a broken cluster should exceed them.
 
 mod cluster;
+mod data;
 mod readme;
 
 use std::fs;
@@ -110,7 +112,8 @@ fn three_node_cluster_works() {
             ctrl_c_stops_single_container_cluster,
             cluster_recovers_when_node_addresses_change,
             http_api_works_and_is_published_on_localhost_only,
-            documented_data_recovery_procedures_work,
+            data::recovery_procedures_work,
+            data::restore_returns_to_the_backup,
             port_conflict_affects_only_web_service,
             log_survives_compose_down_unless_volumes_are_removed,
             readme_scenarios_pass,
@@ -497,23 +500,6 @@ fn port_conflict_affects_only_web_service(cluster: &ComposeCluster) {
         "{web_output}"
     );
     drop(port_blocker);
-}
-
-/// Runs two recovery procedures of client/docs/data.md on node 3. The first deletes only the node's `committed` file.
-/// The second deletes all its files. The other nodes then distrust node 3 until `client readmit` approves its new disk.
-fn documented_data_recovery_procedures_work(cluster: &ComposeCluster) {
-    for heading in ["## A missing entry\n", "### A disk that forgets\n"] {
-        let (_, section) =
-            include_str!("../../client/docs/data.md").split_once(heading).expect("a heading of client/docs/data.md");
-        let (_, commands) =
-            section.split_once("```\ndocker container stop node_3\n").expect("the section stops node_3");
-        cluster.assert_replicated(&THREE_NODES, &["SET 5"]);
-        cluster.stop_node("node_3");
-        run_ok(Command::new("sh").arg("-ec").args(commands.split_inclusive("docker container start node_3\n").next()));
-    }
-    let reply = cluster.run_client(&["readmit", "node_3"]);
-    assert!(reply.ends_with(" node_3 is trusted again, with its new disk\n"), "{reply}");
-    cluster.assert_replicated(&THREE_NODES, &["SET 5"]);
 }
 
 /// Runs the README's `client scenario` command, with extra flags for the test cluster's short timers. Then checks the
