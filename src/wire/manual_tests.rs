@@ -68,3 +68,13 @@ fn client_requests_are_valid_and_complete() {
     }
     assert_all_kinds_occur([Request::kinds(), vec![timers::REQUEST]].concat(), &requests);
 }
+
+#[test]
+fn readme_quotes_lines_of_this_page() {
+    let quoted = include_str!("../../README.md").lines().filter(|line| line.contains('→') && line.contains(" term="));
+    let quoted = Vec::from_iter(quoted);
+    assert!(!quoted.is_empty(), "README.md shows no message between nodes");
+    for line in quoted {
+        assert!(PAGE.lines().any(|original| original == line), "not in the recorded exchange: {line}");
+    }
+}

@@ -48,7 +48,7 @@ fn run_on_fresh_cluster(nodes: &'static [&'static str], checks: &[fn(&ComposeClu
 #[test]
 #[ignore = "needs Docker"]
 fn required_scenarios_pass_with_default_timers() {
-    let mut up_command = readme::compose("up --build");
+    let mut up_command = readme::compose(readme::command("up --build"));
     up_command.arg("-d");
     let cluster = ComposeCluster::start(up_command);
     assert_eq!(cluster.wait_for_demo_exit(), "0");
@@ -117,7 +117,7 @@ fn three_node_cluster_works() {
             port_conflict_affects_only_web_service,
             log_survives_compose_down_unless_volumes_are_removed,
             readme_scenarios_pass,
-            readme::basic_commands_work_without_pre_vote,
+            readme::walk_through_works_without_pre_vote,
         ],
     );
 }

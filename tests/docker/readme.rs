@@ -14,12 +14,15 @@ const README: &str = include_str!("../../README.md");
 /// The directory in which the commands run, and save their files.
 const WORK_DIR: &str = env!("CARGO_TARGET_TMPDIR");
 /// The number of lines at the top of the README that are visible without scrolling.
-const FIRST_SCREEN_LINES: usize = 25;
+const FIRST_SCREEN_LINES: usize = 24;
 
 /// Returns the shell commands in the first `line_count` lines of the README.
 fn readme_commands(line_count: usize) -> impl Iterator<Item = &'static str> {
-    let code_spans = README.lines().take(line_count).flat_map(|line| line.split('`').skip(1).step_by(2));
-    code_spans.filter(|code| code.contains("docker ") || code.starts_with("cargo "))
+    let code = README.lines().take(line_count).flat_map(|line| {
+        let is_in_code_block = line.starts_with("docker ") || line.starts_with("cargo ");
+        line.split('`').skip(usize::from(!is_in_code_block)).step_by(2)
+    });
+    code.filter(|code| code.contains("docker ") || code.starts_with("cargo "))
 }
 
 /// Returns the first README command that contains `part`.
@@ -27,9 +30,9 @@ pub fn command(part: &str) -> &'static str {
     readme_commands(usize::MAX).find(|command| command.contains(part)).unwrap_or_else(|| panic!("README lacks {part}"))
 }
 
-/// Builds the README's `docker compose` command that contains `part`. Adds the test cluster's project name and ports.
-pub fn compose(part: &str) -> Command {
-    let (variables, arguments) = command(part).split_once("docker compose ").expect("a Compose command");
+/// Builds a `docker compose` command of the manual. Adds the test cluster's project name and ports.
+pub fn compose(command: &str) -> Command {
+    let (variables, arguments) = command.split_once("docker compose ").expect("a Compose command");
     let mut compose = compose_with_default_timers(3, &Vec::from_iter(arguments.split(' ')));
     // Disable BuildKit. The tests have already built the image with the classic builder, so `--build` can then reuse
     // the cached layers.
@@ -84,10 +87,8 @@ pub fn use_saved_run() {
 }
 
 #[test]
-fn first_screen_has_the_basic_commands() {
-    let basic_commands =
-        ["up --build", "append hello", "container stop", "append world", "container start", "cargo test"];
-    assert_eq!(Vec::from_iter(readme_commands(FIRST_SCREEN_LINES)), basic_commands.map(command));
+fn first_screen_runs_and_tests_the_project() {
+    assert_eq!(Vec::from_iter(readme_commands(FIRST_SCREEN_LINES)), ["docker compose up --build", "cargo test"]);
 }
 
 #[test]
@@ -95,19 +96,28 @@ fn first_screen_fits_in_80_columns() {
     assert_eq!(README.lines().take(FIRST_SCREEN_LINES).find(|line| line.chars().count() > 80), None);
 }
 
-/// Runs the README's basic commands on a cluster with pre-vote off, and then removes the containers.
-pub fn basic_commands_work_without_pre_vote(cluster: &ComposeCluster) {
-    let mut compose_up = compose("PRE_VOTE=off");
-    run_ok(compose_up.arg("-d").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500"));
+/// Follows the README's walk-through on a cluster without pre-vote and marks, and then removes the containers.
+pub fn walk_through_works_without_pre_vote(cluster: &ComposeCluster) {
+    let mut settings_examples = include_str!("../../client/docs/cluster.md").split('`');
+    let mut compose_up = compose(settings_examples.find(|code| code.starts_with("PRE_VOTE=off ")).unwrap());
+    compose_up.env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500").env("MARKS", "off");
+    run_ok(compose_up.arg("-d"));
     assert!(run_readme_command("client append").starts_with("ok "));
-    cluster.wait_until_settled(&THREE_NODES);
-    run_readme_command("container stop");
+    let old_leader = cluster.wait_until_settled(&THREE_NODES);
+    let table = run_readme_command("client status");
+    let is_header = |line: &str| line.split_whitespace().eq(table.lines().next().unwrap().split_whitespace());
+    assert!(README.lines().any(is_header), "the README shows other columns than\n{table}");
+    let example_leader = README.lines().find_map(|row| Some(row.split_once("  leader    ")?.0)).unwrap();
+    let run_on_leader = |part| {
+        let command = command(part).strip_suffix(example_leader).expect("the command must name the example's leader");
+        run_manual_command(&format!("{command}{}", old_leader.node), WORK_DIR);
+    };
+    run_on_leader("container stop");
     run_readme_command("append world");
-    run_readme_command("container start");
+    run_on_leader("container start");
     let strings = run_readme_command("client log");
     assert!(strings.contains(" \"hello\"\n") && strings.ends_with(" \"world\"\n"), "{strings}");
-    cluster.wait_until_settled(&THREE_NODES);
-    assert!(run_readme_command("client status").lines().any(|row| row.split_whitespace().nth(1) == Some("leader")));
+    assert_ne!(cluster.wait_until_settled(&THREE_NODES).term, old_leader.term);
     // Compose 2 stops showing the output of a restarted node, so the client's container (`lab`) must relay it.
     if !is_compose_1() {
         wait_for("the client's container relays the restarted node's output", || {
@@ -117,7 +127,7 @@ pub fn basic_commands_work_without_pre_vote(cluster: &ComposeCluster) {
     // The README saves the run after Ctrl-C, which stops all containers.
     run_ok(&mut compose_with_default_timers(3, &["stop"]));
     let output = save_run();
-    // The README's command also sets `MARKS=off`, which removes the `#` line number and checksum from each log line.
+    // `MARKS=off` removes the `#` line number and checksum from each log line.
     assert!(output.contains("pre-vote off") && !output.contains("PRE-CAND") && !output.contains('#'), "{output}");
-    run_ok(&mut compose("down"));
+    run_ok(&mut compose(command("down")));
 }

@@ -13,12 +13,13 @@ fn pages() -> Vec<(String, String)> {
 
 /// Each log line ends with a `Mark`, which consists of a line number and a checksum. The mark and the line's text
 /// together yield a run id, which identifies the process that printed the line. Editing the text changes the run id, so
-/// this test requires all lines of one node to have the same run id.
+/// this test requires all lines with one Compose prefix to have the same run id. The lines with the prefix `lab` are
+/// from a restarted node.
 #[test]
 fn readme_log_lines_are_unedited() {
     let (readme, mut run_ids_by_node) = (read("README.md"), BTreeMap::<_, Vec<_>>::new());
-    for (node, line) in readme.lines().filter(|line| line.starts_with("node_")).filter_map(|line| line.split_once("| "))
-    {
+    let lines = readme.lines().filter(|line| line.starts_with("node_") || line.starts_with("lab "));
+    for (node, line) in lines.filter_map(|line| line.split_once("| ")) {
         let (text, mark) = Mark::split(line).unwrap_or_else(|| panic!("no mark: {line}"));
         run_ids_by_node.entry(node).or_default().push(mark.run_id(text));
     }
