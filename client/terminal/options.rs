@@ -112,7 +112,7 @@ struct CommandLine<'a> {
     version: bool,
 }
 
-/// Pairs of alias and command name. The aliases are the names that students know from the course's other assignments.
+/// Pairs of alias and command name. The aliases are the names that students know from other assignments.
 const ALIASES: [(&str, &str); 2] = [("write", "put"), ("read", "get")];
 
 /// Verbs that users mistakenly type as client commands, as in `client kill 2`. Each is paired with the verb that Docker

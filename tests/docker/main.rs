@@ -43,7 +43,7 @@ fn run_on_fresh_cluster(nodes: &'static [&'static str], checks: &[fn(&ComposeClu
     }
 }
 
-/// Checks the scenarios that the university assignment requires: normal operation (the "typical run"), a dead leader
+/// Checks the scenarios that the university assignment shows: normal operation (the "typical run"), a dead leader
 /// and a dead follower. This is the only test with the default timers. `.ci/run` runs it with Compose 1 and Compose 2.
 #[test]
 #[ignore = "needs Docker"]

@@ -26,7 +26,7 @@ fn make_leader(cluster: &TestCluster, node: usize) {
     });
 }
 
-/// Runs the four scenarios that the course assignment requires: normal operation, a dead leader, a dead follower and a
+/// Runs the four scenarios that the course assignment shows: normal operation, a dead leader, a dead follower and a
 /// split vote. `assert_no_violations` then checks each log line against the node's role.
 #[test]
 fn log_lines_match_node_role_in_required_scenarios() {

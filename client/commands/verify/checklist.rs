@@ -46,7 +46,7 @@ impl ProcessSpan {
     }
 }
 
-/// Returns the name and result of each item. The first four items are the scenarios that the assignment requires.
+/// Returns the name and result of each item. The first four items are the example runs that the assignment shows.
 /// README.md lists them under the same names.
 pub fn evaluate(logs: &Logs) -> [(&'static str, Observation); 6] {
     let lines = &logs.lines;

@@ -1,5 +1,5 @@
 //! Autograder checks that run a student's file as a three-node cluster. They include the four scenarios that the course
-//! assignment requires. Times are in virtual seconds since the nodes started, and each log entry is a string.
+//! assignment shows. Times are in virtual seconds since the nodes started, and each log entry is a string.
 //!
 //! A check controls the nodes through a [`Trial`], which executes commands and records them as a *story*, a script that
 //! `client play` can replay:

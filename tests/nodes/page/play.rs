@@ -231,7 +231,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
     assert_no_page_errors(&browser);
 }
 
-/// The course's exercises ask for two screenshots each. The built-in story for an exercise must pause at both states.
+/// The key/value assignment asks for two screenshots per exercise. The built-in story must pause at both states.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn exercise_stories_pause_at_required_screenshots() {

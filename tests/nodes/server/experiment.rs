@@ -1,4 +1,4 @@
-//! Runs tasks 2 and 3 of the course's key/value assignment over HTTP, against node processes. The tasks cover writes
+//! Runs tasks 2 and 3 of the key/value assignment over HTTP, against node processes. The tasks cover writes
 //! and reads, a leader failure, and the loss of the majority.
 //!
 //! The course's report on these tasks used the PySyncObj library. Comments note where our results differ from that
