@@ -5,6 +5,13 @@
 //! It must have the term, vote, log and store of the last call that has returned, or those of the call in progress.
 //!
 //! Recovery writes too, so the power also fails during the restart after a power loss, and after a failed sync.
+//!
+//! In the model, a write is durable only after a sync of its file, and a new, renamed or deleted name only after a sync
+//! of its directory. Until then, each may be lost on its own, and a write may be torn in half. The workloads are a
+//! first start, appends, snapshots, the upgrade from format 1 and a restored backup.
+//!
+//! The model leaves out a disk that acknowledges a sync too early, damage to synced data, single pages of a file, the
+//! NULs at the end of the log, writes to `committed`, a failed sync of a restored backup, and Windows.
 
 mod crash;
 mod disk;

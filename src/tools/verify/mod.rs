@@ -4,11 +4,32 @@
 //! it tracks the state of each node process, and compares that process's lines with those of the others, using the
 //! tables in `terms` and `cross_checks`. [`property`] lists the checked properties.
 //!
-//! Pre-votes are not checked like votes: they are not binding, so a node may grant several. A process that printed
-//! nothing cannot be checked at all.
-//!
 //! Each check has a row in `tests/nodes/commands/verify_checks.txt`. If the output of a correct cluster is reported as
 //! a violation, add it to `tests/simulation/correct_logs.rs` before changing a check.
+//!
+//! # What it can miss
+//!
+//! - A leader that sends heartbeats too rarely, since a pause also delays a correct leader.
+//! - A wrong text in an entry that only one node ever had.
+//! - What a node did between its last line and its next start, or in a process that printed nothing.
+//! - A leader that counts a copy which the follower never appended, and commits that entry. The follower's output may
+//!   just end early, so this fails only once the follower logs a later term.
+//! - A counted vote that nobody granted, if the voter's lines end or have a gap before they name the winner or reach a
+//!   later term.
+//! - An entry lost in a restart, if the node's processes could have run in another order. Neither clocks nor positions
+//!   in a file prove an order.
+//! - A lost entry that is 100 or more terms old.
+//! - A follower or deposed leader that commits too early, because copies are counted only for a leader's commits.
+//! - A REPLICATED line that names the wrong follower.
+//!
+//! Pre-votes are not checked like votes: they are not binding, so a node may grant several.
+//!
+//! # What it can report wrongly
+//!
+//! - One changed line in 330,000 has a valid mark by chance, and can then cause a FAIL.
+//! - After hundreds of restarts, two processes of a node can get the same ID by chance, which gives INCOMPLETE.
+//! - The disk IDs in START and PEER lines tell runs apart. If a process has lost all those lines, its gap may be
+//!   reported for the preceding run.
 
 pub mod audit;
 mod cross_checks;
