@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::cluster::{ComposeCluster, THREE_NODES, compose, run_manual_block, run_ok};
+use crate::cluster::{ComposeCluster, THREE_NODES, compose, docker, run_manual_block, run_ok, wait_for};
 
 const PAGE: &str = include_str!("../../client/docs/data.md");
 
@@ -14,7 +14,8 @@ fn code_block(heading: &str) -> &'static str {
     section.split("```").nth(1).expect("a code block").trim()
 }
 
-/// After the restore, each node must have exactly the strings of the backup, and accept new ones.
+/// After the restore, each node must have exactly the strings of the backup, and accept new ones. This also shows that
+/// `down -v` deletes the data, because a node would load a leftover snapshot instead of the backup.
 pub fn restore_returns_to_the_backup(cluster: &ComposeCluster) {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("Zoë's backups");
     let _ = fs::remove_dir_all(&dir);
@@ -23,12 +24,16 @@ pub fn restore_returns_to_the_backup(cluster: &ComposeCluster) {
     cluster.wait_until_settled(&THREE_NODES);
     let backed_up = cluster.replicated_log("node_1");
     run_manual_block(code_block("\n## Back up\n"), &dir);
-    cluster.run_client(&["append", "after the backup"]);
+    // Write more than `SNAPSHOT_LOG_BYTES`.
+    cluster.run_client(&["bench", "--clients", "4", "--size", "65536", "--count", "80"]);
+    for node in THREE_NODES {
+        wait_for("the node has a snapshot", || docker(&["logs", node]).contains(" SNAPSHOT ").then_some(()));
+    }
     // The page tells the reader to press Ctrl-C first, which stops all containers.
     run_ok(&mut compose(&["stop"]));
     run_manual_block(code_block("\n## Restore\n"), &dir);
     cluster.assert_replicated(&THREE_NODES, &["до копии"]);
-    assert_eq!(cluster.replicated_log("node_1"), backed_up);
+    assert!(cluster.replicated_log("node_1") == backed_up, "the restored log differs from the backup");
     assert!(cluster.run_client(&["append", "after the restore"]).starts_with("ok "));
     fs::remove_dir_all(&dir).unwrap();
 }

@@ -113,9 +113,9 @@ fn three_node_cluster_works() {
             cluster_recovers_when_node_addresses_change,
             http_api_works_and_is_published_on_localhost_only,
             data::recovery_procedures_work,
-            data::restore_returns_to_the_backup,
             port_conflict_affects_only_web_service,
-            log_survives_compose_down_unless_volumes_are_removed,
+            log_survives_compose_down,
+            data::restore_returns_to_the_backup,
             readme_scenarios_pass,
             readme::walk_through_works_without_pre_vote,
         ],
@@ -343,15 +343,11 @@ fn cluster_recovers_when_node_addresses_change(cluster: &ComposeCluster) {
     cluster.assert_replicated(&THREE_NODES, &["together"]);
 }
 
-fn log_survives_compose_down_unless_volumes_are_removed(cluster: &ComposeCluster) {
+fn log_survives_compose_down(cluster: &ComposeCluster) {
     cluster.run_client(&["append", "kept"]);
     run_ok(&mut compose(&["down"]));
-    run_ok(&mut compose(&["up", "-d", "node_1", "node_2", "node_3"]));
+    run_ok(&mut compose(&["up", "-d", "node_1", "node_2", "node_3", "lab"]));
     cluster.assert_replicated(&THREE_NODES, &["SET 5", "kept"]);
-    run_ok(&mut compose(&["down", "-v"]));
-    run_ok(&mut compose(&["up", "-d", "node_1", "node_2", "node_3"]));
-    cluster.wait_until_settled(&THREE_NODES);
-    assert_eq!(cluster.replicated_log("node_1"), "");
 }
 
 fn cluster_tolerates_two_stopped_nodes(cluster: &ComposeCluster) {
