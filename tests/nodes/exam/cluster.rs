@@ -179,8 +179,15 @@ fn rule_violations_are_flagged() {
             ("counts_answers", true, "leads, though both others refused"),
         ] {
             scope.spawn(move || {
-                let node = variant(name);
-                let cluster = StudentCluster::start(&node.code);
+                let mut code = variant(name).code;
+                if name == "counts_answers" {
+                    // Delay a leader's first heartbeat. If the rightful winner's arrives before the refusals, the other
+                    // candidate becomes a follower, and its bug does not show.
+                    let change =
+                        "-             self.next_beat = 0\n+             self.next_beat = time.monotonic() + 2";
+                    code = apply_change(&code, change, "late heartbeat");
+                }
+                let cluster = StudentCluster::start(&code);
                 if needs_split_vote {
                     cluster.web.post(1, "/admin/split-vote", "{}").expect_status(200);
                 } else {
@@ -191,9 +198,14 @@ fn rule_violations_are_flagged() {
                     cluster.append("SET 5");
                 }
                 cluster.wait_for_lines(1, message);
-                let updates = cluster.web.get(1, "/page/news").expect_status(200).body;
-                // The web page must show the violation too, with a hint that is phrased as a question.
-                assert!(updates.contains(message) && updates.contains("?"), "{updates}");
+                // The web page must show the violation too, with a hint that is phrased as a question. It may get the
+                // violation later than the terminal.
+                let (started_at, mut updates) = (Instant::now(), String::new());
+                while !(updates.contains(message) && updates.contains("?")) {
+                    assert!(started_at.elapsed() < TEST_TIMEOUT, "expected {message:?} in {updates}");
+                    thread::sleep(Duration::from_millis(50));
+                    updates = cluster.web.get(1, "/page/news").expect_status(200).body;
+                }
             });
         }
     });
