@@ -408,20 +408,72 @@ mod tests {
     use super::*;
     use crate::raft::rules::Paper;
 
+    const CLUSTER: Option<ClusterId> = Some(ClusterId(1));
+
+    /// Returns the hello of a node whose disk id equals its node id.
+    fn hello(node: u64, cluster: Option<ClusterId>, since: EntryId) -> Hello {
+        Hello { node: NodeId(node), size: 2, cluster, disk: Disk { id: DiskId(node), since } }
+    }
+
+    /// Returns the identity with node_1's and node_2's disks, and the entries that readmitted them.
+    fn identity(cluster: Option<ClusterId>, since: [EntryId; 2]) -> Identity {
+        let hellos = [hello(1, cluster, since[0]), hello(2, cluster, since[1])];
+        Identity { cluster, disks: hellos.map(|hello| (hello.node, hello.disk)).into() }
+    }
+
+    fn trust_of_node_1(identity: Identity) -> Trust {
+        Trust::new(hello(1, None, EntryId::ZERO), identity, &Paper)
+    }
+
+    /// Returns the command that creates the cluster with these nodes' disks.
+    fn first_registration(nodes: &[u64]) -> Option<Command> {
+        let disks = nodes.iter().map(|node| (NodeId(*node), DiskId(*node))).collect();
+        Some(Command::Names(Names { cluster: CLUSTER, disks }.into()))
+    }
+
     #[test]
     fn a_late_hello_does_not_undo_a_readmission() {
-        let (cluster, log) = (Some(ClusterId(1)), DiskEntries::new());
-        let hello =
-            |node, since| Hello { node: NodeId(node), size: 2, cluster, disk: Disk { id: DiskId(node), since } };
-        let (local, old_hello, new_hello) =
-            (hello(1, EntryId::ZERO), hello(2, EntryId::ZERO), hello(2, EntryId::new(2, 1)));
-        let disks = [local, new_hello].map(|hello| (hello.node, hello.disk)).into();
-        let mut trust = Trust::new(local, Identity { cluster, disks }, &Paper);
+        let (readmit, log) = (EntryId::new(2, 1), DiskEntries::new());
+        let (old_hello, new_hello) = (hello(2, CLUSTER, EntryId::ZERO), hello(2, CLUSTER, readmit));
+        let mut trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO, readmit]));
         trust.check_sender(&old_hello, None, &log);
         assert_eq!(trust.untrusted(&log), [(NodeId(2), Distrust::BeingReadmitted)]);
         for hello in [new_hello, old_hello] {
             trust.check_sender(&hello, None, &log);
             assert_eq!(trust.untrusted(&log), []);
         }
+    }
+
+    #[test]
+    fn a_readmitted_vote_counts_only_in_later_terms() {
+        let trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO, EntryId::new(9, 2)]));
+        assert_eq!([1, 2, 3].map(|term| trust.vote_counts(NodeId(2), term)), [false, false, true]);
+    }
+
+    #[test]
+    fn a_peer_that_has_joined_another_cluster_is_not_registered() {
+        let (mut trust, log) = (trust_of_node_1(Identity::default()), DiskEntries::new());
+        trust.check_sender(&hello(2, None, EntryId::ZERO), None, &log);
+        assert_eq!(trust.disks_to_register(&log), first_registration(&[1, 2]));
+        trust.check_sender(&hello(2, Some(ClusterId(99)), EntryId::ZERO), None, &log);
+        assert_eq!(trust.disks_to_register(&log), first_registration(&[1]));
+    }
+
+    /// Data format 1 stored the disks that a node had seen, but no cluster id. node_2 is down during the upgrade.
+    #[test]
+    fn disks_from_format_1_are_registered_after_an_upgrade() {
+        let trust = trust_of_node_1(identity(None, [EntryId::ZERO; 2]));
+        assert_eq!(trust.disks_to_register(&DiskEntries::new()), first_registration(&[1, 2]));
+    }
+
+    #[test]
+    fn only_its_own_readmission_makes_a_node_forget_a_refusal() {
+        let (leader, log) = (Some(NodeId(2)), DiskEntries::new());
+        let mut trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO; 2]));
+        trust.on_refusal(NodeId(2), DiskId(99), &log);
+        trust.update_identity(identity(CLUSTER, [EntryId::ZERO, EntryId::new(2, 1)]), &log);
+        assert!(trust.is_rejected(leader, &log));
+        trust.update_identity(identity(CLUSTER, [EntryId::new(3, 1), EntryId::new(2, 1)]), &log);
+        assert!(!trust.is_rejected(leader, &log));
     }
 }
