@@ -1,0 +1,62 @@
+//! The transcript commands that ask a node about its own state. They call the functions that a real node calls.
+//! `tests/transcripts/mod.rs` describes each command.
+
+use super::commands::Interpreter;
+use crate::raft::Raft;
+use crate::requests::local_reads::LocalReads;
+use crate::requests::questions::{self, Metrics};
+use crate::store::Store;
+use crate::wire::client::{Answer, Request};
+use crate::wire::peer;
+
+impl Interpreter {
+    /// Runs a query. Returns `Ok(false)` for any other command.
+    pub fn execute_query(&mut self, command: &str, words: &[&str]) -> Result<bool, String> {
+        let query: fn(&Raft, &Store) -> String = match command {
+            "local-read" => local_read,
+            "untrusted" => untrusted,
+            "saved-commit" => saved_commit,
+            "hello" => hello,
+            _ => return Ok(false),
+        };
+        for id in self.parse_nodes_or_all(words)? {
+            let node = self.cluster.node(id);
+            let raft = node.raft.as_ref().ok_or_else(|| format!("{id} is down"))?;
+            self.output.push(format!("{id} {}", query(raft, &node.store)));
+        }
+        Ok(true)
+    }
+}
+
+fn local_read(raft: &Raft, store: &Store) -> String {
+    let answers = LocalReads::default().page(&Request::Log { from: 1, local: true }, raft, store, None);
+    let items = answers.filter_map(|answer| match answer {
+        Answer::Entry { id, text } => Some(format!("{id} {text:?}")),
+        Answer::Error { text, .. } => Some(text),
+        _ => None,
+    });
+    format!("answers local read: {}", join_or(items, "nothing"))
+}
+
+fn untrusted(raft: &Raft, store: &Store) -> String {
+    let nodes = questions::status(raft, store, &Metrics::default()).untrusted.unwrap_or_default();
+    format!("lists as untrusted: {}", join_or(nodes.iter().map(|(id, reason)| format!("{id} {reason}")), "nobody"))
+}
+
+fn saved_commit(raft: &Raft, _: &Store) -> String {
+    match raft.commit_to_save() {
+        Some(id) => format!("saves {id} in its file `committed`"),
+        None => "does not change its file `committed`".to_string(),
+    }
+}
+
+fn hello(raft: &Raft, _: &Store) -> String {
+    let mut line = "sends: ".to_string();
+    peer::encode_hello(&raft.hello(), &mut line);
+    line
+}
+
+/// Joins the items with commas, or returns `if_empty` if there are none.
+fn join_or(items: impl Iterator<Item = String>, if_empty: &str) -> String {
+    items.reduce(|list, item| format!("{list}, {item}")).unwrap_or_else(|| if_empty.to_string())
+}
