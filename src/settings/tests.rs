@@ -92,6 +92,7 @@ fn help_fits_a_terminal() {
 
 /// The table must have one row for each setting of a node and each variable of the Compose file, and no others.
 #[test]
+#[cfg(feature = "client")]
 fn manual_lists_each_setting_with_its_option_and_default() {
     let mut expected: BTreeMap<&str, (&str, String)> =
         SETTINGS.iter().map(|setting| (setting.variable, (setting.flag, setting.default.to_owned()))).collect();
