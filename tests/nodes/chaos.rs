@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::retrying_client::RetryingClient;
 use crate::common::sample::multibyte_text;
-use crate::common::{TestCluster, copy_dir};
+use crate::common::{TestCluster, copy_dir, poll};
 use raft_lab::text::random::Random;
 use raft_lab::types::EntryId;
 
@@ -300,17 +300,24 @@ fn reap_if_exited(cluster: &mut TestCluster, node: usize) {
 
 /// Restarts dead nodes, and clears the faults on all nodes.
 fn heal_all(cluster: &mut TestCluster) {
-    let deadline = Instant::now() + RECOVERY_TIMEOUT;
     for node in 1..=3 {
-        while !try_inject(cluster, node, "heal") {
-            reap_if_exited(cluster, node);
-            if !cluster.is_running(node) {
-                cluster.start_node(node);
-            }
-            assert!(Instant::now() < deadline, "node {node} did not recover");
-            thread::sleep(Duration::from_millis(20));
+        if !poll(RECOVERY_TIMEOUT, || heal_or_restart(cluster, node), |is_healed| *is_healed) {
+            cluster.fail(&format!("node {node} did not recover"));
         }
     }
+}
+
+/// Returns true if the node has cleared its faults. Otherwise restarts the node if it is dead.
+fn heal_or_restart(cluster: &mut TestCluster, node: usize) -> bool {
+    if try_inject(cluster, node, "heal") {
+        return true;
+    }
+
+    reap_if_exited(cluster, node);
+    if !cluster.is_running(node) {
+        cluster.start_node(node);
+    }
+    false
 }
 
 /// Kills nodes after a random delay, and then restarts some of the dead nodes.

@@ -201,16 +201,6 @@ fn run_to_completion(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run the client: {error}"))
 }
 
-#[cfg(target_os = "linux")] // only the tests that read /proc or /dev/shm need it
-#[track_caller]
-fn wait_until(description: &str, condition: impl Fn() -> bool) {
-    let started_at = std::time::Instant::now();
-    while !condition() {
-        assert!(started_at.elapsed() < crate::common::TEST_TIMEOUT, "timed out waiting until {description}");
-        thread::sleep(std::time::Duration::from_millis(20));
-    }
-}
-
 /// Creates a Python virtual environment, and writes `code` to `file_name` in its `site-packages`. Returns the
 /// environment's `bin` directory.
 fn create_venv_with(dir: &TempDir, file_name: &str, code: &str) -> PathBuf {

@@ -9,14 +9,14 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{env, thread};
 
 use crate::common::sample::multibyte_text;
 use crate::common::terminal::Terminal;
 use crate::common::{
-    SLOW_TIMERS, TEST_TIMEOUT, TempDir, TestCluster, VERY_SLOW_TIMERS, clean_command, find_free_port_range,
-    preload_library, replace_program,
+    SLOW_TIMERS, TempDir, TestCluster, VERY_SLOW_TIMERS, clean_command, find_free_port_range, preload_library,
+    replace_program, wait_until,
 };
 
 struct ImitatedSystem {
@@ -83,16 +83,15 @@ impl ClusterProcess {
     }
 
     /// Waits for an output line that contains `text`, and returns the line.
+    #[track_caller]
     fn wait_for_line(&self, text: &str) -> String {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        loop {
+        let read_lines = || {
             let output = fs::read_to_string(self.1.path().join("output")).unwrap();
-            if let Some(line) = output.split_inclusive('\n').find(|line| line.contains(text) && line.ends_with('\n')) {
-                return line.trim_end().to_string();
-            }
-            assert!(Instant::now() < deadline, "no {text:?} in\n{output}");
-            thread::sleep(Duration::from_millis(20));
-        }
+            Vec::from_iter(output.split_inclusive('\n').map(String::from))
+        };
+        let is_match = |line: &String| line.contains(text) && line.ends_with('\n');
+        let lines = wait_until(&format!("a line with {text:?}"), read_lines, |lines| lines.iter().any(is_match));
+        lines.into_iter().find(is_match).unwrap().trim_end().to_string()
     }
 }
 
@@ -317,11 +316,7 @@ fn escape_codes_require_term_or_wt_session() {
         );
         let ports = [format!("--base-port={port}"), format!("--http-base={}", port + 1)];
         let mut cluster = Terminal::start_with_setup(&setup, &["cluster", "1", &ports[0], &ports[1]]);
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        while !cluster.raw_output().contains("START") {
-            assert!(Instant::now() < deadline, "{}", cluster.raw_output());
-            thread::sleep(Duration::from_millis(20));
-        }
+        wait_until("the START line", || cluster.raw_output(), |output| output.contains("START"));
         cluster.type_keys("quit\n");
         assert_eq!(
             cluster.raw_output().contains('\x1b'),

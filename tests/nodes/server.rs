@@ -17,7 +17,8 @@ use crate::common::prerequisites::require_program;
 use crate::common::web::json::Json;
 use crate::common::web::{WebServer, json_member, web_command};
 use crate::common::{
-    SLOW_TIMERS, TEST_TIMEOUT, TestCluster, binary_path, clean_command, find_free_port_range, while_sending_slowly,
+    SLOW_TIMERS, TEST_TIMEOUT, TestCluster, binary_path, clean_command, find_free_port_range, wait_until,
+    while_sending_slowly,
 };
 
 #[test]
@@ -338,11 +339,7 @@ fn web_server_exits_when_stdin_closes() {
     let mut first_bytes = [0; 9];
     child.stdout.as_mut().unwrap().read_exact(&mut first_bytes).unwrap();
     drop(child.stdin.take());
-    let deadline = Instant::now() + TEST_TIMEOUT;
-    while child.try_wait().unwrap().is_none() {
-        assert!(Instant::now() < deadline, "`client web` did not exit");
-        thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("`client web` exits", || child.try_wait().unwrap(), Option::is_some);
 }
 
 #[test]

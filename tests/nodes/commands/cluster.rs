@@ -10,7 +10,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::client_harness::assert_failure;
-use crate::common::{TempDir, binary_path, clean_command, copy_dir, find_free_port_range, free_port, temp_dir_env};
+use crate::common::{
+    TempDir, binary_path, clean_command, copy_dir, find_free_port_range, free_port, temp_dir_env, wait_at_most,
+};
 #[cfg(target_os = "linux")]
 use crate::common::{copy_program, prerequisites::require_program};
 
@@ -96,14 +98,12 @@ impl ClusterProcess {
     /// Waits until all `size` nodes have exited. A node locks its data directory while it runs, so this function waits
     /// until it can acquire each lock.
     fn wait_for_nodes_to_exit(&self, size: usize) {
-        let (pids, deadline) = (self.node_pids(), Instant::now() + TIMEOUT);
+        let pids = self.node_pids();
         assert_eq!(pids.len(), size);
         for node in 1..=size {
             let lock = fs::File::open(self.data_dir.path().join(format!("node_{node}/lock"))).unwrap();
-            while lock.try_lock().is_err() {
-                assert!(Instant::now() < deadline, "node_{node} is still running");
-                thread::sleep(Duration::from_millis(20));
-            }
+            wait_at_most(TIMEOUT, &format!("node_{node} releases its lock"), || lock.try_lock(), Result::is_ok)
+                .unwrap();
         }
         #[cfg(target_os = "linux")]
         wait_for_pids_to_exit(&pids);
@@ -120,13 +120,9 @@ impl Drop for ClusterProcess {
 /// Waits until no process in `pids` is a running node. Checks the command line, because a process id may be reused.
 #[cfg(target_os = "linux")] // /proc
 fn wait_for_pids_to_exit(pids: &[String]) {
-    let deadline = Instant::now() + TIMEOUT;
     for pid in pids {
-        let path = format!("/proc/{pid}/cmdline");
-        while fs::read_to_string(&path).is_ok_and(|cmdline| cmdline.contains("\0node\0--id=")) {
-            assert!(Instant::now() < deadline, "node process {pid} is still running");
-            thread::sleep(Duration::from_millis(20));
-        }
+        let command_line = || fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        wait_at_most(TIMEOUT, &format!("process {pid} exits"), command_line, |line| !line.contains("\0node\0--id="));
     }
 }
 
@@ -214,15 +210,11 @@ fn temp_dir_is_removed_when_process_group_is_terminated() {
     let mut child = std::os::unix::process::CommandExt::process_group(&mut command, 0).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     assert!(lines.any(|line| line.contains(" START ")));
-    let count_entries = || fs::read_dir(temp_dir.path()).unwrap().count();
-    assert_eq!(count_entries(), 1);
+    let entries = || Vec::from_iter(fs::read_dir(temp_dir.path()).unwrap());
+    assert_eq!(entries().len(), 1);
     crate::common::send_signal("TERM", &[format!("-{}", child.id())]);
     child.wait().unwrap();
-    let deadline = Instant::now() + TIMEOUT;
-    while count_entries() > 0 {
-        assert!(Instant::now() < deadline, "the temporary directory was not removed");
-        thread::sleep(Duration::from_millis(20));
-    }
+    wait_at_most(TIMEOUT, "the temporary directory is removed", entries, Vec::is_empty);
 }
 
 #[test]

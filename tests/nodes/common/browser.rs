@@ -7,13 +7,12 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
-use std::{env, fs, thread};
+use std::{env, fs};
 
 use super::prerequisites::require_program;
 use super::web::json::Json;
 use super::web::json_member;
-use super::{TEST_TIMEOUT, TempDir, free_port, temp_dir_env};
+use super::{TEST_TIMEOUT, TempDir, free_port, poll, temp_dir_env, wait_until};
 
 const CHROMIUM_FLAGS: [&str; 7] = [
     "--remote-debugging-pipe",
@@ -74,11 +73,7 @@ impl Browser {
         command.envs(temp_dir_env(dir.path()));
         let driver = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let mut browser = Browser { driver, port, idle_connection: Cell::default(), session: String::new(), dir };
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        while let Err(error) = browser.http_request("GET", "/status", "") {
-            assert!(Instant::now() < deadline, "chromedriver is not responding on port {port}: {error}");
-            thread::sleep(Duration::from_millis(20));
-        }
+        wait_until("chromedriver responds", || browser.http_request("GET", "/status", ""), Result::is_ok).unwrap();
         // If `binary` is empty, chromedriver searches for the browser itself.
         let binary = Json::string(env::var("CHROMIUM").unwrap_or_default());
         let options = format!(r#"{{"binary":{binary},"args":{CHROMIUM_FLAGS:?}}}"#);
@@ -224,8 +219,7 @@ impl Browser {
     /// drawn the change. An exception counts as false, because the expression may use elements that do not exist yet.
     #[track_caller]
     pub fn wait_until(&self, expression: &str) {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        // The script sets the global `awaitedFrame`, and the loop below polls it. Awaiting a promise would fail if the
+        // The script sets the global `awaitedFrame`, and this function polls it. Awaiting a promise would fail if the
         // page reloads. A hidden tab gets no animation frames, so the script does not wait for a frame there.
         let script = format!(
             "if (!globalThis.awaitedFrame) {{
@@ -235,18 +229,8 @@ impl Browser {
              }}
              return (awaitedFrame === 'drawn' || document.hidden) && delete globalThis.awaitedFrame"
         );
-        loop {
-            let result = self.run_script(&script);
-            if result == "true" {
-                return;
-            }
-            assert!(
-                Instant::now() < deadline,
-                "timed out waiting for: {expression}\nlast result: {result}\n{}",
-                self.dump_page()
-            );
-            thread::sleep(Duration::from_millis(30));
-        }
+        let result = poll(TEST_TIMEOUT, || self.run_script(&script), |result| result == "true");
+        assert!(result == "true", "timed out waiting for: {expression}\nlast result: {result}\n{}", self.dump_page());
     }
 
     /// Presses and releases each key in turn.

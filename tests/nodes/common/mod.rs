@@ -20,6 +20,7 @@ pub mod sample;
 pub mod terminal;
 #[cfg(unix)]
 mod unix;
+mod wait;
 pub mod web;
 
 use std::io::{self, BufRead, BufReader, Read};
@@ -29,7 +30,7 @@ use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft_lab::event::mark::Mark;
 use raft_lab::types::{EntryId, Role};
@@ -43,9 +44,7 @@ pub use programs::{
 };
 #[cfg(unix)]
 pub use unix::{as_user, send_signal, unprivileged_user};
-
-/// The time limit for any wait in a test. It is generous, because a machine that runs many builds and tests is slow.
-pub const TEST_TIMEOUT: Duration = Duration::from_secs(30);
+pub use wait::{TEST_TIMEOUT, poll, wait_at_most, wait_until};
 
 /// Timers for tests that must not see an unplanned election. The election timeout is several seconds.
 pub const VERY_SLOW_TIMERS: [(&str, &str); 2] =
@@ -165,8 +164,7 @@ impl TestCluster {
 
     /// Starts three nodes with [`VERY_SLOW_TIMERS`], and makes node 1 the leader. Node 3's election timeout can be up
     /// to ten minutes, so that node 2 almost always times out first if the leader fails. With equal ranges, nodes 2 and
-    /// 3 would
-    /// split the vote in about 1% of test runs.
+    /// 3 would split the vote in about 1% of test runs.
     pub fn start_without_split_votes() -> TestCluster {
         let mut cluster = TestCluster::new_stopped(3, &VERY_SLOW_TIMERS);
         let mut node_3_command = cluster.node_command(3);
@@ -297,19 +295,9 @@ impl TestCluster {
 
     /// Waits until the node's process exits.
     pub fn wait_for_exit(&mut self, node: usize) -> ExitStatus {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        loop {
-            let Some(process) = &mut self.nodes[node - 1].process else { panic!("node {node} is not running") };
-            if let Ok(Some(status)) = process.child.try_wait() {
-                // The process has exited, so `kill` only cleans up and collects the remaining output.
-                self.kill(node);
-                return status;
-            }
-            if Instant::now() > deadline {
-                self.fail(&format!("node {node} did not exit"));
-            }
-            thread::sleep(Duration::from_millis(10));
-        }
+        assert!(self.nodes[node - 1].process.is_some(), "node {node} is not running");
+        let status = poll(TEST_TIMEOUT, || self.take_exit_status(node), Option::is_some);
+        status.unwrap_or_else(|| self.fail(&format!("node {node} did not exit")))
     }
 
     /// Returns the exit status if the node's process has exited, and cleans up the process. Returns `None` if the
@@ -353,6 +341,7 @@ impl TestCluster {
 
     /// Waits until at least `count` of the node's log lines contain `part`. Tests must wait, because a node may reply
     /// to a request before it prints the corresponding line.
+    #[track_caller]
     pub fn wait_for_log_lines(&self, node: usize, part: &str, count: usize) {
         self.wait_until(&format!("{count} lines of node_{node} with {part:?}"), || {
             (self.log_lines_with(node, part).len() >= count).then_some(())
@@ -444,18 +433,19 @@ impl TestCluster {
         })
     }
 
-    /// Polls `attempt` until it returns a value. After [`TEST_TIMEOUT`], fails the test with `description`.
-    pub fn wait_until<T>(&self, description: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        loop {
-            if let Some(result) = attempt() {
-                return result;
-            }
-            if Instant::now() > deadline {
-                self.fail(&format!("timed out after {} s waiting for: {description}", TEST_TIMEOUT.as_secs()));
-            }
-            thread::sleep(Duration::from_millis(20));
+    /// Polls `attempt` until it returns a value. After [`TEST_TIMEOUT`], fails the test with the status and the recent
+    /// output of the nodes.
+    #[track_caller]
+    pub fn wait_until<T>(&self, description: &str, attempt: impl FnMut() -> Option<T>) -> T {
+        if let Some(value) = poll(TEST_TIMEOUT, attempt, Option::is_some) {
+            return value;
         }
+
+        let mut message = format!("timed out after {TEST_TIMEOUT:?} waiting for: {description}");
+        for node in self.running_nodes() {
+            message += &format!("\nstatus of node {node}: {:?}", self.request(node, "status"));
+        }
+        self.fail(&message)
     }
 
     /// Appends a string exactly once, retrying as needed, and returns the id of its entry.
@@ -510,6 +500,7 @@ impl TestCluster {
     }
 
     /// Fails the test with `message` and the recent output of all nodes.
+    #[track_caller]
     pub fn fail(&self, message: &str) -> ! {
         panic!("{message}\n{}", self.recent_output());
     }

@@ -5,10 +5,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::{Duration, Instant};
 
 use super::prerequisites::require_program;
-use super::{TEST_TIMEOUT, binary_path};
+use super::{TEST_TIMEOUT, binary_path, poll, wait_until};
 
 /// A Python script that runs a program in a pseudo-terminal. The first argument is a shell command that sets up the
 /// terminal. The remaining arguments are the program and its arguments.
@@ -109,16 +108,10 @@ impl Terminal {
     }
 
     /// Polls the rows until `find_in_rows` returns a value.
-    pub fn wait_until<T>(&self, description: &str, mut find_in_rows: impl FnMut(&[String]) -> Option<T>) -> T {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        loop {
-            let rows = self.rows();
-            if let Some(found) = find_in_rows(&rows) {
-                return found;
-            }
-            assert!(Instant::now() < deadline, "timed out waiting for {description}:\n{}", rows.join("\n"));
-            thread::sleep(Duration::from_millis(20));
-        }
+    #[track_caller]
+    pub fn wait_until<T>(&self, description: &str, find_in_rows: impl Fn(&[String]) -> Option<T>) -> T {
+        let rows = wait_until(description, || self.rows(), |rows| find_in_rows(rows).is_some());
+        find_in_rows(&rows).unwrap()
     }
 
     /// Waits for a row that contains all `parts`, ignoring the first `skipped_rows` rows. Returns the row's index,
@@ -131,11 +124,8 @@ impl Terminal {
     }
 
     pub fn wait_for_exit(&mut self) {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        while self.child.try_wait().unwrap().is_none() {
-            assert!(Instant::now() < deadline, "the client did not exit:\n{}", self.rows().join("\n"));
-            thread::sleep(Duration::from_millis(20));
-        }
+        let status = poll(TEST_TIMEOUT, || self.child.try_wait().unwrap(), Option::is_some);
+        assert!(status.is_some(), "the client did not exit:\n{}", self.rows().join("\n"));
     }
 }
 

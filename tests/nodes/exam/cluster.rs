@@ -19,7 +19,7 @@ use raft_lab::text::random::Random;
 use super::{REFERENCE_NODE, Variant, apply_change, client_command, reference_node_named, variant, variants};
 use crate::common::sample::{is_full_run, random_subset, test_seed};
 use crate::common::web::WebServer;
-use crate::common::{TEST_TIMEOUT, TempDir, free_port};
+use crate::common::{TEST_TIMEOUT, TempDir, free_port, wait_at_most, wait_until};
 
 /// The prefix of an output line that reports a rule violation.
 const VIOLATION_PREFIX: &str = "client  | ✗ ";
@@ -71,16 +71,24 @@ impl StudentCluster {
     }
 
     /// Waits until at least `count` output lines contain `part`.
+    #[track_caller]
     pub fn wait_for_lines(&self, count: usize, part: &str) {
-        let started_at = Instant::now();
-        while self.count_lines(part) < count {
-            assert!(
-                started_at.elapsed() < 2 * TEST_TIMEOUT,
-                "timed out waiting for {count} lines with {part:?}:\n{}",
-                self.output()
-            );
-            thread::sleep(Duration::from_millis(20));
-        }
+        wait_at_most(
+            2 * TEST_TIMEOUT,
+            &format!("{count} lines with {part:?}"),
+            || self.output_lines.lock().unwrap().clone(),
+            |lines| lines.iter().filter(|line| line.contains(part)).count() >= count,
+        );
+    }
+
+    /// Waits until the updates for the web page contain all `parts`. The page may get an event later than the terminal.
+    #[track_caller]
+    fn wait_for_page_updates(&self, parts: &[&str]) {
+        wait_until(
+            &format!("page updates with {parts:?}"),
+            || self.web.get(1, "/page/news").expect_status(200).body,
+            |updates| parts.iter().all(|part| updates.contains(part)),
+        );
     }
 
     fn output(&self) -> String {
@@ -139,13 +147,7 @@ fn exception_is_shown_on_page_and_in_terminal() {
         assert!(output.contains("node_JaneDoe.py\", line ") && !output.contains("client.py"), "{output}");
         let exception_event = format!(r#""kind":"raised","call":"{exception} (line "#);
         let message = if code == &crashing_node { "died from an exception" } else { "heartbeat() of node_" };
-        let started_at = Instant::now();
-        let mut updates = String::new();
-        while !(updates.contains(&exception_event) && updates.contains(message)) {
-            assert!(started_at.elapsed() < TEST_TIMEOUT, "expected {exception:?} and {message:?} in {updates}");
-            thread::sleep(Duration::from_millis(50));
-            updates = cluster.web.get(1, "/page/news").expect_status(200).body;
-        }
+        cluster.wait_for_page_updates(&[&exception_event, message]);
     }
 }
 
@@ -159,11 +161,7 @@ fn page_shows_long_reply() {
         &format!("{context_line}+         return ['SET 5'] * 99"),
         "long",
     ));
-    let started_at = Instant::now();
-    while !cluster.web.get(1, "/page/news").expect_status(200).body.contains("heartbeat('') = ['SET 5', ") {
-        assert!(started_at.elapsed() < TEST_TIMEOUT, "{}", cluster.output());
-        thread::sleep(Duration::from_millis(50));
-    }
+    cluster.wait_for_page_updates(&["heartbeat('') = ['SET 5', "]);
 }
 
 /// Each row names a buggy variant of the reference node. The test triggers the bug with either a split vote or an
@@ -198,14 +196,8 @@ fn rule_violations_are_flagged() {
                     cluster.append("SET 5");
                 }
                 cluster.wait_for_lines(1, message);
-                // The web page must show the violation too, with a hint that is phrased as a question. It may get the
-                // violation later than the terminal.
-                let (started_at, mut updates) = (Instant::now(), String::new());
-                while !(updates.contains(message) && updates.contains("?")) {
-                    assert!(started_at.elapsed() < TEST_TIMEOUT, "expected {message:?} in {updates}");
-                    thread::sleep(Duration::from_millis(50));
-                    updates = cluster.web.get(1, "/page/news").expect_status(200).body;
-                }
+                // The web page must show the violation too, with a hint that is phrased as a question.
+                cluster.wait_for_page_updates(&[message, "?"]);
             });
         }
     });

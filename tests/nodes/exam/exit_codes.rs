@@ -149,8 +149,8 @@ mod killed_cluster {
     use std::process::Stdio;
 
     use super::*;
-    use crate::common::free_port;
-    use crate::exam::{client_command, wait_until};
+    use crate::common::{free_port, wait_until};
+    use crate::exam::client_command;
 
     /// Returns the command line of every process that has `path` in its command line. Skips the process `excluded_pid`.
     fn processes_using(path: &Path, excluded_pid: u32) -> Vec<String> {
@@ -185,13 +185,14 @@ mod killed_cluster {
             let temp_dirs = || fs::read_dir(temp_root.path()).unwrap().flatten().map(|entry| entry.path());
             let has_started =
                 |node| move |temp_dir: PathBuf| temp_dir.join(format!("node_{node}/lab/node.py{node}")).exists();
-            let all_started = || (1..=3).all(|node| temp_dirs().any(has_started(node)));
-            wait_until("all nodes have started", || {
-                all_started() && processes_using(temp_root.path(), pid).len() == process_count
-            });
+            let started_nodes = || Vec::from_iter((1..=3).filter(|node| temp_dirs().any(has_started(*node))));
+            let processes = || processes_using(temp_root.path(), pid);
+            wait_until("all nodes have started", started_nodes, |nodes| nodes.len() == 3);
+            wait_until("all processes have started", processes, |processes| processes.len() == process_count);
+
             child.kill().and_then(|()| child.wait()).unwrap();
-            wait_until("all processes have exited", || processes_using(temp_root.path(), pid).is_empty());
-            wait_until("the temporary directory is removed", || temp_dirs().count() == 0);
+            wait_until("all processes have exited", processes, Vec::is_empty);
+            wait_until("the temporary directory is removed", || Vec::from_iter(temp_dirs()), Vec::is_empty);
             assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "files were left next to the student's file");
         }
     }

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use super::cluster::StudentCluster;
-use super::{REFERENCE_NODE, Variant, exam_command, reference_node_named, run_exam, wait_until};
-use crate::common::TempDir;
+use super::{REFERENCE_NODE, Variant, exam_command, reference_node_named, run_exam};
+use crate::common::{TempDir, wait_until};
 
 /// Returns a node that creates a named semaphore, records the name in `dir`, and then runs `rest`.
 fn node_with_semaphore(dir: &TempDir, rest: &str) -> String {
@@ -30,7 +30,8 @@ fn semaphores(dir: &TempDir) -> Vec<PathBuf> {
 fn wait_until_removed(dir: &TempDir) {
     let files = semaphores(dir);
     assert!(files.len() >= 3, "{files:?}");
-    wait_until(&format!("{files:?} are removed"), || !files.iter().any(|file| file.exists()));
+    let remaining_files = || Vec::from_iter(files.iter().filter(|file| file.exists()));
+    wait_until("the semaphores are removed", remaining_files, Vec::is_empty);
 }
 
 /// The first exam is still running when the second one ends. Then it is killed.
@@ -43,7 +44,7 @@ fn exam_removes_only_its_own_semaphores() {
     let file = running_dir.path().join("узел 1.py");
     fs::write(&file, node_with_semaphore(&running_dir, blocks)).unwrap();
     let mut running = exam_command().args(["--only", "starts"]).arg(&file).stdout(Stdio::null()).spawn().unwrap();
-    wait_until("a node has created its semaphore", || !semaphores(&running_dir).is_empty());
+    wait_until("a node has created its semaphore", || semaphores(&running_dir), |files| !files.is_empty());
 
     let node = Variant { code: node_with_semaphore(&finished_dir, REFERENCE_NODE), ..reference_node_named("node") };
     let verdicts = run_exam([&node], &["old-term"], "");
@@ -52,7 +53,7 @@ fn exam_removes_only_its_own_semaphores() {
     assert_eq!(verdicts.verdict("node", "old-term"), "ok", "{}", verdicts.report);
     assert!(is_kept, "the semaphore of the running exam is gone");
     wait_until_removed(&finished_dir);
-    wait_until("the killed exam's semaphore is removed", || !semaphores(&running_dir)[0].exists());
+    wait_until("the killed exam's semaphore is removed", || semaphores(&running_dir)[0].exists(), |exists| !exists);
     // Names that repeat in each run could be used up, by other exams or by the files that an earlier version left.
     let names = [semaphores(&running_dir), semaphores(&finished_dir)].concat();
     assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len(), "{names:?}");

@@ -310,13 +310,14 @@ import sys, time\nserver = SimpleXMLRPCServer(('0.0.0.0', 1234))\nThread(target=
 #[ignore = "long, needs python3"]
 #[cfg(target_os = "linux")] // the processes are read from /proc
 fn killed_client_leaves_no_python_process() {
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
     use std::{env, thread};
 
     use raft_lab::text::random::Random;
 
     use super::exam_command;
     use crate::common::sample::is_full_run;
+    use crate::common::wait_at_most;
 
     let seed = test_seed();
     let mut rng = Random::from_seed(seed);
@@ -342,13 +343,9 @@ fn killed_client_leaves_no_python_process() {
         child.kill().unwrap();
         child.wait().unwrap();
     }
-    let (started_at, find_processes_command) =
-        (Instant::now(), format!("grep -l LD_OF_THIS_TEST={seed} /proc/[0-9]*/environ 2>/dev/null"));
+    let find_processes_command = format!("grep -l LD_OF_THIS_TEST={seed} /proc/[0-9]*/environ 2>/dev/null");
     let leftover_processes = || {
         String::from_utf8(Command::new("sh").args(["-c", &find_processes_command]).output().unwrap().stdout).unwrap()
     };
-    while !leftover_processes().is_empty() {
-        assert!(started_at.elapsed() < Duration::from_secs(20), "leftover processes: {}", leftover_processes());
-        thread::sleep(Duration::from_millis(100));
-    }
+    wait_at_most(Duration::from_secs(20), "no process is left", leftover_processes, String::is_empty);
 }

@@ -28,13 +28,10 @@ fn start(timeout: &str) -> (MockNode, WebServer, Arc<AtomicBool>) {
 
 /// Sends a write, and closes the connection as Ctrl-C would. Returns once the write has been pending for [`STALL`].
 fn abandon_write(node: &MockNode, web: &WebServer, path: &str, value: &str) {
-    let (body, started_at) = (put(value), Instant::now());
+    let body = put(value);
     let headers = format!("Host: localhost\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
     write!(TcpStream::connect(web.address(1)).unwrap(), "POST {path} HTTP/1.1\r\n{headers}\r\n\r\n{body}").unwrap();
-    while !node.requests().iter().any(|line| line.contains(value)) {
-        assert!(started_at.elapsed() < TEST_TIMEOUT, "the write was not forwarded");
-        thread::sleep(STALL / 50);
-    }
+    wait_until("the write is forwarded", || node.requests(), |lines| lines.iter().any(|line| line.contains(value)));
     thread::sleep(STALL);
 }
 
