@@ -8,6 +8,7 @@ pub mod browser;
 pub mod checker;
 pub mod client_harness;
 mod connection;
+mod late_lines;
 #[cfg(target_os = "linux")]
 mod linux;
 pub mod marks;
@@ -23,7 +24,7 @@ mod unix;
 mod wait;
 pub mod web;
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, Read};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
@@ -37,6 +38,7 @@ use raft_lab::types::{EntryId, Role};
 use raft_lab::wire::client::{Answer, NodeStatus};
 
 pub use connection::{Connection, while_sending_slowly};
+use late_lines::{collect_lines, line_delay_from_env};
 #[cfg(target_os = "linux")]
 pub use linux::{preload_library, proc_status_value, with_resource_limit};
 pub use programs::{
@@ -146,6 +148,8 @@ pub struct TestCluster {
     ports: Vec<u16>,
     dir: TempDir,
     settings: Vec<(String, String)>,
+    /// How long the test holds back each line of the nodes that it starts. See `late_lines.rs`.
+    line_delay: Duration,
 }
 
 impl TestCluster {
@@ -215,6 +219,7 @@ impl TestCluster {
                 .chain(settings)
                 .map(|(key, value)| (key.to_string(), value.to_string()))
                 .collect(),
+            line_delay: line_delay_from_env(),
         }
     }
 
@@ -269,8 +274,12 @@ impl TestCluster {
         let node_state = &mut self.nodes[node - 1];
         assert!(node_state.process.is_none(), "node {node} is already running");
         let mut output_readers = Vec::new();
-        output_readers.extend(child.stdout.take().map(|stdout| collect_lines(stdout, &node_state.stdout_lines)));
-        output_readers.extend(child.stderr.take().map(|stderr| collect_lines(stderr, &node_state.stderr_lines)));
+        if let Some(stdout) = child.stdout.take() {
+            output_readers.push(collect_lines(stdout, &node_state.stdout_lines, self.line_delay));
+        }
+        if let Some(stderr) = child.stderr.take() {
+            output_readers.push(collect_lines(stderr, &node_state.stderr_lines, self.line_delay));
+        }
         node_state.process = Some(Process { stdin: child.stdin.take(), child, output_readers });
     }
 
@@ -319,7 +328,8 @@ impl TestCluster {
         (1..=self.size()).filter(|node| self.is_running(*node)).collect()
     }
 
-    /// Returns the node's log lines without their marks. Includes the lines from before any restart.
+    /// Returns the node's log lines without their marks. Includes the lines from before any restart, but may lack the
+    /// newest ones: see `late_lines.rs`.
     pub fn log_lines(&self, node: usize) -> Vec<String> {
         lock_lines(&self.nodes[node - 1].stdout_lines).iter().map(|line| Mark::strip(line).to_owned()).collect()
     }
@@ -534,15 +544,6 @@ impl Drop for TestCluster {
             let _ = std::fs::write(self.dir.path().join("all.log"), self.merged_output());
         }
     }
-}
-
-fn collect_lines(stream: impl Read + Send + 'static, lines: &Arc<Mutex<Vec<String>>>) -> JoinHandle<()> {
-    let lines = lines.clone();
-    thread::spawn(move || {
-        for line in BufReader::new(stream).lines().map_while(Result::ok) {
-            lock_lines(&lines).push(line);
-        }
-    })
 }
 
 fn lock_lines(lines: &Mutex<Vec<String>>) -> std::sync::MutexGuard<'_, Vec<String>> {
