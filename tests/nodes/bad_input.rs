@@ -128,6 +128,7 @@ fn leader_and_follower_reject_bad_lines() {
         }
         send_bad_input(&cluster, node, cluster.connect_or_fail(node), VALID_HELLO.as_bytes(), true);
     }
+    cluster.flush_log_lines();
     assert_eq!(cluster.leaders_by_term().len(), 1, "{}", cluster.recent_output());
     cluster.append("still here");
     assert_eq!(cluster.wait_for_equal_logs().len(), 2);

@@ -86,6 +86,7 @@ fn inaccessible_directory_only_postpones_snapshots() {
     cluster.kill(2);
     (0..3).for_each(|_| _ = cluster.append(&"x".repeat(2000)));
     cluster.wait_for_log_lines(1, "cannot check the file", 1);
+    cluster.flush_log_lines();
     assert!(cluster.log_lines_with(1, " SNAPSHOT ").is_empty(), "{}", cluster.recent_output());
     set_link(&link, target.path());
     cluster.wait_for_log_lines(1, "SNAPSHOT   made", 1);

@@ -59,6 +59,7 @@ fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
     cluster.kill(3 - leader);
     let output = client_harness::run_client(&[&cluster.peer_list()], &["--timeout", "2", "append", "on one node"]);
     assert_eq!(output.status.code(), Some(1), "{}\n{}", client_harness::utf8(&output.stdout), cluster.recent_output());
+    cluster.flush_log_lines();
     assert_eq!(cluster.log_lines_with(3, "has a conflicting log").len(), 1, "{}", cluster.recent_output());
     assert_eq!(cluster.status(3).map(|status| status.last), Some(last_entry), "node_3 must keep its log");
 
@@ -69,6 +70,7 @@ fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
     cluster.append("since the restore");
     let restored_log = cluster.wait_for_equal_logs();
     assert_eq!(restored_log[..full_log.len()], full_log, "{}", cluster.recent_output());
+    cluster.flush_log_lines();
     assert_eq!(cluster.log_lines_with(2, "has a conflicting log"), Vec::<String>::new());
 }
 

@@ -146,6 +146,7 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
     assert_eq!(cluster.log_lines_with(2, " ERROR ").len(), 3, "{}", cluster.recent_output());
     cluster.append("without it");
     assert_eq!(cluster.wait_for_equal_logs().len(), 11);
+    cluster.flush_log_lines();
     assert_eq!(
         cluster.count_events(1, |event| matches!(event.fact, EventKind::Disk { .. })),
         1,
@@ -274,10 +275,12 @@ fn check_corrupt_snapshot_is_rewritten(string_bytes: usize) {
     // Only the leader and the lagging follower are running, so this commits only if the snapshot transfer succeeds.
     cluster.append("committed by the leader and the one that was behind");
     cluster.wait_for_log_lines(leader, " ERROR ", 1);
+    cluster.flush_log_lines();
     let errors = cluster.log_lines_with(leader, " ERROR ");
     assert_eq!(errors.len(), 1, "{}", cluster.recent_output());
     assert_contains_all(&errors[0], &["snapshot on this node's disk is damaged", "writing a new one from memory"]);
     assert_eq!(cluster.wait_for_equal_logs().len(), string_count + 1);
+    cluster.flush_log_lines();
     assert!(cluster.log_lines_with(lagging, " ERROR ").len() <= 2, "{}", cluster.recent_output());
     cluster.assert_no_violations();
 }

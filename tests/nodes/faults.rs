@@ -16,6 +16,7 @@ fn inject(cluster: &TestCluster, node: usize, fault: &str) {
 
 /// Returns the index of the node's last log line that contains `part`.
 fn last_line_index(cluster: &TestCluster, node: usize, part: &str) -> usize {
+    cluster.flush_log_lines();
     cluster
         .log_lines(node)
         .iter()
@@ -33,6 +34,7 @@ fn delay_preserves_order_and_affects_only_one_peer() {
     texts.iter().for_each(|text| _ = cluster.append(text.trim_matches('"')));
     let log = cluster.wait_for_equal_logs();
     assert!(log.len() == 20 && log.iter().zip(&texts).all(|(line, text)| line.ends_with(text)), "{log:?}");
+    cluster.flush_log_lines();
     // For each string, returns the time between the leader's append and `node`'s append, according to the log
     // timestamps.
     let append_lags = |node: usize| {
@@ -68,17 +70,20 @@ fn one_way_cut_and_loss_drop_messages() {
     // Drop the followers' acknowledgements. The followers receive the entry, but the leader must not count it as
     // replicated.
     inject(&cluster, leader, &format!("cut --from {follower_a} {follower_b}"));
+    let entry = cluster.next_entry_id(leader);
     let mut client = cluster.connect_or_fail(leader);
     client.send("append \"nobody says yes\"").unwrap();
     [follower_a, follower_b].iter().for_each(|node| cluster.wait_for_log_lines(*node, "nobody says yes", 1));
-    assert!(cluster.log_lines_with(leader, "REPLICATED 2@").is_empty());
     cluster.wait_for_log_lines(leader, "no majority has answered", 1);
+    cluster.flush_log_lines();
+    assert!(cluster.log_lines_with(leader, &format!("REPLICATED {entry} ")).is_empty(), "{}", cluster.recent_output());
     inject(&cluster, leader, "heal");
 
     // Now drop the leader's messages to one follower. That follower's election timer must fire.
     for (fault, loss_rate) in [("cut --to", ""), ("loss", " 100%")] {
         let leader = cluster.wait_for_leader();
         let follower = cluster.other_nodes(leader)[0];
+        cluster.flush_log_lines();
         let count_before = cluster.log_lines_with(follower, "follower -> pre-candidate").len();
         inject(&cluster, leader, &format!("{fault} {follower}{loss_rate}"));
         cluster.wait_for_log_lines(follower, "follower -> pre-candidate", count_before + 1);
@@ -117,6 +122,7 @@ fn held_messages_wait_for_a_delivery_command() {
     let mut client = cluster.connect_or_fail(leader);
     client.send("append \"held\"").unwrap();
     cluster.wait_for_log_lines(leader, "\"held\" from client", 1);
+    cluster.flush_log_lines();
     assert!(
         [follower_a, follower_b].iter().all(|node| cluster.log_lines_with(*node, "\"held\"").is_empty()),
         "{}",
@@ -128,6 +134,7 @@ fn held_messages_wait_for_a_delivery_command() {
     // The follower's acknowledgement is now held. Wait longer than the election timeout and the peer reply timeout, to
     // check that nothing is committed and no timeout fires.
     thread::sleep(Duration::from_millis(2200));
+    cluster.flush_log_lines();
     assert!(
         cluster.log_lines_with(leader, "COMMIT").iter().all(|line| !line.contains("\"held\"")),
         "{}",
@@ -135,6 +142,7 @@ fn held_messages_wait_for_a_delivery_command() {
     );
     inject(&cluster, follower_a, &format!("pass {leader}"));
     assert!(client.read_line().unwrap().starts_with("ok "), "{}", cluster.recent_output());
+    cluster.flush_log_lines();
     assert!(cluster.log_lines_with(follower_b, "\"held\"").is_empty(), "{}", cluster.recent_output());
     assert!((1..=3).all(|node| cluster.log_lines_with(node, " lost: ").is_empty()), "{}", cluster.recent_output());
     assert!(
@@ -191,6 +199,7 @@ fn held_vote_survives_reconnection_of_candidate() {
         is_disconnected.then_some(())
     });
     cluster.wait_for_log_lines(candidate, &format!("node_{voter} connected"), 2);
+    cluster.flush_log_lines();
     assert!(cluster.log_lines_with(candidate, "candidate -> leader").is_empty(), "{}", cluster.recent_output());
     inject(&cluster, voter, &format!("pass {candidate}"));
     cluster.wait_for_log_lines(candidate, "candidate -> leader", 1);

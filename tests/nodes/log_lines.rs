@@ -44,6 +44,7 @@ fn log_lines_match_node_role_in_required_scenarios() {
     cluster.append("dead leader");
     cluster.start_node(old_leader);
     cluster.wait_for_equal_logs();
+    cluster.flush_log_lines();
     // Each redirect summary must show the role that the node had when it redirected the requests.
     for node in [new_leader, follower] {
         let summary = format!("redirected to node_{old_leader} (2 times since this was logged last)");
@@ -108,8 +109,10 @@ fn logged_time_since_last_heartbeat_matches_timestamps() {
     // Stop all timers, so that there are no periodic heartbeats or spontaneous elections. The `log` read below then
     // triggers the follower's last heartbeat.
     (1..=3).for_each(|node| drop(cluster.inject_fault(node, "timer off").unwrap()));
+    // A node does not log extra heartbeats during a burst of them. A gap of more than 500 ms ends any burst.
     std::thread::sleep(Duration::from_millis(600));
     let follower = cluster.other_nodes(leader)[0];
+    cluster.flush_log_lines();
     let heartbeat_count = cluster.log_lines_with(follower, " HEARTBEAT ").len();
     cluster.request(leader, "log").unwrap();
     cluster.wait_for_log_lines(follower, " HEARTBEAT ", heartbeat_count + 1);

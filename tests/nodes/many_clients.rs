@@ -85,6 +85,7 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
     }
     assert_eq!(clients[0].read_line().ok().as_deref(), Some(""), "the oldest idle client must be disconnected");
     assert!(send_request(&mut clients[299], "status").starts_with("status node="));
+    cluster.flush_log_lines();
     assert!(cluster.log_lines_with(1, "refused ").is_empty(), "{}", cluster.recent_output());
     // The node does not evict a client that has sent part of a line, so fill the node with clients in that state. The
     // number needed depends on timing, so add ten at a time until the node refuses a new client.
@@ -168,6 +169,7 @@ fn leader_stays_responsive_with_many_list_readers() {
         let response = send_request(&mut writer, &append_request);
         assert!(response.starts_with("ok "), "{response}");
     }
+    cluster.flush_log_lines();
     let leaders_before = cluster.leaders_by_term();
     let (stop, pages_read, pages_refused) = (AtomicBool::new(false), AtomicUsize::new(0), AtomicUsize::new(0));
     let (mut latencies, mut peak_kib) = (Vec::new(), 0);
@@ -220,6 +222,7 @@ fn leader_stays_responsive_with_many_list_readers() {
         latencies.len()
     );
     assert!(pages_read > reader_count, "only {pages_read} pages");
+    cluster.flush_log_lines();
     assert_eq!(cluster.leaders_by_term(), leaders_before, "unexpected election\n{}", cluster.recent_output());
     assert!(peak_kib < 150 * 1024, "{peak_kib} KiB");
     // Allow a whole second, because other tests load the machine at the same time.

@@ -112,6 +112,7 @@ fn check_committed_entry_survives(cluster: &mut TestCluster, damaged: usize, lag
     cluster.wait_until("the damaged node requests a pre-vote", || {
         (count_pre_votes(cluster) > old_pre_vote_count).then_some(())
     });
+    cluster.flush_log_lines();
     assert_eq!(cluster.leaders_by_term(), old_leaders, "{}", cluster.recent_output());
     let mut errors = Vec::new();
     for event in cluster.events(damaged).split_off(old_event_count) {
@@ -181,6 +182,7 @@ fn single_node_reports_lost_entry_and_continues() {
     cluster.start_node(1);
     commit_on_all_nodes(&cluster, "after");
     assert_eq!(cluster.wait_for_equal_logs().len(), 2);
+    cluster.flush_log_lines();
     let errors = cluster.log_lines_with(1, " ERROR ");
     assert!(matches!(&errors[..], [line] if line.contains(&format!("entry {entry} is lost"))), "{errors:?}");
 }
@@ -332,6 +334,7 @@ fn node_with_new_disk_discards_committed_file() {
     }
     cluster.readmit(3);
     assert!(contains_precious(&cluster.wait_for_equal_logs()));
+    cluster.flush_log_lines();
     assert_eq!(cluster.log_lines_with(3, "committed: discarded").len(), 1, "{}", cluster.recent_output());
 }
 
@@ -345,6 +348,7 @@ fn node_ignores_corrupt_committed_file() {
     [1, 2].into_iter().for_each(|node| cluster.start_node(node));
     commit_on_all_nodes(&cluster, "after");
     cluster.wait_for_log_lines(1, "committed: ignored: wrong checksum", 1);
+    cluster.flush_log_lines();
     assert!(cluster.log_lines_with(1, " ERROR ").is_empty(), "{}", cluster.recent_output());
 }
 
@@ -359,7 +363,7 @@ fn unwritable_committed_file_is_reported_once_and_retried() {
     cluster.wait_until("the file is written", || {
         read_committed_file(&cluster, 1).starts_with(&format!("{last_id} ")).then_some(())
     });
-    cluster.wait_for_log_lines(1, "three", 1);
+    cluster.flush_log_lines();
     let errors = cluster.log_lines_with(1, " ERROR ");
     assert!(matches!(&errors[..], [line] if line.contains("committed: cannot open the file")), "{errors:?}");
     cluster.assert_no_violations();

@@ -2,8 +2,6 @@
 //! counters, not timings. To print the numbers, run:
 //! `cargo test --test nodes resource_usage -- --include-ignored --nocapture`.
 
-use std::thread;
-use std::time::Duration;
 #[cfg(target_os = "linux")]
 use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt};
 
@@ -30,7 +28,7 @@ fn statuses(cluster: &TestCluster) -> Vec<NodeStatus> {
 #[cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 fn concurrent_appends_share_syncs_and_messages() {
     use crate::common::{TEST_TIMEOUT, retrying_client::RetryingClient};
-    use std::time::Instant;
+    use std::{thread, time::Instant};
 
     const CLIENTS: usize = 64;
     const APPENDS: usize = 50;
@@ -113,8 +111,10 @@ fn smallest_snapshot_threshold_does_not_snapshot_every_entry() {
     let leader = cluster.wait_for_leader();
     (0..STRING_COUNT).for_each(|number| _ = cluster.append(&number.to_string()));
     cluster.wait_for_equal_logs();
+    cluster.wait_for_log_lines(leader, "SNAPSHOT   made through", 1);
+    cluster.flush_log_lines();
     let snapshots = cluster.log_lines_with(leader, "SNAPSHOT   made through").len();
-    assert!(0 < snapshots && snapshots <= STRING_COUNT / 3, "{snapshots} snapshots: {}", cluster.recent_output());
+    assert!(snapshots <= STRING_COUNT / 3, "{snapshots} snapshots: {}", cluster.recent_output());
 }
 
 /// Returns the highest memory usage and the highest disk usage of any node, in KiB.
@@ -229,6 +229,7 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
     for _ in 0..5 {
         let leader = cluster.wait_for_leader();
         cluster.wait_for_equal_logs();
+        cluster.flush_log_lines();
         let election_count = cluster.leaders_by_term().len();
         let is_sent = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
         let is_received = |event: &Event| matches!(event.fact, EventKind::HeartbeatReceived { .. });
@@ -240,12 +241,13 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
         // bound.
         let outer_start = logged_heartbeats();
         let statuses_before = statuses(&cluster);
+        cluster.flush_log_lines();
         let inner_start = logged_heartbeats();
         let inner_end = cluster.wait_until("enough heartbeats are logged", || {
             Some(logged_heartbeats()).filter(|counts| counts[leader - 1] >= inner_start[leader - 1] + HEARTBEATS)
         });
         let statuses_after = statuses(&cluster);
-        thread::sleep(Duration::from_millis(20));
+        cluster.flush_log_lines();
         let outer_end = logged_heartbeats();
         if cluster.leaders_by_term().len() != election_count {
             continue;
@@ -257,7 +259,7 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
             let peers = if node == leader { 2 } else { 1 };
             let summary = format!("node_{node}: {messages} messages, {min_heartbeats} to {max_heartbeats} heartbeats");
             println!("{summary}");
-            // The bounds allow for heartbeats that a node has already sent, but whose log lines are not read yet.
+            // The bounds allow for heartbeats that a node has logged but not yet sent, or the other way round.
             let expected = peers * min_heartbeats.saturating_sub(2)..=peers * (max_heartbeats + 1);
             assert!(expected.contains(&messages), "{summary}\n{}", cluster.recent_output());
         }
@@ -279,14 +281,15 @@ fn restarting_follower_costs_leader_few_messages_and_no_syncs() {
         let heartbeats = |cluster: &TestCluster| {
             cluster.count_events(follower, |event| matches!(event.fact, EventKind::HeartbeatReceived { .. }))
         };
-        let before = heartbeats(&cluster);
         cluster.kill(follower);
+        let before = heartbeats(&cluster);
         cluster.start_node(follower);
         cluster.wait_until("the follower receives a heartbeat", || (heartbeats(&cluster) > before).then_some(()));
     }
     // The leader sends each regular heartbeat to both peers. Allow 6 more messages per restart, for one extra heartbeat
     // and for finding the end of the follower's log. Allow another 20 for the election and the initial append.
     let after = status(&cluster, leader);
+    cluster.flush_log_lines();
     let logged_heartbeats =
         cluster.count_events(leader, |event| matches!(event.fact, EventKind::HeartbeatSent { .. })) as u64;
     println!("{} messages, {logged_heartbeats} heartbeats, {RESTARTS} reconnects", after.sent);

@@ -54,6 +54,7 @@ fn forward(mut from: TcpStream, mut to: TcpStream, chunk_size: impl Fn() -> usiz
 
 /// Returns the log lines in which the node became a pre-candidate or stepped down as leader.
 fn election_lines(cluster: &TestCluster, node: usize) -> Vec<String> {
+    cluster.flush_log_lines();
     cluster
         .log_lines(node)
         .into_iter()

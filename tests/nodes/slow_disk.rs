@@ -96,6 +96,7 @@ fn slow_syncs_cause_no_duplicate_entries() {
     cluster.nodes.wait_for_equal_logs();
     for node in 1..=3 {
         cluster.nodes.wait_for_log_lines(node, "DISK       slow disk: write and sync took ", 1);
+        cluster.nodes.flush_log_lines();
         assert_eq!(cluster.nodes.log_lines_with(node, " DISK ").len(), 1, "expected at most one warning per minute");
     }
 }

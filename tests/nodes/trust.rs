@@ -32,6 +32,7 @@ fn leader_reports_two_processes_with_same_node_id() {
     cluster.wait_for_log_lines(leader, &expected, 1);
     // Generate traffic, to check that the leader does not repeat the error for every message.
     (0..20).for_each(|number| _ = cluster.append(&format!("string {number}")));
+    cluster.flush_log_lines();
     let error_lines = cluster.log_lines_with(leader, &expected);
     let _ = duplicate.kill().and_then(|()| duplicate.wait());
     assert_eq!(error_lines[0].matches(" at 127.0.0.1:").count(), 2, "expected both addresses in: {}", error_lines[0]);

@@ -232,6 +232,7 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
     let term =
         stdout.lines().find_map(|line| line.strip_prefix("Split vote in term ")?.split_once(':')?.0.parse().ok());
     let Some(term) = term else { cluster.fail(&format!("no split vote: {stdout}")) };
+    cluster.flush_log_lines();
     let events: Vec<_> = cluster.all_events().into_iter().filter(|event| event.term == term).collect();
     assert_eq!(
         events.iter().filter(|event| matches!(event.fact, EventKind::VotedForItself { .. })).count(),
@@ -239,7 +240,6 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
         "{stdout}"
     );
     assert!(events.iter().all(|event| event.role != Role::Leader), "{stdout}");
-    cluster.wait_for_log_lines(1, "heal: ", 1);
     assert!(cluster.log_lines_with(1, "heal: ").len() == 1, "expected exactly one heal: {stdout}");
     assert_few_faults_and_no_restart(&cluster);
     cluster.assert_no_violations();
@@ -256,6 +256,7 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
 }
 
 fn assert_few_faults_and_no_restart(cluster: &TestCluster) {
+    cluster.flush_log_lines();
     let count = |topic: &str| cluster.all_events().iter().filter(|event| event.fact.topic() == topic).count();
     assert_eq!(count("START"), cluster.size(), "{}", cluster.recent_output());
     // Allow one FAULT line from `TestCluster::start_first_election`, and 25 from the `split-vote` command.

@@ -386,6 +386,7 @@ fn node_handles_hand_typed_requests() {
     let reply = cluster.request(1, "\n  \nhelp\nappend \"x\"").unwrap();
     assert!(reply[0].starts_with("help one request per line: append \"text\""), "{reply:?}");
     assert!(reply[1].starts_with("ok "), "{reply:?}");
+    cluster.flush_log_lines();
     assert!(
         cluster.log_lines_with(1, "CLIENT").is_empty(),
         "a blank line must not be logged as an error: {}",

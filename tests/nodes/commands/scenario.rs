@@ -145,6 +145,7 @@ fn scenarios_run_on_live_cluster() {
     assert!(printed.contains("\n2 of 2 scenarios passed\n"), "{printed}");
     // The command must stay on one line, however long the client's path is.
     assert!(shorten_client_path(&printed).contains("$ client heal\n"), "{printed}");
+    cluster.flush_log_lines();
     // The story's text refers to term 2, but this cluster is in a later term. The output must show the actual term.
     let term = cluster.newest_term();
     for expected in [format!("✓ node_2 became leader in term {term}\n"), format!("learned of term {term} from")] {
@@ -180,6 +181,7 @@ fn scenario_restarts_leader_that_cannot_step_down() {
         "{}",
         combined_output(&output)
     );
+    cluster.flush_log_lines();
     assert_eq!(cluster.log_lines_with(leader, " START ").len(), 2);
 }
 

@@ -57,6 +57,7 @@ impl TestCluster {
 
     /// Returns the violations of Raft's properties in the output of all nodes.
     pub fn violations(&self) -> Vec<Violation> {
+        self.flush_log_lines();
         let mut audit = Audit::new();
         let mut violations: Vec<Violation> =
             self.all_events().into_iter().flat_map(|event| audit.observe(&Arc::new(event))).collect();

@@ -394,6 +394,12 @@ impl TestCluster {
         }
     }
 
+    /// Returns the id that the next entry of `leader` gets. It depends on how many elections there have been.
+    pub fn next_entry_id(&self, leader: usize) -> EntryId {
+        let status = self.wait_until("the leader reports its status", || self.status(leader));
+        EntryId::new(status.last.index + 1, status.term)
+    }
+
     /// Returns the node that reports itself as the leader of the newest term.
     pub fn leader(&self) -> Option<usize> {
         let statuses: Vec<NodeStatus> = self.running_nodes().into_iter().filter_map(|node| self.status(node)).collect();

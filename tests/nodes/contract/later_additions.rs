@@ -34,6 +34,7 @@ fn log_lines_have_marks_and_disk_ids() {
     let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     for node in 1..=3 {
+        cluster.wait_for_log_lines(node, " connected: ", 1);
         let lines = cluster.marked_log_lines(node);
         for (line, number) in lines.iter().zip(1..) {
             assert_eq!(split_mark(line).map(|(_, line_number)| line_number), Some(number), "{line}");
@@ -119,6 +120,7 @@ fn client_supports_resume_marks_and_html_output() {
     watch.kill().and_then(|()| watch.wait()).unwrap();
     assert!(split_mark(&line).is_some(), "{line}");
 
+    cluster.flush_log_lines();
     let log: String = (1..=3).flat_map(|node| cluster.marked_log_lines(node)).map(|line| line + "\n").collect();
     let page = expect_exit(0, client_command(&["columns", "-", "--html", "-"]), &log);
     // The HTML page must be self-contained.

@@ -110,6 +110,7 @@ fn requests_keep_their_reply_formats() {
     let line = watcher.read_line().unwrap_or_default();
     assert_log_line(&line);
     assert!(!line.contains('#'), "`watch` must omit the `#…` checksum suffix by default: {line}");
+    cluster.flush_log_lines();
     cluster.log_lines(leader).iter().for_each(|line| assert_log_line(line));
 }
 

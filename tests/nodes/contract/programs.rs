@@ -222,6 +222,7 @@ fn diagnostic_and_fault_commands_keep_their_interface() {
         STATUS_MEMBERS.split_whitespace().skip(2).all(|name| killed_node_json.contains(&format!("\"{name}\":null"))),
         "{json}"
     );
+    cluster.flush_log_lines();
     (1..=3).for_each(|node| cluster.kill(node));
     expect_exit(1, make_client(&["--timeout", "1", "status"]), "");
 

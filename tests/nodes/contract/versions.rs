@@ -172,6 +172,7 @@ fn node_reports_older_peer_once_and_limits_reconnects() {
     for node in [1, 2] {
         let expected = "node_3 runs an older version and does not understand this node; help: upgrade it";
         cluster.wait_for_log_lines(node, expected, 1);
+        cluster.flush_log_lines();
         assert_eq!(cluster.log_lines_with(node, expected).len(), 1, "{}", cluster.recent_output());
     }
     assert_eq!(

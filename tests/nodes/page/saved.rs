@@ -39,6 +39,7 @@ fn saved_page_and_replay_match_live_run() {
 
     // Save the nodes' log output, and replay it.
     let log = dir.path().join("run.log");
+    cluster.flush_log_lines();
     let lines: Vec<String> = (1..=3).flat_map(|node| cluster.log_lines(node)).collect();
     fs::write(&log, lines.join("\n") + "\n").unwrap();
     drop(web);
