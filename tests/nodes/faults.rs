@@ -99,6 +99,16 @@ fn one_way_cut_and_loss_drop_messages() {
     cluster.assert_no_violations();
 }
 
+/// A node logs only the first reason why a peer is offline. So only node 1 gets the fault: if node 2 cut the link
+/// first, node 1 could report a closed connection instead.
+#[test]
+fn cut_is_logged_as_the_reason_why_a_peer_is_offline() {
+    let cluster = TestCluster::start(2);
+    cluster.wait_for_log_lines(1, "node_2 connected", 1);
+    inject(&cluster, 1, "cut 2");
+    cluster.wait_for_log_lines(1, "node_2 offline: cut by a fault", 1);
+}
+
 /// Tests the commands that control message delivery by hand:
 ///
 /// - `hold` starts queueing the messages to a peer.
@@ -233,12 +243,24 @@ fn fault_is_logged_before_its_effect() {
 
 #[test]
 fn paused_node_does_nothing_until_pause_ends() {
-    let cluster = TestCluster::start(3);
-    let paused_leader = cluster.wait_for_leader();
+    // Only node 1 can become the leader until it is paused, because the timers of the other nodes are off.
+    let mut cluster = TestCluster::new_stopped(3, &[]);
+    let paused_leader = 1;
+    for follower in [2, 3] {
+        cluster.start_node(follower);
+        cluster.wait_until("the timers are off", || cluster.inject_fault(follower, "timer off").ok());
+    }
+    cluster.start_node(paused_leader);
     cluster.append("before");
+    cluster.wait_for_equal_logs();
+
     let started_at = Instant::now();
     inject(&cluster, paused_leader, "pause 4s");
     assert!(started_at.elapsed() < Duration::from_secs(4), "the reply must be sent before the pause");
+    for follower in [2, 3] {
+        inject(&cluster, follower, "timer on");
+    }
+
     // The kernel accepts the connection, but the node does not reply until the pause is over.
     let mut client = cluster.connect_or_fail(paused_leader);
     client.send("status").unwrap();
@@ -252,12 +274,11 @@ fn paused_node_does_nothing_until_pause_ends() {
         pause_line + 1,
         "the node logged while paused"
     );
-    assert_ne!(
-        cluster.leaders_by_term().last().map(|(_, leader)| leader.0 as usize),
-        Some(paused_leader),
-        "{}",
-        cluster.recent_output()
-    );
+
+    let paused_term = cluster.events(paused_leader)[pause_line].term;
+    let next_leader = cluster.leaders_by_term().into_iter().find(|(term, _)| *term > paused_term);
+    let Some((_, next_leader)) = next_leader else { cluster.fail("the other nodes have elected no leader") };
+    assert_ne!(next_leader.0 as usize, paused_leader, "{}", cluster.recent_output());
     cluster.assert_no_violations();
 }
 

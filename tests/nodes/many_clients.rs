@@ -135,10 +135,11 @@ fn pending_xml_rpc_call_is_not_evicted() {
     cluster.start_first_election();
     let leader = cluster.wait_for_leader();
     let followers: Vec<usize> = (1..=3).filter(|node| *node != leader).collect();
+    let entry = cluster.next_entry_id(leader);
     followers.iter().for_each(|node| cluster.pause(*node));
     let mut rpc_client = cluster.connect_or_fail(leader);
     assert!(rpc_client.send_bytes(SET_5_CALL.as_bytes()).is_ok());
-    cluster.wait_for_log_lines(leader, "APPEND     2@1 \"SET 5\" from client", 1);
+    cluster.wait_for_log_lines(leader, &format!("APPEND     {entry} \"SET 5\" from client"), 1);
     let _idle_clients: Vec<Connection> = (0..300)
         .map(|_| {
             let mut client = cluster.connect_or_fail(leader);

@@ -20,7 +20,7 @@ use crate::common::proxy::Proxy;
 #[cfg(unix)]
 use crate::common::terminal::Terminal;
 use crate::common::web::WebServer;
-use crate::common::{Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness};
+use crate::common::{Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness, wait_until};
 
 const NO_SNAPSHOTS_SLOW_TIMERS: [(&str, &str); 3] =
     [("SNAPSHOT_LOG_BYTES", "1073741824"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]];
@@ -268,13 +268,10 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
     let (file_watch, mut pipe_watch) =
         (WatchProcess::start(&cluster, File::create(&file)?.into()), WatchProcess::start(&cluster, Stdio::piped()));
     let mut pipe_lines = read_lines_lazily(pipe_watch.0.stdout.take().unwrap());
-    let wait_for_file_text = |part: &str, count| {
-        let has_text = |text: &String| text.matches(part).count() >= count;
-        cluster.wait_until("the file contains the expected lines", || fs::read_to_string(&file).ok().filter(has_text))
-    };
+    let read_file = || fs::read_to_string(&file).unwrap_or_default();
     // Wait until every watcher is connected to all nodes.
     for node_prefix in (1..=3).map(|node| format!(" node_{node} t")) {
-        wait_for_file_text(&node_prefix, 1);
+        wait_until("the file has a line of the node", read_file, |text| text.contains(&node_prefix));
         assert!(pipe_lines.any(|line| line.contains(&node_prefix)));
         while !event_stream.read_line()?.contains(&node_prefix) {}
     }
@@ -282,23 +279,18 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
     terminal.wait_for_row(0, &["HEARTBEAT"]);
 
     append_items(&cluster, 0..ITEM_COUNT);
-    // Send the final string directly to the leader. A follower would log a redirect that contains "the end", and
-    // `count_item_lines` would stop one line early.
-    cluster.request(cluster.wait_for_leader(), "append \"the end\"\n")?;
+    cluster.append("the end");
     // Each string has six lines: APPEND and COMMIT on each of three nodes.
-    assert_eq!(count_item_lines(std::iter::from_fn(|| event_stream.read_line().ok())), 6 * ITEM_COUNT);
-    assert_eq!(
-        (
-            count_item_lines(wait_for_file_text("\"the end\"", 6).lines().map(String::from)),
-            file_watch.stop_and_count_skipped()
-        ),
-        (6 * ITEM_COUNT, 0)
-    );
+    assert_eq!(count_item_lines(std::iter::from_fn(|| event_stream.read_line().ok())), Some(6 * ITEM_COUNT));
+    let lines_in_file =
+        cluster.wait_until("the file has the last commits", || count_item_lines(read_file().lines().map(String::from)));
+    assert_eq!((lines_in_file, file_watch.stop_and_count_skipped()), (6 * ITEM_COUNT, 0));
     // Act as a slow watcher: start reading the pipe only now, and read at most 4,000 lines per second.
     let received = count_item_lines(pipe_lines.enumerate().map(|(number, line)| {
         thread::sleep(Duration::from_millis(if number % 100 == 0 { 25 } else { 0 }));
         line
     }));
+    let received = received.expect("the slow watcher gets the last commits");
     let skipped = pipe_watch.stop_and_count_skipped();
     assert!(skipped > 0 && received + skipped >= 6 * ITEM_COUNT, "{received} lines, {skipped} skipped");
     #[cfg(unix)]
@@ -349,15 +341,21 @@ fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     Ok(())
 }
 
-/// Counts the lines that contain a string from [`append_items`]. Stops once all three nodes have logged the APPEND and
-/// the COMMIT of "the end". Also asserts that no line contains a colour code.
-fn count_item_lines(mut lines: impl Iterator<Item = String>) -> usize {
-    let (mut items, mut end_lines) = (0, 0);
-    while end_lines < 6 {
-        let line = lines.next().expect("each node logs an APPEND and a COMMIT line for the last string");
+/// Counts the lines that contain a string from [`append_items`], until all three nodes have logged the COMMIT of "the
+/// end". Returns `None` if the lines end before that. Also asserts that no line contains a colour code.
+fn count_item_lines(lines: impl Iterator<Item = String>) -> Option<usize> {
+    let mut count = 0;
+    let mut pending_nodes = vec![1, 2, 3];
+    for line in lines {
         assert!(!line.contains('\x1b') && !line.contains("\\u{1b}"), "{line}");
-        items += usize::from(line.contains("\"item"));
-        end_lines += usize::from(line.contains("\"the end\""));
+        count += usize::from(line.contains("\"item"));
+
+        if line.contains(" COMMIT ") && line.contains("\"the end\"") {
+            pending_nodes.retain(|node| !line.contains(&format!(" node_{node} t")));
+        }
+        if pending_nodes.is_empty() {
+            return Some(count);
+        }
     }
-    items
+    None
 }

@@ -271,20 +271,21 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
 #[test]
 fn restarting_follower_costs_leader_few_messages_and_no_syncs() {
     const RESTARTS: u64 = 8;
-    let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
+    // An election would change the counts, so the timeout is longer than the test.
+    let mut cluster = TestCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "20000-25000")]);
     let leader = cluster.wait_for_leader();
     cluster.append("only");
     cluster.wait_for_equal_logs();
     let follower = leader % 3 + 1;
-    let syncs_before = status(&cluster, leader).syncs;
+    let before = status(&cluster, leader);
     for _ in 0..RESTARTS {
         let heartbeats = |cluster: &TestCluster| {
             cluster.count_events(follower, |event| matches!(event.fact, EventKind::HeartbeatReceived { .. }))
         };
         cluster.kill(follower);
-        let before = heartbeats(&cluster);
+        let old_count = heartbeats(&cluster);
         cluster.start_node(follower);
-        cluster.wait_until("the follower receives a heartbeat", || (heartbeats(&cluster) > before).then_some(()));
+        cluster.wait_until("the follower receives a heartbeat", || (heartbeats(&cluster) > old_count).then_some(()));
     }
     // The leader sends each regular heartbeat to both peers. Allow 6 more messages per restart, for one extra heartbeat
     // and for finding the end of the follower's log. Allow another 20 for the election and the initial append.
@@ -301,7 +302,7 @@ fn restarting_follower_costs_leader_few_messages_and_no_syncs() {
     );
     assert_eq!(
         (after.syncs, after.term),
-        (syncs_before, 1),
+        (before.syncs, before.term),
         "the leader synced its disk or changed its term\n{}",
         cluster.recent_output()
     );

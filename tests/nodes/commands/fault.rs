@@ -163,15 +163,17 @@ fn fault_commands_fail_with_hint_when_faults_are_disabled() {
 
 #[test]
 fn partition_isolates_minority_until_healed() {
-    let mut cluster = TestCluster::start(5);
-    let old_leader = cluster.wait_for_leader();
+    let mut cluster = TestCluster::start_with(5, &SLOW_TIMERS);
     cluster.append("together");
+    cluster.wait_for_equal_logs();
+    let old_leader = cluster.wait_for_leader();
     // The minority consists of the leader and one follower.
     let others = cluster.other_nodes(old_leader);
     let join_ids = |nodes: &[usize]| nodes.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
     let (minority, majority) = ([old_leader, others[0]], &others[1..]);
-    // A new partition must replace an earlier one completely.
-    expect_success(&cluster, &["partition", &join_ids(&[old_leader])]);
+    // A new partition must replace an earlier one completely, or the majority would lack this node. Isolating a
+    // follower causes no election.
+    expect_success(&cluster, &["partition", &join_ids(&majority[..1])]);
     let stdout = expect_success(&cluster, &["partition", &join_ids(&minority), &join_ids(majority)]);
     assert!(stdout.contains("no majority: cannot commit") && stdout.contains("a majority: can elect"), "{stdout}");
     assert_eq!(stdout.matches(" is cut off from node_").count(), 5, "{stdout}");
@@ -188,7 +190,6 @@ fn partition_isolates_minority_until_healed() {
         cluster
             .wait_until("the node is connected only to its own side", || (count_connected() == Some(1)).then_some(()));
     }
-    cluster.wait_for_log_lines(old_leader, "offline: cut by a fault", 1);
     cluster.append("without two");
     assert_eq!(cluster.committed_strings(old_leader).map(|log| log.len()), Some(1));
 

@@ -175,9 +175,10 @@ fn node_reports_older_peer_once_and_limits_reconnects() {
         cluster.flush_log_lines();
         assert_eq!(cluster.log_lines_with(node, expected).len(), 1, "{}", cluster.recent_output());
     }
+    let entry = cluster.next_entry_id(leader);
     assert_eq!(
         cluster.request(leader, "append \"x\"").unwrap_or_default(),
-        ["ok 2@1"],
+        [format!("ok {entry}")],
         "nodes 1 and 2 must still commit"
     );
 
