@@ -11,7 +11,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, Stdio};
 use std::sync::{Arc, Mutex};
-use std::thread;
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use raft_lab::text::random::Random;
@@ -29,6 +29,8 @@ pub struct StudentCluster {
     web: WebServer,
     stdin: ChildStdin,
     output_lines: Arc<Mutex<Vec<String>>>,
+    /// The thread that fills `output_lines`. It ends when the client exits.
+    output_reader: JoinHandle<()>,
     file: PathBuf,
     _dir: TempDir,
 }
@@ -53,8 +55,17 @@ impl StudentCluster {
         let (stdin, stdout) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
         let output_lines = Arc::new(Mutex::new(Vec::new()));
         let lines = output_lines.clone();
-        thread::spawn(move || stdout.lines().map_while(Result::ok).for_each(|line| lines.lock().unwrap().push(line)));
-        StudentCluster { web: WebServer::from_process(child, port), stdin, output_lines, file, _dir: dir }
+        let output_reader = thread::spawn(move || {
+            stdout.lines().map_while(Result::ok).for_each(|line| lines.lock().unwrap().push(line))
+        });
+        StudentCluster {
+            web: WebServer::from_process(child, port),
+            stdin,
+            output_lines,
+            output_reader,
+            file,
+            _dir: dir,
+        }
     }
 
     fn send_command(&mut self, line: &str) {
@@ -66,8 +77,11 @@ impl StudentCluster {
         self.web.post(1, "/admin/append", &format!(r#"{{"text":"{text}"}}"#)).expect_status(200);
     }
 
-    fn count_lines(&self, part: &str) -> usize {
-        self.output_lines.lock().unwrap().iter().filter(|line| line.contains(part)).count()
+    /// Ends the client, and returns its complete output.
+    fn quit(mut self) -> String {
+        self.send_command("quit");
+        wait_until("the client's output ends", || self.output_reader.is_finished(), |has_ended| *has_ended);
+        self.output()
     }
 
     /// Waits until at least `count` output lines contain `part`.
@@ -118,11 +132,14 @@ fn restart_loads_latest_version_of_file() {
     fs::write(&cluster.file, fast_node_code().replace("runs, a follower", "is the new one, a follower")).unwrap();
     cluster.send_command("start 2");
     cluster.wait_for_lines(1, "node_2  | node 2 is the new one");
-    // `/page/news` returns the updates that the web page displays.
-    let updates = cluster.web.get(1, "/page/news").expect_status(200).body;
-    assert!(updates.contains(r#"node_2 starts"#) && updates.contains(r#""words":"\"ADD 1\"""#), "{updates}");
+    cluster.wait_for_page_updates(&["node_2 starts", r#""words":"\"ADD 1\"""#]);
     assert!(cluster.web.get(1, "/keys/a").expect_status(409).error().contains("no keys"));
-    assert_eq!(cluster.count_lines(VIOLATION_PREFIX), 0, "{}", cluster.output());
+
+    // The client checks the rules only once per second. This remark shows that it has checked the whole run.
+    cluster.send_command("stop 1\nstop 2\nstop 3");
+    cluster.wait_for_page_updates(&["no node is running"]);
+    let output = cluster.quit();
+    assert!(!output.contains(VIOLATION_PREFIX), "{output}");
 }
 
 /// Tests two exceptions: one from calling a stopped node, and one from a call with too many arguments. The traceback in
@@ -205,8 +222,7 @@ fn rule_violations_are_flagged() {
 
 /// Injects random faults and appends strings, in real time. Returns an error if the client flags a violation.
 fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(), String> {
-    let (mut cluster, mut rng, started_at) =
-        (StudentCluster::start(&node.code), Random::from_seed(seed), Instant::now());
+    let (cluster, mut rng, started_at) = (StudentCluster::start(&node.code), Random::from_seed(seed), Instant::now());
     let mut append_count = 0;
     while started_at.elapsed() < duration {
         let (target, peer) = (1 + rng.below(3), 1 + rng.below(2));
@@ -233,13 +249,12 @@ fn run_random_actions(node: &Variant, seed: u64, duration: Duration) -> Result<(
         let max_pause = Duration::from_secs(if rng.one_in(3) { 25 } else { 4 });
         thread::sleep(rng.duration(Duration::from_millis(10), max_pause));
     }
-    cluster.send_command("quit");
-    thread::sleep(Duration::from_secs(1));
-    if cluster.count_lines(VIOLATION_PREFIX) == 0 {
-        Ok(())
-    } else {
-        Err(format!("{} with the seed {seed}:\n{}", node.name, cluster.output()))
+
+    let output = cluster.quit();
+    if output.contains(VIOLATION_PREFIX) {
+        return Err(format!("{} with the seed {seed}:\n{output}", node.name));
     }
+    Ok(())
 }
 
 /// Runs random faults against a random sample of the correct nodes.
