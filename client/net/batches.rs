@@ -21,11 +21,12 @@ pub struct Batches<L> {
     receiver: Receiver<FeedItem<L>>,
     /// Has no entry for a node until the first attempt to connect has ended.
     is_connected: BTreeMap<NodeId, bool>,
+    backlog_timeout: Duration,
 }
 
 impl<L: AsRef<str>> Batches<L> {
     pub fn new(receiver: Receiver<FeedItem<L>>) -> Batches<L> {
-        Batches { receiver, is_connected: BTreeMap::new() }
+        Batches { receiver, is_connected: BTreeMap::new(), backlog_timeout: BACKLOG_TIMEOUT }
     }
 
     /// Blocks until there is a batch. Returns `None` if all senders were dropped.
@@ -36,7 +37,7 @@ impl<L: AsRef<str>> Batches<L> {
     /// Like [`Batches::receive`], but also waits until `node_count` nodes have sent their backlog or are unreachable.
     pub fn receive_first(&mut self, node_count: u64) -> Option<Vec<FeedItem<L>>> {
         let mut items = receive_batch(&self.receiver, Duration::MAX)?;
-        let deadline = Instant::now() + BACKLOG_TIMEOUT;
+        let deadline = Instant::now() + self.backlog_timeout;
         // `links` has the pair (node, peer) for each connection that was opened in this batch and is still open.
         let (mut batch, mut links) = (Vec::new(), BTreeSet::new());
         while !items.is_empty() {
@@ -78,6 +79,8 @@ mod tests {
     use super::*;
 
     const CONNECTED: &str = "PEER       node_2 connected: 127.0.0.1:2, disk a52bdc423b8620a5";
+    /// A backlog timeout that a stalled machine does not reach.
+    const LONG_TIMEOUT: Duration = Duration::from_secs(20);
 
     fn leader_line(text: &str) -> FeedItem<String> {
         FeedItem::Line(NodeId(1), format!("12:00:00.000 node_1 t1  LEADER    {text} #14qztk"))
@@ -95,6 +98,7 @@ mod tests {
     #[test]
     fn batch_waits_for_backlog_of_node_that_a_peer_has_reached() {
         let (sender, mut batches) = without_node_2();
+        batches.backlog_timeout = LONG_TIMEOUT;
         sender.send(leader_line(CONNECTED)).unwrap();
         thread::spawn(move || {
             thread::sleep(BACKLOG_TIMEOUT / 4);
@@ -106,16 +110,17 @@ mod tests {
     #[test]
     fn only_a_connection_to_an_unreachable_node_delays_a_batch() {
         let (sender, mut batches) = without_node_2();
-        let mut is_delayed = |lines: &[&str]| {
+        let mut is_delayed = |timeout: Duration, lines: &[&str]| {
+            batches.backlog_timeout = timeout;
             lines.iter().for_each(|line| sender.send(leader_line(line)).unwrap());
             let started_at = Instant::now();
             assert_eq!(batches.receive().unwrap().len(), lines.len());
-            started_at.elapsed() >= BACKLOG_TIMEOUT
+            started_at.elapsed() >= timeout
         };
-        assert!(is_delayed(&[CONNECTED]));
-        assert!(!is_delayed(&["HEARTBEAT  sent to node_2"]), "the client waits only once");
-        assert!(!is_delayed(&[CONNECTED, "PEER       node_2 lost: closed by it"]));
-        assert!(!is_delayed(&[&CONNECTED.replace("node_2", "node_3")]));
-        assert!(!is_delayed(&[&format!("COMMIT     2@1 \"ü {CONNECTED}\"")]));
+        assert!(is_delayed(BACKLOG_TIMEOUT, &[CONNECTED]));
+        assert!(!is_delayed(LONG_TIMEOUT, &["HEARTBEAT  sent to node_2"]), "the client waits only once");
+        assert!(!is_delayed(LONG_TIMEOUT, &[CONNECTED, "PEER       node_2 lost: closed by it"]));
+        assert!(!is_delayed(LONG_TIMEOUT, &[&CONNECTED.replace("node_2", "node_3")]));
+        assert!(!is_delayed(LONG_TIMEOUT, &[&format!("COMMIT     2@1 \"ü {CONNECTED}\"")]));
     }
 }

@@ -218,37 +218,59 @@ mod tests {
         Ok(())
     }
 
+    /// A timeout that a stalled machine does not reach.
+    const LONG_TIMEOUT: Duration = Duration::from_secs(20);
+
     #[test]
-    fn wait_for_slot_blocks_and_spares_new_connections() -> io::Result<()> {
-        let (streams, _clients) = connect_pairs(4)?;
-        let slots = Slots::new(2);
-        let first = slots.wait_for_slot(&streams[0], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
-        let second = slots.wait_for_slot(&streams[1], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
+    fn wait_for_slot_blocks_until_a_slot_is_freed() -> io::Result<()> {
+        let (streams, _clients) = connect_pairs(2)?;
+        let slots = Slots::new(1);
+        let first = slots.wait_for_slot(&streams[0], LONG_TIMEOUT).unwrap();
         assert!(first.mark_busy());
+
         std::thread::scope(|threads| {
-            let waiter = threads.spawn(|| slots.wait_for_slot(&streams[2], MIN_IDLE * 20));
-            // The second connection has sent nothing yet, but is too new to be evicted.
+            let waiter = threads.spawn(|| slots.wait_for_slot(&streams[1], LONG_TIMEOUT));
             std::thread::sleep(MIN_IDLE / 4);
-            assert!(second.mark_busy() && !waiter.is_finished());
+            assert!(!waiter.is_finished(), "the only slot is in use");
+
             drop(first);
-            assert!(
-                waiter.join().is_ok_and(|third| third.is_some_and(|third| third.mark_busy())),
-                "the first slot was freed"
-            );
+            assert!(waiter.join().unwrap().is_some_and(|second| second.mark_busy()), "the first slot was freed");
         });
-        let third = slots.wait_for_slot(&streams[2], MIN_IDLE * 20).ok_or(io::ErrorKind::Other)?;
-        assert!(third.mark_busy());
-        assert!(slots.wait_for_slot(&streams[3], MIN_IDLE).is_none(), "both connections stay busy");
-        let start = Instant::now();
-        assert!(
-            slots.wait_for_slot(&streams[3], MIN_IDLE).is_none() && start.elapsed() < MIN_IDLE,
-            "the timeout has already expired, so there is no second wait"
-        );
+        Ok(())
+    }
+
+    #[test]
+    fn wait_for_slot_evicts_only_after_the_minimum_idle_time() -> io::Result<()> {
+        let (streams, _clients) = connect_pairs(3)?;
+        let slots = Slots::new(1);
+
+        let connected_at = Instant::now();
+        let first = slots.wait_for_slot(&streams[0], LONG_TIMEOUT).unwrap();
+        let second = slots.wait_for_slot(&streams[1], LONG_TIMEOUT).expect("a silent connection is evicted");
+        assert!(connected_at.elapsed() >= MIN_IDLE, "a new connection is spared");
+        assert!(!first.mark_busy());
+
+        assert!(second.mark_busy());
+        let idle_since = Instant::now();
         second.mark_idle();
-        assert!(
-            slots.wait_for_slot(&streams[3], MIN_IDLE * 20).is_some() && !second.mark_busy(),
-            "an idle connection is eventually evicted"
-        );
+        assert!(slots.wait_for_slot(&streams[2], LONG_TIMEOUT).is_some(), "an idle connection is evicted");
+        assert!(idle_since.elapsed() >= MIN_IDLE, "a connection that was just busy is spared");
+        assert!(!second.mark_busy());
+        Ok(())
+    }
+
+    #[test]
+    fn timeout_of_wait_for_slot_counts_from_the_last_acquired_slot() -> io::Result<()> {
+        let (streams, _clients) = connect_pairs(2)?;
+        let slots = Slots::new(1);
+        let first = slots.wait_for_slot(&streams[0], LONG_TIMEOUT).unwrap();
+        assert!(first.mark_busy());
+        assert!(slots.wait_for_slot(&streams[1], MIN_IDLE).is_none(), "the connection stays busy");
+
+        slots.lock().last_acquired -= LONG_TIMEOUT;
+        let started_at = Instant::now();
+        assert!(slots.wait_for_slot(&streams[1], LONG_TIMEOUT).is_none());
+        assert!(started_at.elapsed() < LONG_TIMEOUT, "the timeout has already expired, so there is no second wait");
         Ok(())
     }
 }

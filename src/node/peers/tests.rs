@@ -151,7 +151,8 @@ fn reconnects_if_a_request_gets_no_reply() {
 fn reconnects_if_the_peer_has_reconnected() {
     let peer = MockPeer::start(NO_REPLY_TIMEOUT);
     let _dead_connection = peer.answer(peer.accept());
-    thread::sleep(MIN_CONNECTION_AGE);
+    // The connection must be older than the limit, also according to a coarse clock.
+    thread::sleep(MIN_CONNECTION_AGE + Duration::from_millis(100));
     peer.link.outbox.force_push(OutboxItem::PeerSaidHello);
     peer.accept();
 }
