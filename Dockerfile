@@ -2,16 +2,18 @@
 # It does not require BuildKit.
 FROM rust:1.95-slim-bookworm AS build
 WORKDIR /raft-lab
-COPY Cargo.toml Cargo.lock ./
-COPY src src
-COPY client client
-RUN cargo build --profile quick --locked --offline
+# .dockerignore selects the files.
+COPY . .
+# Optimizing the crate of the `client` binary would take half of the build time. The library is optimized, and with it
+# the nodes. Level 0 turns on debug assertions and overflow checks, unless debug assertions are turned off explicitly.
+RUN cargo build --release --locked --offline --bin node \
+ && cargo rustc --release --locked --offline --bin client -- -C opt-level=0 -C debug-assertions=off
 
 FROM debian:bookworm-slim
 # Create /data owned by `raft`: a new named volume inherits that owner.
 RUN useradd --uid 10001 --no-create-home --home-dir /data --shell /usr/sbin/nologin raft \
  && install -d -o raft -g raft -m 750 /data
-COPY --from=build /raft-lab/target/quick/node /raft-lab/target/quick/client /usr/local/bin/
+COPY --from=build /raft-lab/target/release/node /raft-lab/target/release/client /usr/local/bin/
 USER raft
 # RAFT_LAB_IMAGE makes the client suggest Docker commands in its messages.
 ENV DATA_DIR=/data RAFT_LAB_IMAGE=1

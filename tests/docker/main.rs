@@ -2,8 +2,8 @@
 //! for students' Python nodes. `.ci/run` runs them with `cargo test --test docker -- --ignored`.
 //!
 //! `cluster.rs` starts the cluster. `readme.rs` runs the commands of README.md, and `data.rs` those of
-//! client/docs/data.md. Set `COMPOSE=docker-compose` to use Compose 1. Do not run the browser tests at the same time;
-//! `tests/nodes/page.rs` says why.
+//! client/docs/data.md. `image.rs` checks the build. Set `COMPOSE=docker-compose` to use Compose 1. Do not run the
+//! browser tests at the same time; `tests/nodes/page.rs` says why.
 //!
 //! Besides the nodes, Compose starts three containers. `client` runs a demo and exits, `web` serves HTTP, and `lab`
 //! stays up so that client commands can be executed in it.
@@ -13,6 +13,7 @@
 
 mod cluster;
 mod data;
+mod image;
 mod readme;
 
 use std::fs;
@@ -520,13 +521,6 @@ fn image_is_set_up_correctly(_: &ComposeCluster) {
     });
     assert_eq!(docker(&["exec", "node_1", "id", "-un"]).trim(), "raft");
     assert_eq!(docker(&["exec", "node_1", "stat", "-c", "%U", "/data", "/data/wal.1"]), "raft\nraft\n");
-    // Only debug builds may read `RAFT_LAB_WINDOWS_SOCKETS`, which makes tests imitate Windows sockets. Check that the
-    // image's binaries do not contain that name.
-    let grep_script = "grep -c -a RAFT_LAB_WINDOWS_SOCKETS /usr/local/bin/node /usr/local/bin/client || true";
-    assert_eq!(
-        docker(&["exec", "node_1", "sh", "-c", grep_script]),
-        "/usr/local/bin/node:0\n/usr/local/bin/client:0\n"
-    );
     // Unset `RAFT_LAB_IMAGE` to imitate another container, such as a dev container. The client must then also look for
     // nodes that `client cluster` has started on localhost.
     let command = "docker run --rm --network none raft-lab env -u RAFT_LAB_IMAGE client status";
