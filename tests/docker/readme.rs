@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::cluster::{
-    ComposeCluster, PROJECT, THREE_NODES, compose_with_default_timers, docker, is_compose_1, run_manual_command,
-    run_ok, wait_for,
+    ComposeCluster, PROJECT, THREE_NODES, build_image, compose_with_default_timers, docker, is_compose_1,
+    run_manual_command, run_ok, wait_for,
 };
 
 const README: &str = include_str!("../../README.md");
@@ -94,6 +94,25 @@ fn first_screen_runs_and_tests_the_project() {
 #[test]
 fn first_screen_fits_in_80_columns() {
     assert_eq!(README.lines().take(FIRST_SCREEN_LINES).find(|line| line.chars().count() > 80), None);
+}
+
+/// Runs the two commands for people without Docker, with the image's `client` in place of `cargo run`. They use the
+/// default ports, so they run in a container without a network, where those ports are free.
+#[test]
+#[ignore = "needs Docker"]
+fn commands_without_docker_append_a_string() {
+    let [cluster, append] = ["-- cluster", "-- append"].map(|part| {
+        command(part).strip_prefix("cargo run --release --bin client -- ").expect("the command runs the client")
+    });
+    build_image();
+
+    let script = format!(
+        "unset RAFT_LAB_IMAGE
+         client {cluster} > run.log &
+         timeout 60 sh -c 'until grep -qs START run.log; do sleep 0.1; done' && client {append}"
+    );
+    let output = docker(&["run", "--rm", "-w", "/tmp", "--network", "none", "raft-lab", "sh", "-c", &script]);
+    assert!(output.starts_with("ok ") && output.ends_with(" \"hello\"\n"), "{output}");
 }
 
 /// Follows the README's walk-through on a cluster without pre-vote and marks, and then removes the containers.
