@@ -19,7 +19,7 @@
     constructor(box, tape, walkthrough, again) {
       this.tape = tape;
       this.walkthrough = walkthrough;
-      /** @type {{words: (state: any) => string} | null} */
+      /** @type {{parts: (state: any) => string[]} | null} */
       this.event = null;
       // The event was searched in `count` lines, up to the line `last`.
       this.searched = { count: 0, last: undefined };

@@ -22,6 +22,20 @@
   const ids = (/** @type {Node[]} */ nodes) => names(nodes.map(({ id }) => id));
 
   /**
+   * A message of this term that is in flight on this link, if the messages are known.
+   * @param {State} state
+   * @param {[Node, Node]} link
+   * @param {RegExp} kind matches the text of the message
+   * @param {number} term
+   */
+  function inFlight(state, [from, to], kind, term) {
+    /** @type {{from: number, to: number, text: string}[]} */
+    const messages = state.messages ?? [];
+    const onLink = messages.filter((message) => message.from === from.id && message.to === to.id);
+    return onLink.find(({ text }) => kind.test(text) && text.split(' ')[1] === `term=${term}`);
+  }
+
+  /**
    * Why a message has not got from one node to the other, or '' if no reason is known. `peer` is the one of them that
    * the sentence names.
    * @param {State} state
@@ -30,14 +44,13 @@
    * @param {RegExp} kind matches the text of the message
    */
   function obstacle(state, peer, [from, to], kind) {
-    const term = new RegExp(`^\\S+ term=${(from === peer ? to : from).term} `);
-    const sent = state.messages?.find((/** @type {any} */ one) => one.from === from.id && one.to === to.id && kind.test(one.text) && term.test(one.text));
+    const sent = inFlight(state, [from, to], kind, (from === peer ? to : from).term);
     if (sent) return `${from === peer ? 'reply' : meaning.message(sent.text)[1]} in flight`;
     if (!peer.up) return fold.absence(peer);
     if (peer.pausedUntil > state.at) return 'paused';
     if (isBlocked(state, from, to)) return 'link cut';
     const trouble = fold.trouble(state, from.id, to.id);
-    return !trouble ? '' : trouble.kind === 'loss' ? 'link drops messages' : trouble.words === 'held' ? 'messages held' : 'link delayed';
+    return !trouble ? '' : trouble.kind === 'loss' ? 'link drops messages' : from.hold[to.id] ? 'messages held' : 'link delayed';
   }
 
   /**
@@ -177,6 +190,6 @@
     return `${open}: it is ${on}, but ${holders.includes(lead) ? uncounted(state, id, lead, holders) : 'no leader can commit it now.'}`;
   }
 
-  const entries = { ENTRIES, copies, currentLeader, explain, grouped, holdersOf, ids, needs, obstacle, rule, uncommitted };
+  const entries = { ENTRIES, copies, currentLeader, explain, grouped, holdersOf, ids, inFlight, needs, obstacle, rule, uncommitted };
   Object.assign(Page, { entries });
 })();

@@ -10,8 +10,8 @@
    *   sameCluster: (pos: number, from: number, to: number) => Line[]}} Tape
    * @typedef {'election' | 'candidates' | 'denial' | 'string' | 'rejection' | 'truncate' | 'crash' | 'start' | 'fault'} Kind
    *
-   * `line`: the line that makes it an event. `words(state)`: its sentence.
-   * @typedef {{kind: Kind, line: Line, words: (state: State) => string}} RunEvent
+   * `line`: the line that makes it an event. `parts(state)`: what happened, and then optional details.
+   * @typedef {{kind: Kind, line: Line, parts: (state: State) => string[]}} RunEvent
    */
   // The lines of one election are at most this many positions apart.
   const NEAR = 1000;
@@ -135,34 +135,34 @@
     // The leader does not wait for further votes. A student's candidate has no line for a vote.
     const voters = votes.filter((one) => one.kind === 'received' && one.node === node);
     const by = voters.length ? ` by ${voters.length + 1} of ${voters[0].size} nodes: itself${voters.length > 1 ? ',' : ' and'} ${names(voters.map(({ peer }) => peer))}` : '';
-    return why.join(`node_${node} was elected leader of term ${term}${by}.`, whyElected(tape, pos, votes));
+    return [`node_${node} was elected leader of term ${term}${by}.`, whyElected(tape, pos, votes)];
   }
 
   /** @param {Line} line a START line @param {State} state */
   function ofStart({ node, term, last, snapshot }, state) {
-    if (!last?.i) return `node_${node} ${term ? 'restarted' : 'started'}.`;
+    if (!last?.i) return [`node_${node} ${term ? 'restarted' : 'started'}.`];
     const verb = state.nodes[node - 1].commit > snapshot.i ? 'learned' : 'must learn';
-    return `node_${node} restarted with its log. commitIndex is volatile: the node ${verb} it again from a leader.`;
+    return [`node_${node} restarted with its log.`, `commitIndex is volatile: the node ${verb} it again from a leader.`];
   }
 
   /**
-   * The sentence of an event, as a function of the state: a string is committed later, for example.
+   * The sentences of an event, as a function of the state: a string is committed later, for example.
    * @param {Kind} kind
    * @param {Tape} tape
    * @param {number} pos
-   * @returns {(state: State) => string}
+   * @returns {(state: State) => string[]}
    */
-  function wordsOf(kind, tape, pos) {
+  function partsOf(kind, tape, pos) {
     const line = tape.lines[pos];
-    const fixed = kind === 'crash' ? ofCrash(line, tape.stateAt(pos)) : kind === 'election' ? ofElection(tape, pos) : '';
-    return (state) => {
-      switch (kind) {
-        case 'string': return ofString(line, state);
-        case 'truncate': return entries.explain(state, state.notice?.line ? state.notice : line.first);
-        case 'start': return ofStart(line, state);
-        default: return fixed || sentences.ofLine(line, state);
-      }
-    };
+    const always = (/** @type {string[]} */ parts) => () => parts;
+    switch (kind) {
+      case 'crash': return always([ofCrash(line, tape.stateAt(pos))]);
+      case 'election': return always(ofElection(tape, pos));
+      case 'string': return (state) => [ofString(line, state)];
+      case 'truncate': return (state) => [entries.explain(state, state.notice?.line ? state.notice : line.first)];
+      case 'start': return (state) => ofStart(line, state);
+      default: return (state) => [sentences.ofLine(line, state)];
+    }
   }
 
   /**
@@ -180,7 +180,7 @@
       if (!kind || (isSplit && kind === 'fault')) continue;
       // The page may show the middle of an election whose winner is on the tape already.
       const won = kind === 'candidates' && tape.sameCluster(pos, pos, pos + NEAR).find((one) => isElected(one) && one.term === lines[pos].term);
-      return { kind: won ? 'election' : kind, line: won || lines[pos], words: wordsOf(kind, tape, pos) };
+      return { kind: won ? 'election' : kind, line: won || lines[pos], parts: partsOf(kind, tape, pos) };
     }
     return null;
   }
@@ -201,27 +201,53 @@
   }
 
   /**
-   * The sentence on top of the page. A reason why the cluster cannot commit replaces the last event, unless that is a
-   * crash, a restart or a rejected request. Any other reason follows the event.
+   * What the headline begins with: the chosen line, or else the last event. A reason why the cluster cannot commit
+   * replaces the event, unless that is a crash, a restart or a rejected request.
+   * @param {State} state
+   * @param {RunEvent | null} event
+   * @param {Line | null} chosen
+   * @param {boolean} isBlocked there is such a reason
+   * @returns {{line: Line, parts: string[]} | null}
+   */
+  function openingOf(state, event, chosen, isBlocked) {
+    const words = chosen && sentences.ofLine(chosen, state);
+    if (words) return { line: chosen, parts: [words] };
+    if (!event) return null;
+
+    const isRestart = event.kind === 'start' && event.line.term > 0;
+    const isBrief = isRestart || event.kind === 'crash' || event.kind === 'rejection';
+    return isBrief || !isBlocked ? { line: event.line, parts: event.parts(state) } : null;
+  }
+
+  /**
+   * The sentence on top of the page: what has happened, and then the reason for the cluster's state.
    * @param {State} state
    * @param {RunEvent | null} event
    * @param {Line | null} chosen a line that takes the place of the event
    */
   function headline(state, event, chosen) {
-    const blocker = why.blocker(state);
-    // This line completes a majority, and the node acts on that in its next line.
-    if ((chosen?.kind === 'received' || chosen?.kind === 'replicated') && (chosen.votes ?? chosen.copies) > chosen.size / 2) return sentences.ofLine(chosen, state);
+    // This line completes a majority, so the reason may be outdated in the node's next line.
+    const isCount = chosen?.kind === 'received' || chosen?.kind === 'replicated';
+    if (isCount && (chosen.votes ?? chosen.copies) > chosen.size / 2) return sentences.ofLine(chosen, state);
+
     // The reason describes this candidate anyway.
-    if (chosen?.role?.includes('CAND') && chosen.kind !== 'denied' && blocker.startsWith(`node_${chosen.node} is `)) return blocker;
-    const isBrief = event && (event.kind === 'crash' || event.kind === 'rejection' || (event.kind === 'start' && event.line.term > 0));
-    const first = (chosen && sentences.ofLine(chosen, state)) || (event && (isBrief || !blocker) ? event.words(state) : '');
-    const namesLeader = first && (chosen || !['crash', 'fault', 'start'].includes(event?.kind ?? ''));
-    const reason = blocker || why.aside(state) || (namesLeader ? '' : why.status(state));
+    const blocker = why.blockingReason(state);
+    if (chosen && chosen.kind !== 'denied' && blocker?.candidate === chosen.node) return why.join(...blocker.parts);
+
+    const opening = openingOf(state, event, chosen, Boolean(blocker));
+    const namesLeader = opening && (chosen || !['crash', 'fault', 'start'].includes(event?.kind ?? ''));
+    const reason = blocker || why.aside(state) || { parts: namesLeader ? [] : [why.status(state)] };
+    const reasonWords = why.join(...reason.parts);
+    if (!opening) return reasonWords;
+
+    const [summary, details] = opening.parts;
+    const others = state.nodes.some((/** @type {any} */ node) => node.up) && alsoAbsent(opening.line, state);
     // Of several denials, one is enough.
-    const isRepeated = reason.includes(first) || ((chosen || event?.line)?.kind === 'denied' && /^[^"]* denied /.test(reason));
-    const isLong = reason && first.length + reason.length > ROOM;
-    const others = first && !reason.startsWith('No node is ') && alsoAbsent(chosen && sentences.ofLine(chosen, state) ? chosen : event?.line, state);
-    return why.join(!isRepeated && (isLong ? first.replace(/^(node_\d (?:was elected|restarted) .*?\.) .*/, '$1') : first), others, reason);
+    const isRepeated = reason.parts.includes(summary) || (opening.line.kind === 'denied' && reason.hasDenial);
+    if (isRepeated) return why.join(others, reasonWords);
+
+    const isLong = reasonWords && why.join(summary, details).length + reasonWords.length > ROOM;
+    return why.join(summary, !isLong && details, others, reasonWords);
   }
 
   Object.assign(Page, { headline, isElected, lastEvent, rivalsOf });

@@ -3,14 +3,22 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { entries, fold, sentences } = Page;
-  const { ENTRIES, currentLeader, explain, grouped, ids, needs, obstacle, rule, uncommitted } = entries;
+  const { ENTRIES, currentLeader, explain, grouped, ids, inFlight, needs, obstacle, rule, uncommitted } = entries;
   /**
    * @typedef {any} Node see fold.js
    * @typedef {any} State see entries.js
+   *
+   * An explanation, with what the headline needs in order not to repeat it. `parts`: its sentences, of which some may
+   * be empty. `candidate`: the node whose candidacy is its only subject. `hasDenial`: it reports a denied vote.
+   * @typedef {{parts: unknown[], candidate?: number, hasDenial?: boolean}} Reason
    */
 
   /** @type {(...parts: unknown[]) => string} */
   const join = (...parts) => parts.filter(Boolean).join(' ');
+  /** @type {(...parts: unknown[]) => Reason | null} */
+  const because = (...parts) => (parts.some(Boolean) ? { parts } : null);
+  const wordsOf = (/** @type {Reason | null} */ reason) => (reason ? join(...reason.parts) : '');
+  const isUnreachable = (/** @type {Node} */ node) => !node.up && node.downLine?.unresolved;
   const upNodes = (/** @type {State} */ state) => /** @type {Node[]} */ (state.nodes).filter(({ up }) => up);
   const isPre = (/** @type {Node} */ node) => node.role === 'PRE-CAND';
   const isCandidate = (/** @type {Node} */ node) => isPre(node) || node.role === 'CANDIDATE';
@@ -48,6 +56,11 @@
     return obstacle(state, peer, [peer, node], new RegExp(`^${request}-reply `)) || obstacle(state, peer, [node, peer], new RegExp(`^${request} `));
   }
 
+  /** @type {(state: State, node: Node, peer: Node) => boolean} */
+  function isReplyInFlight(state, node, peer) {
+    return Boolean(inFlight(state, [peer, node], isPre(node) ? /^pre-vote-reply / : /^request-vote-reply /, node.term));
+  }
+
   /**
    * How far a candidate has come, and which replies it lacks.
    * @param {State} state
@@ -72,7 +85,7 @@
     const lastTerm = (/** @type {Node} */ node) => node.cells.at(-1)?.t ?? 0;
     const isBehind = (/** @type {Node} */ a, /** @type {Node} */ b) => (lastTerm(a) - lastTerm(b) || fold.end(a) - fold.end(b)) < 0;
     const wouldVote = (/** @type {Node} */ node) => reach(state, node).filter((voter) => !isBehind(node, voter));
-    const hasVoted = (/** @type {Node} */ voter) => candidate.ballots[voter.id] === true || (!reach(state, candidate).includes(voter) && silence(state, candidate, voter) === 'reply in flight');
+    const hasVoted = (/** @type {Node} */ voter) => candidate.ballots[voter.id] === true || (!reach(state, candidate).includes(voter) && isReplyInFlight(state, candidate, voter));
     const canWin = (/** @type {Node} */ node) => new Set([...wouldVote(node), ...(node === candidate ? state.nodes.filter(hasVoted) : [])]).size >= needs(state);
     // If a snapshot has replaced a whole log, its last term is unknown.
     const able = upNodes(state).some((node) => !node.hasLog || (node.snap && !node.cells.length)) ? [] : upNodes(state).filter(canWin);
@@ -107,20 +120,24 @@
   function noLeader(state) {
     const [up, running] = [upNodes(state), candidates(state)];
     const stepDown = steppedDown(up.filter((node) => node.steppedDown).sort((a, b) => b.steppedDown.n - a.steppedDown.n)[0]);
-    if (up.every((node) => reach(state, node).length < needs(state))) return join(stepDown, `No node can reach a majority of ${needs(state)} nodes, because links are cut.`);
-    if (state.student) return join('No node acts as the leader.', running.length && `${ids(running)} requested votes in term ${running[0].term}.`);
+    if (up.every((node) => reach(state, node).length < needs(state))) return because(stepDown, `No node can reach a majority of ${needs(state)} nodes, because links are cut.`);
+    if (state.student) return because('No node acts as the leader.', running.length && `${ids(running)} requested votes in term ${running[0].term}.`);
     // In a split vote, the candidates deny each other their votes. That is explained as a whole.
     const split = splitVote(state);
     const denial = running.flatMap(denials).find(({ reason }) => !split || reason?.type !== 'voted');
     if (denial) {
       const node = state.nodes[denial.peer - 1];
       const status = node.votes < needs(state) && `node_${node.id} has ${tally(node)} and needs ${needs(state)}.`;
-      return join(sentences.ofLine(denial), (['shorterLog', 'lacksEntry'].includes(denial.reason?.type) && electable(state, node)) || status);
+      const winners = ['shorterLog', 'lacksEntry'].includes(denial.reason?.type) && electable(state, node);
+      return { parts: [sentences.ofLine(denial), winners || status], hasDenial: true };
     }
-    if (split || running.length) return split || join(stepDown, candidacy(state, running[0]));
+    if (split) return because(split);
+    if (running.length && stepDown) return because(stepDown, candidacy(state, running[0]));
+    if (running.length) return { parts: [candidacy(state, running[0])], candidate: running[0].id };
+
     const old = fold.leader(state);
     const [paused, waiting] = [up.filter(({ timerOff }) => timerOff), up.filter(({ missing }) => missing)];
-    return join(
+    return because(
       stepDown, old ? `node_${old.id} still acts as the leader of term ${old.term}, but too many nodes are in a later term.` : 'There is no leader.',
       waiting.length ? `${ids(waiting)} ${waiting.length > 1 ? 'each lost a committed entry' : `lost the committed entry ${waiting[0].missing}`}, and cannot start an election without it.`
         : paused.length ? `Timers are paused on ${ids(paused)}.` : 'A follower starts an election when its election timeout expires.',
@@ -132,45 +149,55 @@
    */
   function noMajority(state) {
     const [up, lead, [node]] = [upNodes(state), currentLeader(state), candidates(state)];
-    const word = state.nodes.some((/** @type {Node} */ one) => !one.up && fold.absence(one) !== 'down') ? 'reachable' : 'up';
-    if (!up.length) return `No node is ${word}.`;
+    const word = state.nodes.some(isUnreachable) ? 'reachable' : 'up';
+    if (!up.length) return because(`No node is ${word}.`);
     const head = `Only ${up.length} of ${state.nodes.length} nodes ${up.length > 1 ? 'are' : 'is'} ${word}.`;
     const entry = lead && uncommitted(state, lead);
-    if (lead) return join(head, entry ? explain(state, entry) : `node_${lead.id} is still the leader, but a commit needs ${needs(state)} nodes.`);
-    if (!node || state.student || node.votes >= needs(state)) return join(head, steppedDown(up.find((one) => one.steppedDown)), `An election needs ${needs(state)} votes.`);
+    if (lead) return because(head, entry ? explain(state, entry) : `node_${lead.id} is still the leader, but a commit needs ${needs(state)} nodes.`);
+    if (!node || state.student || node.votes >= needs(state)) return because(head, steppedDown(up.find((one) => one.steppedDown)), `An election needs ${needs(state)} votes.`);
     const result = isPre(node) ? `it starts no election, and stays in term ${node.term}` : node.preVote ? 'it cannot become the leader' : 'each timeout starts a new term';
     // A node may have voted before it stopped.
-    const voters = state.nodes.filter((/** @type {Node} */ peer) => peer.up || node.ballots[peer.id] === true || silence(state, node, peer) === 'reply in flight');
-    return `${head} node_${node.id} has ${tally(node)} and needs ${needs(state)}${voters.length < needs(state) ? rule(state, `, so ${result}`) : ''}.`;
+    const voters = state.nodes.filter((/** @type {Node} */ peer) => peer.up || node.ballots[peer.id] === true || isReplyInFlight(state, node, peer));
+    return because(head, `node_${node.id} has ${tally(node)} and needs ${needs(state)}${voters.length < needs(state) ? rule(state, `, so ${result}`) : ''}.`);
   }
 
   /**
-   * What keeps this leader from committing, or ''.
+   * What keeps this leader from committing, or null. `namesLeader`: the reason says that this node is the leader.
    * @param {State} state
    * @param {Node} lead
+   * @returns {(Reason & {namesLeader: boolean}) | null}
    */
   function stalled(state, lead) {
-    const [entry, head] = [uncommitted(state, lead), `node_${lead.id} is the leader of term ${lead.term}`];
-    if (lead.pausedUntil > state.at) return `${head}, but it is paused.`;
-    if (entry) return join(entry.w === 'no-op' && `${head}.`, explain(state, entry));
+    const head = `node_${lead.id} is the leader of term ${lead.term}`;
+    if (lead.pausedUntil > state.at) return { parts: [`${head}, but it is paused.`], namesLeader: true };
+
+    const entry = uncommitted(state, lead);
+    if (entry?.w === 'no-op') return { parts: [`${head}.`, explain(state, entry)], namesLeader: true };
+    if (entry) return { parts: [explain(state, entry)], namesLeader: false };
+
     const near = reach(state, lead).filter((node) => node.pausedUntil <= state.at);
+    if (near.length >= needs(state)) return null;
+
+    const absent = state.nodes.filter((/** @type {Node} */ node) => !near.includes(node));
     const why = (/** @type {Node} */ node) => (!node.up ? fold.absence(node) : node.pausedUntil > state.at ? 'paused' : 'link cut');
-    return near.length < needs(state) ? `${head}, but has no majority without ${grouped(state.nodes.filter((/** @type {Node} */ node) => !near.includes(node)), why)}.` : '';
+    return { parts: [`${head}, but has no majority without ${grouped(absent, why)}.`], namesLeader: true };
   }
 
   /**
-   * Why the cluster commits nothing now; '' if nothing is in the way, or if the lines do not tell.
+   * Why the cluster commits nothing now; null if nothing is in the way, or if the lines do not tell.
    * @param {State} state
-   * @returns {string}
+   * @returns {Reason | null}
    */
-  function blocker(state) {
+  function blockingReason(state) {
     const leaders = upNodes(state).filter(({ role, term }) => role === 'LEADER' && term === fold.leader(state).term);
-    if (leaders.length > 1 && !state.student) return `Term ${leaders[0].term} has ${leaders.length} leaders: ${ids(leaders)}.`;
+    if (leaders.length > 1 && !state.student) return because(`Term ${leaders[0].term} has ${leaders.length} leaders: ${ids(leaders)}.`);
     if (upNodes(state).length < needs(state)) return noMajority(state);
-    if (upNodes(state).some((node) => !node.known || !node.heard)) return '';
+    if (upNodes(state).some((node) => !node.known || !node.heard)) return null;
     const lead = currentLeader(state);
     return lead ? stalled(state, lead) : noLeader(state);
   }
+
+  const blocker = (/** @type {State} */ state) => wordsOf(blockingReason(state));
 
   /**
    * An uncommitted string of this node that the leader does not have, or ''.
@@ -194,32 +221,47 @@
   /**
    * The pre-candidates that are cut off from a working leader. They retry often, so this names no single denial.
    * @param {State} state
+   * @returns {Reason | null}
    */
   function cutOffPreCandidate(state) {
     const lead = currentLeader(state);
     const [node, ...others] = upNodes(state).filter((one) => isPre(one) && noHeartbeats(state, one, lead));
-    if (!node) return '';
-    if (others.length) return `${ids([node, ...others])} receive no heartbeats from node_${lead.id} (links cut), and ask for pre-votes.`;
+    if (!node) return null;
+    if (others.length) return because(`${ids([node, ...others])} receive no heartbeats from node_${lead.id} (links cut), and ask for pre-votes.`);
+
+    const cause = noHeartbeats(state, node, lead);
     const voters = Object.values(node.denials).filter((line) => sentences.citesLeader(line) && line.term === lead.term).map((line) => line.node);
-    return join(noHeartbeats(state, node, lead), voters.length ? `${sentences.names(voters)} denied node_${node.id}'s pre-vote request, because the leader was still active.` : `node_${node.id} has timed out, and asks for pre-votes.`);
+    if (!voters.length) return because(cause, `node_${node.id} has timed out, and asks for pre-votes.`);
+
+    const denial = `${sentences.names(voters)} denied node_${node.id}'s pre-vote request`;
+    return { parts: [cause, `${denial}, because the leader was still active.`], hasDenial: true };
   }
 
   /**
-   * What is worth explaining although the cluster works, or ''.
+   * What is worth explaining although the cluster works, or null.
    * @param {State} state
-   * @returns {string}
+   * @returns {Reason | null}
    */
   function aside(state) {
-    if (state.student) return '';
-    const [[denial], cutOff] = [upNodes(state).flatMap(denials), cutOffPreCandidate(state)];
-    if (cutOff.includes(' denied ')) return cutOff;
-    if (denial) return sentences.ofLine(denial);
+    if (state.student) return null;
+
+    const cutOff = cutOffPreCandidate(state);
+    if (cutOff?.hasDenial) return cutOff;
+
+    const [denial] = upNodes(state).flatMap(denials);
+    if (denial) return { parts: [sentences.ofLine(denial)], hasDenial: true };
+
     const former = upNodes(state).find((node) => node.steppedDown);
-    if (former) return join(steppedDown(former), stranded(state, former));
+    if (former) return because(steppedDown(former), stranded(state, former));
+
     const lost = state.nodes.map((/** @type {Node} */ node) => stranded(state, node)).find(Boolean);
-    // A candidate of an older term has lost its election, and learns that from the next heartbeat.
+    if (lost) return because(lost);
+    if (state.notice) return because(explain(state, state.notice));
+    if (cutOff) return cutOff;
+
+    // A candidate of an older term learns of the leader from the next heartbeat.
     const node = candidates(state).find((one) => isPre(one) || one.term > currentLeader(state)?.term);
-    return lost || (state.notice && explain(state, state.notice)) || cutOff || (node ? candidacy(state, node) : '');
+    return node ? because(candidacy(state, node)) : null;
   }
 
   /**
@@ -255,15 +297,16 @@
    */
   function ofNode(state, node) {
     const name = `node_${node.id}`;
-    if (!node.up && fold.absence(node) !== 'down') return `${name} is unreachable, but may still be running.`;
+    if (isUnreachable(node)) return `${name} is unreachable, but may still be running.`;
     if (!node.up) return join(`${name} is down.`, !state.student && rule(state, 'Its disk keeps currentTerm, votedFor and the log.'), stranded(state, node));
     if (!node.known || !node.heard) return `The page receives no log output from ${name}.`;
     if (isCandidate(node)) return join(candidacy(state, node), denials(node)[0] && sentences.ofLine(denials(node)[0]));
     if (node.role === 'LEADER') {
       const head = `${name} is the leader of term ${node.term}.`;
       if (node !== currentLeader(state)) return `${name} still acts as the leader of term ${node.term}: it has not learned of term ${state.top}.`;
-      const words = stalled(state, node);
-      return words.startsWith(name) ? words : join(head, words || (node.commit && `Its commitIndex is ${node.commit}.`));
+      const reason = stalled(state, node);
+      if (reason) return join(!reason.namesLeader && head, wordsOf(reason));
+      return join(head, node.commit && `Its commitIndex is ${node.commit}.`);
     }
     const denial = upNodes(state).flatMap(denials).find((line) => line.node === node.id);
     const timer = node.timerOff ? `${name}'s timers are paused.` : node.high > 0 && `The arc shows ${name}'s election timeout: random in ${node.low / 1000}–${node.high / 1000} s, and reset by each heartbeat.`;
@@ -275,6 +318,6 @@
     );
   }
 
-  const why = { aside, blocker, join, ofNode, splitVote, status };
+  const why = { aside, blocker, blockingReason, join, ofNode, splitVote, status };
   Object.assign(Page, { why });
 })();
