@@ -131,36 +131,87 @@
   }
 
   /**
-   * An entry that a leader has overwritten on at least one node.
+   * The record of how this entry was overwritten or skipped, if there is one: see fold.js.
+   * @type {(state: State, id: Id) => any}
+   */
+  function fateOf(state, { i, t, w }) {
+    const fate = fold.fateOf(state, i, t);
+    const isOfRival = w && fate?.line && fate.w && fate.w !== w;
+    return isOfRival ? undefined : fate;
+  }
+
+  /** @param {any} fate of an overwritten entry: see fold.js */
+  const overwrote = ({ line }) => `node_${line.source || line.reason?.node}, the leader of term ${line.term}, overwrote it`;
+
+  /**
+   * An uncommitted entry that a leader has overwritten on at least one node.
    * @param {State} state
    * @param {any} fate see fold.js
    * @param {string} subject
+   * @param {Node[]} holders
    */
-  function overwritten(state, { i, t, w, line, had }, subject) {
-    const by = `node_${line.source || line.reason?.node}, the leader of term ${line.term}, overwrote it`;
-    if (fold.isCommitted(state, i, t)) return `${subject} is committed, although ${by} on node_${line.node}.`;
-    const holders = holdersOf(state, { i, t });
-    if (possibleHolders(state, holders).length) return `${subject} is not committed: ${by} on node_${line.node}.${copyOf(state, { t, w })}`;
-    if (holders.length) return `${subject} is not committed: ${by}, and the entry remains only on ${ids(holders)}.`;
+  function overwritten(state, fate, subject, holders) {
+    const { i, t, w, line, had } = fate;
+    const soFar = `${subject} is not committed. ${overwrote(fate)} on node_${line.node}`;
+    if (holders.length) return `${soFar}, but it remains on ${ids(holders)}.`;
+
+    // A message in flight can bring the entry back, until a later term has committed a log without it.
+    const isFinal = Object.keys(state.committed).some((term) => Number(term) > t);
+    if (!isFinal || possibleHolders(state, holders).length) return `${soFar}.${copyOf(state, fate)}`;
+
     // Without all later entries, a copy cannot be ruled out.
     const isLost = w.includes('"') && state.nodes.every((/** @type {Node} */ node) => node.first <= i);
-    const next = copyOf(state, { t, w }) || (isLost ? rule(state, ' The client must send it again.') : '');
-    return `${subject} was never committed${had.length < needs(state) ? ': only' : ', although'} ${names(had)} had it. ${by}.${next}`;
+    const next = copyOf(state, fate) || (isLost ? rule(state, ' The client must send it again.') : '');
+    const link = had.length < needs(state) ? ': only' : ', although';
+    return `${subject} was never committed${link} ${names(had)} had it. ${overwrote(fate)}.${next}`;
   }
 
   /**
-   * Why the leader has not committed an entry that is on a majority.
+   * Names the followers that have the entry at index `i` although the leader does not know that; or returns ''.
+   * @type {(state: State, i: number, lead: Node, holders: Node[]) => string}
+   */
+  function unacknowledged(state, i, lead, holders) {
+    const silent = holders.filter((node) => node !== lead && !(lead.match[node.id] >= i));
+    if (holders.length - silent.length >= needs(state)) return '';
+
+    const list = grouped(silent, (node) => obstacle(state, node, [node, lead], / matched=/));
+    return `: it has no acknowledgement from ${list}`;
+  }
+
+  /**
+   * An entry that no node has committed, as far as the lines show.
    * @param {State} state
-   * @param {Id} id
-   * @param {Node} lead
+   * @param {Required<Id>} id
+   * @param {string} subject
    * @param {Node[]} holders
    */
-  function uncounted(state, { i, t }, lead, holders) {
-    if (t < lead.term) return `it is from term ${t}, and node_${lead.id} is the leader of term ${lead.term}.${rule(state, ' A leader commits such an entry only together with one from its own term (§5.4.2).')}`;
-    const silent = holders.filter((node) => node !== lead && !(lead.match[node.id] >= i));
-    if (holders.length - silent.length >= needs(state)) return `node_${lead.id} commits the entry in its next step.`;
-    const later = silent.some((node) => isBlocked(state, node, lead)) ? rule(state, ' A later leader can commit the entry together with one from its own term.') : '';
-    return `node_${lead.id} has no acknowledgement from ${grouped(silent, (node) => obstacle(state, node, [node, lead], / matched=/))}.${later}`;
+  function pending(state, { i, t, w }, subject, holders) {
+    const lead = currentLeader(state);
+    const leaderHasIt = holders.includes(lead);
+    const isOnMajority = holders.length >= needs(state);
+    const on = `on ${copies(state, holders)} nodes`;
+
+    // No number of copies commits an entry of an earlier term (Figure 8).
+    if (leaderHasIt && t < lead.term) {
+      const facts = `${subject} from term ${t} is ${on}. node_${lead.id}, the leader of term ${lead.term}, has not committed it.`;
+      if (!isOnMajority) return facts + missing(state, holders);
+      return facts + rule(state, ' A leader may commit such an entry only together with one from its own term (§5.4.2).');
+    }
+    if (leaderHasIt && isOnMajority) {
+      return `${subject} is ${on}, but node_${lead.id} has not committed it${unacknowledged(state, i, lead, holders)}.`;
+    }
+
+    // An entry on a majority may be committed (§5.3) although no node knows it. So may an entry without a text, which
+    // was appended before the first line.
+    const isCertain = w && holders.length + possibleHolders(state, holders).length < needs(state);
+    const open = `${subject} is not ${isCertain ? '' : 'known to be '}committed`;
+    if (leaderHasIt) return `${open}: it is ${on}, and needs ${needs(state)}.${missing(state, holders)}`;
+
+    const fate = fateOf(state, { i, t, w });
+    if (fate && (isCertain || !holders.length)) return overwritten(state, fate, subject, holders);
+    if (!holders.length) return `${subject} is no longer in any log.`;
+    if (lead?.term > t) return `${open}: it is on ${ids(holders)}, but not on the leader, node_${lead.id}.${copyOf(state, { t, w })}`;
+    return `${open}, and is ${on}.${missing(state, holders)}`;
   }
 
   /**
@@ -170,24 +221,22 @@
    */
   function explain(state, id) {
     const { i, t } = id;
-    const [text, fate, lead, holders] = [id.w || fold.textOf(state, i, t), fold.fateOf(state, i, t), currentLeader(state), holdersOf(state, id)];
-    const subject = `Entry ${i}${text && ` (${clipped(text)})`}`;
+    const w = id.w || fold.textOf(state, i, t);
+    const subject = `Entry ${i}${w && ` (${clipped(w)})`}`;
+
+    const fate = fateOf(state, id);
     const { retry, first, why } = fate?.skipped || {};
     if (retry) return `${subject} is a client's retry of ${first ? `entry ${first}` : 'an earlier entry'}: it is in the log twice, but applied only once.`;
     if (why) return `${subject} is committed, but has no effect: ${why}.`;
-    const on = `on ${copies(state, holders)} nodes`;
-    if (fate) return overwritten(state, fate, subject);
+
+    const holders = holdersOf(state, id);
     const hasRival = holdersOf(state, { i, t }).length > holders.length;
-    if (hasRival ? holders.some(({ commit }) => commit >= i) : fold.isCommitted(state, i, t)) return `${subject} is committed: it is ${on}.${missing(state, holders)}`;
-    if (!fold.isKnown(state, i, t)) return `${subject}: the page has skipped the lines that show whether it is committed.`;
-    if (!holders.length) return `${subject} is no longer in any log.`;
-    // An entry without a text was appended before the first line, and may have been committed then. So may an entry
-    // of an earlier leader whose lines are missing.
-    const isCertain = text && (lead?.term === t || state.nodes.every(fold.isLogKnown));
-    const open = `${subject} is not ${isCertain ? '' : 'known to be '}committed`;
-    if (lead && lead.term > t && !holders.includes(lead)) return `${open}: it is on ${ids(holders)}, but not on the leader, node_${lead.id}.${copyOf(state, { t, w: text })}`;
-    if (holders.length < needs(state)) return `${open}: it is ${on}, and needs ${needs(state)}.${missing(state, holders)}`;
-    return `${open}: it is ${on}, but ${holders.includes(lead) ? uncounted(state, id, lead, holders) : 'no leader can commit it now.'}`;
+    const isCommitted = hasRival ? holders.some(({ commit }) => commit >= i) : fold.isCommitted(state, i, t);
+    if (isCommitted && fate) return `${subject} was committed, although ${overwrote(fate)} on node_${fate.line.node}.`;
+    if (isCommitted) return `${subject} was committed, and is on ${copies(state, holders)} nodes.${missing(state, holders)}`;
+
+    if (!fate && !fold.isKnown(state, i, t)) return `${subject}: the page has skipped the lines that show whether it is committed.`;
+    return pending(state, { i, t, w }, subject, holders);
   }
 
   const entries = { ENTRIES, copies, currentLeader, explain, grouped, holdersOf, ids, inFlight, needs, obstacle, rule, uncommitted };

@@ -88,7 +88,7 @@
   const OUTCOMES = {
     redirected: 'Only the leader accepts strings. This node redirects the client to the leader.',
     noLeader: 'Only the leader accepts strings, and this node knows of no leader. The client tries again.',
-    leadershipLost: 'The node lost its leadership before the entry was committed. The next leader may commit the entry or overwrite it.',
+    leadershipLost: 'The node lost its leadership before it had committed the entry. It does not know whether a later leader commits the entry or overwrites it.',
   };
   const RETRY = 'The client had no reply, and sent its request again. The request is in the log twice, but the node applies it only once.';
 
@@ -119,11 +119,11 @@
     append: (line) => (line.source
       ? ['The follower accepts an entry only if the previous entry matches the leader\'s. So two logs that share an entry are identical up to it.', '§5.3']
       : line.client
-        ? ['The leader appends the client\'s string to its log, and sends it to the followers in AppendEntries. It is not committed yet.', '§5.3']
+        ? ['The leader appends the client\'s string to its log, and sends it to the followers in AppendEntries. It must commit the entry before it confirms the string.', '§5.3']
         : line.disks
           ? ['The leader records the ids of the nodes\' disks. A node that returns with another disk has lost its votes.', '']
           : ['A new leader appends a no-op, an entry without a command. Committing it also commits all earlier entries.', '§5.4.2, §8']),
-    replicated: (line) => [`${name(line.peer)} has stored the entry, so the leader advances its matchIndex. ${line.copies} of ${line.size} nodes have the entry, which is ${line.copies > line.size / 2 ? 'a majority' : 'not a majority yet'}.`, '§5.3'],
+    replicated: (line) => [`${name(line.peer)} has stored the entry, so the leader advances its matchIndex. The leader now knows of ${line.copies} of ${line.size} replicas. It may commit an entry of its own term once it knows of a majority.`, '§5.3, §5.4.2'],
     commit: (line) => (line.role === 'LEADER'
       ? line.last.t === line.term
         ? ['A majority has stored the entry, and it is from the leader\'s current term. So the leader advances commitIndex. Every later leader will have the entry.', '§5.3, §5.4.2']

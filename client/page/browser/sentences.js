@@ -119,7 +119,11 @@
       if (line.source) return `appended ${entry(line)} from the leader`;
       return `appended ${line.end === 'no-op' ? 'a no-op' : entry(line)} at index ${line.last.i}, and sent AppendEntries`;
     },
-    replicated: (line) => `counted ${line.copies} of ${line.size} replicas${majority(line.copies, line.size)}`,
+    replicated({ copies, size, last, term }) {
+      // A majority commits only an entry of the leader's own term (§5.4.2).
+      const result = last.t === term ? majority(copies, size) : `, from term ${last.t}`;
+      return `counted ${copies} of ${size} replicas of entry ${last.i}${result}`;
+    },
     commit: (line) => (line.role === 'LEADER' ? `committed ${entry(line)}` : `learned that ${entry(line)} is committed`),
     truncate: (line) => `deleted its entries from index ${line.first.i} on${line.words ? ` (${clipped(line.words)})` : ''}: they conflict with the leader's log`,
     peer: (line) => (line.state === 'connected' ? `connected to node_${line.peer}` : `lost the connection to node_${line.peer}`),

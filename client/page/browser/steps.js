@@ -1,7 +1,7 @@
 // The steps of an event (events.js): the few lines that explain it, each with a sentence.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, isElected, meaning, rivalsOf, sentences, why } = Page;
+  const { entries, fold, isElected, meaning, rivalsOf, sentences, why } = Page;
   const { did, isNetworkFault, isPause, names, ofCrash, stopped } = sentences;
   /**
    * @typedef {any} Line see client/page/line.rs
@@ -31,6 +31,7 @@
   const since = (lines, fits) => lines.slice(lines.map(fits).lastIndexOf(true) + 1);
   /** @type {(lines: Line[], fits: (line: Line) => boolean) => Line} */
   const last = (lines, fits) => lines.filter(fits).at(-1);
+  const stateAfter = (/** @type {Tape} */ tape, /** @type {Line} */ line) => tape.stateAt(tape.posOf(line) + 1);
   const covers = (/** @type {Line} */ line, /** @type {number} */ i) => line.first.i <= i && i <= line.last.i;
   const isVote = (/** @type {Line} */ line) => (line.kind === 'granted' || line.kind === 'denied') && !line.pre;
   const isLeaderAppend = (/** @type {Line} */ line) => line.kind === 'append' && !line.source;
@@ -99,22 +100,43 @@
   }
 
   /**
-   * How an entry is copied and committed.
+   * How an entry is copied and committed, also by the leader of a later term.
+   * @param {Tape} tape
    * @param {Line} written the leader's APPEND line
    * @param {Line[]} lines those after it
    * @returns {Found[]}
    */
-  function replication({ node, last: { i, t }, end }, lines) {
-    const replaced = lines.findIndex((line) => isLeaderAppend(line) && covers(line, i) && line.term > t);
+  function replication(tape, { node, last: { i, t }, end }, lines) {
+    /** @param {Line} line */
+    function hasEntry(line) {
+      const state = stateAfter(tape, line);
+      return entries.holdersOf(state, { i, t, w: end }).includes(state.nodes[line.node - 1]);
+    }
     // If a bug gives the term a second leader, that one has another entry with the same index and term.
     const isRival = (/** @type {Line} */ line) => line.role === 'LEADER' && line.term === t && line.node !== node;
-    const isSame = (/** @type {Line} */ line) => !isRival(line) && (line.last.i > i || (line.last.t === t && (line.end ?? end) === end));
-    const about = (replaced < 0 ? lines : lines.slice(0, replaced)).filter((line) => line.first && covers(line, i) && line.last.t >= t && isSame(line));
-    return [
-      ...firstOfEach(about.filter((line) => line.kind === 'append')),
-      about.find((line) => line.kind === 'replicated' && line.copies > line.size / 2),
-      ...firstOfEach(about.filter((line) => line.kind === 'commit')),
-    ];
+    const about = lines.filter((line) => line.first && covers(line, i) && !isRival(line) && hasEntry(line));
+    const appends = firstOfEach(about.filter((line) => line.kind === 'append'));
+    const commits = firstOfEach(about.filter((line) => line.kind === 'commit'));
+
+    // A later leader commits the entry by counting the replicas of an entry of its own term.
+    const { node: leader, term } = commits[0] ?? { node, term: t };
+    const counts = lines.filter((line) => line.kind === 'replicated' && line.node === leader && line.term === term);
+    const majority = counts.find((line) => line.last.i >= i && line.last.t === term && line.copies > line.size / 2);
+    return [...appends, majority, ...commits];
+  }
+
+  /**
+   * The last step of an entry whose lines show no commit: its state, within the cluster's reason if that names it.
+   * @param {Tape} tape
+   * @param {Line} written the leader's APPEND line
+   * @param {Line} line the last one that was searched
+   * @returns {Step}
+   */
+  function unfinished(tape, written, line) {
+    const state = stateAfter(tape, line);
+    const words = entries.explain(state, { ...written.last, w: written.end });
+    const reason = why.blockingReason(state);
+    return { line, words: reason?.parts.includes(words) ? why.join(...reason.parts) : words };
   }
 
   /** @type {Record<string, (place: Place) => Found[]>} */
@@ -127,7 +149,7 @@
       const promises = asked && stood ? lines.filter((one) => one.kind === 'granted' && one.pre && one.peer === line.node && one.n > asked.n && one.n < stood.n) : [];
       const earlier = last(lines, (one) => one.kind === 'voteSelf' && one.term < line.term);
       const written = after.find((one) => isLeaderAppend(one) && one.node === line.node && one.term === line.term);
-      const copied = written ? replication(written, after.slice(after.indexOf(written) + 1)).filter(Boolean) : [];
+      const copied = written ? replication(tape, written, after.slice(after.indexOf(written) + 1)).filter(Boolean) : [];
       const committed = copied.find((one) => one.kind === 'commit' && one.node === line.node);
       const soon = after.filter((one) => one.at - line.at < TOGETHER);
       const beats = tape.head.student ? firstOfEach(soon.filter((one) => one.kind.startsWith('beat'))) : [];
@@ -159,12 +181,12 @@
       const written = all.find((one) => isLeaderAppend(one) && covers(one, i) && one.term === t && (one.node === line.node || line.term > t));
       if (!written) return [line];
       const later = all.slice(all.indexOf(written) + 1);
-      const copied = replication(written, later).filter(Boolean);
+      const copied = replication(tape, written, later).filter(Boolean);
       const asked = written.causes.find((/** @type {Line} */ one) => one.kind === 'send');
       const committed = copied.find((one) => one.kind === 'commit');
       const waiting = all.filter((one) => one.n > (asked || written).n && one.n < (committed || written).n);
       const removed = later.find((one) => one.kind === 'truncate' && one.node === written.node && covers(one, i));
-      const missing = !committed && (removed || { line: all.at(-1), words: `The entry is not committed. ${why.blocker(tape.stateAt(tape.posOf(all.at(-1)) + 1))}` });
+      const missing = !committed && (removed || unfinished(tape, written, all.at(-1)));
       return [asked, ...changes(tape, waiting), ...waiting.filter(isElected).slice(-1), written, ...copied, later.find((one) => one.id === `${i}@${t}`), missing];
     },
 
@@ -188,7 +210,7 @@
       const id = stopped(line);
       const lost = firstOfEach(after.filter((one) => one.kind === 'peer' && one.peer === id && one.state !== 'connected' && one.at - line.at < REACTION));
       const end = lost.at(-1) || line;
-      const state = tape.stateAt(tape.posOf(end) + 1);
+      const state = stateAfter(tape, end);
       const wasLeader = fold.leader(tape.stateAt(tape.posOf(line)))?.id === id;
       return [
         ...changes(tape, [line]), ...lost,
@@ -217,7 +239,7 @@
 
     rejection: ({ line }) => [line],
 
-    fault: ({ tape, line }) => [line, { line, words: why.status(tape.stateAt(tape.posOf(line) + 1)) }],
+    fault: ({ tape, line }) => [line, { line, words: why.status(stateAfter(tape, line)) }],
   };
 
   /**
@@ -240,7 +262,7 @@
       // Nodes that do the same one after the other share a step.
       const next = found[n + 1];
       if (!step.words && next && !next.words && did(step.line) && did(step.line) === did(next.line)) return;
-      steps.push({ line: step.line, words: step.words ?? sentences.ofLine(step.line, tape.stateAt(tape.posOf(step.line) + 1), nodes) });
+      steps.push({ line: step.line, words: step.words ?? sentences.ofLine(step.line, stateAfter(tape, step.line), nodes) });
       nodes = [];
     });
     // A partition has a line for each node, and only the last one is a step.

@@ -179,7 +179,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         (
             format!("{elect_node_1}crash 2 3\nappend 1 \"a\"\ndeliver"),
             "Entry 2 (\"a\") is not committed: it is on 1 of 3 nodes, and needs 2.",
-            &["node_1 appended \"a\"", "The entry is not committed. Only 1 of 3"],
+            &["node_1 appended \"a\"", "Only 1 of 3 nodes is up. Entry 2 (\"a\") is not committed"],
         ),
         (
             format!("{elect_node_1}partition 1 | 2 3\nappend 1 \"a\"\ntimer 2\ndeliver\nheal\ntimer 2\ndeliver"),

@@ -120,7 +120,7 @@ fn nodes_with_empty_directories_are_a_new_cluster() {
     browser.wait_until(&caption_contains("node_2 stopped."));
     submit_string(&browser, "grüße");
     browser.run_script("document.activeElement.blur()");
-    browser.wait_until(&caption_contains("(\"grüße\") is not committed"));
+    browser.wait_until(&caption_contains("(\"grüße\") is not known to be committed"));
     let steps = walkthrough_captions(&browser);
     assert!(steps.contains("node_1 appended \"grüße\"") && !steps.contains("\"old"), "{steps}");
 }

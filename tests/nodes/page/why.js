@@ -1,11 +1,12 @@
 // Checks the sentences of the page against the real nodes of a story: see why.rs. Each part of a sentence must match a
 // claim below, so the page can say nothing that is not checked.
 const { Page } = globalThis;
+const { RaftHistory } = globalThis.oracle;
 
 // The moment that is checked. `nodes`: their real states, by id. `past`: the same after each earlier command, and now.
-// `cuts`: the cut links, like `1>2`. `messages`: those in flight. `committed`: all entries that were ever committed.
-// `output`: the log output so far.
-let nodes, past, cuts, messages, committed, output;
+// `cuts`: the cut links, like `1>2`. `messages`: those in flight. `committed`: all entries that a node has committed.
+// `output`: the log output so far. `history`: see history.js, which also knows the commits that no node knows of.
+let nodes, past, cuts, messages, committed, output, history;
 
 const all = () => nodes.slice(1);
 const up = () => all().filter((node) => node.up);
@@ -122,21 +123,21 @@ const CLAIMS = [
 
   // Entries. Several may have had this index and this text, so each claim narrows them down.
   ['Entry (\\d+) \\((.*?)\\)', (i, w) => (entry = [...output.matchAll(new RegExp(`LEADER +APPEND +${i}@(\\d+) ${w}`, 'g'))].map(([, t]) => ({ i: +i, t: +t, w }))).length],
-  ['is committed', () => narrow((one) => committed.has(key(one)))],
-  ['(?:is not|was never) committed', () => narrow((one) => !committed.has(key(one)))],
-  [': it is on (\\d) of (\\d) nodes\\.?', (count, size) => +size === all().length && narrow((one) => holders(one).length === +count)],
-  [', and needs (\\d)\\.', (count) => +count === majority() && narrow((one) => holders(one).length < count)],
+  ['was committed', () => narrow((one) => committed.has(key(one)))],
+  ['(?:is not|was never) committed\\.?', () => narrow((one) => !committed.has(key(one)) && !(history.entry(one)?.committedAt <= past.length))],
+  ['is not known to be committed', () => narrow((one) => !committed.has(key(one)))],
+  ['from term (\\d+)', (term) => narrow((one) => one.t === +term)],
+  ['(?:: it |, and )?is on (\\d) of (\\d) nodes\\.?', (count, size) => +size === all().length && narrow((one) => holders(one).length === +count)],
+  [', and needs (\\d)\\.', (count) => +count === majority() && narrow((one) => holders(one).length < count && one.t === leader()?.term)],
   [`Missing on ${LIST}\\.`, (list) => narrow((one) => explains(list, all().filter((other) => !holds(other, one)), holders(one).includes(leader()) ? [leader()] : holders(one).filter((other) => other.up)))],
-  [`, but ${N} has no acknowledgement from ${LIST}\\.`, (name, list) => leads(node(name)) && narrow((one) => holds(node(name), one)
+  [`, but ${N} has not committed it: it has no acknowledgement from ${LIST}\\.`, (name, list) => leads(node(name)) && narrow((one) => holds(node(name), one) && node(name).commit < one.i
     && explains(list, holders(one).filter(({ id }) => node(name).match[id] < one.i), [node(name)], true))],
-  ['A later leader can commit the entry together with one from its own term\\.', () => true],
-  [`, but it is from term (\\d+), and ${N} is the leader of term (\\d+)\\.`, (old, name, term) => leads(node(name), term) && old < +term && narrow((one) => one.t === +old)],
-  ['A leader commits such an entry only together with one from its own term \\(§5\\.4\\.2\\)\\.', () => true],
-  [', but no leader can commit it now\\.', () => narrow((one) => !leader() || !holds(leader(), one))],
+  [`${N}, the leader of term (\\d+), has not committed it\\.`, (name, term) => leads(node(name), term) && narrow((one) => one.t < term && node(name).commit < one.i)],
+  ['A leader may commit such an entry only together with one from its own term \\(§5\\.4\\.2\\)\\.', () => true],
   [`: it is on ${LIST}, but not on the leader, ${N}\\.`, (list, name) => node(name) === leader() && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
   [`(: only|, although) ${LIST} had it\\. ${N}, the leader of term (\\d+), overwrote it\\.`, (only, list, name, term) => hasLed(node(name), term)
     && narrow((one) => one.t !== +term && !holders(one).length && (only !== ': only' || all().every((other) => named(list).includes(other) || !ever(other, (then) => then.log.some((own) => key(own) === key(one))))))],
-  [`: ${N}, the leader of term (\\d+), overwrote it, and the entry remains only on ${LIST}\\.`, (name, term, list) => hasLed(node(name), term) && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
+  [`${N}, the leader of term (\\d+), overwrote it on node_\\d(?:, but it remains on ${LIST})?\\.`, (name, term, list = '') => hasLed(node(name), term) && narrow((one) => same(named(list), holders(one)) && one.t !== +term)],
   ['The same string was (committed|appended again) at index (\\d+)\\.', (verb, i) => all().some(({ log }) => log.some((one) => one.i === +i && one.w === entry[0].w && committed.has(key(one)) === (verb === 'committed')))],
   ['The client must send it again\\.', () => all().every(({ log }) => log.every(({ w }) => w !== entry[0].w))],
 
@@ -202,7 +203,7 @@ function missingPart(sentence) {
   if (up().length < majority()) return /Only \d of|No node is up/.test(sentence) ? '' : 'it does not say that a majority is down';
   if (!leader()) return /no leader|candidate|denied|reach a majority|later term/.test(sentence) ? '' : 'it does not say why there is no leader';
   const waits = leader().log.some((one) => !committed.has(key(one)));
-  return !waits || /is not committed/.test(sentence) ? '' : 'it does not name the waiting entry';
+  return !waits || /not committed/.test(sentence) ? '' : 'it does not name the waiting entry';
 }
 
 function followCuts(command) {
@@ -222,9 +223,10 @@ globalThis.checkStory = async ({ story, states }) => {
   for (const line of tape.lines) if (line.kind === 'term') line.timerLeft = 1000;
   const unnamed = tape.lines.map((line) => Page.meaning.long(line).means).find((words) => /^It\b.*node_\d/.test(words));
   if (unnamed) return `"It" could be either node: ${unnamed}`;
+  history = new RaftHistory(states, page.play.messages, false);
   [past, cuts, committed] = [[], new Set(), new Set()];
   for (let step = 1; step <= commands.length; step++) {
-    nodes = Object.assign([null, ...states[step - 1].map((one, n) => ({ ...one, id: n + 1 }))], { preVote: commands[0].endsWith('on') });
+    nodes = Object.assign([null, ...states[step - 1]], { preVote: commands[0].endsWith('on') });
     past.push(nodes);
     followCuts(commands[step - 1]);
     for (const one of up()) one.log.filter(({ i }) => i <= one.commit).forEach((own) => committed.add(key(own)));

@@ -5,13 +5,10 @@
 //! It does the same for the explanation of each node and entry. `WHY_SEEDS=1000` checks more stories than the default
 //! of 75.
 
-use raft_lab::play::{Inspector, Story};
-use raft_lab::raft::Raft;
 use raft_lab::text::random::Random;
-use raft_lab::types::{Command as EntryCommand, Entry, Persistent, Role};
 
+use super::recorded_story::RecordedStory;
 use super::*;
-use crate::common::web::json::Json;
 
 const STORY_COUNT: u64 = 75;
 const COMMANDS_PER_STORY: usize = 40;
@@ -44,12 +41,12 @@ const OPENINGS: [&str; 16] = [
 
 /// Returns a random command, which may be invalid at this point of the story. Appended strings contain `command_index`,
 /// so that they are unique.
-fn random_command(rng: &mut Random, cluster: &Inspector, command_index: usize) -> String {
-    let size = cluster.nodes().count() as u64;
-    let (node, peer) = (1 + rng.below(size), 1 + rng.below(size));
-    let leaders =
-        cluster.nodes().zip(1..).filter(|((raft, _), _)| raft.is_some_and(|node| node.role() == Role::Leader));
-    let leader = leaders.last().map_or(node, |(_, id)| id);
+fn random_command(rng: &mut Random, story: &RecordedStory) -> String {
+    let node = 1 + rng.below(story.cluster_size());
+    let peer = 1 + rng.below(story.cluster_size());
+    let leader = story.any_leader().unwrap_or(node);
+    let command_index = story.command_count();
+
     match rng.below(26) {
         0..=3 => format!("timer {node}"),
         4..=6 => "deliver".to_string(),
@@ -60,11 +57,7 @@ fn random_command(rng: &mut Random, cluster: &Inspector, command_index: usize) -
         13..=15 => format!("append {leader} \"s{command_index}\""),
         16 => format!("append {node} \"s{command_index}\""),
         17 => format!("crash {}", if rng.one_in(2) { node } else { leader }),
-        // Restart only a node that is down. A failed restart is left out of the story, but it would still advance the
-        // clock of `cluster`, which would then differ from the page's clock.
-        18..=19 if cluster.nodes().zip(1..).any(|((raft, _), id)| id == node && raft.is_none()) => {
-            format!("restart {node}")
-        }
+        18..=19 if story.is_down(node) => format!("restart {node}"),
         18..=19 => "deliver".to_string(),
         20 => format!("cut {node}->{peer}"),
         21 => [format!("cut {leader}->* *->{leader}"), format!("cut *->{leader}")][rng.below(2) as usize].clone(),
@@ -74,48 +67,17 @@ fn random_command(rng: &mut Random, cluster: &Inspector, command_index: usize) -
     }
 }
 
-/// Returns a node's actual state as a JavaScript object. The `Raft` is `None` if the node is down.
-fn node_state_as_js((raft, disk): (Option<&Raft>, &Persistent)) -> String {
-    let format_entry = |Entry { id, command, .. }: &Entry| match command {
-        EntryCommand::Append { text, .. } => format!("{{i: {}, t: {}, w: '\"{text}\"'}}", id.index, id.term),
-        _ => format!("{{i: {}, t: {}, w: 'no-op'}}", id.index, id.term),
-    };
-    let log = disk.entries.iter().map(format_entry).collect::<Vec<_>>().join(", ");
-    let volatile_state = raft.map_or("up: false".to_string(), |raft| {
-        // `Raft` has no accessor for a candidate's votes, so extract them from its `Debug` output, which contains
-        // `ballots: {NodeId(1): true, …}`.
-        let debug = format!("{raft:?}");
-        let ballots =
-            debug.split_once("ballots: ").and_then(|(_, rest)| rest.split_once('}')).map_or("{", |parts| parts.0);
-        let ballots = ballots.replace("NodeId(", "").replace(')', "");
-        let match_indexes: String = raft.progress().iter().map(|(id, _, index)| format!("{}: {index}, ", id.0)).collect();
-        let (role, commit, leader) = (raft.role(), raft.commit_index(), raft.leader().map_or(0, |id| id.0));
-        format!(
-            "up: true, role: '{role}', commit: {commit}, leader: {leader}, ballots: {ballots}}}, match: {{{match_indexes}}}"
-        )
-    });
-    let (term, vote, base) = (disk.current_term, disk.voted_for.map_or(0, |id| id.0), disk.base);
-    format!(
-        "{{term: {term}, vote: {vote}, base: {{i: {}, t: {}}}, log: [{log}], {volatile_state}}}",
-        base.index, base.term
-    )
-}
-
 /// Returns a JavaScript object with a random story, and the states of all nodes after each of its commands.
 fn random_story_as_js(seed: u64) -> String {
     let mut rng = Random::from_seed(seed);
     let mut opening = OPENINGS[seed as usize % OPENINGS.len()].lines().map(str::to_string);
-    let (mut cluster, mut story, mut states) = (Inspector::default(), String::new(), Vec::new());
-    while states.len() < COMMANDS_PER_STORY {
-        let command = opening.next().unwrap_or_else(|| random_command(&mut rng, &cluster, states.len()));
-        let Story { lines, wrong } = Story::read(&format!("{story}{command}"));
-        // Keep the command only if it parses (`wrong` is the parse error) and runs. `says` is the parsed instruction.
-        if wrong.is_none() && cluster.execute(&lines[lines.len() - 1].says).is_ok() {
-            states.push(format!("[{}]", cluster.nodes().map(node_state_as_js).collect::<Vec<_>>().join(", ")));
-            story += &format!("{command}\n");
-        }
+    let mut story = RecordedStory::default();
+
+    while story.command_count() < COMMANDS_PER_STORY {
+        let command = opening.next().unwrap_or_else(|| random_command(&mut rng, &story));
+        story.try_command(&command);
     }
-    format!("{{story: {}, states: [{}]}}", Json::string(story.trim_end()), states.join(", "))
+    story.to_js()
 }
 
 #[test]
@@ -123,6 +85,7 @@ fn random_story_as_js(seed: u64) -> String {
 fn caption_matches_actual_node_state() {
     let browser = Browser::start();
     let _client = super::play::open_story(&browser, "#start");
+    browser.run_script(include_str!("history.js"));
     browser.run_script(include_str!("why.js"));
     for seed in 0..env::var("WHY_SEEDS").map_or(STORY_COUNT, |count| count.parse().unwrap()) {
         assert_eq!(browser.run_script(&format!("return checkStory({})", random_story_as_js(seed))), "", "seed {seed}");

@@ -1,0 +1,64 @@
+// What happened in a story, from the real states of its nodes (recorded_story.rs). It uses nothing that the page has
+// computed.
+const key = ({ i, t, w }) => `${i}@${t} ${w}`;
+const holds = (node, entry) => node.log.some((own) => own.i === entry.i && key(own) === key(entry));
+const holders = (nodes, entry) => nodes.filter((node) => holds(node, entry));
+
+function addTo(map, name, member) {
+  if (!map.has(name)) map.set(name, new Set());
+  map.get(name).add(member);
+}
+
+// A whole run. A step is the number of a command, from 1.
+class RaftHistory {
+  constructor(states, messages, hasBug) {
+    this.states = states;
+    this.hasBug = hasBug;
+    this.majority = Math.floor(states[0].length / 2) + 1;
+    // For each entry, `committedAt`: the step from which it is committed by §5.3. `knownAt`: the step from which a
+    // node's commitIndex covers it. `knownInTerm`: that node's term. `storedBy`: who stored it during its own term.
+    this.entries = new Map();
+    this.votes = new Map();
+    this.winners = new Map();
+
+    states.forEach((nodes, n) => nodes.forEach((node) => this.record(node, n + 1)));
+    // A node that votes twice has only its first vote in votedFor.
+    for (const { from, to, text } of messages) {
+      const vote = /^request-vote-reply term=(\d+) granted=yes/.exec(text);
+      if (vote) addTo(this.votes, `${vote[1]} ${to}`, from);
+    }
+  }
+
+  record(node, step) {
+    if (node.vote) addTo(this.votes, `${node.term} ${node.vote}`, node.id);
+    if (node.role === 'leader') addTo(this.winners, node.term, node.id);
+
+    // From the end of the log, because an entry commits all entries before it.
+    let isCommitted = false;
+    for (const own of [...node.log].reverse()) {
+      const entry = this.entry(own) ?? { ...own, storedBy: new Set(), committedAt: Infinity, knownAt: Infinity };
+      this.entries.set(key(own), entry);
+
+      if (entry.t === node.term) entry.storedBy.add(node.id);
+      if (entry.storedBy.size >= this.majority) isCommitted = true;
+      if (isCommitted) entry.committedAt = Math.min(entry.committedAt, step);
+      if (entry.i <= node.commit && step < entry.knownAt) Object.assign(entry, { knownAt: step, knownInTerm: node.term });
+    }
+  }
+
+  entry(id) { return this.entries.get(key(id)); }
+  nodesAt(step) { return this.states[Math.max(1, step) - 1]; }
+  statesFrom(step) { return this.states.slice(step - 1); }
+  votersOf(term, id) { return this.votes.get(`${term} ${id}`) ?? new Set(); }
+  winnersOf(term) { return this.winners.get(Number(term)) ?? new Set(); }
+
+  isCommitted(entry, step) {
+    if (entry.knownAt <= step) return true;
+
+    // A bug can remove an entry from the majority before any node has committed it.
+    const isLost = this.hasBug && holders(this.nodesAt(step), entry).length < this.majority;
+    return entry.committedAt <= step && !isLost;
+  }
+}
+
+globalThis.oracle = { RaftHistory, holders, holds, key };
