@@ -134,7 +134,7 @@
     const votes = near(tape, pos).filter((one) => one.term === term && !one.pre);
     // The leader does not wait for further votes. A student's candidate has no line for a vote.
     const voters = votes.filter((one) => one.kind === 'received' && one.node === node);
-    const by = voters.length ? ` by ${voters.length + 1} of ${voters[0].size} nodes: itself${voters.length > 1 ? ',' : ' and'} ${names(voters.map(({ peer }) => peer))}` : '';
+    const by = voters.length ? `: it counted ${voters.length + 1} of ${voters[0].size} votes, from itself${voters.length > 1 ? ',' : ' and'} ${names(voters.map(({ peer }) => peer))}` : '';
     return [`node_${node} was elected leader of term ${term}${by}.`, whyElected(tape, pos, votes)];
   }
 

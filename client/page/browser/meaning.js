@@ -93,22 +93,22 @@
   const RETRY = 'The client had no reply, and sent its request again. The request is in the log twice, but the node applies it only once.';
 
   const LONG = {
-    start: () => ['The process starts, and reads currentTerm, votedFor and the log from disk. commitIndex is volatile, so the node learns it from the leader.', '§5.1, Figure 2 (persistent state)'],
+    start: () => ['The process starts. It must read currentTerm, votedFor and the log from disk. commitIndex is volatile, so the node must learn it again.', '§5.1, Figure 2 (persistent state)'],
     state: (line) => ({
       FOLLOWER: [`${name(line.node)} becomes a follower: ${reason(line)}.`, line.section],
       'PRE-CAND': ['Its election timeout has expired. Before it increments its term, it asks whether the others would vote for it (pre-vote). So a node that is cut off does not disrupt the cluster.', 'thesis §9.6'],
       CANDIDATE: ['It increments currentTerm, votes for itself, and sends RequestVote to all other nodes.', '§5.2'],
-      LEADER: ['It has the votes of a majority. Any two majorities overlap, and a node votes once per term, so this term can have no other leader.', '§5.2'],
+      LEADER: ['The candidate becomes the leader. It may do so only with the votes of a majority. Any two majorities overlap, and a node may vote only once per term, so a term must have at most one leader.', '§5.2'],
     })[line.role],
     term: (line) => (hasTimer(line)
       ? [`A RequestVote has a newer term, so ${name(line.node)} updates currentTerm. Its own election timeout would have expired ${timerLeft(line)} later: timeouts are random, so one node is usually first.`, '§5.1, §5.2']
       : [`${name(line.node)} updates currentTerm and clears votedFor: ${reason(line)}.`, '§5.1']),
-    voteSelf: () => ['A candidate votes for itself. It cannot vote for another node in this term.', '§5.2'],
+    voteSelf: () => ['A candidate votes for itself. It must not vote for another node in this term.', '§5.2'],
     granted: (line) => (line.pre
-      ? [`${name(line.node)} would vote for ${name(line.peer)}: ${name(line.node)} has received no recent heartbeat, and ${name(line.peer)}'s log is at least as up-to-date. A pre-vote changes neither currentTerm nor votedFor.`, 'thesis §9.6']
-      : [`${name(line.node)} grants its one vote of term ${line.term} to ${name(line.peer)}, whose log is at least as up-to-date. ${name(line.node)} writes votedFor to disk before it replies.`, '§5.2, §5.4.1']),
+      ? [`${name(line.node)} would vote for ${name(line.peer)}. A node may grant a pre-vote only if it knows of no active leader, and the candidate's log is at least as up-to-date as its own. Granting it does not set votedFor.`, 'thesis §9.6']
+      : [`${name(line.node)} votes for ${name(line.peer)} in term ${line.term}. A node may vote only once per term, and only if the candidate's log is at least as up-to-date as its own. It must write votedFor to disk before it replies.`, '§5.2, §5.4.1']),
     denied: (line) => [`${name(line.node)} denied ${request(line.peer, line)}: ${reason(line)}.`, line.pre && line.section ? 'thesis §9.6' : line.section],
-    received: (line) => [`${name(line.peer)} granted its ${vote(line)}, which makes ${line.votes} of ${line.size}.${line.votes > line.size / 2 ? ' That is a majority.' : ''}`, line.pre ? 'thesis §9.6' : '§5.2'],
+    received: (line) => [`${name(line.node)} counts ${name(line.peer)}'s ${vote(line)}, which makes ${line.votes} of ${line.size}.${line.votes > line.size / 2 ? ' That is a majority.' : ''}`, line.pre ? 'thesis §9.6' : '§5.2'],
     refused(line) {
       const denial = line.causes?.find(({ kind }) => kind === 'denied');
       return [`${name(line.peer)} denied ${request(line.node, line)}${denial ? `: ${reason(denial)}` : ''}. ${name(line.node)} has ${line.votes} of ${line.size} ${vote(line)}s.`, line.pre ? 'thesis §9.6' : '§5.2, §5.4.1'];
@@ -117,7 +117,7 @@
     beatSent: () => ['The leader sends a heartbeat (an AppendEntries), so that no follower starts an election.', '§5.2'],
     beatHeard: (line) => [`${name(line.node)} receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout. The line does not say which heartbeat, so no arrow is drawn.`, '§5.2'],
     append: (line) => (line.source
-      ? ['The follower accepts an entry only if the previous entry matches the leader\'s. So two logs that share an entry are identical up to it.', '§5.3']
+      ? ['The follower appends the entry. It may do so only if its previous entry matches the leader\'s. So two logs with an entry of the same index and term must be identical up to it.', '§5.3']
       : line.client
         ? ['The leader appends the client\'s string to its log, and sends it to the followers in AppendEntries. It must commit the entry before it confirms the string.', '§5.3']
         : line.disks
@@ -126,8 +126,8 @@
     replicated: (line) => [`${name(line.peer)} has stored the entry, so the leader advances its matchIndex. The leader now knows of ${line.copies} of ${line.size} replicas. It may commit an entry of its own term once it knows of a majority.`, '§5.3, §5.4.2'],
     commit: (line) => (line.role === 'LEADER'
       ? line.last.t === line.term
-        ? ['A majority has stored the entry, and it is from the leader\'s current term. So the leader advances commitIndex. Every later leader will have the entry.', '§5.3, §5.4.2']
-        : ['The entry is from an earlier term. A leader may commit it only together with a later entry from its current term.', '§5.4.2']
+        ? ['A majority has stored the entry, and it is from the leader\'s current term. So the leader advances commitIndex. Every later leader must have the entry.', '§5.3, §5.4.2']
+        : ['The leader commits an entry from an earlier term. It may do so only together with a later entry from its current term.', '§5.4.2']
       : ['AppendEntries carries the leader\'s commitIndex. This node advances its own, and applies the entry to its state machine.', '§5.3']),
     truncate: (line) => [`An entry conflicts with the leader's log (${line.why}), so ${name(line.node)} deletes that entry and all that follow it.`, '§5.3, Figure 7'],
     peer: (line) => [`The connection to ${name(line.peer)}: ${line.state}, ${line.why}. Raft needs only a connected majority.`, '§2'],
@@ -138,15 +138,15 @@
       return words && [words, '§8'];
     },
     error: () => ['An error. The line says what is wrong and how to fix it.', ''],
-    fault: () => ['A fault was injected or removed. Faults do not change the disk, so they cannot violate Raft\'s safety.', '§2 (the failures that Raft tolerates)'],
+    fault: () => ['A fault was injected or removed. Raft must stay safe when nodes stop, and when messages are lost or delayed.', '§2 (the failures that Raft tolerates)'],
     send: (line) => ({
-      asked: [`A client sends a request to ${line.words[0] === '"' ? 'append this string' : 'change this list'}. Only the leader accepts it, and replies once the entry is committed.`, '§8'],
-      ok: ['The entry is committed and applied, so the leader replies to the client.', '§8'],
+      asked: [`A client sends a request to ${line.words[0] === '"' ? 'append this string' : 'change this list'}. Only a leader may accept it, and must commit the entry before it confirms the request.`, '§8'],
+      ok: ['The leader has committed and applied the entry, so it replies to the client.', '§8'],
       failed: [`The client received this reply: ${line.why}.`, '§8'],
     })[line.state],
     story: (line) => [/^[#?]/.test(line.words) ? 'The narration of the story.' : /^goal/.test(line.words) ? 'The goal. Your moves count from here.' : 'A command of the story, or one of your moves.', ''],
     claim: ({ words, holds, why, lines }) => [`The story claims that there is ${words.startsWith('never') ? 'no such line' : 'such a line'} above. This ${holds ? 'holds.' : `does not hold: ${why}${lines.length ? '' : '.'}`}`, ''],
-    read: () => ['A client reads the strings. The leader replies once a majority has confirmed its leadership, so the reply is never stale.', 'thesis §6.4'],
+    read: () => ['A client reads the strings. To avoid a stale reply, a leader may reply only after it has committed an entry of its own term, and a majority has confirmed its leadership.', 'thesis §6.4'],
     webLost: (line) => [`The web server has no connection to ${name(line.peer)}: ${line.why}. This node's state may be out of date.`, ''],
     webHeard: (line) => [`The web server is connected to ${name(line.peer)}, and receives its log output.`, ''],
     webSkipped: () => ['The nodes log more entries than this page can show, so it skips lines. The log output of the nodes has all of them.', ''],
@@ -159,17 +159,17 @@
     start: () => 'The process starts with empty memory. The assignment does not require it to recover its strings.',
     printed: () => 'The node prints this.',
     silent: () => 'Its clock has run, but it has called no other node. Has a thread ended, or is it waiting for a reply without a timeout?',
-    voteSelf: () => 'A node that receives no heartbeat for 6 to 10 s starts an election: it increments its term, votes for itself, and requests votes.',
+    voteSelf: () => 'The node requests votes. After 6 to 10 s without a heartbeat, a node must increment its term, vote for itself, and request votes.',
     granted: (line) => `${name(line.node)} votes for ${name(line.peer)}. A node may vote only once in a term.`,
-    denied: (line) => `${name(line.node)} denies ${request(line.peer, line)}. A node has one vote per term, and a candidate has voted for itself.`,
-    state: () => 'Its first heartbeat after the election, or is_leader(), shows that it is the leader. That takes two of three votes, including its own.',
-    beatSent: () => 'The leader sends a heartbeat every 2 s, so that no follower starts an election.',
-    beatHeard: (line) => `${name(line.node)} receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout. ${TERM}`,
+    denied: (line) => `${name(line.node)} denies ${request(line.peer, line)}. A node may vote only once in a term, and a candidate must vote for itself.`,
+    state: () => 'Its first heartbeat after the election, or is_leader(), shows that it acts as the leader. A leader must have two of three votes, including its own.',
+    beatSent: () => 'The leader sends a heartbeat. It must do that every 2 s, so that no follower starts an election.',
+    beatHeard: (line) => `${name(line.node)} receives a heartbeat from the leader, ${name(line.peer)}, and must reset its election timeout. ${TERM}`,
     passes: (line) => (line.peer ? `${name(line.node)} gets no reply from ${name(line.peer)}. A node may stop at any time, and the others must continue.`
-      : line.words ? 'The leader replicates a client\'s string to all running followers.' : 'It calls another node.'),
+      : line.words ? 'The node sends a client\'s string. A leader must replicate it to all running followers.' : 'It calls another node.'),
     took: (line) => (!line.words ? 'It replies.'
       : line.peer ? `${name(line.node)} ${line.yes ? 'accepts' : 'rejects'} the string from ${name(line.peer)}.`
-        : 'The leader replies to the client. True means that a majority has the string.'),
+        : 'The node replies to the client. It may return True only if a majority has the string.'),
     raised: (line) => (line.peer === undefined ? 'The node prints an exception. An uncaught exception ends its thread and all its work, such as sending heartbeats.'
       : 'The method raises an exception. Its caller gets an xmlrpc.client.Fault instead of a reply.'),
     fault: () => 'A fault was injected or removed.',

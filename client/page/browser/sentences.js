@@ -99,7 +99,7 @@
    * @type {Record<string, (line: Line) => string | undefined>}
    */
   const DID = {
-    start: (line) => (line.term ? 'restarted, and read currentTerm, votedFor and the log from disk' : 'started in the follower state'),
+    start: (line) => (line.term ? `restarted in term ${line.term}, in the follower state` : 'started in the follower state'),
     state: (line) => /** @type {Record<string, string>} */ ({
       FOLLOWER: `stepped down: ${meaning.reason(line)}`,
       'PRE-CAND': 'timed out, and asked whether the others would vote (pre-vote)',

@@ -70,7 +70,7 @@
     // The calls of a student's node do not show which votes it has counted.
     if (state.student) return `node_${node.id} has requested votes in term ${node.term}.`;
     const role = isPre(node) ? `a pre-candidate: it asks whether it could win term ${node.term + 1}` : `a candidate in term ${node.term}`;
-    if (node.votes >= needs(state)) return `node_${node.id} is ${role}. It has ${tally(node)}, a majority.`;
+    if (node.votes >= needs(state)) return `node_${node.id} is ${role}. It has counted ${tally(node)}, a majority.`;
     const silent = state.nodes.filter((/** @type {Node} */ peer) => peer !== node && node.ballots[peer.id] === undefined);
     const list = grouped(silent, (/** @type {Node} */ peer) => silence(state, node, peer));
     return join(`node_${node.id} is ${role}. It has ${tally(node)} and needs ${needs(state)}.`, list && `No reply has arrived from ${list}.`);
@@ -298,12 +298,17 @@
   function ofNode(state, node) {
     const name = `node_${node.id}`;
     if (isUnreachable(node)) return `${name} is unreachable, but may still be running.`;
-    if (!node.up) return join(`${name} is down.`, !state.student && rule(state, 'Its disk keeps currentTerm, votedFor and the log.'), stranded(state, node));
+    if (!node.up) return join(`${name} is down.`, !state.student && rule(state, 'Its disk must keep currentTerm, votedFor and the log.'), stranded(state, node));
     if (!node.known || !node.heard) return `The page receives no log output from ${name}.`;
     if (isCandidate(node)) return join(candidacy(state, node), denials(node)[0] && sentences.ofLine(denials(node)[0]));
     if (node.role === 'LEADER') {
       const head = `${name} is the leader of term ${node.term}.`;
-      if (node !== currentLeader(state)) return `${name} still acts as the leader of term ${node.term}: it has not learned of term ${state.top}.`;
+      if (node !== currentLeader(state)) {
+        // Only a bug gives the newest term a second leader.
+        if (node.term >= state.top) return head;
+        return `${name} still acts as the leader of term ${node.term}: it has not learned of term ${state.top}.`;
+      }
+
       const reason = stalled(state, node);
       if (reason) return join(!reason.namesLeader && head, wordsOf(reason));
       return join(head, node.commit && `Its commitIndex is ${node.commit}.`);

@@ -173,7 +173,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         (cause_split_vote.to_string(), "Split vote in term 2: node_2 and node_3", &split_vote_steps),
         (
             format!("{cause_split_vote}timer 3\ndeliver"),
-            "node_3 was elected leader of term 3 by 2 of 3 nodes: itself and node_2.",
+            "node_3 was elected leader of term 3: it counted 2 of 3 votes, from itself and node_2.",
             &[&split_vote_steps[..], &["node_2 voted for node_3", "node_3 became the leader of term 3"]].concat(),
         ),
         (

@@ -109,7 +109,9 @@ fn nodes_with_empty_directories_are_a_new_cluster() {
     (1..=3).for_each(|node| wipe(&mut cluster, node));
     browser.wait_until(&caption_contains("No node is up."));
     start_and_elect(&mut cluster, &[1, 2]);
-    browser.wait_until(&caption_contains("node_1 was elected leader of term 1 by 2 of 3 nodes: itself and node_2."));
+    browser.wait_until(&caption_contains(
+        "node_1 was elected leader of term 1: it counted 2 of 3 votes, from itself and node_2.",
+    ));
     let steps = walkthrough_captions(&browser);
     assert!(steps.matches("voted for node_1").count() == 1 && !steps.contains("node_3"), "{steps}");
     assert_eq!(browser.eval("[...document.querySelectorAll('#logs .string')].length"), "0");

@@ -142,7 +142,7 @@ const CLAIMS = [
   ['The client must send it again\\.', () => all().every(({ log }) => log.every(({ w }) => w !== entry[0].w))],
 
   // One node
-  [`${N} is down\\. Its disk keeps currentTerm, votedFor and the log\\.`, (name) => !node(name).up],
+  [`${N} is down\\. Its disk must keep currentTerm, votedFor and the log\\.`, (name) => !node(name).up],
   [`${N} is a follower(?: of node_(\\d))? in term (\\d+)\\.`, (name, lead, term) => (subject = node(name)).role === 'follower' && subject.term === +term && (!lead || subject.leader === +lead)],
   [`${N} still acts as the leader of term (\\d+): it has not learned of term (\\d+)\\.`, (name, term, newer) => leads(node(name), term) && newer > +term && all().some((one) => one.term === +newer)],
   [`(?:Its|${N}'s) commitIndex is (\\d+)\\.?`, (name, index) => (name ? node(name) === subject : leads(subject)) && subject.commit === +index],
@@ -151,7 +151,7 @@ const CLAIMS = [
   [`The arc shows ${N}'s election timeout: random in 6–10 s, and reset by each heartbeat\\.`, (name) => node(name) === subject],
 
   // The last event
-  [`${N} was elected leader of term (\\d+) by (\\d) of (\\d) nodes: itself(?:,| and) ${LIST}\\.`, (name, term, count, size, list) => (election = electionOf(node(name), term)) && +count === majority() && +size === all().length
+  [`${N} was elected leader of term (\\d+): it counted (\\d) of (\\d) votes, from itself(?:,| and) ${LIST}\\.`, (name, term, count, size, list) => (election = electionOf(node(name), term)) && +count === majority() && +size === all().length
     && named(list).length === count - 1 && named(list).every((one) => one.term > term || one.vote === node(name).id)],
   [`${N}'s random election timeout expired first; ${N} had 1\\.0 s left\\.`, (name) => node(name) === election.winner && election.rivals.length === 0],
   [`In term (\\d+), ${LIST} had split the vote\\.`, (term, list) => named(list).length > 1 && !all().some((one) => hasLed(one, term))

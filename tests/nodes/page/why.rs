@@ -204,7 +204,7 @@ fn story_controls_update_caption_and_url() {
     ));
     click(&browser, "pause");
     click(&browser, "node_1: down");
-    browser.wait_until(&caption_contains("node_1 is down. Its disk keeps currentTerm, votedFor and the log."));
+    browser.wait_until(&caption_contains("node_1 is down. Its disk must keep currentTerm, votedFor and the log."));
 
     // Delay the response to a request from the Run button, and change the URL meanwhile. The late response must not
     // undo that change.
