@@ -96,7 +96,7 @@
     start: () => ['The process starts. It must read currentTerm, votedFor and the log from disk. commitIndex is volatile, so the node must learn it again.', '§5.1, Figure 2 (persistent state)'],
     state: (line) => ({
       FOLLOWER: [`${name(line.node)} becomes a follower: ${reason(line)}.`, line.section],
-      'PRE-CAND': ['Its election timeout has expired. Before it increments its term, it asks whether the others would vote for it (pre-vote). So a node that is cut off does not disrupt the cluster.', 'thesis §9.6'],
+      'PRE-CAND': ['Its election timeout has expired. Before it increments its term, it asks whether the others would vote for it (pre-vote). This is meant to keep a node that is cut off from incrementing its term again and again.', 'thesis §9.6'],
       CANDIDATE: ['It increments currentTerm, votes for itself, and sends RequestVote to all other nodes.', '§5.2'],
       LEADER: ['The candidate becomes the leader. It may do so only with the votes of a majority. Any two majorities overlap, and a node may vote only once per term, so a term must have at most one leader.', '§5.2'],
     })[line.role],

@@ -214,7 +214,7 @@
       const wasLeader = fold.leader(tape.stateAt(tape.posOf(line)))?.id === id;
       return [
         ...changes(tape, [line]), ...lost,
-        wasLeader && state.nodes.some((/** @type {any} */ node) => node.up) && { line: end, words: 'The followers receive no more heartbeats, so their election timeouts will expire.' },
+        wasLeader && state.nodes.some((/** @type {any} */ node) => node.up) && { line: end, words: 'The leader sends no more heartbeats that reset the followers\' election timeouts.' },
         { line: end, words: why.blocker(state) || `${why.status(state)} The running nodes are still a majority.` },
       ];
     },

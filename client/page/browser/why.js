@@ -3,7 +3,7 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { entries, fold, sentences } = Page;
-  const { ENTRIES, currentLeader, explain, grouped, ids, inFlight, needs, obstacle, rule, uncommitted } = entries;
+  const { ENTRIES, currentLeader, explain, grouped, ids, needs, obstacle, rule, uncommitted } = entries;
   /**
    * @typedef {any} Node see fold.js
    * @typedef {any} State see entries.js
@@ -56,11 +56,6 @@
     return obstacle(state, peer, [peer, node], new RegExp(`^${request}-reply `)) || obstacle(state, peer, [node, peer], new RegExp(`^${request} `));
   }
 
-  /** @type {(state: State, node: Node, peer: Node) => boolean} */
-  function isReplyInFlight(state, node, peer) {
-    return Boolean(inFlight(state, [peer, node], isPre(node) ? /^pre-vote-reply / : /^request-vote-reply /, node.term));
-  }
-
   /**
    * How far a candidate has come, and which replies it lacks.
    * @param {State} state
@@ -74,24 +69,6 @@
     const silent = state.nodes.filter((/** @type {Node} */ peer) => peer !== node && node.ballots[peer.id] === undefined);
     const list = grouped(silent, (/** @type {Node} */ peer) => silence(state, node, peer));
     return join(`node_${node.id} is ${role}. It has ${tally(node)} and needs ${needs(state)}.`, list && `No reply has arrived from ${list}.`);
-  }
-
-  /**
-   * The nodes whose logs are up-to-date enough for the votes of a majority, if this candidate's is not (§5.4.1).
-   * @param {State} state
-   * @param {Node} candidate
-   */
-  function electable(state, candidate) {
-    const lastTerm = (/** @type {Node} */ node) => node.cells.at(-1)?.t ?? 0;
-    const isBehind = (/** @type {Node} */ a, /** @type {Node} */ b) => (lastTerm(a) - lastTerm(b) || fold.end(a) - fold.end(b)) < 0;
-    const wouldVote = (/** @type {Node} */ node) => reach(state, node).filter((voter) => !isBehind(node, voter));
-    const hasVoted = (/** @type {Node} */ voter) => candidate.ballots[voter.id] === true || (!reach(state, candidate).includes(voter) && isReplyInFlight(state, candidate, voter));
-    const canWin = (/** @type {Node} */ node) => new Set([...wouldVote(node), ...(node === candidate ? state.nodes.filter(hasVoted) : [])]).size >= needs(state);
-    // If a snapshot has replaced a whole log, its last term is unknown.
-    const able = upNodes(state).some((node) => !node.hasLog || (node.snap && !node.cells.length)) ? [] : upNodes(state).filter(canWin);
-    if (!able.length || able.includes(candidate)) return '';
-    const paused = able.every(({ timerOff }) => timerOff) ? `, and ${able.length > 1 ? 'their timers are' : 'its timer is'} paused` : '';
-    return rule(state, `With these logs, only ${ids(able)} can win an election${paused}.`);
   }
 
   /**
@@ -113,6 +90,12 @@
     );
   }
 
+  /** @param {State} state */
+  function pausedTimers(state) {
+    const paused = upNodes(state).filter(({ timerOff }) => timerOff);
+    return paused.length ? `Timers are paused on ${ids(paused)}.` : '';
+  }
+
   /**
    * Why there is no leader, although a majority is up.
    * @param {State} state
@@ -128,19 +111,18 @@
     if (denial) {
       const node = state.nodes[denial.peer - 1];
       const status = node.votes < needs(state) && `node_${node.id} has ${tally(node)} and needs ${needs(state)}.`;
-      const winners = ['shorterLog', 'lacksEntry'].includes(denial.reason?.type) && electable(state, node);
-      return { parts: [sentences.ofLine(denial), winners || status], hasDenial: true };
+      return { parts: [sentences.ofLine(denial), pausedTimers(state) || status], hasDenial: true };
     }
     if (split) return because(split);
     if (running.length && stepDown) return because(stepDown, candidacy(state, running[0]));
     if (running.length) return { parts: [candidacy(state, running[0])], candidate: running[0].id };
 
     const old = fold.leader(state);
-    const [paused, waiting] = [up.filter(({ timerOff }) => timerOff), up.filter(({ missing }) => missing)];
+    const waiting = up.filter(({ missing }) => missing);
     return because(
       stepDown, old ? `node_${old.id} still acts as the leader of term ${old.term}, but too many nodes are in a later term.` : 'There is no leader.',
       waiting.length ? `${ids(waiting)} ${waiting.length > 1 ? 'each lost a committed entry' : `lost the committed entry ${waiting[0].missing}`}, and cannot start an election without it.`
-        : paused.length ? `Timers are paused on ${ids(paused)}.` : 'A follower starts an election when its election timeout expires.',
+        : pausedTimers(state) || 'A follower may start an election when its election timeout expires.',
     );
   }
 
@@ -155,10 +137,10 @@
     const entry = lead && uncommitted(state, lead);
     if (lead) return because(head, entry ? explain(state, entry) : `node_${lead.id} is still the leader, but a commit needs ${needs(state)} nodes.`);
     if (!node || state.student || node.votes >= needs(state)) return because(head, steppedDown(up.find((one) => one.steppedDown)), `An election needs ${needs(state)} votes.`);
-    const result = isPre(node) ? `it starts no election, and stays in term ${node.term}` : node.preVote ? 'it cannot become the leader' : 'each timeout starts a new term';
-    // A node may have voted before it stopped.
-    const voters = state.nodes.filter((/** @type {Node} */ peer) => peer.up || node.ballots[peer.id] === true || isReplyInFlight(state, node, peer));
-    return because(head, `node_${node.id} has ${tally(node)} and needs ${needs(state)}${voters.length < needs(state) ? rule(state, `, so ${result}`) : ''}.`);
+
+    const count = `node_${node.id} has ${tally(node)} and needs ${needs(state)}.`;
+    if (isPre(node)) return because(head, count, rule(state, 'Without a majority, it must not start an election or increment its term.'));
+    return because(head, count, !node.preVote && rule(state, 'While there is no leader, each election timeout starts a new term.'));
   }
 
   /**

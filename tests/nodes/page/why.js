@@ -78,16 +78,15 @@ const CLAIMS = [
   ['An election needs (\\d) votes\\.', (count) => +count === majority()],
   [`${N} is still the leader, but a commit needs (\\d) nodes\\.`, (name, count) => leads(node(name)) && +count === majority()],
   [`${N} has (\\d) (pre-)?votes? and needs (\\d)\\.?`, (name, count, pre, needs) => (candidate = node(name)).role === `${pre || ''}candidate` && votes(candidate) === +count && +needs === majority()],
-  [', so each timeout starts a new term\\.', () => !nodes.preVote && mayGet(candidate) < majority()],
-  [', so it starts no election, and stays in term (\\d+)\\.', (term) => candidate.term === +term && mayGet(candidate) < majority()],
-  [', so it cannot become the leader\\.', () => mayGet(candidate) < majority()],
+  ['While there is no leader, each election timeout starts a new term\\.', () => !nodes.preVote],
+  ['Without a majority, it must not start an election or increment its term\\.', () => candidate.role === 'pre-candidate'],
   ['No node can reach a majority of (\\d) nodes, because links are cut\\.', (count) => +count === majority() && up().every((one) => reach(one).length < count)],
   [`${N} is the leader of term (\\d+), but has no majority without ${LIST}\\.`, (name, term, list) => leads(node(name), term) && reach(node(name)).length < majority()
     && explains(list, all().filter((one) => !reach(node(name)).includes(one)), [node(name)], 'both')],
 
   // Elections
   ['There is no leader\\.', () => !up().some((one) => leads(one))],
-  ['A follower starts an election when its election timeout expires\\.', () => up().every(({ role }) => !role.endsWith('candidate'))],
+  ['A follower may start an election when its election timeout expires\\.', () => up().every(({ role }) => !role.endsWith('candidate'))],
   [`${N} is a candidate in term (\\d+)\\.`, (name, term) => (candidate = node(name)).role === 'candidate' && candidate.term === +term],
   [`${N} is a pre-candidate: it asks whether it could win term (\\d+)\\.`, (name, term) => (candidate = node(name)).role === 'pre-candidate' && candidate.term === term - 1],
   ['It has (\\d) (?:pre-)?votes? and needs (\\d)\\.', (count, needs) => votes(candidate) === +count && +needs === majority()],
@@ -114,8 +113,6 @@ const CLAIMS = [
   [`${LIST} receive no heartbeats from ${N} \\(links cut\\), and ask for pre-votes\\.`, (list, lead) => node(lead) === leader() && same(named(list), cutOffPreCandidates())],
   [`${LIST} denied ${N}'s pre-vote request, because the leader was still active\\.`, (list, name) => node(name) === candidate && candidate.role === 'pre-candidate'
     && named(list).every(({ id }) => new RegExp(`node_${id} t${leader().term} .*denied to node_${candidate.id}: .*(leads|was heard)`).test(output))],
-  [`With these logs, only ${LIST} can win an election\\.`, (list) => !named(list).includes(candidate) && mayGet(candidate, (voter) => !isBehind(candidate, voter)) < majority()
-    && same(named(list), up().filter((one) => reach(one).filter((voter) => !isBehind(one, voter)).length >= majority()))],
   [`${N} stepped down: no majority had replied for [\\d.]+ s\\.`, (name) => nodes.preVote && (subject = node(name)).up && !leads(subject) && hasLed(subject)],
   [`${N} stepped down: a message from ${N} had the newer term (\\d+)\\.`, (name, other, term) => (subject = node(name)).up && !leads(subject) && hasLed(subject) && subject.term >= term && node(other).term >= term],
   [`${N} still acts as the leader of term (\\d+), but too many nodes are in a later term\\.`, (name, term) => leads(node(name), term) && !leader()],
@@ -176,12 +173,6 @@ const CLAIMS = [
 function narrow(fits) {
   entry = entry.filter(fits);
   return entry.length > 0;
-}
-
-// The most votes that a candidate can get in its round, unless nodes start or links heal.
-function mayGet(asker, wouldVote = () => true) {
-  const isOnItsWay = (voter) => flies(voter, asker, new RegExp(`-reply term=${asker.term} granted=yes`));
-  return all().filter((voter) => asker.ballots[voter.id] || isOnItsWay(voter) || (reach(asker).includes(voter) && wouldVote(voter))).length;
 }
 
 // Returns the part of the sentence that is false or unknown, or ''.

@@ -150,7 +150,7 @@ fn caption_explains_stalled_write_retry_and_stale_log() {
     browser.wait_until(&caption_contains(&format!(
         "node_{voter} denied node_{follower_b}'s pre-vote request: node_{voter}'s log was more up-to-date"
     )));
-    browser.wait_until(&caption_contains(&format!("only node_{voter} can win an election, and its timer is paused.")));
+    browser.wait_until(&caption_contains(&format!("Timers are paused on node_{voter}.")));
 }
 
 /// Begins with the steps that `client/docs/play.md` gives for task 1 of the key/value assignment.
@@ -200,7 +200,7 @@ fn story_controls_update_caption_and_url() {
     // At the end of a story, the play button acts like the Run button.
     click(&browser, "play");
     browser.wait_until(&caption_contains(
-        "Only 2 of 5 nodes are up. node_4 has 2 votes and needs 3, so each timeout starts a new term.",
+        "Only 2 of 5 nodes are up. node_4 has 2 votes and needs 3. While there is no leader, each election timeout",
     ));
     click(&browser, "pause");
     click(&browser, "node_1: down");
