@@ -108,10 +108,8 @@
       return `${entries.ids(behind)} ${did}, but ${behind.length > 1 ? 'their logs were' : 'its log was'} less up-to-date than a voter's (§5.4.1).`;
     }
     const term = tape.lines[pos].term - 1;
-    const previous = near(tape, pos).filter((one) => one.term === term);
-    const split = previous.filter((one) => one.kind === 'voteSelf').map(({ node }) => node);
-    const hadLeader = previous.some((one) => one.role === 'LEADER' || one.kind === 'beatHeard');
-    if (split.length > 1 && !hadLeader) return `In term ${term}, ${names(split)} had split the vote.`;
+    const previous = state.candidacies.filter((/** @type {any} */ one) => one.term === term);
+    if (why.isSplitVote(state, term)) return `In term ${term}, ${entries.ids(previous)} had split the vote.`;
     if (earlier.length) return `${entries.ids(earlier)} timed out earlier, but did not win.`;
     // With several candidates the timers do not tell why this one has won.
     if (!timedOut || votes.filter((one) => one.kind === 'voteSelf').length !== 1) return '';
@@ -166,7 +164,7 @@
   }
 
   /**
-   * The last event in the first `count` lines. A split vote stays the last event as long as it lasts.
+   * The last event in the first `count` lines. A fault does not replace an election that has several candidates.
    * @param {Tape} tape
    * @param {number} count
    * @param {State} state after these lines
@@ -174,10 +172,10 @@
    */
   function lastEvent(tape, count, state) {
     const { lines } = tape;
-    const isSplit = Boolean(why.splitVote(state));
+    const hasSeveral = Boolean(why.severalCandidates(state));
     for (let pos = count - 1; pos >= 0; pos--) {
       const kind = kindOf(tape, pos, state);
-      if (!kind || (isSplit && kind === 'fault')) continue;
+      if (!kind || (hasSeveral && kind === 'fault')) continue;
       // The page may show the middle of an election whose winner is on the tape already.
       const won = kind === 'candidates' && tape.sameCluster(pos, pos, pos + NEAR).find((one) => isElected(one) && one.term === lines[pos].term);
       return { kind: won ? 'election' : kind, line: won || lines[pos], parts: partsOf(kind, tape, pos) };

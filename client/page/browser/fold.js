@@ -6,6 +6,7 @@
   const MAX_CELLS = 300;
   const MAX_SENDS = 12;
   const MAX_FATES = 100;
+  const MAX_CANDIDACIES = 50;
 
   // What a node loses when it restarts. `ballots`: for each voter in this round of a candidate, true if its vote has
   // arrived, else the line in which it denied its vote, or false. `denials`: each voter's last such line, of any round.
@@ -20,9 +21,9 @@
   // when a story lets it. `committed`: for each term, the highest index that any node has ever committed. `fates`: the
   // last entries that were overwritten or skipped. `notice`: the newest of them, until the next write, election or
   // fault. `gaps`: lines about entries were skipped. `origins`: the first line of each cluster that has replaced an
-  // earlier one.
+  // earlier one. `candidacies`: see `noteElection`.
   function empty(size) {
-    const state = { nodes: [], sends: [], at: 0, top: 0, size, faults: false, student: false, held: false, committed: {}, fates: [], notice: null, gaps: false, origins: [], firstCommitAt: Infinity };
+    const state = { nodes: [], sends: [], at: 0, top: 0, size, faults: false, student: false, held: false, committed: {}, fates: [], notice: null, gaps: false, origins: [], candidacies: [], firstCommitAt: Infinity };
     of(state, size);
     return state;
   }
@@ -152,7 +153,7 @@
       Object.assign(node, isWiped(node) ? { wiped: null } : { ...fresh(id), up, heard, downLine, downWhy });
     }
     const sends = state.sends.filter((send) => send.state === 'asked');
-    Object.assign(state, { top: term, committed: {}, firstCommitAt: Infinity, fates: [], gaps: false, sends, origins: [...state.origins, origin] });
+    Object.assign(state, { top: term, committed: {}, firstCommitAt: Infinity, fates: [], candidacies: [], gaps: false, sends, origins: [...state.origins, origin] });
   }
 
   function dropHead(node, through) {
@@ -192,10 +193,11 @@
     if (sign && !send.signs[node.id]) send.signs = { ...send.signs, [node.id]: sign };
   }
 
+  const requestedTerm = (line) => (line.reason?.type === 'staleTerm' ? line.reason.term : line.term);
+
   // Does this line deny the request of the candidate's current term?
   function deniesRound(line, candidate) {
-    const asked = line.reason?.type === 'staleTerm' ? line.reason.term : line.term;
-    return candidate.role === (line.pre ? 'PRE-CAND' : 'CANDIDATE') && candidate.term === asked;
+    return candidate.role === (line.pre ? 'PRE-CAND' : 'CANDIDATE') && candidate.term === requestedTerm(line);
   }
 
   function denied(state, node, line) {
@@ -209,6 +211,31 @@
     const denial = node.denials[line.peer];
     const ballot = line.kind === 'received' || (Boolean(denial) && deniesRound(denial, node) && denial);
     Object.assign(node, { votes: line.votes, ballots: { ...node.ballots, [line.peer]: ballot } });
+  }
+
+  // Keeps the last candidacies, which tell a split vote from other elections. Each has the candidate's `id` and `term`,
+  // and whether it has `won`. `granted`: the nodes that voted for it. `lost`: those that denied its request, or could
+  // not receive it. A request is sent only once.
+  function noteElection(state, node, line) {
+    const note = (id, term, { granted = [], lost = [], won = false }) => {
+      const old = state.candidacies.find((one) => one.id === id && one.term === term) || { granted: [], lost: [], won };
+      const merged = { id, term, granted: [...new Set([...old.granted, ...granted])], lost: [...new Set([...old.lost, ...lost])], won: old.won || won };
+      state.candidacies = [...state.candidacies.filter((one) => one !== old), merged].slice(-MAX_CANDIDACIES);
+    };
+    if (line.pre) return;
+
+    if (line.kind === 'voteSelf') {
+      const absent = state.nodes.filter((peer) => !peer.up || isBlocked(state, node, peer));
+      note(node.id, line.term, { granted: [node.id], lost: absent.map(({ id }) => id) });
+    } else if (line.kind === 'granted' || line.kind === 'denied') {
+      // A student's voter shows the term of its last vote, not that of the request.
+      const term = state.student ? of(state, line.peer).term : requestedTerm(line);
+      note(line.peer, term, line.kind === 'granted' ? { granted: [node.id] } : { lost: [node.id] });
+    } else if (line.kind === 'received') {
+      note(node.id, line.term, { granted: [line.peer] });
+    } else if (line.kind === 'state' && line.role === 'LEADER') {
+      note(node.id, line.term, { won: true });
+    }
   }
 
   function markCommitted(state, { i, t }) { if (!(state.committed[t] >= i)) state.committed = { ...state.committed, [t]: i }; }
@@ -362,6 +389,7 @@
     state.top = state.student ? Math.max(...state.nodes.map(({ term }) => term)) : Math.max(state.top, line.term);
     node.hasLog ||= ['start', 'append', 'commit', 'installed'].includes(line.kind);
     if (ROLE[line.kind]) ROLE[line.kind](state, node, line, oldRole);
+    noteElection(state, node, line);
     if (node.role === 'LEADER') node.leader = node.id;
     if (node.leader) node.steppedDown = null;
     if (isTimeout(line)) node.timedOut ||= line;
@@ -393,6 +421,12 @@
     return null;
   }
 
+  // Does the link from one node to the other lose all messages?
+  function isBlocked(state, from, to) {
+    const fault = trouble(state, from.id, to.id);
+    return fault?.kind === 'cut' || fault?.words === '100%';
+  }
+
   // The index of the entry that the leader sends to this node next (next_index). If it can reach the node, all entries
   // are under way already.
   function nextIndex(state, lead, id) {
@@ -401,6 +435,6 @@
     return lead.match[id] ? lead.match[id] + 1 : lead.opens;
   }
 
-  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, end, cell, holds, hasLinkFault, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings };
+  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, end, cell, holds, hasLinkFault, isBlocked, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings };
   Object.assign(Page, { fold });
 })();

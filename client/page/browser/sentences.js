@@ -2,6 +2,7 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { fold, lasted, meaning } = Page;
+  const { isBlocked } = fold;
   /**
    * A line of the tape: see client/page/line.rs. `State` and `Node`: see fold.js.
    * @typedef {any} Line
@@ -24,12 +25,6 @@
   function clipped(words) {
     const chars = [...words];
     return chars.length > MAX_STRING ? `${chars.slice(0, MAX_STRING - 2).join('').replace(/\\+$/, '')}…"` : words;
-  }
-
-  /** @type {(state: State, from: Node, to: Node) => boolean} */
-  function isBlocked(state, from, to) {
-    const trouble = fold.trouble(state, from.id, to.id);
-    return trouble?.kind === 'cut' || trouble?.words === '100%';
   }
 
   const isCut = (/** @type {State} */ state, /** @type {Node} */ a, /** @type {Node} */ b) => isBlocked(state, a, b) || isBlocked(state, b, a);

@@ -74,19 +74,28 @@
   }
 
   /**
-   * A term without a winner.
+   * An election that no candidate has won in these lines.
+   * @param {Tape} tape
    * @param {Line[]} lines
    * @param {number} term
    * @returns {Found[]}
    */
-  function failed(lines, term) {
+  function failed(tape, lines, term) {
     const all = votes(lines, term);
-    const candidates = all.filter((line) => line.kind === 'voteSelf').map(({ node }) => node);
-    const line = all.reduce((a, b) => (b.n > a.n ? b : a));
-    const words = candidates.length > 1 ? 'A split vote: a node votes only once per term, so no candidate has a majority.' : `${names(candidates)} has no majority.`;
-    // In a split vote each candidate refuses all others. One refusal shows why.
+    // Each candidate denies its vote to all others. One denial shows why.
     const denied = all.find((one) => one.kind === 'denied');
-    return [...all.filter((one) => one.kind !== 'denied' || one === denied), { line, words: `${words} Term ${term} has no leader.` }];
+    const shown = all.filter((one) => one.kind !== 'denied' || one === denied);
+
+    const line = all.reduce((a, b) => (b.n > a.n ? b : a));
+    const state = stateAfter(tape, lines.at(-1));
+    if (why.isSplitVote(state, term)) {
+      return [...shown, { line, words: `A split vote in term ${term}: no candidate has a majority, and a node may vote only once per term.` }];
+    }
+
+    const candidates = all.filter((one) => one.kind === 'voteSelf').map(({ node }) => node);
+    const hasWinner = state.candidacies.some((/** @type {any} */ one) => one.term === term && one.won);
+    const words = `${names(candidates)} ${candidates.length > 1 ? 'have' : 'has'} not won term ${term}.`;
+    return hasWinner ? shown : [...shown, { line, words }];
   }
 
   /**
@@ -159,14 +168,14 @@
       const behind = rivals.flatMap(({ timedOut, denial }) => (denial ? [timedOut, denial] : []));
       return [
         ...behind.filter((one) => before.includes(one)),
-        ...changes(tape, lines), ...(earlier ? failed(lines, earlier.term) : []), asked, ...promises, ...timers, ...votes(lines, line.term),
+        ...changes(tape, lines), ...(earlier ? failed(tape, lines, earlier.term) : []), asked, ...promises, ...timers, ...votes(lines, line.term),
         last(own, (one) => one.kind === 'received' && !one.pre), line, written, ...copied.filter((one) => one.n <= committed?.n), ...beats,
       ];
     },
 
     candidates({ tape, line, before, after }) {
       const lines = withoutLeader(since(before, isElected), line);
-      return [...changes(tape, lines), ...failed([...lines, line, ...after.filter((one) => one.at - line.at < REACTION)], line.term)];
+      return [...changes(tape, lines), ...failed(tape, [...lines, line, ...after.filter((one) => one.at - line.at < REACTION)], line.term)];
     },
 
     string({ tape, line, before, after }) {

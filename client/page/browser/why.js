@@ -3,9 +3,10 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { entries, fold, sentences } = Page;
-  const { ENTRIES, currentLeader, explain, grouped, ids, needs, obstacle, rule, uncommitted } = entries;
+  const { ENTRIES, currentLeader, explain, grouped, ids, inFlight, needs, obstacle, rule, uncommitted } = entries;
   /**
    * @typedef {any} Node see fold.js
+   * @typedef {{id: number, term: number, granted: number[], lost: number[], won: boolean}} Candidacy see fold.js
    * @typedef {any} State see entries.js
    *
    * An explanation, with what the headline needs in order not to repeat it. `parts`: its sentences, of which some may
@@ -72,10 +73,34 @@
   }
 
   /**
-   * Several candidates in one term, none of which has a majority; or ''.
+   * Has a majority voted in this term, but so that no candidate can get a majority any more?
+   * @param {State} state
+   * @param {number} term
+   */
+  function isSplitVote(state, term) {
+    const all = /** @type {Candidacy[]} */ (state.candidacies).filter((one) => one.term === term);
+    const voted = new Set(all.flatMap(({ granted }) => granted));
+    if (voted.size < needs(state) || all.some(({ won }) => won)) return false;
+
+    /** @type {(voter: Node, candidacy: Candidacy) => boolean} */
+    function mayVoteFor(voter, { id, granted, lost }) {
+      if (granted.includes(voter.id)) return true;
+      if (lost.includes(voter.id)) return false;
+      if (state.messages && !state.factsOnly) return Boolean(inFlight(state, [state.nodes[id - 1], voter], /^request-vote /, term));
+
+      // The request may be in flight. A node with a bug may also have voted a second time, which it does not log.
+      return voter.term <= term || voted.has(voter.id);
+    }
+
+    const nodes = /** @type {Node[]} */ (state.nodes);
+    return all.every((one) => nodes.filter((voter) => mayVoteFor(voter, one)).length < needs(state));
+  }
+
+  /**
+   * Several candidates in one term, none of which has counted a majority; or ''.
    * @param {State} state
    */
-  function splitVote(state) {
+  function severalCandidates(state) {
     const rivals = candidates(state).filter((node) => !isPre(node));
     if (state.student || rivals.length < 2 || rivals[0].votes >= needs(state) || currentLeader(state)?.term >= rivals[0].term) return '';
     const [{ term }] = rivals;
@@ -83,11 +108,10 @@
       const nodes = rivals.filter((node) => tally(node) === votes);
       return `${ids(nodes)} ${nodes.length > 1 ? `have ${votes} each` : `has ${votes}`}`;
     });
-    const isPending = (state.messages || []).some((/** @type {any} */ { text }) => text.startsWith('request-vote') && text.includes(` term=${term} `));
-    return join(
-      `${isPending ? 'Several candidates' : 'Split vote'} in term ${term}: ${counts.join(', ')}, and a candidate needs ${needs(state)}.`,
-      isPending ? 'Vote requests or replies are in flight.' : rule(state, 'A node votes only once per term. If nobody wins, a random election timeout starts the next term.'),
-    );
+    const tallies = `in term ${term}: ${counts.join(', ')}, and a candidate needs ${needs(state)}.`;
+    if (!isSplitVote(state, term)) return `Several candidates ${tallies}`;
+
+    return join(`Split vote ${tallies}`, rule(state, 'A node may vote only once per term. Random election timeouts make split votes rare.'));
   }
 
   /** @param {State} state */
@@ -105,15 +129,15 @@
     const stepDown = steppedDown(up.filter((node) => node.steppedDown).sort((a, b) => b.steppedDown.n - a.steppedDown.n)[0]);
     if (up.every((node) => reach(state, node).length < needs(state))) return because(stepDown, `No node can reach a majority of ${needs(state)} nodes, because links are cut.`);
     if (state.student) return because('No node acts as the leader.', running.length && `${ids(running)} requested votes in term ${running[0].term}.`);
-    // In a split vote, the candidates deny each other their votes. That is explained as a whole.
-    const split = splitVote(state);
-    const denial = running.flatMap(denials).find(({ reason }) => !split || reason?.type !== 'voted');
+    // The candidates of one term deny each other their votes. That is explained as a whole.
+    const several = severalCandidates(state);
+    const denial = running.flatMap(denials).find(({ reason }) => !several || reason?.type !== 'voted');
     if (denial) {
       const node = state.nodes[denial.peer - 1];
       const status = node.votes < needs(state) && `node_${node.id} has ${tally(node)} and needs ${needs(state)}.`;
       return { parts: [sentences.ofLine(denial), pausedTimers(state) || status], hasDenial: true };
     }
-    if (split) return because(split);
+    if (several) return because(several);
     if (running.length && stepDown) return because(stepDown, candidacy(state, running[0]));
     if (running.length) return { parts: [candidacy(state, running[0])], candidate: running[0].id };
 
@@ -305,6 +329,6 @@
     );
   }
 
-  const why = { aside, blocker, blockingReason, join, ofNode, splitVote, status };
+  const why = { aside, blocker, blockingReason, isSplitVote, join, ofNode, severalCandidates, status };
   Object.assign(Page, { why });
 })();

@@ -96,9 +96,8 @@ const CLAIMS = [
   ['(Split vote|Several candidates) in term (\\d+): (.*?), and a candidate needs (\\d)\\.', (kind, term, list, needs) => +needs === majority()
     && same(named(list), up().filter((one) => one.role === 'candidate' && one.term === +term)) && named(list).length > 1
     && [...list.matchAll(/(.*?) ha(?:s|ve) (\d)/g)].every(([, names, count]) => named(names).every((one) => votes(one) === +count))
-    && (kind === 'Split vote') !== messages.some(({ text }) => text.startsWith('request-vote') && text.includes(` term=${term} `))],
-  ['Vote requests or replies are in flight\\.', () => messages.some(({ text }) => text.startsWith('request-vote'))],
-  ['A node votes only once per term\\. If nobody wins, a random election timeout starts the next term\\.', () => true],
+    && (kind !== 'Split vote' || history.winnersOf(term).size === 0)],
+  ['A node may vote only once per term\\. Random election timeouts make split votes rare\\.', () => true],
   [`${DENIED}${VOTER} had already voted for (itself|node_\\d) in term (\\d+)\\.`, (voter, asker, other, term) => other !== asker && node(asker).term >= term
     && (node(voter).term > term || node(voter).vote === node(other === 'itself' ? voter : other).id)],
   [`${DENIED}${VOTER}'s log was more up-to-date \\(last index (\\d+) versus (\\d+), both in term (\\d+); §5\\.4\\.1\\)\\.`, (voter, asker, own, other, term) => +own > other
