@@ -2,7 +2,8 @@
 //!
 //! The algorithm handles only a snapshot's metadata ([`SnapshotMeta`]). The caller writes snapshots, reads the leader's
 //! chunks, and stores the follower's. The leader sends one chunk at a time. The follower replies with the number of
-//! bytes that it has stored, and the leader continues from there. A lost chunk is resent with a heartbeat.
+//! bytes that it has stored, and the leader continues from there. After the last chunk, the follower installs the
+//! snapshot, and replies as to a successful AppendEntries. A lost chunk is resent with a heartbeat.
 //!
 //! The log's *base* is the last entry in this node's snapshot.
 

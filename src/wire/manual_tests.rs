@@ -47,6 +47,19 @@ fn lines_between_nodes_are_valid_and_complete() {
     }
 }
 
+/// A leader ignores an `install-snapshot-reply` for the whole snapshot. Only an `append-entries-reply` ends a transfer.
+#[test]
+fn snapshot_example_ends_with_append_entries_reply() {
+    let (_, text) = PAGE.split_once("\n### InstallSnapshot").unwrap();
+    let (section, _) = text.split_once("\n#").unwrap();
+    let bodies = Vec::from_iter(code_lines(section).map(|line| decode(line).unwrap().body));
+
+    let [.., Body::InstallSnapshot { meta, .. }, Body::Matched { index, .. }] = &bodies[..] else {
+        panic!("the last chunk must get an append-entries-reply: {bodies:?}");
+    };
+    assert_eq!(*index, meta.last.index);
+}
+
 #[test]
 fn client_requests_are_valid_and_complete() {
     let (_, text) = PAGE.split_once("\n## Clients").unwrap();
