@@ -125,7 +125,7 @@ pub enum EventKind {
     /// - a long string: `2@1 "how it starts"… 65536 bytes sum=1f3c09aa from client`
     /// - several entries: `102@3..165@3 64 entries "first" … "last" sum=1f3c09aa from client`
     Append { span: Span, source: Source },
-    /// REPLICATED `2@1 on node_2: 2 of 3` · `102@3..165@3 on node_2: 2 of 3` (`copies` nodes now store the entries)
+    /// REPLICATED `2@1 on node_2: 2 of 3` · `102@3..165@3 on node_2: 2 of 3` (the `copies` that the leader knows of)
     Replicated { first: EntryId, last: EntryId, on: NodeId, copies: usize, size: u64 },
     /// COMMIT `2@1 "SET 5"` · `1@1 no-op` · several entries as in APPEND
     Commit { span: Span },

@@ -17,7 +17,7 @@ const MAX_PENDING_BYTES: usize = 64 * 1024 * 1024;
 #[derive(Clone, Debug)]
 pub struct Leader {
     pub progress: BTreeMap<NodeId, Progress>,
-    /// The client requests whose entries are not committed yet, in log order.
+    /// The client requests whose entries this leader has not applied yet, in log order.
     pub pending_writes: VecDeque<(Index, Token)>,
     /// The memory used by the entries of `pending_writes`.
     pending_bytes: usize,

@@ -2,8 +2,9 @@
 //!
 //! A leader may have been deposed without knowing it. Before it serves a read, it therefore starts a *round*: it sends
 //! an AppendEntries with a new round number to all followers, and their replies repeat that number. Once a majority has
-//! replied, no other leader can have been elected before the read arrived, so this leader's commit index is current.
-//! One round serves all pending reads.
+//! replied, no leader of a later term can have been elected before the read arrived. The leader must also have
+//! committed an entry of its own term: until then, its commit index may be behind that of an earlier leader. One round
+//! serves all pending reads.
 //!
 //! A follower redirects reads to the leader. To serve a read itself, it would have to contact the leader anyway, and
 //! after a redirect the client sends its later reads there directly.

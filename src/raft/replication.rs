@@ -216,7 +216,8 @@ impl Raft {
     /// currentTerm: set commitIndex = N."
     pub(super) fn advance_commit_index(&mut self) {
         let State::Leader(leader) = &self.state else { return };
-        // The highest N that a majority has. The leader's own copy counts once it is on disk (thesis §10.2.1).
+        // The highest N with a majority of matchIndex ≥ N. The leader's own copy counts once it is on disk (thesis
+        // §10.2.1).
         let n = leader.reached_by_majority(self.log.durable(), |progress| progress.match_index);
         let entry_term = self.log.id(n).map_or(0, |id| id.term);
         if n > self.commit_index() && self.config.rules.may_commit(entry_term, self.current_term()) {

@@ -15,9 +15,9 @@
 //! the cluster without the affected node. The lost data then no longer matters: each node of that majority has all
 //! earlier entries, and no candidate that lacks the Readmit can win.
 //!
-//! While the Readmit is uncommitted, a node that has it trusts neither the new disk nor the old one (the old one might
-//! still be restored). Once it is committed, the new disk is trusted, but its votes count only in later terms. A disk's
-//! `since` field is the id of its Readmit entry, or zero if there is none.
+//! Until it knows that the Readmit is committed, a node that has it trusts neither the new disk nor the old one (the
+//! old one might still be restored). After that, the new disk is trusted, but its votes count only in later
+//! terms. A disk's `since` field is the id of its Readmit entry, or zero if there is none.
 //!
 //! Like the `raft` module that calls it, this module does no I/O.
 
@@ -216,7 +216,7 @@ impl Trust {
     /// command also sets the cluster id.
     pub fn disks_to_register(&self, log: &DiskEntries) -> Option<Command> {
         // Skip processes of other clusters. The cluster id may come from an uncommitted entry. That is safe, because a
-        // leader's log contains all committed entries.
+        // leader's log contains all entries that were committed in earlier terms.
         let cluster = self.cluster(log);
         let in_cluster = |hello: &&Hello| hello.cluster.is_none() || hello.cluster == cluster;
         let known_disks =

@@ -43,7 +43,8 @@ impl Raft {
         // Figure 2's consistency check: this log must contain `prev`.
         let prev_matches = self.config.rules.keeps_prefix(prev, self.log.id(prev.index));
         if !prev_matches && prev.index > self.known_committed() {
-            // An ordinary inconsistency among uncommitted entries. Step 2 of Figure 2's AppendEntries rejects it.
+            // An ordinary inconsistency, after the last entry known to be committed. Step 2 of Figure 2's AppendEntries
+            // rejects it.
             return Some(request);
         }
         if let Some(entry) = if prev_matches { self.find_divergence(&request) } else { Some(prev) } {

@@ -63,8 +63,8 @@ impl Raft {
     }
 
     /// Updates `saved_commit` at the end of each step. It stops being `Unknown` once this node has caught up with a
-    /// leader, and has committed an entry of that leader's term. Only then is the commit index known to be current
-    /// (§8).
+    /// leader, and has committed an entry of that leader's term. Only then is the commit index known to cover all
+    /// entries that earlier leaders have committed (§8).
     pub(in crate::raft) fn update_saved_commit(&mut self) {
         self.update_missing_entry();
         let index = self.commit_index();

@@ -52,7 +52,7 @@ struct Pending {
     copies: u32,
 }
 
-/// A change that a majority of the nodes has on disk.
+/// A change that the leader has reported as committed.
 pub struct CommittedChange {
     /// The id of the entry, or `None` if the store no longer remembers it.
     pub id: Option<EntryId>,
