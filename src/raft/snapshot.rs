@@ -142,7 +142,7 @@ impl Raft {
         if self.incoming_snapshot.take_if(|incoming| incoming.meta == meta).is_none() {
             return;
         }
-        // Without a known leader, ignore the snapshot. The next leader will send it again.
+        // Without a known leader, ignore the snapshot. The next leader sends what this node lacks.
         let State::Follower { leader: Some(from) } = self.state else { return };
         if meta.last.index <= self.known_committed() {
             return self.on_committed_snapshot(from, meta);

@@ -320,7 +320,7 @@ fn parse_election_timeout(value: &str) -> Result<(u64, u64), String> {
     let limits = ELECTION_TIMEOUT_LIMITS_MS;
     let parse_bound = |text: &str| number(text).filter(|number| limits.contains(number));
     let bounds = value.split_once('-').and_then(|(low, high)| Some((parse_bound(low)?, parse_bound(high)?)));
-    // With equal bounds, all nodes would time out together, and every election would be a split vote (§5.2).
+    // With equal bounds, nodes would time out together, and split votes could repeat indefinitely (§5.2).
     bounds.filter(|(low, high)| low < high).ok_or_else(|| {
         let (min, max) = (limits.start(), limits.end());
         format!("expected LOW-HIGH in milliseconds, {min} <= LOW < HIGH <= {max}, got {}", quote_input(value))

@@ -177,7 +177,7 @@ pub enum Conflict {
 }
 
 impl Conflict {
-    /// Returns the first index at which the logs may differ.
+    /// Returns the index at which the follower asks the leader to continue. The logs may also differ before it.
     pub fn index(self) -> Index {
         match self {
             Conflict::Term(first) => first.index,

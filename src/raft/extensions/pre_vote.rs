@@ -2,7 +2,7 @@
 //!
 //! In the paper, a disconnected node keeps incrementing its term, and deposes a healthy leader when it reconnects. With
 //! pre-vote, a node increments its term only if a majority would vote for it. With check-quorum, a leader that cannot
-//! reach a majority steps down. One setting enables both, because either alone livelocks in a partial partition.
+//! reach a majority steps down. One setting enables both, because either alone can livelock in a partial partition.
 
 use std::time::Duration;
 
@@ -21,7 +21,9 @@ impl Raft {
         self.start_election_if_pre_vote_won();
     }
 
-    /// Handles a pre-vote request like a RequestVote, but changes no state, and denies it while there is a live leader.
+    /// Handles a pre-vote request like a RequestVote, but records no vote, and does not reset the election timer. A
+    /// leader denies it, and so does a follower that has recently heard from its leader. `check_term` has already
+    /// adopted a higher term.
     ///
     /// `disk` is set if the candidate knows that this node has lost its data and rejoined the cluster. It is the id of
     /// the data directory that this node rejoined with (`trust.rs`).

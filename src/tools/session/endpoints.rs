@@ -292,7 +292,7 @@ impl<C> Endpoints<C> {
     fn leader(&self, must_choose: bool) -> Option<usize> {
         let can_choose = must_choose || self.all_probed();
         // A deposed leader may still report that it is the leader. Wait for replies from a majority, because at least
-        // one of them has the newest term.
+        // one of them has reached the newest leader's term.
         if !can_choose && self.statuses().count() <= self.listed_count / 2 {
             return None;
         }
