@@ -88,8 +88,8 @@ pub fn inconclusive<T>(reason: impl Into<String>) -> Result<T, CheckError> {
 
 impl From<StoryError> for CheckError {
     fn from(error: StoryError) -> CheckError {
-        let (StoryError::InvalidLine(reason) | StoryError::InvalidRun(reason)) = error;
-        CheckError::Inconclusive(reason.trim_start_matches(StoryError::INVALID_RUN_PREFIX).to_string(), None)
+        let (StoryError::InvalidLine(reason) | StoryError::NotStarted(reason) | StoryError::Aborted(reason)) = error;
+        CheckError::Inconclusive(reason, None)
     }
 }
 

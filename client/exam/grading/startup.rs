@@ -6,6 +6,8 @@
 use std::fs;
 use std::path::Path;
 
+use raft_lab::text::plain;
+
 use super::problem::Problem;
 use super::result::{CheckError, CheckResult, fail, inconclusive};
 use super::submissions::obstacle;
@@ -83,8 +85,8 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
         }
         _ => (RULE_SERVE_ON_PORT, "does not answer is_leader()"),
     };
-    let exception = trial.find_last_exception(|source| source == node);
-    let hint = diagnose_startup(trial.world, exception.as_ref().map_or("", |line| &line.text));
+    let exception = trial.find_last_exception(|source| source == node).map(|(_, _, exception)| plain(&exception.text));
+    let hint = diagnose_startup(trial.world, exception.as_deref().unwrap_or_default());
     // Show the node's last output line only if the node has exited, because the line may then explain why.
     let last_line = trial.last_printed_line(node).filter(|_| trial.exited_node().is_some());
     let evidence =
@@ -94,11 +96,10 @@ pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
 }
 
 /// Returns a hint about why the file does not run, based on its source code and on `exception`. `exception` has the
-/// form `node_1 prints: SyntaxError …`, or is empty if the node raised none.
+/// form `SyntaxError …`, or is empty if the node raised none.
 fn diagnose_startup(world: &World, exception: &str) -> Option<String> {
     let source = fs::read(&world.file).ok()?;
-    let (source, exception) =
-        (String::from_utf8_lossy(&source), exception.split_once(" prints: ").unwrap_or_default().1);
+    let source = String::from_utf8_lossy(&source);
     let required_methods = ["is_leader", "request_vote", "heartbeat", "leader_receive_log"];
     let syntax_errors = ["SyntaxError", "IndentationError", "TabError"];
     if source.trim_start().starts_with('{') && source.contains("\"cells\"") {

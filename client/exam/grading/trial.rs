@@ -17,6 +17,7 @@ use super::result::{CheckError, fail, inconclusive};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RecordedCall, RunEvent};
 use crate::exam::student::rules::{EvidenceLine, Violation};
+use crate::exam::student::traceback::PrintedException;
 use crate::exam::student::world::{Limits, StoryError, World};
 
 /// The default time allowed for electing a leader: three times the assignment's longest election timeout.
@@ -347,7 +348,11 @@ impl<'a> Trial<'a> {
         self.inconclusive_if_custom_protocol()?;
         self.record_elapsed_time()?;
         let suspect = Problem::find(self.world).and_then(|problem| problem.node);
-        evidence.extend(self.find_last_exception(|node| suspect.is_none_or(|suspect| suspect == node)));
+        let is_suspect = |node| suspect.is_none_or(|suspect| suspect == node);
+        if let Some((at, node, exception)) = self.find_last_exception(is_suspect) {
+            evidence.push(EvidenceLine::printed(*at, *node, &exception.text));
+        }
+
         let claims = claims.lines().map(str::to_string);
         fail(rule, message.into(), evidence, self.story.iter().cloned().chain(claims).collect())
     }
@@ -381,10 +386,9 @@ impl<'a> Trial<'a> {
         self.story.clone()
     }
 
-    /// Returns the last exception printed by a node that satisfies `filter`.
-    pub fn find_last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<EvidenceLine> {
-        let (at, node, exception) = self.world.history.exceptions.iter().rfind(|(_, node, _)| filter(*node))?;
-        Some(EvidenceLine::printed(*at, *node, &exception.text))
+    /// Returns the last exception printed by a node that satisfies `filter`, with its time and node.
+    pub fn find_last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<&(f64, NodeId, PrintedException)> {
+        self.world.history.exceptions.iter().rfind(|(_, node, _)| filter(*node))
     }
 
     pub fn last_printed_line(&self, target: NodeId) -> Option<EvidenceLine> {

@@ -60,17 +60,14 @@ const MB: usize = 1024 * 1024;
 pub enum StoryError {
     /// The next line of the story cannot be executed.
     InvalidLine(String),
-    /// The whole run is invalid: no node has started, or a node did something that virtual time does not support.
-    InvalidRun(String),
-}
-
-impl StoryError {
-    /// The prefix of the messages from [`abort_run`].
-    pub const INVALID_RUN_PREFIX: &str = "Nothing was checked: ";
+    /// The whole run is invalid, because the nodes did not start.
+    NotStarted(String),
+    /// The whole run is invalid, for example because a node did something that virtual time does not support.
+    Aborted(String),
 }
 
 fn abort_run<T>(reason: impl fmt::Display) -> Result<T, StoryError> {
-    Err(StoryError::InvalidRun(format!("{}{reason}", StoryError::INVALID_RUN_PREFIX)))
+    Err(StoryError::Aborted(reason.to_string()))
 }
 
 /// One of the student's nodes, running in virtual time.

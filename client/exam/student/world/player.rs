@@ -44,7 +44,7 @@ pub struct StoryResults {
     violations: Vec<(Violation, Json)>,
     /// The reason why the story cannot continue.
     pub error: Option<String>,
-    /// True after a [`StoryError::InvalidRun`]. No violations are reported for such a run.
+    /// True if the nodes did not start, or the run was aborted. No violations are reported for such a run.
     is_invalid: bool,
 }
 
@@ -107,14 +107,16 @@ impl StudentPlayer {
         let executed_count = self.executed_lines.len();
         for (step, line) in (executed_count + 1..).zip(&lines[executed_count..]) {
             if let Err(error) = self.execute_line(step, line) {
+                if !matches!(error, StoryError::InvalidLine(_)) {
+                    self.results.is_invalid = true;
+                    // Terminate the nodes, because one of them may be in an infinite loop.
+                    self.world.clear();
+                }
+
                 self.results.error = Some(match error {
                     StoryError::InvalidLine(reason) => line.error_message(&reason),
-                    StoryError::InvalidRun(reason) => {
-                        self.results.is_invalid = true;
-                        // Terminate the nodes, because one of them may be in an infinite loop.
-                        self.world.clear();
-                        reason
-                    }
+                    StoryError::NotStarted(reason) => reason,
+                    StoryError::Aborted(reason) => format!("Nothing was checked: {reason}"),
                 });
                 return;
             }
@@ -149,7 +151,7 @@ impl StudentPlayer {
             && result.is_ok()
             && let Some(reason) = self.world.exit_reason()
         {
-            return Err(StoryError::InvalidRun(format!("{} does not start: {reason}", self.file_name())));
+            return Err(StoryError::NotStarted(format!("{} does not start: {reason}", self.file_name())));
         }
         result
     }

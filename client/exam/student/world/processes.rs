@@ -23,7 +23,7 @@ impl World {
     pub fn start(&mut self, nodes: &[NodeId]) -> Result<(), StoryError> {
         for id in nodes {
             self.spawn_node(*id)
-                .map_err(|error| StoryError::InvalidRun(spawn_error(&id.to_string(), &error).message().to_string()))?;
+                .map_err(|error| StoryError::NotStarted(spawn_error(&id.to_string(), &error).message().to_string()))?;
             self.record_disruption(*id, RunEvent::Started(*id));
             self.history.started_at.insert(*id, self.counters.last_event_at);
             self.wait_until_idle(*id, 0)?;
