@@ -45,7 +45,7 @@
       const failed = nodes.filter((row) => !row.done).map((row) => `${row.node} did nothing: ${row.why}`);
       if (!ok) this.say(said.error || 'the request failed');
       else if (failed.length) this.say(failed.join('; '));
-      else if (said.output || meanwhile) this.say((said.output || '').split('\n').slice(-2).join('\n').replace(/ leads t(\d+), (.*): look for .*/, ' won term $1, $2.'));
+      else if (said.output || meanwhile) this.say(said.summary || said.output || '');
       return ok && !failed.length;
     }
 

@@ -35,9 +35,49 @@ struct SplitVote {
     voters: Vec<NodeId>,
 }
 
+/// A split vote, and the election that followed it.
+pub(crate) struct SplitVoteOutcome {
+    split_term: Term,
+    candidates: Vec<NodeId>,
+    leader: NodeId,
+    leader_term: Term,
+    seconds_until_leader: f64,
+}
+
+impl SplitVoteOutcome {
+    /// Returns the text for the web page.
+    pub(crate) fn summary(&self) -> String {
+        let Self { leader, leader_term, seconds_until_leader, .. } = self;
+        format!("{}\n{leader} won term {leader_term}, {seconds_until_leader:.1} s later.", self.describe_split())
+    }
+
+    /// Returns the end of the command's output. Scripts may parse "Split vote in term N:" and the last line, so both
+    /// are stable across releases.
+    fn last_lines(&self) -> String {
+        let Self { leader, leader_term, seconds_until_leader, .. } = self;
+        format!(
+            "\n{}\n{leader} leads t{leader_term}, {seconds_until_leader:.1} s later: look for STATE candidate -> \
+             leader\n",
+            self.describe_split()
+        )
+    }
+
+    fn describe_split(&self) -> String {
+        format!(
+            "Split vote in term {}: {} voted for themselves, and no candidate got a majority.",
+            self.split_term,
+            join_with_and(&self.candidates)
+        )
+    }
+}
+
 /// Forces a split vote in a running cluster, waits until a leader is elected, and removes the injected faults. If
 /// `requested_candidates` is empty, all running followers become candidates.
-pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: Narrator) -> Result<(), Failure> {
+pub fn split_vote(
+    options: &Options,
+    requested_candidates: &[NodeId],
+    narrator: Narrator,
+) -> Result<SplitVoteOutcome, Failure> {
     let split = SplitVote::assign_roles(options, requested_candidates)?;
     let size = options.cluster.size();
     let Story { lines, .. } = Story::read(&split.build_story(size));
@@ -56,7 +96,7 @@ pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: 
         // Keep the cluster working. Ignore a second error, so that it does not hide the first.
         let _ = harness.heal();
     }
-    let summary = result.map_err(|error| match error {
+    let outcome = result.map_err(|error| match error {
         ScenarioError::CheckFailed(_) if split.candidates.len() + split.voters.len() < majority(size as usize) => {
             let start_hint = options.runner().start_hint(&Vec::from_iter(harness.stopped_nodes.keys().copied()));
             Failure::Failed(format!("split-vote: too few followers are running to win a pre-vote; help: {start_hint}"))
@@ -64,23 +104,27 @@ pub fn split_vote(options: &Options, requested_candidates: &[NodeId], narrator: 
         ScenarioError::CheckFailed(reason) => Failure::Failed(reason),
         ScenarioError::CannotRun(failure) => failure,
     })?;
-    harness.narrator.print(&summary)
+
+    harness.narrator.print(&outcome.last_lines())?;
+    Ok(outcome)
 }
 
 impl SplitVote {
-    /// Splits the vote, and lets the cluster elect a leader. Returns the last lines of the command's output.
-    fn run(&self, story: &RunnableStory, harness: &mut Harness, options: &Options) -> ScenarioResult<String> {
+    /// Splits the vote, and lets the cluster elect a leader.
+    fn run(&self, story: &RunnableStory, harness: &mut Harness, options: &Options) -> ScenarioResult<SplitVoteOutcome> {
         // `run_story` returns the term before the story. Add 1 to get the term of the split vote.
         let split_term = Interpreter::run_story(story, harness)? + 1;
         let started_at = Instant::now();
-        let (leader, next_term) = self.elect_leader(harness, split_term, options.timeout)?;
-        // Scripts may parse "Split vote in term N:" and the last line, so both are stable across releases.
-        Ok(format!(
-            "\nSplit vote in term {split_term}: {} voted for themselves, and no candidate got a majority.\n\
-             {leader} leads t{next_term}, {:.1} s later: look for STATE candidate -> leader\n",
-            join_with_and(&self.candidates),
-            started_at.elapsed().as_secs_f64()
-        ))
+        let (leader, leader_term) = self.elect_leader(harness, split_term, options.timeout)?;
+        let seconds_until_leader = started_at.elapsed().as_secs_f64();
+
+        Ok(SplitVoteOutcome {
+            split_term,
+            candidates: self.candidates.clone(),
+            leader,
+            leader_term,
+            seconds_until_leader,
+        })
     }
 
     /// Removes all faults, and returns the next leader and its term. The timers of all nodes except the candidates stay

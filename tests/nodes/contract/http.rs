@@ -135,7 +135,9 @@ fn event_stream_and_admin_actions_keep_their_format() {
     let response = cluster.wait_until("a split vote", || {
         Some(web.post(1, "/admin/split-vote", "{}")).filter(|response| response.status != 503)
     });
-    assert_json_members(&response.expect_status(200).body, "output");
+    let body = response.expect_status(200).body;
+    assert_json_members(&body, "output summary");
+    assert!(body.contains("s later: look for STATE") && body.contains(" won term "), "{body}");
     // The server cannot start a node, because it does not own the node processes.
     assert_json_members(&web.post(1, "/admin/start", r#"{"node":"node_2"}"#).expect_status(409).body, "error");
 }
