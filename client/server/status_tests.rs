@@ -83,10 +83,10 @@ fn explanations_reflect_the_current_state() {
         ("leader", "last heard from a majority 0.0 s ago"),
         ("has_quorum", "true: node_2 and its connected partners are 2 of 3 nodes, and 2 are a majority"),
         ("partner_node_status_server_node_3:1234", "0: node_2 has no connection to node_3"),
-        ("commit_idx", "a majority of the nodes has entries up to 6 on disk"),
-        ("next_node_idx_server_node_1:1234", "all entries up to 6 were sent to node_1: the next one will be 7"),
-        ("next_node_idx_server_node_3:1234", "node_3 is not connected: when it is back, sending begins at 5"),
-        ("match_idx_server_node_3:1234", "node_3 has acknowledged entries up to 4: 2 of those up to 6 are missing"),
+        ("commit_idx", "node_2 knows that entries up to 6 are committed"),
+        ("next_node_idx_server_node_1:1234", "the next entry to send to node_1 is 7, and the log ends at 6"),
+        ("next_node_idx_server_node_3:1234", "the next entry to send to node_3 is 5, but node_3 is not connected"),
+        ("match_idx_server_node_3:1234", "node_3 has acknowledged entries up to 4, of 6"),
         ("leader_commit_idx", "its own commit_idx"),
     ] {
         let explanation = explanation(&leader, name);
@@ -95,13 +95,10 @@ fn explanations_reflect_the_current_state() {
     let isolated = parse_status(ISOLATED);
     for (name, expected) in [
         ("state", "before it leaves term 8"),
-        (
-            "leader",
-            "it has not heard from one since it started; only 1 of 3 nodes are connected, so none can be elected",
-        ),
+        ("leader", "it has not heard from one since it started"),
         ("has_quorum", "false: node_1 and its connected partners are 1 of 3 nodes, and a majority needs 2"),
         ("log_len", "all entries from 1 to 7 are in the log, none is in a snapshot yet; 1 at its end"),
-        ("commit_idx", "a leader has said that entries up to 6 are on a majority; the next 1, up to 7@8"),
+        ("commit_idx", "entries up to 6 are committed; the rest of its log, up to 7@8, is not known to be committed"),
         ("last_applied", "1 behind commit_idx"),
         ("next_node_idx_count", "node_1 is a pre-candidate"),
         ("match_idx_count", "node_1 is a pre-candidate"),
@@ -109,6 +106,27 @@ fn explanations_reflect_the_current_state() {
         let explanation = explanation(&isolated, name);
         assert!(explanation.contains(expected), "{name}: {explanation}");
     }
+}
+
+/// A restart resets commitIndex, although the entries may be committed and on all disks.
+#[test]
+fn restarted_node_does_not_call_its_entries_uncommitted() {
+    let restarted = NodeStatus { commit: 0, applied: 0, leader_commit: 0, ..parse_status(ISOLATED) };
+
+    assert_eq!(explanation(&restarted, "commit_idx"), "0: node_1 does not know of any committed entry");
+    assert_eq!(explanation(&restarted, "last_applied"), "0: commit_idx is 0, so there is nothing to apply");
+}
+
+/// The other two nodes may have a leader, and commit entries.
+#[test]
+fn isolated_node_claims_nothing_about_the_others() {
+    let isolated = NodeStatus { applied: 6, ..parse_status(ISOLATED) };
+    assert!(explanation(&isolated, "leader").ends_with("it has not heard from one since it started"));
+    assert!(explanation(&isolated, "has_quorum").ends_with("and a majority needs 2"));
+    assert!(explanation(&isolated, "last_applied").starts_with("all entries up to commit_idx are applied"));
+
+    let never_connected = NodeStatus { term: 0, ..isolated };
+    assert_eq!(explanation(&never_connected, "raft_term"), "0: node_1 knows of no election yet");
 }
 
 #[test]
