@@ -65,7 +65,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         let id = writer.write(Change::Append((*text).into()))?;
         appended_ids.push(id);
         match id {
-            Some(id) => print_line(format_args!("ok {id}: a majority of the nodes has it on disk"))?,
+            Some(id) => print_line(format_args!("ok {id}: the leader has committed it"))?,
             None => print_line("ok")?,
         }
         thread::sleep(pause);

@@ -12,7 +12,7 @@ pub const COMMAND: Command = Command {
     usage: "put [OPTIONS] KEY [VALUE…]",
     summary: "Replace the list stored under a key",
     help: "Replace the list stored under KEY with the given values, or with an empty list.
-When a majority of the nodes has the entry on disk, the client prints:
+When the leader has committed the entry, the client prints:
   ok 4@1 put \"a\" \"cat\" \"dog\"
 
 Options:

@@ -117,7 +117,7 @@ impl<C> Requests<C> {
             self.pending.first_entry().filter(|first| first.get().submitted_at + ANSWER_TIMEOUT <= now)?.remove();
         let text = match pending.request.is_linearizable_read() {
             true => "no majority confirmed that this node is still the leader; the read failed",
-            false => "not yet replicated to a majority; the write may still be committed",
+            false => "not yet committed by this node; the write may still be committed",
         };
         Some(pending.respond(Answer::error(ErrorCode::Unconfirmed, text), None))
     }

@@ -20,8 +20,8 @@ use resume::ResumeChecker;
 pub const COMMAND: Command = Command {
     usage: "append [OPTIONS] TEXT…",
     summary: "Append strings to the replicated log",
-    help: "Append each TEXT to the replicated log. When a majority of the nodes has it on
-disk, the client prints its index and term:
+    help: "Append each TEXT to the replicated log. When the leader has committed it, the
+client prints its index and term:
   ok 2@1 \"SET 5\"
 
 If TEXT is -, each line of standard input is appended, with up to 64 requests
