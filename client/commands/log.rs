@@ -110,7 +110,9 @@ fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
                      replaced\n"
                 ),
                 ((node, false), _) => {
-                    format!("client: waiting: {node} has no contact with a majority, so its copy may be out of date\n")
+                    format!(
+                        "client: waiting: {node} knows no leader that reaches a majority, so its copy may be stale\n"
+                    )
                 }
                 _ => String::new(),
             };

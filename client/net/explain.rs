@@ -29,7 +29,7 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
         _ if is_leader_busy(route) => "the leader is busy",
         _ if is_unconfirmed_by_leader(route) => "not confirmed yet",
         _ if stopped.is_empty() && route.endpoints().all.iter().any(reports_leader) => "no answer yet from the leader",
-        _ => "no leader yet",
+        _ => "no leader found yet",
     };
     if let Some(other) = route.endpoints().all.iter().find(|one| one.problem.as_ref().is_some_and(is_other_service)) {
         return format!("{reason}; another service answers at {}", other.address);

@@ -215,7 +215,7 @@ fn log_follow_switches_to_node_with_newer_entries() {
     assert_client_succeeds(&cluster, &["partition", "1"]);
     assert_client_succeeds(&cluster, &["append", "during the partition"]);
     stale_client.wait_for_output(&cluster, "during the partition");
-    node_1_client.wait_for_output(&cluster, "waiting: node_1 has no contact with a majority");
+    node_1_client.wait_for_output(&cluster, "waiting: node_1 knows no leader that reaches a majority");
     assert_client_succeeds(&cluster, &["heal"]);
     node_1_client.wait_for_output(&cluster, "during the partition");
     for node in 1..=3 {
@@ -249,7 +249,7 @@ fn client_retries_after_suspension_beyond_timeout() {
 
     let mut cluster = TestCluster::new_stopped(1, &[]);
     let append_client = BackgroundClient::start(&cluster, &["--timeout", "4", "append", "x"]);
-    append_client.wait_for_output(&cluster, "no leader yet");
+    append_client.wait_for_output(&cluster, "no leader found yet");
     send_signal("STOP", &[append_client.child.id()]);
     cluster.start_node(1);
     cluster.wait_for_leader();

@@ -167,7 +167,7 @@ fn client_reports_long_wait_and_uncertain_outcome() {
     });
     let output = run_client(&[&leaderless.address], &["--timeout", "4", "append", "x"]);
     let stderr = utf8(&output.stderr);
-    assert!(stderr.starts_with("client: no leader yet; waiting up to 4 s\n"), "{stderr}");
+    assert!(stderr.starts_with("client: no leader found yet; waiting up to 4 s\n"), "{stderr}");
     assert_eq!(stderr.matches(" yet").count(), 1, "expected exactly one progress message: {stderr}");
     let mut request_count = 0;
     // This node is the leader until it receives the append, and then closes the connection without a reply.
@@ -183,7 +183,7 @@ fn client_reports_long_wait_and_uncertain_outcome() {
     let output = run_client(&[&deposed_leader.address], &["--timeout", "4", "append", "x"]);
     let stderr = utf8(&output.stderr);
     assert!(
-        stderr.starts_with("client: no leader yet") && stderr.contains("\nclient: the request may still be"),
+        stderr.starts_with("client: no leader found yet") && stderr.contains("\nclient: the request may still be"),
         "{stderr}"
     );
     // The client does not report a short wait.
@@ -210,7 +210,7 @@ fn commands_report_no_error_before_first_election() {
 
     let (demo, mut append) = (spawn_client(&["demo", "--pause=0"]), spawn_client(&["append", "x"]));
     let mut stderr_lines = BufReader::new(append.stderr.take().unwrap()).lines().map(Result::unwrap);
-    assert_eq!(stderr_lines.next().unwrap(), "client: no leader yet; waiting up to 30 s");
+    assert_eq!(stderr_lines.next().unwrap(), "client: no leader found yet; waiting up to 30 s");
     cluster.start_first_election();
     assert!(append.wait().unwrap().success());
     let demo = demo.wait_with_output().unwrap();
@@ -265,11 +265,14 @@ fn waiting_client_lists_unreachable_nodes() {
     let append_stderr =
         |addresses: &[&str]| utf8(&run_client(addresses, &["--timeout", "3", "append", "x"]).stderr).to_string();
     let in_order_stderr = append_stderr(&[&follower.address, &unreachable[0], &unreachable[1]]);
-    assert!(in_order_stderr.contains("client: no leader yet; node_2 and node_3 are unreachable"), "{in_order_stderr}");
+    assert!(
+        in_order_stderr.contains("client: no leader found yet; node_2 and node_3 are unreachable"),
+        "{in_order_stderr}"
+    );
     // Here node_1 is second in the list, so positions do not match node ids. The client must print the address instead.
     let swapped_stderr = append_stderr(&[&unreachable[0], &follower.address]);
     assert!(
-        swapped_stderr.contains(&format!("client: no leader yet; {} is unreachable", unreachable[0])),
+        swapped_stderr.contains(&format!("client: no leader found yet; {} is unreachable", unreachable[0])),
         "{swapped_stderr}"
     );
 }

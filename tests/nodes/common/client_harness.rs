@@ -164,7 +164,8 @@ pub fn assert_gave_up(output: &Output, parts: &[&str]) {
     let stderr = shorten_client_path(utf8(&output.stderr));
     // Progress messages may precede the error.
     let is_progress_message = |line: &&str| {
-        let prefixes = ["no answer yet", "no leader yet", "not confirmed yet", "the disk of node_", "the request may"];
+        let prefixes =
+            ["no answer yet", "no leader found yet", "not confirmed yet", "the disk of node_", "the request may"];
         let not_ready_prefixes = ["no node is ready yet", "the node is not ready yet", "the leader is busy; waiting"];
         prefixes.iter().chain(&not_ready_prefixes).any(|prefix| line.starts_with(&format!("client: {prefix}")))
     };
