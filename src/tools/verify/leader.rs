@@ -86,10 +86,10 @@ impl LeaderState {
         let replicas = 1 + self.match_indexes.values().filter(has_entry).count();
         let (node, term) = (line.node, line.term);
         let reason = match last.term < term {
-            false => format!("{node} committed {last} with copies on only {replicas} of {size} nodes"),
+            false => format!("{node} committed {last} when it knew of copies on only {replicas} of {size} nodes"),
             true => format!(
-                "{node} committed {last}, an entry from an earlier term, when only {replicas} of {size} nodes had an \
-                 entry from its current term {term}"
+                "{node} committed {last}, an entry from an earlier term, when it knew of only {replicas} of {size} \
+                 nodes with an entry from its current term {term}"
             ),
         };
         (replicas < majority(size as usize))
