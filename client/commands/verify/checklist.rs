@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use raft_lab::event::{EventKind, Source, StartSettings};
 use raft_lab::text::join_with_and;
-use raft_lab::types::{Index, NodeId, Role, Term};
+use raft_lab::types::{Index, NodeId, Role, Term, majority};
 use raft_lab::verify::logs::{LogLine, Logs};
 
 use crate::terminal::output::pluralize;
@@ -53,7 +53,7 @@ pub fn evaluate(logs: &Logs) -> [(&'static str, Observation); 6] {
     let processes = process_spans(lines);
     [
         ("typical run", find_typical_run(lines)),
-        ("split vote", find_split_vote(lines)),
+        ("split vote", find_split_vote(logs)),
         ("dead leader", find_dead_leader(lines, &processes)),
         ("dead follower", find_dead_follower(lines, &processes)),
         ("catch-up", check_restarts_caught_up(lines, &processes)),
@@ -99,7 +99,7 @@ fn find_typical_run(lines: &[LogLine]) -> Observation {
         _ => None,
     });
     let commit = append.and_then(|(i, index)| (i..lines.len()).find(|i| commit_index(&lines[*i]) >= Some(index)));
-    let Some(commit) = commit else { return not_seen("a leader was elected, but no client's entry was committed") };
+    let Some(commit) = commit else { return not_seen("a leader was elected, but no line commits a client's entry") };
     let description = format!("{} was elected, and a client's entry was committed", lines[election_line].event.node);
     Observation::Seen { description, lines: vec![election_line, commit] }
 }
@@ -175,7 +175,7 @@ fn check_committed_on_all_nodes(logs: &Logs) -> Observation {
     }
     let max_commit = last_commits.values().map(|(index, _)| *index).max().unwrap_or(0);
     if max_commit == 0 {
-        return not_seen("no entry is committed");
+        return not_seen("no line shows a commit");
     }
     let lagging: Vec<String> = last_commits
         .iter()
@@ -302,25 +302,46 @@ fn check_restarts_caught_up(lines: &[LogLine], processes: &[ProcessSpan]) -> Obs
     }
 }
 
-/// Looks for a term with two candidates and no winner, followed by a successful election.
-fn find_split_vote(lines: &[LogLine]) -> Observation {
-    let won_terms: BTreeSet<Term> =
-        lines.iter().filter(|line| is_election_win(line)).map(|line| line.event.term).collect();
+/// Returns the terms in which a majority voted for one candidate, even if the votes never reached it.
+fn decided_terms(logs: &Logs) -> BTreeSet<Term> {
+    let quorum = logs.size().map(|size| majority(size as usize));
+    let mut voters_by_candidacy: BTreeMap<(Term, NodeId), BTreeSet<NodeId>> = BTreeMap::new();
+    let mut terms = BTreeSet::new();
+
+    for LogLine { event, .. } in &logs.lines {
+        if event.role == Role::Leader || matches!(event.fact, EventKind::HeartbeatReceived { .. }) {
+            terms.insert(event.term);
+        } else if let EventKind::Granted { pre: false, to: candidate, .. } = event.fact {
+            let voters = voters_by_candidacy.entry((event.term, candidate)).or_default();
+            voters.extend([candidate, event.node]);
+            if quorum.is_some_and(|quorum| voters.len() >= quorum) {
+                terms.insert(event.term);
+            }
+        }
+    }
+    terms
+}
+
+/// Looks for a term with two candidates and no majority for any candidate, followed by a successful election.
+fn find_split_vote(logs: &Logs) -> Observation {
+    let lines = &logs.lines;
+    let decided_terms = decided_terms(logs);
+
     let mut first_candidacy: BTreeMap<Term, usize> = BTreeMap::new();
     let split = lines.iter().enumerate().find_map(|(position, line)| {
         let event = &line.event;
         let becomes_candidate = event.role == Role::Candidate && matches!(event.fact, EventKind::State { .. });
         let first = *first_candidacy.entry(event.term).or_insert(becomes_candidate.then_some(position)?);
-        let split = lines[first].event.node != event.node && !won_terms.contains(&event.term);
+        let split = lines[first].event.node != event.node && !decided_terms.contains(&event.term);
         split.then_some((first, position))
     });
     let Some((first, second)) = split else {
-        return not_seen("no term had a split vote");
+        return not_seen("no line shows a split vote");
     };
     let term = lines[second].event.term;
     let election = (second..lines.len()).find(|i| is_election_win(&lines[*i]) && lines[*i].event.term > term);
     let Some(election) = election else {
-        return Observation::NotSeen(format!("nobody won term {term}, or any later term"));
+        return Observation::NotSeen(format!("no line shows a winner of term {term}, or of a later term"));
     };
     let leader = &lines[election].event;
     let description = format!("nobody won term {term}, and then {} won term {}", leader.node, leader.term);
@@ -351,6 +372,28 @@ mod tests {
     use raft_lab::verify::logs::LogReader;
 
     use super::*;
+
+    #[test]
+    fn two_candidates_are_no_split_vote_if_a_majority_voted_for_one() {
+        let is_seen = |line_of_node_3: &str| {
+            let text = format!(
+                "12:00:00.001 node_1 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.413 s\n\
+                 12:00:00.001 node_1 t1  CANDIDATE VOTE       voted for node_1 (itself): 1 of 3\n\
+                 12:00:00.002 node_2 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.414 s\n\
+                 12:00:00.003 node_3 t1  FOLLOWER  {line_of_node_3}\n\
+                 12:00:08.000 node_2 t2  LEADER    STATE      candidate -> leader: 2 of 3 votes\n"
+            );
+            let mut reader = LogReader::new();
+            reader.read("run.log", text.as_bytes()).unwrap();
+
+            let [_, (_, split_vote), ..] = evaluate(&reader.finish());
+            matches!(split_vote, Observation::Seen { .. })
+        };
+
+        assert!(is_seen("VOTE       pre-vote granted to node_2 for t2"));
+        assert!(!is_seen("VOTE       granted to node_1"));
+        assert!(!is_seen("HEARTBEAT  received from leader node_1"));
+    }
 
     #[test]
     fn next_election_is_the_nearest_one_of_a_later_term() {
