@@ -74,7 +74,7 @@ pub const COMMANDS: [CommandHelp; 21] = [
     },
     CommandHelp {
         usage: "drop 1->2",
-        in_virtual_time: Some("drops these messages. The leader resends lost entries with its next message"),
+        in_virtual_time: Some("drops these messages"),
         with_processes: Differs("the same, without 1->2.3"),
         with_student: Differs("drops these messages; their callers get an exception"),
     },
