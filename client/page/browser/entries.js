@@ -230,10 +230,15 @@
     if (why) return `${subject} is committed, but has no effect: ${why}.`;
 
     const holders = holdersOf(state, id);
-    const hasRival = holdersOf(state, { i, t }).length > holders.length;
-    const isCommitted = hasRival ? holders.some(({ commit }) => commit >= i) : fold.isCommitted(state, i, t);
-    if (isCommitted && fate) return `${subject} was committed, although ${overwrote(fate)} on node_${fate.line.node}.`;
-    if (isCommitted) return `${subject} was committed, and is on ${copies(state, holders)} nodes.${missing(state, holders)}`;
+    if (fold.isCommitted(state, i, t)) {
+      const where = `on ${copies(state, holders)} nodes.${missing(state, holders)}`;
+      // If a bug gave the term two leaders, the committed entry with this index and term may be another one.
+      const leaders = state.candidacies.filter((/** @type {any} */ { term, won }) => won && term === t);
+      const isDoubtful = leaders.length > 1 && holders.every(({ commit }) => commit < i);
+      if (isDoubtful) return `${subject} is not known to be committed, and is ${where}`;
+      if (fate) return `${subject} was committed, although ${overwrote(fate)} on node_${fate.line.node}.`;
+      return `${subject} was committed, and is ${where}`;
+    }
 
     if (!fate && !fold.isKnown(state, i, t)) return `${subject}: the page has skipped the lines that show whether it is committed.`;
     return pending(state, { i, t, w }, subject, holders);
