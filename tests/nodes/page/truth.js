@@ -1,0 +1,209 @@
+// Checks what the page says about Raft against the real states of the nodes, and against the rest of the run: see
+// truth.rs. Unlike why.js, it reads the page after every line, and looks only for the five kinds of mistakes in CLAIMS.
+const { Page } = globalThis;
+const { RaftHistory, holders, holds, key } = globalThis.oracle;
+
+const leaders = (nodes) => nodes.filter(({ role }) => role === 'leader');
+const lastEntry = (node) => node.log.at(-1) ?? { i: 0, t: 0 };
+const isBehind = (a, b) => (lastEntry(a).t - lastEntry(b).t || lastEntry(a).i - lastEntry(b).i) < 0;
+const idsIn = (text) => [...text.matchAll(/node_(\d)/g)].map(([, id]) => Number(id));
+
+// The run that is checked: see history.js.
+let history;
+
+function isSplitVote({ nodes }, term) {
+  const tallies = nodes.map(({ id }) => history.votersOf(term, id).size);
+  const total = tallies.reduce((sum, tally) => sum + tally);
+  return total >= history.majority && tallies.every((tally) => tally < history.majority);
+}
+
+// Is the next node that wins an election with these logs in the list?
+function isNextWinnerAmong({ nodes, step }, list) {
+  const logsOf = (state) => JSON.stringify(state.map(({ log }) => log));
+  const next = history.statesFrom(step).find((state) => logsOf(state) !== logsOf(nodes)) ?? [];
+  return leaders(next).every(({ id }) => nodes[id - 1].role === 'leader' || idsIn(list).includes(id));
+}
+
+// Was the log with which the candidate asked in this term at least as up-to-date as the voter's?
+function wasCandidateUpToDate({ line, nodes, step }) {
+  const past = history.states.slice(0, step).map((state) => state[line.peer - 1]);
+  return past.some((candidate) => candidate.term === line.term && !isBehind(candidate, nodes[line.node - 1]));
+}
+
+function hasKeptVote({ nodes }, id) {
+  const { term, vote } = nodes[id - 1];
+  return vote > 0 || !history.states.some((state) => state[id - 1].term === term && state[id - 1].vote > 0);
+}
+
+// --- The claims. Each has a pattern, and says when a sentence with this pattern is true. It gets the moment and the
+// groups of the pattern. A moment has the `line` and its `step`, the real `nodes`, and the `entry` that the text names.
+
+const CLAIMS = {
+  'committed is not "on a majority"': [
+    [/(?:is not|was never) committed/, ({ entry, step }) => !history.isCommitted(entry, step)],
+    [/\) (?:is|was) committed/, ({ entry, step }) => entry.knownAt <= step],
+    [/node_(\d)(?:, the leader of term \d+,)? has not committed it/, ({ entry, nodes }, id) => nodes[id - 1].commit < entry.i],
+    // Copies count only for a leader of the entry's term.
+    [/nodes, and needs \d/, ({ entry, nodes }) => leaders(nodes).some(({ term }) => term === entry.t)],
+    [/(?:is|was) committed: it is on/, ({ entry }) => entry.knownInTerm === entry.t],
+    [/replicas.*: a majority/, ({ line }) => line.last.t === line.term],
+    [/not committed: .* overwrote it/, ({ entry }) => entry.knownAt === Infinity],
+  ],
+
+  'a node knows only its own view': [
+    [/ is on (\d) of \d nodes/, ({ entry, nodes }, count) => holders(nodes, entry).length === Number(count)],
+    [/^(\d) of \d nodes have the entry/, ({ entry, nodes }, count) => holders(nodes, entry).length === Number(count)],
+    [/knows of (\d) of \d replicas/, ({ line, nodes }, count) => {
+      const matching = Object.values(nodes[line.node - 1].match).filter((index) => index >= line.last.i);
+      return matching.length + 1 === Number(count);
+    }],
+    [/Term (\d+) has no leader/, (_, term) => history.winnersOf(term).size === 0],
+    [/^(.*) ha(?:s|ve) not won term (\d+)/, ({ step }, list, term) => {
+      const pastLeaders = history.states.slice(0, step).flatMap(leaders);
+      return !pastLeaders.some((node) => node.term === Number(term) && idsIn(list).includes(node.id));
+    }],
+    [/node_(\d) .* has not learned of term (\d+)/, ({ nodes }, id, term) => nodes[id - 1].term < term],
+  ],
+
+  // These may be false in a sentence with "may" or "must".
+  'a rule is stated as a rule': [
+    [/at least as up-to-date/, wasCandidateUpToDate],
+    [/votes of a majority/, ({ line }) => history.votersOf(line.term, line.node).size >= history.majority],
+    [/node_(\d) was elected leader of term (\d+) by (.*)/, (_, id, term, list) => idsIn(list).every((voter) => history.votersOf(term, id).has(voter))],
+    [/no other leader|at most one leader/, ({ line }) => history.winnersOf(line.term).size === 1],
+    [/its one vote|once per term|vote for another/, ({ line, nodes }) => nodes.filter(({ id }) => history.votersOf(line.term, id).has(line.node)).length < 2],
+    [/(?:reads?|keeps?) currentTerm, votedFor|not change the disk/, (moment) => hasKeptVote(moment, moment.node ?? moment.line.node)],
+    [/logs .* identical/, ({ entry }) => [...history.entries.values()].filter(({ i, t }) => i === entry.i && t === entry.t).length === 1],
+    [/later leader \w+ have/, ({ entry, step }) => history.statesFrom(step).flatMap(leaders).every((node) => node.term <= entry.t || holds(node, entry))],
+    [/pre-vote changes neither/, ({ line }) => history.nodesAt(line.step - 1)[line.node - 1].term === line.term],
+    // votedFor plays no part in a pre-vote.
+    [/pre-vote request: .* already voted/, () => false],
+  ],
+
+  'a prediction holds': [
+    [/was never committed/, ({ entry }) => history.hasBug || entry.committedAt === Infinity],
+    [/only (.*) can win/, isNextWinnerAmong],
+  ],
+
+  'two candidates are not yet a split vote': [
+    [/[Ss]plit vote in term (\d+)/, isSplitVote],
+    [/In term (\d+), .* split the vote/, isSplitVote],
+  ],
+};
+const [, , RULE, PREDICTION, SPLIT] = Object.keys(CLAIMS);
+
+// A sentence with these words must match a claim of this kind, so that a new wording does not go unchecked.
+const KEYWORDS = {
+  [PREDICTION]: /\b(will|can(?! reach)|cannot|never|next step|so each timeout|stays in term)\b/,
+  [SPLIT]: /\bsplit (the )?vote\b/i,
+};
+
+// How many sentences each kind has checked. For rules, only those count that are about a broken rule.
+const counts = Object.fromEntries(Object.keys(CLAIMS).map((kind) => [kind, 0]));
+// The first false sentence of each claim.
+const failures = new Map();
+
+// Most sentences occur many times, so each is matched against the patterns only once.
+const parsed = new Map();
+
+function claimsIn(sentence) {
+  if (parsed.has(sentence)) return parsed.get(sentence);
+
+  const found = [];
+  for (const [kind, claims] of Object.entries(CLAIMS)) {
+    const matching = claims.filter(([pattern]) => pattern.test(sentence));
+    for (const [pattern, isTrue] of matching) {
+      found.push({ kind, isTrue, groups: pattern.exec(sentence).slice(1), error: `${pattern} is false` });
+    }
+    if (!matching.length && KEYWORDS[kind]?.test(sentence)) {
+      found.push({ kind, isTrue: () => false, groups: [], error: 'no claim checks this' });
+    }
+  }
+  parsed.set(sentence, found);
+  return found;
+}
+
+// `moments()`: what the sentence may refer to. It must be true of one of them.
+function checkSentence(sentence, moments, fail) {
+  for (const { kind, isTrue, groups, error } of claimsIn(sentence)) {
+    const isFalse = !moments().some((moment) => isTrue(moment, ...groups));
+    const isRule = kind === RULE && /\b(may|must)\b/.test(sentence);
+    if (isFalse && !isRule) fail(`${kind}: ${error}`);
+    if (isFalse || !isRule) counts[kind]++;
+  }
+}
+
+// The entries that a text may mean, where it has been read up to the end of `text`. Several no-ops can share an index.
+function entriesOf(text, about) {
+  if (about.entry) return [history.entry(about.entry)];
+
+  const all = [...history.entries.values()];
+  const named = /^.*[Ee]ntry (?<i>\d+) \((?<w>.*?)\)/.exec(text) ?? /committed (?<w>".*?") at index (?<i>\d+)/.exec(text);
+  if (named) return all.filter(({ i, w }) => i === Number(named.groups.i) && w === named.groups.w);
+
+  const { last } = about.event?.line ?? about.line;
+  return last?.i ? all.filter(({ i, t }) => i === last.i && t === last.t) : [undefined];
+}
+
+// --- The page
+
+// Returns each text that the page can show after this line, with what it is about.
+function textsAfter(line) {
+  const { tape, view, story } = Page.run;
+  view.pos = line.n + 1;
+  const replay = tape.stateAt(view.pos);
+  if (!replay.nodes.every(({ known }) => known)) return [];
+
+  const texts = [{ where: 'line', text: Page.meaning.long(line).means, line }];
+  const cells = replay.nodes.flatMap(({ cells, first }) => cells.map(({ t, w }, n) => ({ i: first + n, t, w })));
+  const entries = new Map([...cells, ...replay.fates].map((entry) => [key(entry), entry]));
+  // A replay knows neither the messages in flight nor that the nodes have a bug.
+  for (const [mode, state] of Object.entries({ Play: story.scene(replay), replay })) {
+    const add = (where, text, about) => texts.push({ where: `${where} (${mode})`, text, line, ...about });
+    const event = Page.lastEvent(tape, view.pos, state);
+    add('headline', Page.headline(state, event, null));
+    add('headline of the line', Page.headline(state, event, line));
+    for (const node of state.nodes) add('node', Page.why.ofNode(state, node), { node: node.id });
+    for (const entry of entries.values()) add('entry', Page.entries.explain(state, entry), { entry });
+
+    // The steps depend only on the event, so they are read once, at its line.
+    if (mode === 'replay' && event?.line === line) {
+      for (const step of Page.stepsOf(tape, event)) add('slow replay', step.words, { line: step.line, event });
+    }
+  }
+  return texts;
+}
+
+function checkText(about, commands, name) {
+  const { where, text, line } = about;
+  // A command changes at most one node. Before its last line, the page may show that node's old or new state.
+  const isLastLine = Page.run.tape.lines[line.n + 1]?.step !== line.step;
+  const steps = isLastLine ? [line.step] : [line.step - 1, line.step];
+
+  function fail(why) {
+    if (failures.has(why)) return;
+    failures.set(why, `${why}\n${where}: ${text}\nat: ${line.raw}\n${name}, command ${line.step} of: ${commands.join('; ')}`);
+  }
+
+  let read = '';
+  for (const sentence of text.split(/(?<=\.) /)) {
+    read += sentence;
+    const moments = () => entriesOf(read, about).flatMap((entry) => steps.map((step) => ({ line, node: about.node, entry, step, nodes: history.nodesAt(step) })));
+    checkSentence(sentence, moments, fail);
+  }
+}
+
+globalThis.checkTruth = async ({ story, states }, name) => {
+  const { tape, story: { play } } = Page.run;
+  const commands = story.split('\n');
+  if (!await play.next(() => play.change(commands, true))) return 'the story does not play';
+
+  history = new RaftHistory(states, play.messages, commands[0].includes('bug='));
+  for (const line of tape.lines) {
+    for (const about of textsAfter(line)) checkText(about, commands, name);
+  }
+  return '';
+};
+
+globalThis.falseSentences = () => [...failures.values()].join('\n\n');
+globalThis.uncheckedKinds = () => Object.keys(counts).filter((kind) => !counts[kind]).join(', ');
