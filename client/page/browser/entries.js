@@ -187,7 +187,8 @@
    */
   function pending(state, { i, t, w }, subject, holders) {
     const lead = currentLeader(state);
-    const leaderHasIt = holders.includes(lead);
+    // Without the leader's lines, the page does not know what the leader has committed.
+    const leaderHasIt = holders.includes(lead) && lead.heard;
     const isOnMajority = holders.length >= needs(state);
     const on = `on ${copies(state, holders)} nodes`;
 
@@ -210,7 +211,7 @@
     const fate = fateOf(state, { i, t, w });
     if (fate && (isCertain || !holders.length)) return overwritten(state, fate, subject, holders);
     if (!holders.length) return `${subject} is no longer in any log.`;
-    if (lead?.term > t) return `${open}: it is on ${ids(holders)}, but not on the leader, node_${lead.id}.${copyOf(state, { t, w })}`;
+    if (lead?.term > t && lead.heard) return `${open}: it is on ${ids(holders)}, but not on the leader, node_${lead.id}.${copyOf(state, { t, w })}`;
     return `${open}, and is ${on}.${missing(state, holders)}`;
   }
 
@@ -236,7 +237,7 @@
       const leaders = state.candidacies.filter((/** @type {any} */ { term, won }) => won && term === t);
       const isDoubtful = leaders.length > 1 && holders.every(({ commit }) => commit < i);
       if (isDoubtful) return `${subject} is not known to be committed, and is ${where}`;
-      if (fate) return `${subject} was committed, although ${overwrote(fate)} on node_${fate.line.node}.`;
+      if (fate?.wasCommitted) return `${subject} was committed, and then ${overwrote(fate)} on node_${fate.line.node}.`;
       return `${subject} was committed, and is ${where}`;
     }
 

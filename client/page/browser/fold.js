@@ -242,8 +242,8 @@
 
   const fateOf = (state, i, t) => state.fates.find((fate) => fate.i === i && fate.t === t);
 
-  // `fate`: {i, t, w} of an entry, and the `line` that replaced it and the nodes that `had` it, or the notice that it was
-  // `skipped`.
+  // `fate`: {i, t, w} of an entry, and the notice that it was `skipped`; or the `line` that last replaced it, the nodes
+  // that `had` it, and whether it `wasCommitted` by then.
   function addFate(state, fate) {
     if (fateOf(state, fate.i, fate.t)) return;
     state.fates = [...state.fates, fate].slice(-MAX_FATES);
@@ -257,7 +257,12 @@
     for (let i = Math.min(end(node), from + MAX_FATES - 1); i >= from; i--) {
       const { t, w } = cell(node, i);
       if (line.kind === 'installed' && (!w || isCommitted(state, i, t) || !isKnown(state, i, t))) continue;
-      addFate(state, { i, t, w, line, had: state.nodes.filter((one) => holds(state, one, i, t)).map(({ id }) => id) });
+      const had = state.nodes.filter((one) => holds(state, one, i, t)).map(({ id }) => id);
+      const fate = { i, t, w, line, had, wasCommitted: isCommitted(state, i, t) };
+      const old = fateOf(state, i, t);
+      // The entry may have reached more nodes since it was last overwritten.
+      if (old?.line && old.w === w) state.fates = state.fates.map((one) => (one === old ? { ...fate, had: [...new Set([...old.had, ...had])] } : one));
+      else addFate(state, fate);
     }
   }
 

@@ -48,9 +48,14 @@ const CLAIMS = {
     [/(?:is|was) committed: it is on/, ({ entry }) => entry.knownInTerm === entry.t],
     [/replicas.*: a majority/, ({ line }) => line.last.t === line.term],
     [/not committed: .* overwrote it/, ({ entry }) => entry.knownAt === Infinity],
+    [/(?:is|was) committed, .* overwrote it/, () => history.hasBug],
   ],
 
   'a node knows only its own view': [
+    [/only (.*) had it/, ({ entry, step }, list) => {
+      const pastHolders = history.states.slice(0, step).flatMap((state) => holders(state, entry));
+      return pastHolders.every(({ id }) => idsIn(list).includes(id));
+    }],
     [/ is on (\d) of \d nodes/, ({ entry, nodes }, count) => holders(nodes, entry).length === Number(count)],
     [/^(\d) of \d nodes have the entry/, ({ entry, nodes }, count) => holders(nodes, entry).length === Number(count)],
     [/knows of (\d) of \d replicas/, ({ line, nodes }, count) => {

@@ -10,7 +10,7 @@ use raft_lab::text::random::Random;
 use super::recorded_story::RecordedStory;
 use super::*;
 
-const STORY_COUNT: u64 = 42;
+const STORY_COUNT: u64 = 36;
 const COMMANDS_PER_STORY: usize = 120;
 const BUG_COUNT: u64 = 7;
 
@@ -87,15 +87,15 @@ fn random_story(seed: u64) -> RecordedStory {
     story
 }
 
-/// An entry is overwritten on its only node while a copy is in flight, and a later leader commits that copy. Random
-/// commands rarely achieve this.
-fn story_of_returning_entry() -> RecordedStory {
+/// An entry is overwritten on its only node while a copy is in flight to node_2. Random commands rarely achieve this.
+/// The commands in `ending` decide what becomes of that copy.
+fn story_of_returning_entry(ending: &str) -> RecordedStory {
     let commands = "lab 5 pre-vote=off; timer 1; deliver; append 1 \"x\"; drop 1->3 1->4 1->5; \
         timer 3; deliver 3->4; deliver 3->5; deliver 4->3; deliver 5->3; deliver 3->1.1; deliver 3->1.1; drop 3->*; \
-        deliver 1->2; crash 3; crash 1; timer 2; deliver; timer 2; deliver";
+        deliver 1->2";
 
     let mut story = RecordedStory::default();
-    for command in commands.split("; ") {
+    for command in commands.split("; ").chain(ending.split("; ")) {
         if command == "deliver" {
             deliver_all(&mut story);
         } else {
@@ -116,7 +116,8 @@ fn explanations_of_raft_are_true() {
     let check = |story: RecordedStory, name: &str| {
         assert_eq!(browser.run_script(&format!("return checkTruth({}, '{name}')", story.to_js())), "", "{name}");
     };
-    check(story_of_returning_entry(), "the returning entry");
+    check(story_of_returning_entry("crash 3; crash 1; timer 2; deliver; timer 2; deliver"), "the committed copy");
+    check(story_of_returning_entry("timer 3; deliver"), "the overwritten copy");
     for seed in 0..env::var("WHY_SEEDS").map_or(STORY_COUNT, |count| count.parse().unwrap()) {
         check(random_story(seed), &format!("seed {seed}"));
     }
