@@ -215,7 +215,7 @@
 
   // Keeps the last candidacies, which tell a split vote from other elections. Each has the candidate's `id` and `term`,
   // and whether it has `won`. `granted`: the nodes that voted for it. `lost`: those that denied its request, or could
-  // not receive it. A request is sent only once.
+  // not receive it.
   function noteElection(state, node, line) {
     const note = (id, term, { granted = [], lost = [], won = false }) => {
       const old = state.candidacies.find((one) => one.id === id && one.term === term) || { granted: [], lost: [], won };
@@ -224,7 +224,10 @@
     };
     if (line.pre) return;
 
-    if (line.kind === 'voteSelf') {
+    if (line.kind === 'start' && state.student) {
+      // A student's node forgets its term and its vote, so the same term can have another election.
+      state.candidacies = [];
+    } else if (line.kind === 'voteSelf') {
       const absent = state.nodes.filter((peer) => !peer.up || isBlocked(state, node, peer));
       note(node.id, line.term, { granted: [node.id], lost: absent.map(({ id }) => id) });
     } else if (line.kind === 'granted' || line.kind === 'denied') {

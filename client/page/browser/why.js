@@ -78,6 +78,8 @@
    * @param {number} term
    */
   function isSplitVote(state, term) {
+    if (state.factsOnly) return false;
+
     const all = /** @type {Candidacy[]} */ (state.candidacies).filter((one) => one.term === term);
     const voted = new Set(all.flatMap(({ granted }) => granted));
     if (voted.size < needs(state) || all.some(({ won }) => won)) return false;
@@ -86,7 +88,7 @@
     function mayVoteFor(voter, { id, granted, lost }) {
       if (granted.includes(voter.id)) return true;
       if (lost.includes(voter.id)) return false;
-      if (state.messages && !state.factsOnly) return Boolean(inFlight(state, [state.nodes[id - 1], voter], /^request-vote /, term));
+      if (state.messages) return Boolean(inFlight(state, [state.nodes[id - 1], voter], /^request-vote /, term));
 
       // The request may be in flight. A node with a bug may also have voted a second time, which it does not log.
       return voter.term <= term || voted.has(voter.id);
@@ -111,7 +113,7 @@
     const tallies = `in term ${term}: ${counts.join(', ')}, and a candidate needs ${needs(state)}.`;
     if (!isSplitVote(state, term)) return `Several candidates ${tallies}`;
 
-    return join(`Split vote ${tallies}`, rule(state, 'A node may vote only once per term. Random election timeouts make split votes rare.'));
+    return `Split vote ${tallies} A node may vote only once per term. Random election timeouts make split votes rare.`;
   }
 
   /** @param {State} state */

@@ -125,6 +125,13 @@ fn page_plays_student_node_and_reruns_story_when_file_changes() {
     browser.wait_until(&format!("{STORY_TEXT}.includes('when two nodes start an election in the same term')"));
     browser.run_script("location.hash = 'story.lab.3..timer.1..timer.2..deliver.1-to-2'");
     browser.wait_until(&caption_contains("No node acts as the leader. node_1 and node_2 requested votes in term 1."));
+    // A student's nodes forget their terms when they restart, so a split vote must not outlast a restart.
+    let split_vote = "story.lab.3..timer.1..timer.2..timer.3..deliver";
+    browser.run_script(&format!("location.hash = '{split_vote}'"));
+    browser.wait_until("Page.why.isSplitVote(Page.run.state(), 1)");
+    browser.run_script(&format!("location.hash = '{split_vote}..crash.1.2.3..restart.1..restart.2..timer.1'"));
+    browser.wait_until(&caption_contains("leader. node_1 requested votes in term 1."));
+    assert_eq!(browser.eval("Page.why.isSplitVote(Page.run.state(), 1)"), "false");
     // If a story contains a safety violation, the page selects the violating line. `client exam` reports such stories.
     let always_voting_node = correct_node.replace("        return granted", "        return True");
     assert_ne!(always_voting_node, correct_node);
