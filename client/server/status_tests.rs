@@ -86,7 +86,7 @@ fn explanations_reflect_the_current_state() {
         ("commit_idx", "node_2 knows that entries up to 6 are committed"),
         ("next_node_idx_server_node_1:1234", "the next entry to send to node_1 is 7, and the log ends at 6"),
         ("next_node_idx_server_node_3:1234", "the next entry to send to node_3 is 5, but node_3 is not connected"),
-        ("match_idx_server_node_3:1234", "node_3 has acknowledged entries up to 4, of 6"),
+        ("match_idx_server_node_3:1234", "node_3 has acknowledged entries up to 4; the leader's log ends at 6"),
         ("leader_commit_idx", "its own commit_idx"),
     ] {
         let explanation = explanation(&leader, name);

@@ -2,7 +2,7 @@
 //! of `client play`, and the simulation tests all use it.
 //!
 //! A write is answered once it is committed and applied. A read is answered only after a majority has confirmed that
-//! this node is the leader (thesis §6.4), unless it is `local`.
+//! this node was still the leader when the read arrived (thesis §6.4), unless it is `local`.
 //!
 //! [`Requests`] holds the pending requests and turns the Raft algorithm's results into responses. [`questions`] builds
 //! responses to queries from this node's own state, `local_reads` provides the state for `local` reads, and

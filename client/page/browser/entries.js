@@ -196,7 +196,7 @@
     if (leaderHasIt && t < lead.term) {
       const facts = `${subject} from term ${t} is ${on}. node_${lead.id}, the leader of term ${lead.term}, has not committed it.`;
       if (!isOnMajority) return facts + missing(state, holders);
-      return facts + rule(state, ' A leader may commit such an entry only together with one from its own term (§5.4.2).');
+      return facts + rule(state, ' A leader may commit an earlier term\'s entry only together with one from its own term (§5.4.2).');
     }
     if (leaderHasIt && isOnMajority) {
       return `${subject} is ${on}, but node_${lead.id} has not committed it${unacknowledged(state, i, lead, holders)}.`;

@@ -139,8 +139,8 @@
   /** @param {Line} line a START line @param {State} state */
   function ofStart({ node, term, last, snapshot }, state) {
     if (!last?.i) return [`node_${node} ${term ? 'restarted' : 'started'}.`];
-    const verb = state.nodes[node - 1].commit > snapshot.i ? 'learned' : 'must learn';
-    return [`node_${node} restarted with its log.`, `commitIndex is volatile: the node ${verb} it again from a leader.`];
+    const progress = state.nodes[node - 1].commit > snapshot.i ? 'learned it again from a leader' : 'must learn it again';
+    return [`node_${node} restarted with its log.`, `commitIndex is volatile: the node ${progress}.`];
   }
 
   /**

@@ -88,7 +88,7 @@
   const OUTCOMES = {
     redirected: 'Only the leader accepts strings. This node redirects the client to the leader.',
     noLeader: 'Only the leader accepts strings, and this node knows of no leader. The client tries again.',
-    leadershipLost: 'The node lost its leadership before it had committed the entry. It does not know whether a later leader commits the entry or overwrites it.',
+    leadershipLost: 'The node lost its leadership before it had committed the entry. It does not know whether a later leader will commit or overwrite the entry.',
   };
   const RETRY = 'The client had no reply, and sent its request again. The request is in the log twice, but the node applies it only once.';
 
@@ -98,7 +98,7 @@
       FOLLOWER: [`${name(line.node)} becomes a follower: ${reason(line)}.`, line.section],
       'PRE-CAND': ['Its election timeout has expired. Before it increments its term, it asks whether the others would vote for it (pre-vote). This is meant to keep a node that is cut off from incrementing its term again and again.', 'thesis §9.6'],
       CANDIDATE: ['It increments currentTerm, votes for itself, and sends RequestVote to all other nodes.', '§5.2'],
-      LEADER: ['The candidate becomes the leader. It may do so only with the votes of a majority. Any two majorities overlap, and a node may vote only once per term, so a term must have at most one leader.', '§5.2'],
+      LEADER: ['The candidate becomes the leader. It may do so only with the votes of a majority. Any two majorities overlap, and a node may vote only once per term, so no term may have two leaders.', '§5.2'],
     })[line.role],
     term: (line) => (hasTimer(line)
       ? [`A RequestVote has a newer term, so ${name(line.node)} updates currentTerm. Its own election timeout would have expired ${timerLeft(line)} later: timeouts are random, so one node is usually first.`, '§5.1, §5.2']
@@ -117,13 +117,13 @@
     beatSent: () => ['The leader sends a heartbeat (an AppendEntries), so that no follower starts an election.', '§5.2'],
     beatHeard: (line) => [`${name(line.node)} receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout. The line does not say which heartbeat, so no arrow is drawn.`, '§5.2'],
     append: (line) => (line.source
-      ? ['The follower appends the entry. It may do so only if its previous entry matches the leader\'s. So two logs with an entry of the same index and term must be identical up to it.', '§5.3']
+      ? ['The follower appends the entry. It may do so only if its log has the leader\'s preceding entry. So two logs with an entry of the same index and term must be identical up to it.', '§5.3']
       : line.client
         ? ['The leader appends the client\'s string to its log, and sends it to the followers in AppendEntries. It must commit the entry before it confirms the string.', '§5.3']
         : line.disks
           ? ['The leader records the ids of the nodes\' disks. A node that returns with another disk has lost its votes.', '']
           : ['A new leader appends a no-op, an entry without a command. Committing it also commits all earlier entries.', '§5.4.2, §8']),
-    replicated: (line) => [`${name(line.peer)} has stored the entry, so the leader advances its matchIndex. The leader now knows of ${line.copies} of ${line.size} replicas. It may commit an entry of its own term once it knows of a majority.`, '§5.3, §5.4.2'],
+    replicated: (line) => [`${name(line.peer)} has stored the entry, so the leader advances matchIndex for that node. The leader now knows of ${line.copies} of ${line.size} replicas. It may commit an entry of its own term once it knows that a majority has it.`, '§5.3, §5.4.2'],
     commit: (line) => (line.role === 'LEADER'
       ? line.last.t === line.term
         ? ['A majority has stored the entry, and it is from the leader\'s current term. So the leader advances commitIndex. Every later leader must have the entry.', '§5.3, §5.4.2']
@@ -146,7 +146,7 @@
     })[line.state],
     story: (line) => [/^[#?]/.test(line.words) ? 'The narration of the story.' : /^goal/.test(line.words) ? 'The goal. Your moves count from here.' : 'A command of the story, or one of your moves.', ''],
     claim: ({ words, holds, why, lines }) => [`The story claims that there is ${words.startsWith('never') ? 'no such line' : 'such a line'} above. This ${holds ? 'holds.' : `does not hold: ${why}${lines.length ? '' : '.'}`}`, ''],
-    read: () => ['A client reads the strings. To avoid a stale reply, a leader may reply only after it has committed an entry of its own term, and a majority has confirmed its leadership.', 'thesis §6.4'],
+    read: () => ['A client reads the strings. To avoid a stale reply, a leader may reply only after it has committed an entry of its own term, and a majority has confirmed its leadership since the read arrived.', 'thesis §6.4'],
     webLost: (line) => [`The web server has no connection to ${name(line.peer)}: ${line.why}. This node's state may be out of date.`, ''],
     webHeard: (line) => [`The web server is connected to ${name(line.peer)}, and receives its log output.`, ''],
     webSkipped: () => ['The nodes log more entries than this page can show, so it skips lines. The log output of the nodes has all of them.', ''],

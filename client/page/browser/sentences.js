@@ -116,7 +116,7 @@
     },
     replicated({ copies, size, last, term }) {
       // A majority commits only an entry of the leader's own term (§5.4.2).
-      const result = last.t === term ? majority(copies, size) : `, from term ${last.t}`;
+      const result = last.t === term ? majority(copies, size) : `, which is from term ${last.t}`;
       return `counted ${copies} of ${size} replicas of entry ${last.i}${result}`;
     },
     commit: (line) => (line.role === 'LEADER' ? `committed ${entry(line)}` : `learned that ${entry(line)} is committed`),

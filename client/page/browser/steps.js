@@ -89,7 +89,7 @@
     const line = all.reduce((a, b) => (b.n > a.n ? b : a));
     const state = stateAfter(tape, lines.at(-1));
     if (why.isSplitVote(state, term)) {
-      return [...shown, { line, words: `A split vote in term ${term}: no candidate has a majority, and a node may vote only once per term.` }];
+      return [...shown, { line, words: `A split vote in term ${term}: a node may vote only once per term, and too few votes remain for any candidate to get a majority.` }];
     }
 
     const candidates = all.filter((one) => one.kind === 'voteSelf').map(({ node }) => node);
@@ -223,7 +223,7 @@
       const wasLeader = fold.leader(tape.stateAt(tape.posOf(line)))?.id === id;
       return [
         ...changes(tape, [line]), ...lost,
-        wasLeader && state.nodes.some((/** @type {any} */ node) => node.up) && { line: end, words: 'The leader sends no more heartbeats that reset the followers\' election timeouts.' },
+        wasLeader && state.nodes.some((/** @type {any} */ node) => node.up) && { line: end, words: 'Heartbeats no longer reset the followers\' election timeouts.' },
         { line: end, words: why.blocker(state) || `${why.status(state)} The running nodes are still a majority.` },
       ];
     },

@@ -75,7 +75,7 @@ const CLAIMS = {
     [/at least as up-to-date/, wasCandidateUpToDate],
     [/votes of a majority/, ({ line }) => history.votersOf(line.term, line.node).size >= history.majority],
     [/node_(\d) was elected leader of term (\d+) by (.*)/, (_, id, term, list) => idsIn(list).every((voter) => history.votersOf(term, id).has(voter))],
-    [/no other leader|at most one leader/, ({ line }) => history.winnersOf(line.term).size === 1],
+    [/no other leader|two leaders/, ({ line }) => history.winnersOf(line.term).size === 1],
     [/its one vote|once per term|vote for another/, ({ line, nodes }) => nodes.filter(({ id }) => history.votersOf(line.term, id).has(line.node)).length < 2],
     [/(?:reads?|keeps?) currentTerm, votedFor|not change the disk/, (moment) => hasKeptVote(moment, moment.node ?? moment.line.node)],
     [/logs .* identical/, ({ entry }) => [...history.entries.values()].filter(({ i, t }) => i === entry.i && t === entry.t).length === 1],
@@ -99,7 +99,7 @@ const [, , RULE, PREDICTION, SPLIT] = Object.keys(CLAIMS);
 
 // A sentence with these words must match a claim of this kind, so that a new wording does not go unchecked.
 const KEYWORDS = {
-  [PREDICTION]: /\b(will|can(?! reach)|cannot|never|next step|so each timeout|stays in term)\b/,
+  [PREDICTION]: /(?<!whether .*)\b(will|can(?! reach)|cannot|never|next step|so each timeout|stays in term)\b/,
   [SPLIT]: /\bsplit (the )?vote\b/i,
 };
 

@@ -129,7 +129,7 @@ const CLAIMS = [
   [`, but ${N} has not committed it: it has no acknowledgement from ${LIST}\\.`, (name, list) => leads(node(name)) && narrow((one) => holds(node(name), one) && node(name).commit < one.i
     && explains(list, holders(one).filter(({ id }) => node(name).match[id] < one.i), [node(name)], true))],
   [`${N}, the leader of term (\\d+), has not committed it\\.`, (name, term) => leads(node(name), term) && narrow((one) => one.t < term && node(name).commit < one.i)],
-  ['A leader may commit such an entry only together with one from its own term \\(§5\\.4\\.2\\)\\.', () => true],
+  ['A leader may commit an earlier term\'s entry only together with one from its own term \\(§5\\.4\\.2\\)\\.', () => true],
   [`: it is on ${LIST}, but not on the leader, ${N}\\.`, (list, name) => node(name) === leader() && narrow((one) => same(named(list), holders(one)) && !holds(node(name), one))],
   [`(: only|, although) ${LIST} had it\\. ${N}, the leader of term (\\d+), overwrote it\\.`, (only, list, name, term) => hasLed(node(name), term)
     && narrow((one) => one.t !== +term && !holders(one).length && (only !== ': only' || all().every((other) => named(list).includes(other) || !ever(other, (then) => then.log.some((own) => key(own) === key(one))))))],
@@ -161,7 +161,7 @@ const CLAIMS = [
   [`(?:The leader, )?${N},? stopped\\.`, (name) => !node(name).up],
   [`${LIST} (?:is|are) also down\\.`, (list) => named(list).every((one) => !one.up)],
   [`${N} (?:re)?started( with its log)?\\.`, (name, log) => (subject = node(name)).up && (!log || last(subject).i > 0)],
-  ['commitIndex is volatile: the node (learned|must learn) it again from a leader\\.', (verb) => (verb === 'learned') === subject.commit > past.findLast((then) => !then[subject.id].up)[subject.id].base.i],
+  ['commitIndex is volatile: the node (learned|must learn) it again(?: from a leader)?\\.', (verb) => (verb === 'learned') === subject.commit > past.findLast((then) => !then[subject.id].up)[subject.id].base.i],
   [`${N} did not store (".*?"): \\1 was not the leader, and (?:redirected the client to ${N}|knew of no leader)\\.`, (name, w) => all().every(({ log }) => log.every((one) => one.w !== w))],
   ['All links (between running nodes )?work\\.', (running) => (running ? cutLinks(up()) : cuts.size) === 0],
   [`${LIST} (?:is|are) cut off from the others\\.`, (list) => named(list).every((one) => !one.up || reach(one).length === 1)],
