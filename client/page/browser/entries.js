@@ -152,7 +152,7 @@
    */
   function overwritten(state, fate, subject, holders) {
     const { i, t, w, line, had } = fate;
-    const soFar = `${subject} is not committed. ${overwrote(fate)} on node_${line.node}`;
+    const soFar = `${subject} from term ${t} is not committed. ${overwrote(fate)} on node_${line.node}`;
     if (holders.length) return `${soFar}, but it remains on ${ids(holders)}.`;
 
     // A message in flight can bring the entry back, until a later term has committed a log without it.
