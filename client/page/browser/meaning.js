@@ -93,7 +93,7 @@
   const RETRY = 'The client had no reply, and sent its request again. The request is in the log twice, but the node applies it only once.';
 
   const LONG = {
-    start: () => ['The process starts. It must read currentTerm, votedFor and the log from disk. commitIndex is volatile, so the node must learn it again.', '§5.1, Figure 2 (persistent state)'],
+    start: () => ['The process starts, and must read currentTerm, votedFor and the log from disk. commitIndex is volatile, so the node must learn it again.', '§5.1, Figure 2 (persistent state)'],
     state: (line) => ({
       FOLLOWER: [`${name(line.node)} becomes a follower: ${reason(line)}.`, line.section],
       'PRE-CAND': ['Its election timeout has expired. Before it increments its term, it asks whether the others would vote for it (pre-vote). This is meant to keep a node that is cut off from incrementing its term again and again.', 'thesis §9.6'],
@@ -105,7 +105,7 @@
       : [`${name(line.node)} updates currentTerm and clears votedFor: ${reason(line)}.`, '§5.1']),
     voteSelf: () => ['A candidate votes for itself. It must not vote for another node in this term.', '§5.2'],
     granted: (line) => (line.pre
-      ? [`${name(line.node)} would vote for ${name(line.peer)}. A node may grant a pre-vote only if it knows of no active leader, and the candidate's log is at least as up-to-date as its own. Granting it does not set votedFor.`, 'thesis §9.6']
+      ? [`${name(line.node)} would vote for ${name(line.peer)}, but does not set votedFor. A node may grant a pre-vote only if it knows of no active leader, and the candidate's log is at least as up-to-date as its own.`, 'thesis §9.6']
       : [`${name(line.node)} votes for ${name(line.peer)} in term ${line.term}. A node may vote only once per term, and only if the candidate's log is at least as up-to-date as its own. It must write votedFor to disk before it replies.`, '§5.2, §5.4.1']),
     denied: (line) => [`${name(line.node)} denied ${request(line.peer, line)}: ${reason(line)}.`, line.pre && line.section ? 'thesis §9.6' : line.section],
     received: (line) => [`${name(line.node)} counts ${name(line.peer)}'s ${vote(line)}, which makes ${line.votes} of ${line.size}.${line.votes > line.size / 2 ? ' That is a majority.' : ''}`, line.pre ? 'thesis §9.6' : '§5.2'],
@@ -119,7 +119,7 @@
     append: (line) => (line.source
       ? ['The follower appends the entry. It may do so only if its log has the leader\'s preceding entry. So two logs with an entry of the same index and term must be identical up to it.', '§5.3']
       : line.client
-        ? ['The leader appends the client\'s string to its log, and sends it to the followers in AppendEntries. It must commit the entry before it confirms the string.', '§5.3']
+        ? ['The leader appends the client\'s string to its log, and sends it to the followers in AppendEntries.', '§5.3']
         : line.disks
           ? ['The leader records the ids of the nodes\' disks. A node that returns with another disk has lost its votes.', '']
           : ['A new leader appends a no-op, an entry without a command. Committing it also commits all earlier entries.', '§5.4.2, §8']),
