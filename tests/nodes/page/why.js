@@ -96,7 +96,7 @@ const CLAIMS = [
   ['(Split vote|Several candidates) in term (\\d+): (.*?), and a candidate needs (\\d)\\.', (kind, term, list, needs) => +needs === majority()
     && same(named(list), up().filter((one) => one.role === 'candidate' && one.term === +term)) && named(list).length > 1
     && [...list.matchAll(/(.*?) ha(?:s|ve) (\d)/g)].every(([, names, count]) => named(names).every((one) => votes(one) === +count))
-    && (kind !== 'Split vote' || history.winnersOf(term).size === 0)],
+    && (kind === 'Split vote' ? history.winnersOf(term).size === 0 : !hasEndedInSplitVote(term))],
   ['A node may vote only once per term\\. Random election timeouts make split votes rare\\.', () => true],
   [`${DENIED}${VOTER} had already voted for (itself|node_\\d) in term (\\d+)\\.`, (voter, asker, other, term) => other !== asker && node(asker).term >= term
     && (node(voter).term > term || node(voter).vote === node(other === 'itself' ? voter : other).id)],
@@ -172,6 +172,15 @@ const CLAIMS = [
 function narrow(fits) {
   entry = entry.filter(fits);
   return entry.length > 0;
+}
+
+// Has a majority voted in this term, without a majority for one candidate, and is no request left in flight?
+function hasEndedInSplitVote(term) {
+  if (messages.some(({ text }) => text.startsWith(`request-vote term=${term} `))) return false;
+
+  const ballots = [...output.matchAll(new RegExp(` t${term} +\\S+ +VOTE +(?:voted for|granted to) node_(\\d)`, 'g'))];
+  const votesFor = ({ id }) => ballots.filter(([, chosen]) => Number(chosen) === id).length;
+  return ballots.length >= majority() && all().every((one) => votesFor(one) < majority());
 }
 
 // Returns the part of the sentence that is false or unknown, or ''.
