@@ -20,6 +20,9 @@ const MAX_SPARE_BUFFERS: usize = 16;
 /// The buffer size of a busy connection. A buffer that has grown larger for a long line shrinks back to this size.
 const BUSY_BUFFER_BYTES: usize = 256 * 1024;
 
+/// The explanation of a timeout within a line. The reader cannot tell the two causes apart.
+pub(crate) const UNFINISHED_LINE_CAUSES: &str = "the final newline is missing, or the link has stalled";
+
 /// The result of a read.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Line<'a> {

@@ -4,6 +4,7 @@
 pub mod delayed;
 mod duplicates;
 pub mod faults;
+mod handshake;
 pub mod link;
 pub mod sender;
 #[cfg(test)]

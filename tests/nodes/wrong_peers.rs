@@ -1,0 +1,89 @@
+//! Tests what a node logs about a peer that is set up wrongly, or that breaks the protocol. A mock is the peer.
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+
+use crate::common::{TEST_TIMEOUT, TestCluster, wait_until};
+
+/// Node 1 of two, and the port of node 2, on which the test answers.
+struct NodeWithMockPeer {
+    cluster: TestCluster,
+    listener: TcpListener,
+}
+
+impl NodeWithMockPeer {
+    /// Starts node 1, and opens the port of node 2 once node 1 has reported that node as offline.
+    fn start() -> NodeWithMockPeer {
+        let mut cluster = TestCluster::new_stopped(2, &[("ELECTION_TIMEOUT_MS", "60000-60001")]);
+        cluster.start_node(1);
+        cluster.wait_for_log_lines(1, "node_2 offline: ", 1);
+
+        let listener = TcpListener::bind(cluster.address(2)).unwrap();
+        listener.set_nonblocking(true).unwrap();
+        NodeWithMockPeer { cluster, listener }
+    }
+
+    /// Accepts the next connection of node 1, and answers its hello. `PORT` in the answer becomes the connection's port.
+    fn answer(&self, answer: &str) -> TcpStream {
+        // A hello in the other direction ends the node's wait between two attempts.
+        self.cluster.request(1, HELLO).unwrap();
+        let (mut stream, address) = wait_until("node_1 connects", || self.listener.accept(), Result::is_ok).unwrap();
+        stream.set_nonblocking(false).unwrap();
+        stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+
+        BufReader::new(&stream).read_line(&mut String::new()).unwrap();
+        stream.write_all(answer.replace("PORT", &address.port().to_string()).as_bytes()).unwrap();
+        stream
+    }
+
+    /// Answers a hello, and waits until node 1 has closed the connection.
+    fn answer_until_closed(&self, answer: &str) {
+        let _ = io::copy(&mut self.answer(answer), &mut io::sink());
+    }
+
+    /// Repeats `answer` until node 1 logs an error that contains `expected`. A busy machine can delay an answer until
+    /// the node has given up on it.
+    fn answer_until_logged(&self, answer: &str, expected: &str) {
+        self.cluster.wait_until(expected, || {
+            self.answer_until_closed(answer);
+            self.errors().iter().any(|error| error.contains(expected)).then_some(())
+        });
+    }
+
+    fn errors(&self) -> Vec<String> {
+        self.cluster.flush_log_lines();
+        self.cluster.log_lines_with(1, " ERROR ")
+    }
+}
+
+const HELLO: &str = "hello node_2 of 2 disk=00000000000000a2\n";
+
+#[test]
+fn each_kind_of_wrong_answer_is_logged_once() {
+    let peer = NodeWithMockPeer::start();
+    // A peer that closes the connection has not answered, even if it was killed within its hello.
+    for answer in ["", "hello node_2 of"] {
+        drop(peer.answer(answer));
+    }
+
+    let answers = [
+        ("hello node_2 of 3 disk=00000000000000a2\n", "answered as node_2 of 3; help: start all nodes with the same"),
+        ("hello node_1 of 2 disk=00000000000000a2\n", "answered as node_1 of 2; help: "),
+        ("hello node_2 of 2 disk=grüße\n", "(hello: disk= expected 16 "),
+        ("error other-identity one at 127.0.0.1:PORT\n", "answered \"one at 127.0.0.1:"),
+        ("error not-this-cluster another size\n", "answered \"another size\""),
+    ];
+    for (answer, expected) in answers {
+        peer.answer_until_logged(answer, expected);
+    }
+    for (answer, _) in answers {
+        peer.answer_until_closed(answer);
+    }
+    peer.answer_until_logged(HELLO.trim_end(), "the final newline is missing, or the link has stalled");
+
+    let errors = peer.errors();
+    assert_eq!(errors.len(), answers.len() + 1, "{errors:#?}");
+    assert!(errors.iter().all(|error| error.contains("cannot connect to node_2: 127.0.0.1:")), "{errors:#?}");
+    assert_eq!(peer.cluster.log_lines_with(1, " PEER ").len(), 1, "{}", peer.cluster.recent_output());
+    peer.cluster.assert_no_violations();
+}
