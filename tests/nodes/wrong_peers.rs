@@ -2,8 +2,11 @@
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
 
-use crate::common::{TEST_TIMEOUT, TestCluster, wait_until};
+use raft_lab::wire::client::Answer;
+
+use crate::common::{TEST_TIMEOUT, TestCluster, poll, wait_until};
 
 /// Node 1 of two, and the port of node 2, on which the test answers.
 struct NodeWithMockPeer {
@@ -86,4 +89,52 @@ fn each_kind_of_wrong_answer_is_logged_once() {
     assert!(errors.iter().all(|error| error.contains("cannot connect to node_2: 127.0.0.1:")), "{errors:#?}");
     assert_eq!(peer.cluster.log_lines_with(1, " PEER ").len(), 1, "{}", peer.cluster.recent_output());
     peer.cluster.assert_no_violations();
+}
+
+#[test]
+fn reply_on_the_connection_of_the_request_is_explained() {
+    let peer = NodeWithMockPeer::start();
+    let expected = "node_2 sent \"pre-vote-reply term=0 granted=yes\" on the wrong connection; help: a node sends";
+    peer.cluster.wait_until(expected, || {
+        let mut stream = peer.answer(HELLO);
+        // Reply only after the node has read the hello.
+        let is_connected = || peer.cluster.status(1).is_some_and(|status| status.peers[0].1);
+        poll(Duration::from_secs(2), is_connected, |is_connected| *is_connected);
+        let _ = stream.write_all(b"pre-vote-reply term=0 granted=yes\n");
+        let _ = io::copy(&mut stream, &mut io::sink());
+        peer.errors().iter().any(|error| error.contains(expected)).then_some(())
+    });
+}
+
+#[test]
+#[ignore = "long"]
+fn timeout_within_a_line_names_both_causes() {
+    const CAUSES: &str = "the final newline is missing, or the link has stalled";
+    let mut cluster = TestCluster::new_stopped(3, &[]);
+    cluster.start_node(1);
+    cluster.wait_until("node_1 runs", || cluster.status(1));
+    let send = |text: String| {
+        let mut connection = cluster.connect_or_fail(1);
+        connection.send_bytes(text.as_bytes()).unwrap();
+        connection
+    };
+    let unfinished_reply =
+        |node| format!("hello node_{node} of 3 disk=00000000000000a{node}\npre-vote-reply term=0 granted=yes");
+
+    let mut client = send("append \"grüße\"".to_string());
+    let mut silent_peer = send(unfinished_reply(2));
+    let mut killed_peer = send(unfinished_reply(3));
+    killed_peer.read_line().unwrap();
+    drop(killed_peer);
+
+    let error = client.read_line().unwrap();
+    assert!(error.contains(CAUSES) && Answer::decode(&error).unwrap().is_incomplete_request(), "{error}");
+
+    silent_peer.read_line().unwrap();
+    let error = silent_peer.read_line().unwrap();
+    assert!(error.starts_with("error ") && error.contains(CAUSES), "{error}");
+    assert!(!error.contains("bad-request"), "a node takes this code for the sign of an older version: {error}");
+
+    cluster.wait_for_log_lines(1, &format!("node_2 sent an incomplete message: {CAUSES}"), 1);
+    assert_eq!(cluster.log_lines_with(1, "node_3 sent"), [""; 0]);
 }

@@ -26,7 +26,7 @@ use crate::node::replies::ReplyWriter;
 use crate::node::replies::reply::Reply;
 use crate::node::sockets::{is_transient, write_with_retry};
 use crate::wire::client::{Answer, ErrorCode, Request, UNFINISHED_LINE};
-use crate::wire::lines::{Line, LineError, LineReader};
+use crate::wire::lines::{Line, LineError, LineReader, UNFINISHED_LINE_CAUSES};
 use crate::wire::linger::linger;
 use crate::wire::{socket, timers};
 
@@ -62,7 +62,9 @@ impl<'a> Client<'a> {
             Ok(Line::Complete(line)) => return self.dispatch(line),
             Ok(Line::End) => return Err(io::ErrorKind::UnexpectedEof.into()),
             Err(LineError::Io(error)) if !is_transient(&error) => return Err(error),
-            Err(LineError::Io(_)) => format!("timed out after {} s {UNFINISHED_LINE}", LINE_TIMEOUT.as_secs()),
+            Err(LineError::Io(_)) => {
+                format!("{UNFINISHED_LINE_CAUSES}: timed out after {} s {UNFINISHED_LINE}", LINE_TIMEOUT.as_secs())
+            }
             // The stream ended in the middle of a line.
             Err(error @ LineError::Cut) => error.to_string(),
             Err(error) => return self.reject(Answer::error(ErrorCode::BadRequest, &error.to_string())),

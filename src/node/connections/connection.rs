@@ -17,13 +17,16 @@ use super::lab_client;
 use crate::http;
 use crate::node::inbox::Incoming;
 use crate::node::limits::{PROGRESS_NOTICE_INTERVAL, WRITE_POLL_INTERVAL};
-use crate::node::peers::link::{ConnectOutcome, hello_line};
+use crate::node::peers::link::{ConnectOutcome, Link, hello_line};
 use crate::node::replies::ReplyWriter;
+use crate::node::shared::Shared;
+use crate::node::sockets::is_transient;
 use crate::raft::ready::Input;
+use crate::text::TextError;
 use crate::types::Hello;
 use crate::wire::MAX_REQUEST_BYTES;
-use crate::wire::client::ErrorCode;
-use crate::wire::lines::{Line, LineError, LineReader};
+use crate::wire::client::{ErrorCode, UNFINISHED_LINE};
+use crate::wire::lines::{Line, LineError, LineReader, UNFINISHED_LINE_CAUSES};
 use crate::wire::linger::linger;
 use crate::wire::peer::{arriving_term, decode, decode_hello};
 use crate::wire::slots::Slot;
@@ -121,7 +124,7 @@ fn handshake(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Resu
 }
 
 /// Forwards a peer's messages to the raft loop. Replies are sent on the outbound connection, not on this one.
-fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut hello: Hello) {
+fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello: Hello) {
     let node = &conn.node;
     let Some(link) = node.links.get(&hello.node) else { return };
     match link.peer_connected(conn.id, &conn.stream) {
@@ -129,8 +132,48 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
         ConnectOutcome::Outdated => return,
         ConnectOutcome::Duplicate(stream) => reject_duplicate(conn, &hello, stream),
     }
+
+    let result = forward_messages(node, link, reader, hello);
+    let was_current = link.peer_disconnected(conn.id);
+    if was_current {
+        node.inbox.push(Incoming::Input(Input::HungUp { peer: hello.node }));
+    }
+
+    match result {
+        Ok(()) => return,
+        Err(PeerError::Invalid(error)) => {
+            conn.log_client_error(format!("{} sent an invalid message: {error}; connection closed", hello.node));
+            conn.write_error(ErrorCode::BadRequest, &error);
+        }
+        // The peer has abandoned this connection for a newer one, so the rest of the line was not to be expected.
+        Err(PeerError::TimedOut) if !was_current => return,
+        Err(PeerError::TimedOut) => {
+            let error = format!("{UNFINISHED_LINE_CAUSES}: timed out {UNFINISHED_LINE}");
+            conn.log_client_error(format!("{} sent an incomplete message: {error}; connection closed", hello.node));
+            // On a stalled link, `BadRequest` would make a correct peer conclude that this node runs an older version.
+            conn.write_error(ErrorCode::Other, &format!("incomplete-message {error}"));
+        }
+    }
+    linger(&conn.stream);
+}
+
+/// The reason why this node closes a peer's connection.
+enum PeerError {
+    /// A line is not a valid message. Holds the rule that it breaks.
+    Invalid(String),
+    /// A line was not completed in time.
+    TimedOut,
+}
+
+/// Puts the peer's messages into the inbox. Returns `Ok` when the connection has been closed.
+fn forward_messages(
+    node: &Shared,
+    link: &Link,
+    reader: &mut LineReader<DeadlineReader>,
+    mut hello: Hello,
+) -> Result<(), PeerError> {
     let mut last_reported = Instant::now();
-    let error = loop {
+    loop {
         // A long message may arrive slowly. Meanwhile, `Input::Arriving` tells the raft loop that the peer is alive.
         while let Ok(false) = reader.advance() {
             node.pause_gate.wait_if_paused();
@@ -143,43 +186,35 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
                 last_reported = Instant::now();
             }
         }
+
+        let is_within_line = !reader.buffered().is_empty();
         let line = match reader.read() {
             Ok(Line::Complete(line)) => line,
+            Err(LineError::Io(error)) if is_within_line && is_transient(&error) => return Err(PeerError::TimedOut),
             // A killed peer may leave a partial line (`Cut`), which is not an error.
-            Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => break None,
-            Err(error) => break Some(error.to_string()),
+            Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => return Ok(()),
+            Err(error) => return Err(PeerError::Invalid(error.to_string())),
         };
         node.pause_gate.wait_if_paused();
         if link.faults().inbound_cut {
             continue;
         }
         link.record_received();
+
+        let invalid = |error: TextError| PeerError::Invalid(error.to_string());
         let input = if line.starts_with("hello ") {
             // The peer resends its hello when it learns its cluster ID, or is readmitted after losing its disk. Forward
             // the new hello at once, because a follower may send nothing else for a long time.
-            match decode_hello(line) {
-                Ok(new_hello) if (new_hello.node, new_hello.disk.id) == (hello.node, hello.disk.id) => {
-                    hello = new_hello;
-                    Ok(Input::Hello { hello })
-                }
-                Ok(_) => break Some("the peer changed its identity on an open connection".to_string()),
-                Err(error) => Err(error),
+            let new_hello = decode_hello(line).map_err(invalid)?;
+            if new_hello.node != hello.node || new_hello.disk.id != hello.disk.id {
+                return Err(PeerError::Invalid("the peer changed its identity on an open connection".to_string()));
             }
+            hello = new_hello;
+            Input::Hello { hello }
         } else {
-            decode(line).map(|message| Input::Message { from: hello, message })
+            Input::Message { from: hello, message: decode(line).map_err(invalid)? }
         };
-        match input {
-            Ok(input) => node.inbox.push(Incoming::Input(input)),
-            Err(error) => break Some(error.to_string()),
-        }
-    };
-    if link.peer_disconnected(conn.id) {
-        node.inbox.push(Incoming::Input(Input::HungUp { peer: hello.node }));
-    }
-    if let Some(error) = error {
-        conn.log_client_error(format!("{} sent an invalid message: {error}; connection closed", hello.node));
-        conn.write_error(ErrorCode::BadRequest, &error);
-        linger(&conn.stream);
+        node.inbox.push(Incoming::Input(input));
     }
 }
 
