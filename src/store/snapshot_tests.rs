@@ -292,7 +292,7 @@ fn impossible_states_are_rejected() {
         ("evicted=0", "evicted=1", "evicted beyond 1024, but there are 1"),
         ("disk node_1", "disk node_3", "line 4 of the snapshot: node_3 is out of order"),
         ("strings=3", "strings=9007199254740991", "line 8"),
-        ("node_3", "node_10", "line 4 of the snapshot: the node expected a node from node_1"),
+        ("node_3", "node_10", "line 4 of the snapshot: the node expected a name from node_1"),
         ("since=11@4", "since=13@4", "13@4 in a snapshot through 12@4"),
         ("since=11@4", "since=11@5", "11@5 in a snapshot through 12@4"),
         ("since=11@4", "since=12@3", "12@3 in a snapshot through 12@4"),

@@ -48,7 +48,8 @@ pub fn push_number(out: &mut String, mut number: u64) {
 }
 
 impl_word! {
-    u64: "a number up to 9007199254740991", |out, value| push_number(out, *value), number;
+    u64: "a whole number from 0 to 9007199254740991 without leading zeros",
+        |out, value| push_number(out, *value), number;
     bool: "yes or no", |out, value| out.push_str(if *value { "yes" } else { "no" }),
         |word| if word == "yes" { Some(true) } else { (word == "no").then_some(false) };
 }
@@ -110,9 +111,24 @@ impl<'a> Tokens<'a> {
     }
 
     /// Creates an error, prefixed with the context.
+    ///
+    /// If an extra space comes next, the error reports that instead of `message`. Such a space is easily overlooked, and
+    /// the token after it may be exactly what `message` asks for.
     pub fn error(&self, message: impl Display) -> TextError {
+        let message = if self.is_at_extra_space() {
+            format!(
+                "extra space in {}; use one space between fields, and none before or after them",
+                shorten(self.rest)
+            )
+        } else {
+            message.to_string()
+        };
         let context = self.context;
-        TextError(if context.is_empty() { message.to_string() } else { format!("{context}: {message}") })
+        TextError(if context.is_empty() { message } else { format!("{context}: {message}") })
+    }
+
+    fn is_at_extra_space(&self) -> bool {
+        self.rest == " " || self.begins(" ")
     }
 
     /// Creates an "expected …, found …" error for the token called `name`.
@@ -124,6 +140,19 @@ impl<'a> Tokens<'a> {
     /// Creates an "expected …, found …" error like [`Tokens::expected`], but without a token name.
     pub fn wanted(&self, expected: impl Display, found: &str) -> TextError {
         self.error(format_args!("expected {expected}, found {}", shorten(found)))
+    }
+
+    /// Creates the error for a token that should be a quoted string. An error shows the token in quotes, so this one
+    /// states that they are missing.
+    pub(crate) fn expected_string(&self, name: &str) -> TextError {
+        let found = self.peek_or_rest();
+        if found.is_empty() {
+            return self.expected(name, "a quoted string", found);
+        }
+        if found.starts_with('"') {
+            return self.expected(name, "a space before the string", found);
+        }
+        self.error(format_args!("{name} expected a quoted string, found {} without double quotes", shorten(found)))
     }
 
     /// Creates an error for an unknown keyword `word`. The message lists the valid `keywords`.
@@ -203,6 +232,17 @@ impl<'a> Tokens<'a> {
         T::read(value).ok_or_else(|| self.expected(name, T::LIKE, value))
     }
 
+    /// Like [`Tokens::field`], for an optional field. Returns `None` at the end of the line.
+    pub(crate) fn optional_field<T: Word>(&mut self, name: &str) -> Result<Option<T>, TextError> {
+        if self.is_empty() {
+            return Ok(None);
+        }
+        if !self.begins(name) {
+            return Err(self.wanted(format_args!("{name} or the end of the line"), self.peek_or_rest()));
+        }
+        self.field(name).map(Some)
+    }
+
     fn peek_or_rest(&self) -> &'a str {
         if self.peek().is_empty() { self.rest } else { self.peek() }
     }
@@ -227,7 +267,7 @@ impl<'a> Tokens<'a> {
     pub fn string(&mut self, name: &str) -> Result<Cow<'a, str>, TextError> {
         let rest = match self.remaining() {
             Some(rest) if rest.starts_with('"') => rest,
-            _ => return Err(self.expected(name, "a quoted string", self.peek_or_rest())),
+            _ => return Err(self.expected_string(name)),
         };
         let (text, rest) = split_quoted(rest).map_err(|error| self.error(format_args!("{name}: {error}")))?;
         self.at_start = false;
@@ -305,11 +345,14 @@ mod tests {
         );
         assert_eq!(
             error_message(tokens.field::<u64>("term=")),
-            "append-entries: term= expected a number up to 9007199254740991, found \"x\""
+            "append-entries: term= expected a whole number from 0 to 9007199254740991 without leading zeros, found \"x\""
         );
         assert_eq!(error_message(tokens.field::<u64>("prev=")), "append-entries: expected prev=, found nothing");
         assert_eq!(error_message(Tokens::new("").word("a command")), "expected a command, found nothing");
-        assert_eq!(error_message(Tokens::new("x").string("text")), "text expected a quoted string, found \"x\"");
+        assert_eq!(
+            error_message(Tokens::new("x").string("text")),
+            "text expected a quoted string, found \"x\" without double quotes"
+        );
         assert_eq!(error_message(Tokens::new("x y").literal("y")), "the line expected \"y\", found \"x\"");
     }
 }

@@ -7,19 +7,22 @@ use crate::text::{TextError, Tokens, Word, hex, impl_word, number, push_hex, pus
 // Each row has a type, a description of its format for error messages, an encoder, and a parser.
 impl_word! {
     // The id of an entry, or `0@0` for the position before the first entry.
-    EntryId: "INDEX@TERM or 0@0", |out, id| push_id(out, *id),
+    EntryId: "0@0, or INDEX@TERM with both at least 1 and without leading zeros", |out, id| push_id(out, *id),
         |word| any_id(word).filter(|id| (id.index == 0) == (id.term == 0));
-    NodeId: "a node from node_1 to node_9", |out, node| out.push_str(&node.to_string()), node_id;
+    NodeId: "a name from node_1 to node_9", |out, node| out.push_str(&node.to_string()), node_id;
     Option<NodeId>: "a node like node_1, or none",
         |out, node| out.push_str(&node.map_or("none".to_owned(), |node| node.to_string())),
         |word| if word == "none" { Some(None) } else { node_id(word).map(Some) };
     Role: "follower, pre-candidate, candidate or leader", |out, role| out.push_str(role.name()),
         |word| Role::ALL.into_iter().find(|role| role.name() == word);
-    DiskId: "16 hexadecimal digits", |out, disk| push_hex(out, disk.0, 16), |word| hex(word, 16).map(DiskId);
-    ClusterId: "16 hexadecimal digits", |out, cluster| push_hex(out, cluster.0, 16), |word| hex(word, 16).map(ClusterId);
-    ClientId: "a session like 17-9f3a01c2d4e5f607", |out, client| push_client(out, *client), client_id;
+    DiskId: "16 hexadecimal digits in lower case", |out, disk| push_hex(out, disk.0, 16),
+        |word| hex(word, 16).map(DiskId);
+    ClusterId: "16 hexadecimal digits in lower case", |out, cluster| push_hex(out, cluster.0, 16),
+        |word| hex(word, 16).map(ClusterId);
+    ClientId: "a session like 17-9f3a01c2d4e5f607, exactly as a node has sent it",
+        |out, client| push_client(out, *client), client_id;
     // A checksum.
-    u32: "8 hexadecimal digits", |out, sum| push_hex(out, u64::from(*sum), 8), checksum;
+    u32: "8 hexadecimal digits in lower case", |out, sum| push_hex(out, u64::from(*sum), 8), checksum;
 }
 
 // The description of `NodeId` above names node_9.
@@ -45,7 +48,7 @@ pub fn parse_entry_id(text: &str) -> Option<EntryId> {
 
 /// Reads the next token with [`parse_entry_id`].
 pub fn read_real_id(tokens: &mut Tokens) -> Result<EntryId, TextError> {
-    tokens.read_word("the entry", "INDEX@TERM, both at least 1", parse_entry_id)
+    tokens.read_word("the entry", "INDEX@TERM with both at least 1 and without leading zeros", parse_entry_id)
 }
 
 /// Parses a client's session id: a log index from before the session began (`born`), a hyphen, and a nonce of 16

@@ -154,7 +154,7 @@ fn errors_name_the_unknown_command_or_invalid_field() {
             "error unknown-command \"foo\": expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults, timers, help or hello",
         ),
         ("timers now", "error bad-request timers takes no arguments"),
-        ("log from=x", "error bad-request log: from= expected a number up to 9007199254740991, found \"x\""),
+        ("log 5", "error bad-request log: expected from=, found \"5\""),
         (
             "",
             "error bad-request expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults, timers, help or hello, found nothing",
@@ -162,6 +162,32 @@ fn errors_name_the_unknown_command_or_invalid_field() {
     ] {
         let actual = Request::decode(line).map_err(|error| encode(&Answer::for_invalid_request(line, &error)));
         assert_eq!(actual, Err(expected.to_string()));
+    }
+}
+
+/// Each line looks right at first sight. The error is checked as it is sent, because that would double a backslash.
+#[test]
+fn errors_name_the_broken_rule() {
+    for (line, rule) in [
+        (r#"append "caf\u{e9}""#, "U+00E9 must not be escaped"),
+        (r#"append "\u{001b}""#, r#"expected "u{1b}" after the backslash, found "u{001b}""#),
+        (r#"append "\u{1B}""#, r#"expected "u{1b}" after the backslash, found "u{1B}""#),
+        (r#"append "\u{a}""#, r#"expected "n" after the backslash"#),
+        (r#"append "\ud83d\ude00""#, r#"found "ud83d"; write all other characters unescaped"#),
+        (r#"append "C:\été""#, "after a backslash, expected another backslash"),
+        (r#"append "C:\""#, "the last quote is escaped"),
+        ("append grüße", r#"found "grüße" without double quotes"#),
+        ("get a", r#"found "a" without double quotes"#),
+        (r#"append-to "a" b"#, r#"found "b" without double quotes"#),
+        (r#"append 1-FB7E34673560BCAF 1 "x""#, "exactly as a node has sent it"),
+        ("log from=01", "without leading zeros"),
+        ("log  local", "extra space"),
+        ("status ", "extra space"),
+        (" status", "extra space"),
+    ] {
+        let error = Request::decode(line).expect_err(line);
+        let answer = encode(&Answer::for_invalid_request(line, &error));
+        assert!(answer.contains(rule) && !answer.contains('\\'), "{line}: {answer}");
     }
 }
 

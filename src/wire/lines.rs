@@ -59,7 +59,10 @@ impl fmt::Display for LineError {
             LineError::NoRoom => f.write_str("too many long requests at the same time; try again later"),
             LineError::NotUtf8 { at } => write!(f, "byte {at} of the line is not UTF-8"),
             LineError::Control { byte, at } => {
-                write!(f, "byte {at} of the line is the control character {byte:#04x}: write it as an escape")
+                write!(
+                    f,
+                    "byte {at} of the line is the control character {byte:#04x}: separate fields with a space, and use an escape within a string"
+                )
             }
         }
     }
@@ -377,10 +380,22 @@ mod tests {
     #[test]
     fn bad_lines_are_errors() {
         for (bytes, error) in [
-            (&b"a\0b\n"[..], "byte 1 of the line is the control character 0x00: write it as an escape"),
-            (b"a\tb\n", "byte 1 of the line is the control character 0x09: write it as an escape"),
-            (b"\r\r\n", "byte 0 of the line is the control character 0x0d: write it as an escape"),
-            (b"ab\x7f\n", "byte 2 of the line is the control character 0x7f: write it as an escape"),
+            (
+                &b"a\0b\n"[..],
+                "byte 1 of the line is the control character 0x00: separate fields with a space, and use an escape within a string",
+            ),
+            (
+                b"a\tb\n",
+                "byte 1 of the line is the control character 0x09: separate fields with a space, and use an escape within a string",
+            ),
+            (
+                b"\r\r\n",
+                "byte 0 of the line is the control character 0x0d: separate fields with a space, and use an escape within a string",
+            ),
+            (
+                b"ab\x7f\n",
+                "byte 2 of the line is the control character 0x7f: separate fields with a space, and use an escape within a string",
+            ),
             (b"\xc3(\n", "byte 0 of the line is not UTF-8"),
             (b"caf\xc3\n", "byte 3 of the line is not UTF-8"),
         ] {

@@ -73,11 +73,14 @@ fn inconsistent_messages_are_rejected() {
         (append_entries("entries=1"), "entries= announces 1, but only 0 follow"),
         (append_entries("entries=0 6@4 no-op"), "entries= announces 0, but more follow"),
         (append_entries("entries=1 6@4 no-op 7@4 no-op"), "entries= announces 1, but more follow"),
-        (append_entries("entries=1 7@4 no-op"), "entry 7@4 comes after 5@2: a gap in the indexes"),
-        (append_entries("entries=1 5@4 no-op"), "entry 5@4 comes after 5@2: a gap in the indexes"),
-        (append_entries("entries=1 6@1 no-op"), "entry 6@1 comes after 5@2 and from a node in term 4"),
-        (append_entries("entries=1 6@5 no-op"), "entry 6@5 comes after 5@2 and from a node in term 4"),
-        (append_entries("entries=2 6@4 no-op 7@3 no-op"), "entry 7@3 comes after 6@4 and from a node in term 4"),
+        (append_entries("entries=1 7@4 no-op"), "entry 7@4 comes after 5@2, but the indexes must be consecutive"),
+        (append_entries("entries=1 5@4 no-op"), "entry 5@4 comes after 5@2, but the indexes must be consecutive"),
+        (append_entries("entries=1 6@1 no-op"), "entry 6@1 comes after 5@2, but the terms in a log never decrease"),
+        (append_entries("entries=1 6@5 no-op"), "6@5 is newer than the sender's term 4"),
+        (
+            append_entries("entries=2 6@4 no-op 7@3 no-op"),
+            "entry 7@3 comes after 6@4, but the terms in a log never decrease",
+        ),
         (append_entries("entries=513"), "entries= expected at most 512, found \"513\""),
         ("pre-vote term=3 last=5@4".to_owned(), "5@4 is newer than the sender's term 3"),
         ("request-vote term=3 last=5@4".to_owned(), "5@4 is newer than the sender's term 3"),
@@ -95,14 +98,46 @@ fn inconsistent_messages_are_rejected() {
         ),
         ("append-entries-reply term=4 rejected=9@4 conflict=0@0 round=3".to_owned(), "conflict= expected"),
         ("append-entries-reply term=4 matched=9007199254740992 round=3".to_owned(), "matched= expected"),
-        (chunk("0@0", 0), "a snapshot without entries"),
+        (chunk("0@0", 0), "a snapshot must have at least one entry"),
         (chunk("5@5", 0), "5@5 is newer than the sender's term"),
-        (chunk("5@2", 9), "1 bytes at 9 of a snapshot of 9"),
-        (chunk("5@2", MAX_NUMBER), "of a snapshot of 9"),
-        ("install-snapshot-reply term=4 last=0@0 crc=77aa01c2 through=9".to_owned(), "a snapshot without entries"),
+        (chunk("5@2", 9), "offset=9 plus the data's length of 1 exceeds bytes=9"),
+        (chunk("5@2", MAX_NUMBER), "exceeds bytes=9"),
+        (
+            "install-snapshot-reply term=4 last=0@0 crc=77aa01c2 through=9".to_owned(),
+            "a snapshot must have at least one entry",
+        ),
     ] {
         let actual = decode(&line).expect_err(&line).to_string();
         assert!(actual.contains(error), "{line}: {actual}");
+    }
+}
+
+/// Each line looks right at first sight.
+#[test]
+fn errors_name_the_broken_rule() {
+    let append_entries = |rest: &str| format!("append-entries term=4 prev=5@2 commit=4 heartbeat=no round=3 {rest}");
+    for (line, rule) in [
+        ("vote 3".to_owned(), "expected append-entries, "),
+        ("pre-vote-reply term=1  granted=yes".to_owned(), "extra space"),
+        ("request-vote term=3 last=5@0".to_owned(), "both at least 1"),
+        ("request-vote term=3 last=05@1".to_owned(), "without leading zeros"),
+        ("request-vote term=3 last=5@1 from=2".to_owned(), "expected disk= or the end of the line"),
+        (append_entries("entries=0 "), "extra space"),
+        (append_entries("entries=0 leader=1"), "expected sum= or the end of the line"),
+        (append_entries("entries=0 sum=1F3C09AA"), "in lower case"),
+        (append_entries("entries=2 6@4 no-op sum=1f3c09aa"), "announces 2, but only 1 follow"),
+        (append_entries("entries=1 6@4 no-op node_1=00000000000000A3"), "in lower case"),
+    ] {
+        let error = decode(&line).expect_err(&line).to_string();
+        assert!(error.contains(rule), "{line}: {error}");
+    }
+    for (line, rule) in [
+        ("hello node_2 of 3 disk=00000000000000A3", "in lower case"),
+        ("hello node_2 of 3 disk=00000000000000a3 ", "extra space"),
+        ("hello node_2 of 3 disk=00000000000000a3 term=1", "expected cluster= or the end of the line"),
+    ] {
+        let error = decode_hello(line).expect_err(line).to_string();
+        assert!(error.contains(rule), "{line}: {error}");
     }
 }
 

@@ -72,7 +72,7 @@ fn faults_are_described_logged_and_shown_in_status() {
         (&["1", "cut"], "expected a node like 2"),
         (&["1", "crsh"], "unknown fault \"crsh\"; did you mean crash?"),
         (&["1", "explode"], "fault: expected cut, delay, loss"),
-        (&["1", "pause", "1h"], "fault: expected a time like 500ms or 5s, 1ms to 3600s"),
+        (&["1", "pause", "1h"], "fault: expected a whole number of ms or s, like 500ms or 5s, from 1ms to 3600s"),
         (&["1", "crash", "--for"], "--for needs a value: --for TIME"),
     ] {
         let error = expect_failure(&cluster, &[&["fault"], arguments].concat(), 2);
