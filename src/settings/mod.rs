@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::event::{StartSettings, paint};
-use crate::settings::cluster::{Cluster, check_address, quote_input};
+use crate::settings::cluster::{Cluster, LIST_SYNTAX, check_address, quote_input};
 use crate::text::{number, str_enum};
 use crate::types::NodeId;
 
@@ -188,6 +188,13 @@ pub(crate) fn read_all(
                 let flag_specs = SETTINGS.iter().map(|setting| (setting.flag, Some(setting.placeholder)));
                 let next_value = || rest.next_if(|value| !value.starts_with("--")).cloned();
                 let (name, value) = flags::read(flag_specs, other, next_value, unknown_argument_error)?;
+                // The shell splits an unquoted list at its spaces.
+                if name == "--peers"
+                    && let Some(next) = rest.next_if(|next| next.contains(':') && !next.starts_with('-'))
+                {
+                    let got = quote_input(&format!("{value} {next}"));
+                    return Err(format!("--peers: expected {LIST_SYNTAX}, got {got}"));
+                }
                 if raw_values.insert(name, RawValue { name, value }).is_some() {
                     return Err(format!("{name} is given twice"));
                 }

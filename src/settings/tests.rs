@@ -72,6 +72,11 @@ fn inconsistent_settings_are_rejected() {
             "--heartbeat-interval-ms: 3000 ms is too long; it must be less than half of the minimum election timeout \
              (6000 ms, from --election-timeout-ms). Otherwise one lost heartbeat could start an election",
         ),
+        (
+            &["1", "--peers", "1=a:1,", "2=b:1"],
+            "--peers: expected a list with one comma between two nodes, and no spaces, semicolons or empty items, got \
+             \"1=a:1, 2=b:1\"",
+        ),
         (&["1", "--data-dir="], "--data-dir: expected a directory, got \"\""),
         (
             &["1", "--data-dir=a\nb"],
