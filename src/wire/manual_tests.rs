@@ -6,7 +6,7 @@ use std::mem::discriminant;
 use super::*;
 use crate::types::Command;
 use crate::wire::client::{Answer, Request};
-use crate::wire::timers;
+use crate::wire::{cluster_id, timers};
 
 const PAGE: &str = include_str!("../../client/docs/protocol.md");
 
@@ -63,8 +63,13 @@ fn snapshot_example_ends_with_append_entries_reply() {
 #[test]
 fn client_requests_are_valid_and_complete() {
     let (_, text) = PAGE.split_once("\n## Clients").unwrap();
-    let is_request = |line: &str| line == timers::REQUEST || Request::decode(line).is_ok();
-    let is_answer = |line: &str| timers::election_timeout(line).is_some() || Answer::decode(line).is_ok();
+    let is_request =
+        |line: &str| [timers::REQUEST, cluster_id::REQUEST].contains(&line) || Request::decode(line).is_ok();
+    let is_answer = |line: &str| {
+        timers::election_timeout(line).is_some()
+            || cluster_id::parse_response(line).is_some()
+            || Answer::decode(line).is_ok()
+    };
     for line in code_lines(text) {
         assert!(is_request(line) || is_answer(line), "invalid line: {line}");
     }
@@ -79,7 +84,7 @@ fn client_requests_are_valid_and_complete() {
     for request in &requests {
         assert!(is_request(request), "invalid request: {request}");
     }
-    assert_all_kinds_occur([Request::kinds(), vec![timers::REQUEST]].concat(), &requests);
+    assert_all_kinds_occur([Request::kinds(), vec![timers::REQUEST, cluster_id::REQUEST]].concat(), &requests);
 }
 
 #[test]

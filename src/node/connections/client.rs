@@ -25,10 +25,10 @@ use crate::node::limits::{
 use crate::node::replies::ReplyWriter;
 use crate::node::replies::reply::Reply;
 use crate::node::sockets::{is_transient, write_with_retry};
-use crate::wire::client::{Answer, ErrorCode, Request, UNFINISHED_LINE};
+use crate::wire::client::{Answer, ErrorCode, PLAIN_REQUESTS, Request, UNFINISHED_LINE};
 use crate::wire::lines::{Line, LineError, LineReader, UNFINISHED_LINE_CAUSES};
 use crate::wire::linger::linger;
-use crate::wire::{socket, timers};
+use crate::wire::{cluster_id, socket, timers};
 
 pub struct Client<'a> {
     conn: &'a Connection,
@@ -72,7 +72,7 @@ impl<'a> Client<'a> {
         // The line lacks its newline, as with `echo -n`. Serve a read-only request anyway. Reject a request that
         // changes state, because the line may be truncated and then have a different meaning.
         let is_read_only = |line: &&str| {
-            ["help", timers::REQUEST].contains(line) || Request::decode(line).is_ok_and(|request| !request.is_change())
+            PLAIN_REQUESTS.contains(line) || Request::decode(line).is_ok_and(|request| !request.is_change())
         };
         match str::from_utf8(reader.buffered()).ok().filter(is_read_only) {
             Some(line) => self.dispatch(line).and(Err(io::ErrorKind::UnexpectedEof.into())),
@@ -85,10 +85,9 @@ impl<'a> Client<'a> {
             // Ignore blank lines from interactive users.
             "" => return Ok(()),
             "help" => return self.reply(&mut Answer::Help.into()),
-            timers::REQUEST => {
-                self.writer.wait_until_flushed()?;
-                self.output = timers::response(self.conn.node.election_timeout);
-                return self.flush(Instant::now());
+            timers::REQUEST => return self.reply_with_line(timers::response(self.conn.node.election_timeout)),
+            cluster_id::REQUEST => {
+                return self.reply_with_line(cluster_id::response(self.conn.node.cluster_id.get().copied()));
             }
             _ => {}
         }
@@ -149,6 +148,13 @@ impl<'a> Client<'a> {
         // Release the memory of a large reply, since the client may now stay idle.
         self.output.shrink_to(4096);
         Ok(())
+    }
+
+    /// Writes an encoded line after all earlier replies.
+    fn reply_with_line(&mut self, line: String) -> io::Result<()> {
+        self.writer.wait_until_flushed()?;
+        self.output = line;
+        self.flush(Instant::now())
     }
 
     /// Writes the buffered part of a reply that was started at `started`. Fails if the client stops reading, or reads a

@@ -103,6 +103,9 @@ impl Network for Os {
     }
 
     fn set_hello(&mut self, hello: Hello) {
+        if let Some(id) = hello.cluster {
+            self.node.cluster_id.get_or_init(|| id);
+        }
         for link in self.node.links.values().filter(|link| link.hello() != hello) {
             link.resend_hello(hello);
         }
