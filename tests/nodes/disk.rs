@@ -182,7 +182,7 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
             &three_peers,
             &free_address,
             &node_1_dir,
-            &["belongs to node_1 of 3", "this is node_2 of 3", "--id 1", "--data-dir"],
+            &["belongs to node_1 of 3", "this is node_2 of 3", "--id 1", "--data-dir", "another, empty one"],
         ),
         ("1", &five_peers, &free_address, &node_1_dir, &["node_1 of 3", "node_1 of 5", "--cluster-size 3"]),
         #[cfg(target_os = "linux")]
