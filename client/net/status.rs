@@ -12,10 +12,10 @@ use raft_lab::session::endpoints::{PROBE_TIMEOUT, next_attempt_timeout};
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::text::Word;
-use raft_lab::types::{Distrust, EntryId, MAX_CLUSTER_SIZE, MAX_NUMBER, NodeId};
+use raft_lab::types::{ClusterId, Distrust, EntryId, MAX_CLUSTER_SIZE, MAX_NUMBER, NodeId};
 use raft_lab::wire::client::{Answer, ErrorCode, NodeStatus, Request};
 use raft_lab::wire::fault::Fault;
-use raft_lab::wire::timers;
+use raft_lab::wire::{cluster_id, timers};
 
 use crate::net::connection::Connection;
 use crate::net::thread::start_thread;
@@ -52,6 +52,7 @@ pub struct NodeDetails {
     pub busy_reason: Option<String>,
     /// The committed entry that the node has lost.
     pub missing_entry: Option<EntryId>,
+    pub cluster_id: Option<ClusterId>,
 }
 
 impl PolledNode {
@@ -62,6 +63,8 @@ impl PolledNode {
             sync_duration: self.query_sync_duration(),
             busy_reason: self.query_busy_reason(),
             missing_entry: self.query_missing_entry(),
+            // This comes last, because an older node closes the connection after a request that it does not know.
+            cluster_id: self.query_cluster_id(),
         }
     }
 
@@ -84,6 +87,13 @@ impl PolledNode {
         self.status.as_ref().ok().filter(|status| status.has_missing_entry())?;
         let answer = self.request(&Request::Log { from: MAX_NUMBER, local: true })?;
         EntryId::read(answer.why_not_ready()?.rsplit(' ').next()?)
+    }
+
+    fn query_cluster_id(&mut self) -> Option<ClusterId> {
+        let mut connection = self.connection.take()?;
+        let id = cluster_id::parse_response(request_line(&mut connection, cluster_id::REQUEST)?);
+        self.connection = Some(connection);
+        id
     }
 
     fn request(&mut self, request: &Request) -> Option<Answer> {
@@ -112,11 +122,14 @@ pub fn query_active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
 
 /// Returns the lower bound of the node's election timeout, or the default if the node does not report it.
 pub fn query_election_timeout(connection: Option<&mut Connection>) -> Duration {
-    let query = |connection: &mut Connection| {
-        connection.send_lines(&format!("{}\n", timers::REQUEST)).ok()?;
-        timers::election_timeout(connection.receive_line(connection.request_timeout).ok()??)
-    };
-    connection.and_then(query).unwrap_or(DEFAULT_ELECTION_TIMEOUT)
+    let response = connection.and_then(|connection| request_line(connection, timers::REQUEST));
+    response.and_then(timers::election_timeout).unwrap_or(DEFAULT_ELECTION_TIMEOUT)
+}
+
+/// Sends a request that is not a [`Request`], and returns the line of its reply.
+fn request_line<'a>(connection: &'a mut Connection, request: &str) -> Option<&'a str> {
+    connection.send_lines(&format!("{request}\n")).ok()?;
+    connection.receive_line(connection.request_timeout).ok()?
 }
 
 /// Polls all nodes in parallel. A node that does not reply in time appears in the result with an error.
