@@ -23,21 +23,33 @@ pub struct WriteOrder {
     finished: Condvar,
 }
 
+/// A write's wait for earlier writes to its key.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Wait {
+    pub duration: Duration,
+    /// The time at which the write's timeout expires. The wait counts towards it.
+    pub deadline: Instant,
+}
+
 impl WriteOrder {
     /// Waits until the stalled writes to `key` have ended, and then calls `write`. If there were any, `write` receives
-    /// the time at which `timeout` expires. Returns `None` if it expires during the wait.
-    pub fn run<T>(&self, key: &str, timeout: Duration, write: impl FnOnce(Option<Instant>) -> T) -> Option<T> {
+    /// the wait. Returns `None` if `timeout` expires during the wait.
+    pub fn run<T>(&self, key: &str, timeout: Duration, write: impl FnOnce(Option<Wait>) -> T) -> Option<T> {
         let now = Instant::now();
         let own = Arc::new((key.to_string(), now));
         let has_stalled_write = |pending: &mut Vec<Arc<(String, Instant)>>| {
             pending.iter().map(Arc::as_ref).any(|(other, arrived_at)| other == key && *arrived_at + STALLED_AFTER < now)
         };
+
         let mut pending = unpoisoned(self.pending.lock());
         pending.push(own.clone());
-        let deadline = has_stalled_write(&mut pending).then_some(now + timeout);
-        let (pending, wait) = unpoisoned(self.finished.wait_timeout_while(pending, timeout, has_stalled_write));
+        let must_wait = has_stalled_write(&mut pending);
+        let (pending, wait_result) = unpoisoned(self.finished.wait_timeout_while(pending, timeout, has_stalled_write));
         drop(pending);
-        let result = (!wait.timed_out()).then(|| write(deadline));
+
+        let wait = must_wait.then(|| Wait { duration: now.elapsed(), deadline: now + timeout });
+        let result = if wait_result.timed_out() { None } else { Some(write(wait)) };
+
         unpoisoned(self.pending.lock()).retain(|other| !Arc::ptr_eq(other, &own));
         self.finished.notify_all();
         result
@@ -53,7 +65,7 @@ mod tests {
     #[test]
     fn write_waits_only_for_stalled_write_to_its_key() {
         let order = WriteOrder::default();
-        let runs_at_once = |key| order.run(key, Duration::ZERO, |deadline| assert_eq!(deadline, None)).is_some();
+        let runs_at_once = |key| order.run(key, Duration::ZERO, |wait| assert_eq!(wait, None)).is_some();
         let started_at = Instant::now();
         let first_write = order.run("ä", Duration::ZERO, |_| {
             assert!(runs_at_once("ä") || started_at.elapsed() > STALLED_AFTER);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
-use crate::common::client_harness::SESSION_REPLY;
+use crate::common::client_harness::{Reply, SESSION_REPLY};
 
 /// Longer than the time after which a pending write delays the next one.
 const STALL: Duration = Duration::from_secs(1);
@@ -70,4 +70,25 @@ fn wait_for_earlier_write_counts_towards_timeout() {
     });
     // A new timeout after the wait would give a ratio of 1.8.
     assert!(ratio < 1.5, "{ratio}");
+}
+
+/// The mock is the leader at the end of a slow link: it receives each write, and no answer arrives in time.
+#[test]
+fn timeout_after_a_wait_is_blamed_on_the_earlier_write() {
+    let node = MockNode::with_status(LEADER_STATUS, |line| match line {
+        "session" => reply_line(SESSION_REPLY.trim_end()),
+        _ => Reply::Text(String::new()),
+    });
+    let web = WebServer::start_for_cluster(&node.address, 1, &["--timeout", "5"]);
+
+    // On a busy machine, the second write can arrive so late that its wait is short. Then try again.
+    let error_after_wait = || {
+        abandon_write(&node, &web, "/keys/a", "first");
+        web.post(1, "/keys/a", &put("später")).expect_status(503).error()
+    };
+    let error = wait_until("the error names the wait as the cause", error_after_wait, |error| {
+        error.contains("because it waited ")
+    });
+    assert!(error.contains(" s for an earlier write to this key; help: "), "{error}");
+    assert!(!error.contains("leader") && !error.contains("majority"), "{error}");
 }
