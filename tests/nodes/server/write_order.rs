@@ -62,6 +62,8 @@ fn wait_for_earlier_write_counts_towards_timeout() {
         let started_at = Instant::now();
         let error = web.post(1, path, &put("slow correction")).expect_status(503).error();
         assert!(error.contains("within 5 s"), "{error}");
+        let names_both_causes = error.contains("for an earlier write to this key") && error.contains("leader is busy");
+        assert_eq!(names_both_causes, path == "/keys/a", "{error}");
         started_at.elapsed()
     };
     let ratio = thread::scope(|scope| {
