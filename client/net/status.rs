@@ -89,7 +89,14 @@ impl PolledNode {
         EntryId::read(answer.why_not_ready()?.rsplit(' ').next()?)
     }
 
+    /// Returns the ID of the node's cluster. Does not ask a node that is connected to all peers: nodes of different
+    /// clusters reject each other's connections, and an older node would log the request as invalid.
     fn query_cluster_id(&mut self) -> Option<ClusterId> {
+        let status = self.status.as_ref().ok()?;
+        if status.peers.iter().all(|(_, is_connected)| *is_connected) {
+            return None;
+        }
+
         let mut connection = self.connection.take()?;
         let id = cluster_id::parse_response(request_line(&mut connection, cluster_id::REQUEST)?);
         self.connection = Some(connection);

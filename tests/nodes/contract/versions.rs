@@ -43,6 +43,7 @@ fn client_works_with_nodes_of_first_release() {
     let table = "node    role    term  leader  last   commit  applied  lag  peers up\n\
                  node_1  leader  1     node_1  110@1  110     110      0    2 of 2\n";
     assert_success(&run(&["status"]), table);
+    assert!(!node.requests().contains(&"cluster".to_string()), "an old node would log this request as invalid");
     let json = run(&["status", "--json"]);
     for part in [
         r#""peers":2,"untrusted":null,"heard_seconds":0.092,"uptime_seconds":3.8,"entries_written":null,"syncs":40,"#,
