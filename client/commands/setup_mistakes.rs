@@ -14,7 +14,7 @@ use crate::net::status::{NodeDetails, PolledNode, connect_with_status, statuses_
 
 /// A node that has run for a shorter time may still be setting up its connections.
 const STARTUP_TIME: Duration = Duration::from_secs(5);
-/// The time that a node gets to replace a lost connection. It is the longest delay between two of its attempts.
+/// The time that a node gets to replace a lost connection.
 const RECONNECT_TIME: Duration = Duration::from_secs(1);
 
 /// Describes the mistake if the nodes that have answered are not the members of one cluster.
@@ -43,8 +43,8 @@ fn describe_duplicate_node(nodes: &[PolledNode]) -> Option<String> {
     let (node, addresses) = addresses_by_node.iter().find(|(_, addresses)| addresses.len() > 1)?;
     Some(format!(
         "{node} answers at {}: either two nodes have the same --id, or --cluster (CLUSTER) lists one node twice; help: \
-         restart a node that has the wrong --id with the number of its address in --peers. Give it its own data \
-         directory or, if it has none yet, another, empty one",
+         correct the --id or the list. A node that gets a new --id needs its own data directory or, if it has none \
+         yet, another, empty one",
         join_with_and(addresses)
     ))
 }
@@ -53,9 +53,9 @@ fn describe_cluster_id_conflict(nodes: &[PolledNode], details: &[NodeDetails]) -
     let known_ids = nodes.iter().zip(details).filter_map(|(polled, details)| Some((polled.node, details.cluster_id?)));
     let ids = list_if_different(known_ids)?;
     Some(format!(
-        "These nodes are not one cluster: the cluster ID is {ids}. Either side may hold the only copy of its strings, so \
-         delete no data directory; help: if a node runs in the wrong directory, restart it in the right one. Otherwise \
-         see \"Data of two clusters\" in client/docs/data.md"
+        "These nodes are not one cluster: the cluster ID is {ids}. Either side may hold the only copy of its strings, \
+         so delete no data directory; help: if a node runs in the wrong directory, restart it in the right one. \
+         Otherwise see \"Data of two clusters\" in client/docs/data.md"
     ))
 }
 
@@ -99,8 +99,8 @@ pub fn describe_missing_connections(nodes: &[PolledNode], details: &[NodeDetails
     let mut lines = String::new();
     for (target, sources) in sources_by_target {
         lines += &format!(
-            "{} cannot connect to {target}, although it is running; help: check its firewall, its --id and --listen, \
-             and its address in --peers on all nodes\n",
+            "{} cannot connect to {target}, although {target} is running; help: check the firewall, --id and --listen \
+             of {target}, and its address in --peers on all nodes\n",
             join_with_and(&sources)
         );
     }

@@ -109,7 +109,7 @@ impl Hello {
         (theirs != ours).then(|| {
             format!(
                 "{} has data of cluster {theirs}, but {} belongs to cluster {ours}; help: start each node with its \
-                 own data directory",
+                 own data directory, or see \"Data of two clusters\" in client/docs/data.md",
                 self.node, local.node
             )
         })

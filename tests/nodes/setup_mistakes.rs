@@ -43,7 +43,7 @@ fn node_that_nobody_can_connect_to_is_named() {
     command.env("LISTEN", wrong_address.to_string());
     cluster.start_node_with(3, command);
 
-    let expected = "node_1 and node_2 cannot connect to node_3, although it is running; help: check its firewall";
+    let expected = "node_1 and node_2 cannot connect to node_3, although node_3 is running; help: check the firewall";
     let notes = wait_until(
         expected,
         || notes(&[cluster.address(1), cluster.address(2), wrong_address]),
