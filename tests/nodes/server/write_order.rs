@@ -62,8 +62,6 @@ fn wait_for_earlier_write_counts_towards_timeout() {
         let started_at = Instant::now();
         let error = web.post(1, path, &put("slow correction")).expect_status(503).error();
         assert!(error.contains("within 5 s"), "{error}");
-        let names_both_causes = error.contains("for an earlier write to this key") && error.contains("leader is busy");
-        assert_eq!(names_both_causes, path == "/keys/a", "{error}");
         started_at.elapsed()
     };
     let ratio = thread::scope(|scope| {
@@ -93,4 +91,24 @@ fn timeout_after_a_wait_is_blamed_on_the_earlier_write() {
     });
     assert!(error.contains(" s for an earlier write to this key; help: "), "{error}");
     assert!(!error.contains("leader") && !error.contains("majority"), "{error}");
+}
+
+#[test]
+fn timeout_after_a_wait_also_names_a_missing_leader() {
+    let node = MockNode::new(|_| reply_line(&FOLLOWER_STATUS.replace("leader=node_1", "leader=none")));
+    let web = WebServer::start_for_cluster(&node.address, 1, &["--timeout", "3"]);
+    let write = || web.post(1, "/keys/a", &put("grüße")).expect_status(503).error();
+
+    // On a busy machine, the two writes may not overlap as intended. Then try again.
+    let error_of_second_write = || {
+        thread::scope(|scope| {
+            scope.spawn(write);
+            thread::sleep(STALL);
+            write()
+        })
+    };
+    let error = wait_until("the error names the wait", error_of_second_write, |error| {
+        error.contains(" s for an earlier write to this key, and then failed: ")
+    });
+    assert!(error.contains("no leader was found"), "{error}");
 }
