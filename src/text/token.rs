@@ -112,8 +112,8 @@ impl<'a> Tokens<'a> {
 
     /// Creates an error, prefixed with the context.
     ///
-    /// If an extra space comes next, the error reports that instead of `message`. Such a space is easily overlooked, and
-    /// the token after it may be exactly what `message` asks for.
+    /// If an extra space comes next, the error reports that instead of `message`. Such a space is easily overlooked,
+    /// and the token after it may be exactly what `message` asks for.
     pub fn error(&self, message: impl Display) -> TextError {
         let message = if self.is_at_extra_space() {
             format!(
@@ -345,7 +345,8 @@ mod tests {
         );
         assert_eq!(
             error_message(tokens.field::<u64>("term=")),
-            "append-entries: term= expected a whole number from 0 to 9007199254740991 without leading zeros, found \"x\""
+            "append-entries: term= expected a whole number from 0 to 9007199254740991 without leading zeros, found \
+             \"x\""
         );
         assert_eq!(error_message(tokens.field::<u64>("prev=")), "append-entries: expected prev=, found nothing");
         assert_eq!(error_message(Tokens::new("").word("a command")), "expected a command, found nothing");

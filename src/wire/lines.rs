@@ -61,7 +61,8 @@ impl fmt::Display for LineError {
             LineError::Control { byte, at } => {
                 write!(
                     f,
-                    "byte {at} of the line is the control character {byte:#04x}: separate fields with a space, and use an escape within a string"
+                    "byte {at} of the line is the control character {byte:#04x}: separate fields with a space, and use \
+                     an escape within a string"
                 )
             }
         }

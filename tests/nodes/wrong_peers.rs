@@ -26,7 +26,7 @@ impl NodeWithMockPeer {
         NodeWithMockPeer { cluster, listener }
     }
 
-    /// Accepts the next connection of node 1, and answers its hello. `PORT` in the answer becomes the connection's port.
+    /// Accepts the next connection of node 1, and answers its hello. `PORT` in the answer becomes its port.
     fn answer(&self, answer: &str) -> TcpStream {
         // A hello in the other direction ends the node's wait between two attempts.
         self.cluster.request(1, HELLO).unwrap();
