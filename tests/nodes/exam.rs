@@ -21,6 +21,7 @@
 
 mod cluster;
 mod exit_codes;
+mod false_passes;
 mod hints;
 mod macos;
 mod one_bug;

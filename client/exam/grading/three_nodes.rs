@@ -336,31 +336,48 @@ fn first_failed_call_at(trial: &Trial) -> Result<f64, CheckError> {
 /// The number of heartbeats that a leader must send after its election to count as still working.
 const MIN_HEARTBEATS: usize = 3;
 
-/// Checks that a node keeps working after calls to stopped nodes, in two trials:
+/// Checks that a node keeps working after calls to stopped nodes.
 ///
-/// 1. node_1 runs alone, and must win an election once node_2 returns.
-/// 2. node_3 is stopped, and the leader must keep sending heartbeats to the remaining follower.
+/// The election is tested with each peer as the voter. In whichever order the candidate calls them, one of the two
+/// elections needs a vote request after a failed call.
 pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
+    expect_election_with_one_voter(world, NodeId(2))?;
+    expect_heartbeats_with_one_follower(world)?;
+    expect_election_with_one_voter(world, NodeId(3))?;
+    Ok("a node keeps running when its calls to a stopped node fail".to_string())
+}
+
+/// Lets node_1 run alone. Checks that it wins an election once `voter` returns, while the third node stays stopped.
+fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<(), CheckError> {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
     trial.wait_during_election(has_called_stopped_node)?;
     let first_contact_at = first_failed_call_at(&trial)?;
     trial.sleep(3.0)?;
-    trial.execute("play 2 votes")?;
+
+    trial.execute(&format!("play {} votes", voter.0))?;
     let is_sole_leader = |trial: &Trial| trial.leaders() == [NodeId(1)];
     let was_elected = trial.wait_during_election(is_sole_leader)?;
     trial.wait_for_replication()?;
-    if !(was_elected && is_sole_leader(&trial)) {
-        let text = "node_1 first tries to contact a stopped node".to_string();
-        let mut evidence = vec![EvidenceLine { at: first_contact_at, text, remark: "", page_line: None }];
-        evidence.extend(election_evidence(&trial));
-        let message = "both others were stopped. Now node_2 is back and would vote for node_1";
-        let message = match was_elected {
-            true => format!("{message}, which does not stay the leader"),
-            false => format!("{message}, which does not lead in {:.0} s", trial.leader_wait_secs()),
-        };
-        let failure = trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, "see leader");
-        return unless_custom_vote_reply(&mut trial, failure);
+    if was_elected && is_sole_leader(&trial) {
+        return Ok(());
     }
+
+    let text = "node_1 first tries to contact a stopped node".to_string();
+    let mut evidence = vec![EvidenceLine { at: first_contact_at, text, remark: "", page_line: None }];
+    evidence.extend(election_evidence(&trial));
+
+    let situation = format!("both others were stopped. Now {voter} is back and would vote for node_1");
+    let message = if was_elected {
+        format!("{situation}, which does not stay the leader")
+    } else {
+        format!("{situation}, which does not lead in {:.0} s", trial.leader_wait_secs())
+    };
+    let failure = trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, "see leader");
+    unless_custom_vote_reply(&mut trial, failure)
+}
+
+/// Stops node_3. Checks that the leader keeps sending heartbeats to the remaining follower.
+fn expect_heartbeats_with_one_follower(world: &mut World) -> Result<(), CheckError> {
     let (mut trial, _) = start_with_leader(world, &["crash 3"])?;
     // Count the heartbeats since the last vote request. Require several, because a faulty leader may send one to the
     // running follower before the call to the stopped node kills its thread.
@@ -379,7 +396,7 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
         let message = format!("node_3 is stopped, and no leader sends {MIN_HEARTBEATS} heartbeats in a row");
         return trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, &claim);
     }
-    Ok("a node keeps running when its calls to a stopped node fail".to_string())
+    Ok(())
 }
 
 /// Checks that a node does not become the leader while both others are stopped. This check is not graded, because the
