@@ -14,7 +14,7 @@ use super::problem::RULE_BECOME_LEADER;
 use super::result::{CheckError, CheckResult, evidence_lines, inconclusive};
 use super::startup::start_serving_nodes;
 use super::trial::{LEADER_WAIT_SECS, TEST_ENTRY, Trial};
-use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, unless_custom_vote_reply, wait_for_vote_requests};
+use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, unless_custom_vote_reply, wait_for_election};
 use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
@@ -41,18 +41,40 @@ const RULE_SEND_TO_ALL_FOLLOWERS: &str = "The leader sends each committed string
 /// Checks that the node becomes the leader with two votes of three, but not with only its own.
 pub fn check_majority_election(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
-    wait_for_vote_requests(&mut trial, 0.0)?;
+    if wait_for_election(&mut trial, 0.0)?.is_none() {
+        let reason = format!("it does not ask both others for a vote in {:.0} s", trial.leader_wait_secs());
+        return trial.inconclusive_with_problem(&reason);
+    }
+
     // Let the node lose several elections. It votes for itself in each, and must not add up its votes across elections.
+    let mut abort = None;
     for _ in 0..ELECTIONS_TO_LOSE {
         trial.sleep(1.5)?;
         if let Some(violation) = trial.world.history.check_minority_leader(STUDENT_NODE) {
             return trial.fail_with_violation(violation);
         }
         let since = trial.now();
-        if wait_for_vote_requests(&mut trial, since).is_err() {
-            break;
+        match wait_for_election(&mut trial, since) {
+            Ok(Some(_)) => {}
+            Ok(None) => break,
+            Err(error) => {
+                abort = Some(error);
+                break;
+            }
         }
     }
+
+    let result = check_win_with_two_votes(trial);
+    let has_failed = matches!(result, Err(CheckError::Fail(_)));
+    match abort {
+        // The abort has skipped some of the elections, so the check must not pass.
+        Some(error) if !has_failed => Err(error),
+        _ => result,
+    }
+}
+
+/// Lets node_2 grant its vote from now on, and checks that the node becomes the leader.
+fn check_win_with_two_votes(mut trial: Trial) -> CheckResult {
     trial.execute(PEERS_GRANT_VOTES[0])?;
     let since = trial.now();
     // Wait for node_2's vote only. With that vote and its own, the node has a majority and need not ask node_3.

@@ -81,13 +81,14 @@ pub fn unless_custom_vote_reply<T>(trial: &mut Trial, result: Result<T, CheckErr
 /// `request_vote(TERM, CANDIDATE)`, so a node that expects another order would misread their requests.
 fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
     let own_id = Value::Int(STUDENT_NODE.0 as i64);
-    trial.without_recording(|trial| match wait_for_vote_requests(trial, 0.0).as_deref() {
-        Ok([request, ..]) => match &request.request.params[..] {
+    trial.without_recording(|trial| {
+        // An abort during this wait must not discard a failure that the caller has already observed.
+        let Ok(Some(request)) = wait_for_election(trial, 0.0) else { return Ok(()) };
+        match &request.request.params[..] {
             // The order looks swapped only if the node's ID is the first parameter and not also the last.
             [first_param @ Value::Int(_), .., last_param] if *first_param != own_id || *last_param == own_id => Ok(()),
             _ => request.inconclusive_as_custom_call(),
-        },
-        _ => Ok(()),
+        }
     })
 }
 
@@ -97,14 +98,27 @@ fn expect_no_double_vote(trial: &mut Trial) -> Result<(), CheckError> {
     trial.fail_with_violation(violation)
 }
 
-/// Checks that a node votes at most once per term, both before and after an election.
+/// Checks that a node votes at most once per term: before, during and after an election.
 pub fn check_one_vote_per_term(world: &mut World) -> CheckResult {
-    let summary = check_before_election(world)?;
+    let mut trial = check_before_election(world)?;
+
+    let since = trial.now();
+    let election = wait_for_election(&mut trial, since);
+    if let Ok(Some(own_request)) = &election {
+        check_during_election(&mut trial, own_request)?;
+    }
+
+    // This part starts new nodes, so it can find a failure even if the run above was aborted.
     check_after_election(world)?;
-    Ok(summary)
+
+    match election? {
+        Some(_) => Ok("a node votes once per term, and a candidate votes for itself".to_string()),
+        None => Ok("a node votes once per term".to_string()),
+    }
 }
 
-fn check_before_election(world: &mut World) -> CheckResult {
+/// Checks that a follower grants one vote in each new term. Returns the trial, whose node is still running.
+fn check_before_election(world: &mut World) -> Result<Trial<'_>, CheckError> {
     let (mut trial, first_vote) = start_as_voter(world)?;
     let second_vote = request_vote(&mut trial, 5, 3)?;
     expect_no_double_vote(&mut trial)?;
@@ -123,22 +137,22 @@ fn check_before_election(world: &mut World) -> CheckResult {
         }
     }
     expect_answer(&trial, &second_vote)?;
-    // Next, check that a candidate does not vote for another node in its own term. Wait for the node's election, in
-    // which it stays a candidate because both stubs deny their votes.
-    let since = trial.now();
-    let Ok(requests) = wait_for_vote_requests(&mut trial, since) else {
-        return Ok("a node votes once per term".to_string());
+    Ok(trial)
+}
+
+/// Checks that the candidate that has sent `own_request` does not vote for another node in the same term. It cannot win
+/// the election, because both stubs deny their votes.
+fn check_during_election(trial: &mut Trial, own_request: &RecordedCall) -> Result<(), CheckError> {
+    inconclusive_if_term_not_first(trial)?;
+    let Some(Value::Int(term)) = own_request.request.params.first() else {
+        return own_request.inconclusive_as_custom_call();
     };
-    inconclusive_if_term_not_first(&mut trial)?;
-    let Some(Value::Int(term)) = requests[0].request.params.first() else {
-        return requests[0].inconclusive_as_custom_call();
-    };
+
     // Give the candidate time to finish counting its votes.
     trial.sleep(1.0)?;
-    let rival_vote = request_vote(&mut trial, *term, 2)?;
-    expect_no_double_vote(&mut trial)?;
-    expect_answer(&trial, &rival_vote)?;
-    Ok("a node votes once per term, and a candidate votes for itself".to_string())
+    let rival_vote = request_vote(trial, *term, 2)?;
+    expect_no_double_vote(trial)?;
+    expect_answer(trial, &rival_vote)
 }
 
 /// Lets three nodes elect a leader and exchange a few heartbeats. Then asks each node to vote for another candidate in
@@ -166,23 +180,17 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     Ok(())
 }
 
-/// Waits until the node is a candidate and both stubs have replied. Returns the completed vote requests that started at
-/// or after `since`.
-pub fn wait_for_vote_requests(trial: &mut Trial, since: f64) -> Result<Vec<RecordedCall>, CheckError> {
-    let requests = |trial: &Trial| {
-        trial
-            .calls_since(since, |call| call.is_vote_request() && call.ended_at.is_some())
-            .into_iter()
-            .cloned()
-            .collect()
-    };
-    match trial.wait_during_election(|trial| Vec::len(&requests(trial)) >= 2)? {
-        true => Ok(requests(trial)),
-        false => {
-            let reason = format!("it does not ask both others for a vote in {:.0} s", trial.leader_wait_secs());
-            trial.inconclusive_with_problem(&reason)
-        }
+/// Waits until the stubs have answered two vote requests that started at or after `since`. Returns the first request,
+/// or `None` on timeout. An error means that the run was aborted.
+pub fn wait_for_election(trial: &mut Trial, since: f64) -> Result<Option<RecordedCall>, CheckError> {
+    let is_completed_request = |call: &RecordedCall| call.is_vote_request() && call.ended_at.is_some();
+    let has_two_answers =
+        trial.wait_during_election(|trial| trial.calls_since(since, is_completed_request).len() >= 2)?;
+    if !has_two_answers {
+        return Ok(None);
     }
+
+    Ok(Some(trial.calls_since(since, is_completed_request)[0].clone()))
 }
 
 /// Checks that the node denies a vote for an older term. This check is not graded, because the assignment's code

@@ -1,6 +1,6 @@
 //! Tests that `client exam` does not pass a node whose bug appears in only one part of a check.
 
-use super::{Variant, run_exam, variant};
+use super::{Variant, apply_change, reference_node_named, run_exam, variant};
 
 #[test]
 #[ignore = "needs python3"]
@@ -12,5 +12,37 @@ fn election_must_succeed_with_either_peer_stopped() {
         let report = run_exam([&node], &["survives"], "").report;
         let failure = format!("FAIL  survives: both others were stopped. Now {skipped_voter} is back");
         assert!(report.contains(&failure), "{report}");
+    }
+}
+
+/// Makes the node start another program when it becomes a candidate in `term`. The exam then aborts the run.
+fn aborting_in_term(node: Variant, term: u64) -> Variant {
+    let change = format!(
+        "      def elect(self):
++         if self.term + 1 == {term}:
++             import subprocess
++             try: subprocess.run('true')
++             except Exception: pass"
+    );
+    Variant { code: apply_change(&node.code, &change, node.name), ..node }
+}
+
+/// In `votes`, the node's own election follows the exam's last vote request, which is in term 7 unless the node fails.
+#[test]
+#[ignore = "needs python3"]
+fn aborted_run_neither_passes_nor_hides_a_failure() {
+    let abort = "node_1 starts another program";
+    let cases = [
+        (reference_node_named("good"), 8, "votes", "-", abort),
+        (reference_node_named("good"), 2, "majority", "-", abort),
+        (variant("vote_by_candidate"), 6, "votes", "FAIL", "votes twice in term 5"),
+        (variant("heartbeat_clears_vote"), 8, "votes", "FAIL", "votes twice in term 1"),
+    ];
+
+    for (node, term, check, verdict, reason) in cases {
+        let node = aborting_in_term(node, term);
+        let verdicts = run_exam([&node], &[check], "");
+        assert_eq!(verdicts.verdict(node.name, check), verdict, "{}", verdicts.report);
+        assert!(verdicts.report.contains(reason), "{}", verdicts.report);
     }
 }
