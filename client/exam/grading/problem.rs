@@ -58,6 +58,9 @@ const RULE_STOP_TIMER: &str = "The leader starts no election.
   What stops the election timer when a node wins?";
 pub const RULE_STABLE_LEADER: &str = "The leader stays the leader while it is running, even if a follower stops.
   What makes it a follower again: a failed call, or a heartbeat that it sends to itself?";
+pub const RULE_ONE_FOLLOWER_SUFFICES: &str =
+    "Two of three are a majority: the leader and one follower. Nodes may stop, and the others continue.
+  How many answers does the leader require, and does it count itself? Does a call to the stopped node skip the count?";
 const RULE_ACCEPT_STRING: &str = "A follower accepts the leader's string, and returns True.
   When does heartbeat() return False, and does it wait for a lock?";
 

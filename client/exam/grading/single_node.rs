@@ -10,7 +10,7 @@
 
 use raft_lab::types::NodeId;
 
-use super::problem::RULE_BECOME_LEADER;
+use super::problem::{RULE_BECOME_LEADER, RULE_ONE_FOLLOWER_SUFFICES};
 use super::result::{CheckError, CheckResult, evidence_lines, inconclusive};
 use super::startup::start_serving_nodes;
 use super::trial::{LEADER_WAIT_SECS, TEST_ENTRY, Trial};
@@ -31,10 +31,7 @@ const MAX_TIMER_COMMANDS: usize = 5;
 const MAX_APPENDS: usize = 3;
 const NO_STRING_SENT: &str = "the check needs a leader that sends strings";
 
-// Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
-const RULE_ONE_FOLLOWER_SUFFICES: &str =
-    "Two of three are a majority: the leader and one follower. Nodes may stop, and the others continue.
-  How many answers does the leader require before it commits, and does it count itself?";
+// The rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
 const RULE_SEND_TO_ALL_FOLLOWERS: &str = "The leader sends each committed string to all running followers.
   A string may arrive while the heartbeats are being sent. Who gets it then, and who clears the pending entry?";
 

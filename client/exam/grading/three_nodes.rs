@@ -14,7 +14,7 @@ use std::ops::Range;
 use raft_lab::http::xml_rpc::Value;
 use raft_lab::types::NodeId;
 
-use super::problem::{RULE_STABLE_LEADER, RULE_TOLERATE_CRASHES};
+use super::problem::{RULE_ONE_FOLLOWER_SUFFICES, RULE_STABLE_LEADER, RULE_TOLERATE_CRASHES};
 use super::result::{CheckError, CheckResult, evidence_lines};
 use super::startup::{start_serving_nodes, wait_until_serving};
 use super::trial::Trial;
@@ -119,7 +119,8 @@ fn expect_append(
         let mut evidence = evidence_lines(trial.calls_since(since, |call| call.contains_text(text)), "");
         evidence.push(client_call.evidence_line("its last answer"));
         let message = format!("{situation}the client does not get True for \"{text}\"");
-        return trial.fail_with_problem(RULE_APPEND_RESULT, message, evidence, &ok_claim);
+        let result_rule = if followers.len() == 1 { RULE_ONE_FOLLOWER_SUFFICES } else { RULE_APPEND_RESULT };
+        return trial.fail_with_problem(result_rule, message, evidence, &ok_claim);
     }
     let is_delivery = |call: &RecordedCall, node: NodeId| call.to == node && call.contains_text(text);
     let find_node_without_entry = |trial: &Trial| {

@@ -211,6 +211,18 @@ Thread(target=chat, daemon=True).start()";
     ]);
 }
 
+#[test]
+#[ignore = "needs python3"]
+fn hint_for_wrong_result_of_append_fits_the_bug() {
+    let needs_both = finished_node(("not any(answers)", "not all(answers)"), "");
+    let always_true = finished_node(("any(answers):", "any(answers):\n        return True"), "");
+    assert_reports(&[
+        (needs_both.clone(), "dead-leader", "How many answers does the leader require", "pending entry"),
+        (needs_both, "dead-follower", "How many answers does the leader require", "pending entry"),
+        (always_true, "honest-answers", "Does the leader return True without a commit", "First problem"),
+    ]);
+}
+
 /// Each node would pass its checks by doing nothing, or by crashing.
 #[test]
 #[ignore = "long, needs python3"]
