@@ -41,17 +41,19 @@ const RULE_START_ELECTION: &str =
     "A node that gets no heartbeat for 6 to 10 s starts an election, and calls request_vote() of the others.
   What starts the election timer, and what happens when it fires? Does an `except` hide an error?";
 const RULE_RETRY_ELECTION: &str = "Without a leader, each node starts a new election after a new random timeout.
-  What restarts the election timer after a lost election, and after a heartbeat? Does each election call both others?";
+  What restarts the timer after a lost election, a failed call or a heartbeat? Does each election call both others?";
 const RULE_GRANT_VOTE: &str = "A node grants its vote to the first candidate of a newer term.
   Does the candidate increase its term? When does request_vote() return True, and does it wait for a lock?";
 pub const RULE_BECOME_LEADER: &str = "A candidate becomes the leader with two of three votes, including its own.
   Which answers does it count, and what does it compare the count with? Does is_leader() see the result?";
+pub const RULE_ONE_VOTER_SUFFICES: &str = "Two nodes can elect a leader while the third is stopped.
+  A call to a stopped node raises an exception. Does that skip the next request, or the count? Are two votes enough?";
 const RULE_ASK_OTHERS: &str = "A candidate votes for itself, and needs one more vote from the other two nodes.
   Does its own False replace its vote? Does the list of the others compare numbers with sys.argv[1], a string?";
 const RULE_IS_LEADER: &str = "Only the leader sends heartbeats, and its is_leader() returns True.
   Which variable does is_leader() read, and what changes it?";
 const RULE_SEND_HEARTBEATS: &str = "The leader calls heartbeat() of both followers every 2 s.
-  What starts the heartbeats when a node wins, and what repeats them? Does an `except` hide an error?";
+  What starts the heartbeats when a node wins, and what repeats them? Does an `except` hide an error, or skip a node?";
 const RULE_RESET_TIMER: &str = "A follower starts an election only after 6 to 10 s without a heartbeat.
   Does heartbeat() reset the election timer, and does the timer's thread see that?";
 const RULE_STOP_TIMER: &str = "The leader starts no election.
@@ -192,7 +194,13 @@ impl Run<'_> {
         if let Some(vote) = requests.clone().find(|call| call.returned_truthy()) {
             let (candidate, is_refused) = (vote.calling_node()?, |call: &RecordedCall| !call.returned_truthy());
             let own_request = self.own_call(|call| call.to == candidate && call.is_vote_request() && is_refused(call));
-            let rule = if own_request.is_some() { RULE_ASK_OTHERS } else { RULE_BECOME_LEADER };
+            let rule = if own_request.is_some() {
+                RULE_ASK_OTHERS
+            } else if self.has_called_stopped_node(self.since) {
+                RULE_ONE_VOTER_SUFFICES
+            } else {
+                RULE_BECOME_LEADER
+            };
             let detail = if own_request.is_some() { "; it also asks itself, and refuses" } else { "" };
             let text = format!("{candidate} gets a vote, but does not lead{detail}");
             let evidence = own_request.into_iter().chain([vote.evidence_line("two votes including its own")]);
@@ -207,9 +215,13 @@ impl Run<'_> {
             return Some(Problem::new(RULE_GRANT_VOTE, "no vote request gets True", [request.evidence_line("")]));
         }
         // The checks wait for at least three timeouts, so a working timer fires in the second half of that time.
+        let midpoint = f64::midpoint(self.since, self.now);
         let last_request = self.history.peer_calls(0.0..).filter(|call| call.is_vote_request()).last();
         let (rule, text) = match last_request {
-            Some(request) if request.at >= f64::midpoint(self.since, self.now) => return None,
+            Some(request) if request.at >= midpoint => return None,
+            _ if self.has_called_stopped_node(midpoint) => {
+                (RULE_ONE_VOTER_SUFFICES, "calls to a stopped node continue, but no vote request follows them")
+            }
             Some(_) => (RULE_RETRY_ELECTION, "no further vote request reaches another node"),
             None if self.history.failed_lookup_times.is_empty() => {
                 (RULE_START_ELECTION, "no vote request reaches another node")
@@ -218,6 +230,11 @@ impl Run<'_> {
         };
         let evidence = last_request.map(|call| call.evidence_line("the last request"));
         Some(self.missing_call(None, Problem::new(rule, text, evidence)))
+    }
+
+    /// Returns true if any node has tried to call a stopped node at or after the time `since`.
+    fn has_called_stopped_node(&self, since: f64) -> bool {
+        self.history.failed_lookup_times.last().is_some_and(|at| *at >= since)
     }
 
     fn heartbeats(&self) -> Option<Problem> {

@@ -14,7 +14,7 @@ use std::ops::Range;
 use raft_lab::http::xml_rpc::Value;
 use raft_lab::types::NodeId;
 
-use super::problem::{RULE_ONE_FOLLOWER_SUFFICES, RULE_STABLE_LEADER, RULE_TOLERATE_CRASHES};
+use super::problem::{RULE_ONE_FOLLOWER_SUFFICES, RULE_ONE_VOTER_SUFFICES, RULE_STABLE_LEADER, RULE_TOLERATE_CRASHES};
 use super::result::{CheckError, CheckResult, evidence_lines};
 use super::startup::{start_serving_nodes, wait_until_serving};
 use super::trial::Trial;
@@ -36,8 +36,6 @@ const RULE_ONE_LEADER: &str = "There is one leader. A leader that learns of anot
 const RULE_APPEND_RESULT: &str =
     "leader_receive_log() returns True once the entry is committed, and False only on a problem.
   What happens to the pending entry, and what does the method return at the end?";
-const RULE_NEW_LEADER: &str = "If the leader stops, the other two nodes elect a new one.
-  What does a candidate do when a call to the stopped node raises an exception? Are two votes enough for it?";
 const RULE_REJOIN: &str = "A restarted node is a follower, and gets heartbeats again.
   Does the leader retry stopped nodes at each heartbeat?";
 const RULE_SPLIT_VOTE: &str =
@@ -209,7 +207,7 @@ pub fn check_leader_crash(world: &mut World) -> CheckResult {
     trial.execute(&format!("crash {}", old_leader.0))?;
     let crashed_at = trial.now();
     let situation = format!("{old_leader}, the leader, is stopped, and ");
-    let new_leader = expect_leader(&mut trial, RULE_NEW_LEADER, &situation)?;
+    let new_leader = expect_leader(&mut trial, RULE_ONE_VOTER_SUFFICES, &situation)?;
     let elapsed = trial.now() - crashed_at;
     trial.sleep(1.0)?;
     expect_append(&mut trial, new_leader, "SET 7", &situation, RULE_REPLICATE)?;

@@ -7,7 +7,7 @@ use std::fs;
 
 use super::{
     PARALLEL_EXAMS, Variant, collect_failures, exam_command, find_reproduction_error, reference_node_named, run_exam,
-    run_to_completion,
+    run_to_completion, variant,
 };
 use crate::common::TempDir;
 use crate::common::client_harness::utf8;
@@ -220,6 +220,22 @@ fn hint_for_wrong_result_of_append_fits_the_bug() {
         (needs_both.clone(), "dead-leader", "How many answers does the leader require", "pending entry"),
         (needs_both, "dead-follower", "How many answers does the leader require", "pending entry"),
         (always_true, "honest-answers", "Does the leader return True without a commit", "First problem"),
+    ]);
+}
+
+/// Each node catches the exception of a call to a stopped node, but its `try` covers more than that call.
+#[test]
+#[ignore = "needs python3"]
+fn hint_asks_what_a_caught_exception_skips() {
+    let one_try = "def election(elect=election):
+    try: elect()
+    except OSError: pass";
+    let skips_count = finished_node(("except Exception", "except KeyError"), one_try);
+    let question = "A call to a stopped node raises an exception. Does that skip the next request, or the count?";
+    assert_reports(&[
+        (skips_count, "dead-leader", question, "Which answers does it count"),
+        (variant("election_ends_at_stopped_node"), "survives", question, "What restarts the timer"),
+        (variant("one_try_for_all"), "dead-follower", "or skip a node?", "Are two votes enough"),
     ]);
 }
 
