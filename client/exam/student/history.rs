@@ -177,6 +177,20 @@ impl History {
         self.events.push((at, event));
     }
 
+    /// Records a printed exception. Of a chain, only the last one is kept, because the node has handled the others.
+    pub fn record_exception(&mut self, node: NodeId, at: f64, exception: PrintedException) {
+        if exception.is_chained
+            && let Some(handled) = self.exceptions.iter().rposition(|(_, source, _)| *source == node)
+        {
+            self.exceptions.remove(handled);
+        }
+
+        if exception.ends_thread {
+            self.thread_died_at.insert(node, at);
+        }
+        self.exceptions.push((at, node, exception));
+    }
+
     pub fn record_stop(&mut self, node: NodeId, at: f64) {
         if !matches!(self.nodes.insert(node, NodeState::Stopped), None | Some(NodeState::Stopped)) {
             self.record_disruption(at, RunEvent::Stopped(node));

@@ -343,7 +343,10 @@ mod tests {
         let network = Network::open().unwrap();
         let exception = "KeyError: ".repeat(100);
         for _ in 0..2 * MAX_RECORDED_BYTES / exception.len() {
-            network.record_exception(NodeId(1), PrintedException { text: exception.clone(), ends_thread: false });
+            network.record_exception(
+                NodeId(1),
+                PrintedException { text: exception.clone(), ends_thread: false, is_chained: false },
+            );
         }
         network.shut_down();
         let history = network.history();

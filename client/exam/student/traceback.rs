@@ -20,6 +20,12 @@
 
 use std::path::Path;
 
+/// Python prints one of these lines between the tracebacks of chained exceptions (PEP 3134).
+const CHAIN_SEPARATORS: [&str; 2] = [
+    "During handling of the above exception, another exception occurred:",
+    "The above exception was the direct cause of the following exception:",
+];
+
 /// An exception that a node has printed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrintedException {
@@ -27,6 +33,8 @@ pub struct PrintedException {
     pub text: String,
     /// True if the exception was not caught, and so terminated its thread.
     pub ends_thread: bool,
+    /// True if the exception continues a chain of tracebacks. The node has then handled the one printed before it.
+    pub is_chained: bool,
 }
 
 impl PrintedException {
@@ -65,6 +73,8 @@ pub struct TracebackParser {
     location: String,
     /// True after the header `Exception in thread …:`, which shows that the next exception was not caught.
     ends_thread: bool,
+    /// True from one of the [`CHAIN_SEPARATORS`] until the next exception.
+    is_chained: bool,
     /// True inside an exception group, where each line has a left margin.
     in_group: bool,
 }
@@ -123,15 +133,20 @@ impl TracebackParser {
                 self.in_student_code = None;
                 let name_end = line.find(": ").unwrap_or(line.len());
                 let text = format!("{}{}{}", &line[..name_end], std::mem::take(&mut self.location), &line[name_end..]);
-                return LineKind::Exception(PrintedException { text, ends_thread: self.ends_thread });
+                let is_chained = std::mem::take(&mut self.is_chained);
+                return LineKind::Exception(PrintedException { text, ends_thread: self.ends_thread, is_chained });
             }
             _ => return self.classify_as_text(line),
         }
         if self.in_student_code == Some(true) { LineKind::StudentCode } else { LineKind::LibraryCode }
     }
 
-    /// Returns [`LineKind::Text`], and updates `ends_thread` from the line.
+    /// Returns [`LineKind::Text`], and updates `is_chained` and `ends_thread` from the line.
     fn classify_as_text(&mut self, line: &str) -> LineKind {
+        if CHAIN_SEPARATORS.contains(&line) {
+            self.is_chained = true;
+        }
+
         // Python prints `Exception in thread Thread-1 (beats):` only once for a chain of tracebacks. The lines between
         // chained tracebacks are empty or end with a colon, so such lines must not reset `ends_thread`.
         if line.ends_with(':') {
@@ -173,7 +188,7 @@ mod tests {
         for line in output.lines() {
             let kind = parser.classify(line, Path::new(FILE));
             shown_lines.extend((kind != LineKind::LibraryCode).then_some(line));
-            if let LineKind::Exception(PrintedException { text, ends_thread }) = kind {
+            if let LineKind::Exception(PrintedException { text, ends_thread, .. }) = kind {
                 exceptions.push(format!("{text}{}", if ends_thread { "!" } else { "" }));
             }
         }

@@ -239,6 +239,28 @@ fn hint_asks_what_a_caught_exception_skips() {
     ]);
 }
 
+/// Each node holds its election in an `except` block, as a node does whose timer is `queue.get(timeout=…)`.
+#[test]
+#[ignore = "needs python3"]
+fn report_does_not_name_handled_exception_of_a_chain() {
+    let node_that = |handles_os_error: &str| {
+        let setup = format!(
+            "import queue, traceback
+def election(elect=election):
+    try: queue.Queue().get_nowait()
+    except queue.Empty as timeout:
+        try: elect()
+        except OSError as error: {handles_os_error}"
+        );
+        finished_node(("except Exception", "except KeyError"), &setup)
+    };
+    assert_reports(&[
+        (node_that("raise"), "survives", "; the code raises socket.gaierror", "Empty"),
+        (node_that("raise error from timeout"), "survives", "; the code raises socket.gaierror", "Empty"),
+        (node_that("traceback.print_exc()"), "survives", "prints: socket.gaierror", "Empty"),
+    ]);
+}
+
 /// Each node would pass its checks by doing nothing, or by crashing.
 #[test]
 #[ignore = "long, needs python3"]

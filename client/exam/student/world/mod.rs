@@ -278,10 +278,7 @@ impl World {
         let exception = if let RunEvent::Raised(_, exception) = &event { Some(exception.clone()) } else { None };
         self.record(id, now, event);
         if let Some(exception) = exception {
-            if exception.ends_thread {
-                self.history.thread_died_at.insert(id, self.counters.last_event_at);
-            }
-            self.history.exceptions.push((self.counters.last_event_at, id, exception));
+            self.history.record_exception(id, self.counters.last_event_at, exception);
         }
     }
 }
