@@ -227,8 +227,15 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
     ];
     for (phase, text) in appends {
         trial.wait_for_replication()?;
-        let (since, is_leader) = (trial.now(), trial.leaders() == [STUDENT_NODE]);
-        if !(is_leader && advance_to_phase(&mut trial, phase)?) {
+        let Some(leader_poll) = trial.latest_leader_poll(STUDENT_NODE) else {
+            return trial.inconclusive_with_problem("node_1 no longer answers is_leader()");
+        };
+        if !leader_poll.returned_truthy() {
+            return trial.inconclusive_with_problem("is_leader() of node_1 no longer returns True");
+        }
+
+        let since = trial.now();
+        if !advance_to_phase(&mut trial, phase)? {
             return trial.inconclusive_with_problem("the check needs a leader that keeps sending heartbeats");
         }
         let client_call = trial.append(STUDENT_NODE, text)?;

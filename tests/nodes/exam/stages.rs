@@ -286,6 +286,24 @@ fn check_without_positive_observation_is_inconclusive() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
+#[test]
+#[ignore = "needs python3"]
+fn mid_round_names_what_the_leader_stops_doing() {
+    let blocks_server =
+        finished_node(("print(f'client sends {string}')", "time.sleep(1e6)"), "Server = SimpleXMLRPCServer");
+    let denies_leading = stage("acks", ("return state == 'leader'", "return state == 'leader' and not log"));
+    let stops_heartbeats = stage("acks", ("time.sleep(1.9)", "return"));
+
+    for (node, reason) in [
+        (blocks_server, "node_1 no longer answers is_leader()"),
+        (denies_leading, "is_leader() of node_1 no longer returns True"),
+        (stops_heartbeats, "the check needs a leader that keeps sending heartbeats"),
+    ] {
+        let report = run_exam([&node], &["mid-round"], "").report;
+        assert!(report.contains(&format!("inconclusive: mid-round ({reason})")), "{report}");
+    }
+}
+
 /// A custom call may contain the string in an encoded form, but a vote request never does.
 #[test]
 #[ignore = "needs python3"]
