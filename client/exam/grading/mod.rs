@@ -1,6 +1,7 @@
 //! `client exam`: grades a student's Python file by running it as three nodes and checking the calls between them.
 //!
-//! - `submissions` finds the files to grade, and `queue` runs the checks on a thread pool.
+//! - `directory` reads what students have handed in, and `submissions` selects the files to grade.
+//! - `queue` runs the checks on a thread pool.
 //! - `checks` lists the checks. `startup`, `three_nodes`, `same_log`, `votes`, `single_node` and `output` implement
 //!   them.
 //! - `trial` controls the nodes during a check. It records each step in a *story*, a script that can be replayed.
@@ -9,6 +10,7 @@
 //! - `result` defines the result of a check, and `report` formats the results.
 
 mod checks;
+mod directory;
 mod output;
 mod problem;
 mod queue;

@@ -8,9 +8,9 @@ use std::path::Path;
 
 use raft_lab::text::plain;
 
+use super::directory::obstacle;
 use super::problem::Problem;
 use super::result::{CheckError, CheckResult, fail, inconclusive};
-use super::submissions::obstacle;
 use super::trial::Trial;
 use crate::exam::student::history::{Caller, NodeState};
 use crate::exam::student::rules::{RULE_SERVE_ON_PORT, STDLIB_ONLY_HINT};
