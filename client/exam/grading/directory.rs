@@ -22,8 +22,13 @@ pub struct StudentDir {
     pub nodes: Vec<PathBuf>,
     /// The Python files that do not implement a node.
     pub other_files: Vec<PathBuf>,
-    /// Describes the first archive or unreadable entry, in which the node may be.
-    pub obstacle: Option<String>,
+    pub obstacles: Vec<Obstacle>,
+}
+
+/// An archive or an unreadable entry. It may contain a node, but the exam cannot look inside.
+pub struct Obstacle {
+    pub path: PathBuf,
+    pub reason: String,
 }
 
 impl StudentDir {
@@ -40,25 +45,35 @@ impl StudentDir {
             match fs::read(&file) {
                 Ok(text) if is_node(&text) => contents.nodes.push(file),
                 Ok(_) => contents.other_files.push(file),
-                Err(error) => _ = contents.obstacle.get_or_insert(read_error(&file, &error)),
+                Err(error) => contents.obstacles.push(Obstacle { reason: read_error(&file, &error), path: file }),
             }
         }
         contents
     }
 
     fn find_python_files(&mut self, dir: &Path, python_files: &mut Vec<PathBuf>) {
-        match DirListing::read(dir) {
-            Ok(DirListing { files, dirs }) => {
-                self.obstacle = self.obstacle.take().or_else(|| files.iter().find_map(|file| archive_notice(file)));
-                python_files.extend(files.into_iter().filter(|file| is_python_file(file) && file.is_file()));
-                dirs.iter().for_each(|dir| self.find_python_files(dir, python_files));
+        let listing = match DirListing::read(dir) {
+            Ok(listing) => listing,
+            Err(reason) => {
+                self.obstacles.push(Obstacle { path: dir.to_owned(), reason });
+                return;
             }
-            Err(reason) => _ = self.obstacle.get_or_insert(reason),
+        };
+
+        for file in listing.files {
+            if let Some(reason) = archive_notice(&file) {
+                self.obstacles.push(Obstacle { path: file, reason });
+            } else if is_python_file(&file) && file.is_file() {
+                python_files.push(file);
+            }
+        }
+        for subdir in listing.dirs {
+            self.find_python_files(&subdir, python_files);
         }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.nodes.is_empty() && self.other_files.is_empty() && self.obstacle.is_none()
+        self.nodes.is_empty() && self.other_files.is_empty() && self.obstacles.is_empty()
     }
 }
 
@@ -100,7 +115,7 @@ impl DirListing {
 /// Returns the reason why a submission cannot be tested, if it is packed or unreadable.
 pub fn obstacle(path: &Path) -> Option<String> {
     match path.is_dir() {
-        true => StudentDir::read(path).obstacle,
+        true => StudentDir::read(path).obstacles.first().map(|obstacle| obstacle.reason.clone()),
         false => archive_notice(path).or_else(|| File::open(path).err().map(|error| read_error(path, &error))),
     }
 }

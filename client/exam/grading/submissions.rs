@@ -4,13 +4,13 @@
 //! So that no student is overlooked, each entry of a directory either gets a row in the table of grades, or is listed
 //! at the end of the report. A listed entry does not affect the exit code, because it may be a stray file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::{self, Path, PathBuf};
 
 use raft_lab::text::plain;
 
-use super::directory::{DirListing, StudentDir, archive_notice, extension, read_error};
+use super::directory::{DirListing, StudentDir, archive_notice, extension, obstacle, read_error};
 use crate::terminal::options::is_python_file;
 use crate::terminal::output::Failure;
 
@@ -55,56 +55,63 @@ impl Submissions {
         File::open(file).map(|_| self.files.push(file.to_owned())).map_err(|error| read_error(file, &error))
     }
 
-    /// Adds the Python files, the zip archives and the students' subdirectories. If there are `.py` files, only a
-    /// subdirectory with a node counts as a student's.
+    /// Adds the rows for a directory of submissions, and lists its other entries as not graded.
     fn add_dir(&mut self, path: &Path, is_output: &dyn Fn(&Path) -> bool) -> Result<(), String> {
-        let DirListing { files, dirs } = DirListing::read(path)?;
-        let is_flat = files.iter().any(|file| file.is_file() && extension(file) == "py");
-        let (files, stray_files): (Vec<_>, Vec<_>) =
-            files.into_iter().partition(|file| file.is_file() && (is_python_file(file) || extension(file) == "zip"));
-        let dirs: Vec<_> = dirs.into_iter().map(|dir| (StudentDir::read(&dir), dir)).collect();
-        if files.is_empty() && dirs.iter().all(|(contents, _)| contents.is_empty()) {
+        let listing = read_without_output_dirs(path, is_output)?;
+        let Some(rows) = select_rows(&listing) else {
             return Err(format!("{} contains no Python file", path.display()));
-        }
-        let is_page = |file: &PathBuf| extension(file) == "html" && is_output(file);
-        let has_only_pages =
-            |DirListing { files, dirs }| dirs.is_empty() && !files.is_empty() && files.iter().all(is_page);
-        let first_row = self.files.len();
-        for (contents, dir) in dirs {
-            let is_output_dir = || is_output(&dir) || DirListing::read(&dir).is_ok_and(has_only_pages);
-            if !(contents.is_empty() && is_output_dir()) {
-                self.add_subdir(dir, contents, is_flat);
-            }
-        }
-        self.files.extend(files);
-        self.files[first_row..].sort();
-        for file in stray_files {
-            if !file.is_file() {
-                self.ungraded.insert(file, "not a regular file".to_string());
-            } else if !is_output(&file) {
-                let reason = archive_notice(&file).unwrap_or("its name does not end with .py".to_string());
-                self.ungraded.insert(file, reason);
-            }
-        }
+        };
+
+        let graded: BTreeSet<&Path> = rows.iter().flat_map(|row| row.ancestors()).collect();
+        self.list_ungraded(listing, &graded, is_output);
+        self.files.extend(rows);
         Ok(())
     }
 
-    /// Adds the Python files that implement a node. If there is none and `needs_node` is false, adds all Python files,
-    /// or else the directory itself.
-    fn add_subdir(&mut self, dir: PathBuf, StudentDir { nodes, other_files, obstacle }: StudentDir, needs_node: bool) {
-        if let Some(node) = nodes.first() {
-            if !other_files.is_empty() {
-                let notice = format!("skipped (no request_vote): {}", format_file_list(&other_files, &dir));
-                self.skip_notices.insert(node.clone(), notice);
+    /// Lists each entry that is not in `graded`, which holds the rows and all directories above them.
+    fn list_ungraded(&mut self, listing: DirListing, graded: &BTreeSet<&Path>, is_output: &dyn Fn(&Path) -> bool) {
+        for file in listing.files {
+            if !graded.contains(file.as_path()) && !is_output(&file) {
+                let reason = why_file_has_no_row(&file);
+                self.ungraded.insert(file, reason);
             }
-            self.files.extend(nodes);
-        } else if needs_node {
-            self.ungraded.insert(dir, obstacle.unwrap_or("no Python file in it contains request_vote".to_string()));
-        } else if other_files.is_empty() {
-            self.files.push(dir);
-        } else {
-            self.files.extend(other_files);
-            self.ungraded.extend(obstacle.map(|reason| (dir, reason)));
+        }
+
+        let has_single_dir = listing.dirs.len() == 1;
+        for dir in listing.dirs {
+            if !graded.contains(dir.as_path()) {
+                let reason = why_dir_has_no_row(&dir);
+                self.ungraded.insert(dir, reason);
+                continue;
+            }
+
+            // If the directory is unreadable, its row has the reason.
+            let Ok(entries) = read_without_output_dirs(&dir, is_output) else { continue };
+            let graded_subdirs = entries.dirs.iter().filter(|subdir| graded.contains(subdir.as_path())).count();
+            // Gradescope and GitHub Classroom put all submissions into one outer directory.
+            let may_hold_several_students = has_single_dir || graded_subdirs > 1;
+            if may_hold_several_students {
+                self.list_ungraded(entries, graded, is_output);
+            } else {
+                self.list_skipped_files(&dir);
+            }
+        }
+    }
+
+    /// Names the Python files and archives that are skipped in the directory of a student who has a row.
+    fn list_skipped_files(&mut self, dir: &Path) {
+        let StudentDir { nodes, other_files, obstacles } = StudentDir::read(dir);
+        if nodes.is_empty() && other_files.is_empty() {
+            // The directory itself has the row, which gives the reason.
+            return;
+        }
+
+        if !nodes.is_empty() && !other_files.is_empty() {
+            let notice = format!("skipped (no request_vote): {}", format_file_list(&other_files, dir));
+            self.skip_notices.insert(nodes[0].clone(), notice);
+        }
+        for obstacle in obstacles {
+            self.ungraded.insert(obstacle.path, obstacle.reason);
         }
     }
 
@@ -118,6 +125,64 @@ impl Submissions {
         let lines = self.ungraded.iter().map(|(path, reason)| plain(&format!("{}: {reason}", path.display())));
         let list: String = lines.map(|line| format!("  {line}\n")).collect();
         if list.is_empty() { list } else { format!("\nnot graded:\n{list}") }
+    }
+}
+
+/// Reads a directory, and omits the subdirectories that hold output of the exam and no submission.
+fn read_without_output_dirs(path: &Path, is_output: &dyn Fn(&Path) -> bool) -> Result<DirListing, String> {
+    let is_page = |file: &PathBuf| extension(file) == "html" && is_output(file);
+    let has_only_pages = |DirListing { files, dirs }| dirs.is_empty() && !files.is_empty() && files.iter().all(is_page);
+    let has_output = |dir: &Path| is_output(dir) || DirListing::read(dir).is_ok_and(has_only_pages);
+
+    let mut listing = DirListing::read(path)?;
+    listing.dirs.retain(|dir| !(has_output(dir) && StudentDir::read(dir).is_empty()));
+    Ok(listing)
+}
+
+/// Returns the sorted paths that get a row in the table of grades, or `None` if nothing looks like a submission.
+fn select_rows(listing: &DirListing) -> Option<Vec<PathBuf>> {
+    let is_submission = |file: &&PathBuf| file.is_file() && (is_python_file(file) || extension(file) == "zip");
+    let mut rows: Vec<PathBuf> = listing.files.iter().filter(is_submission).cloned().collect();
+    if rows.is_empty() && listing.dirs.iter().all(|dir| StudentDir::read(dir).is_empty()) {
+        return None;
+    }
+
+    // Next to `.py` files, only a directory with a node counts as a student's.
+    let needs_node = rows.iter().any(|file| extension(file) == "py");
+    for dir in &listing.dirs {
+        let contents = StudentDir::read(dir);
+        if needs_node || !contents.nodes.is_empty() {
+            rows.extend(contents.nodes);
+        } else if !contents.other_files.is_empty() {
+            rows.extend(contents.other_files);
+        } else {
+            rows.push(dir.clone());
+        }
+    }
+
+    rows.sort();
+    Some(rows)
+}
+
+fn why_file_has_no_row(file: &Path) -> String {
+    if !file.is_file() {
+        "not a regular file".to_string()
+    } else if is_python_file(file) {
+        obstacle(file).unwrap_or("it does not contain request_vote".to_string())
+    } else {
+        archive_notice(file).unwrap_or("its name does not end with .py".to_string())
+    }
+}
+
+fn why_dir_has_no_row(dir: &Path) -> String {
+    let contents = StudentDir::read(dir);
+    if let Some(obstacle) = contents.obstacles.first() {
+        obstacle.reason.clone()
+    } else if contents.nodes.is_empty() {
+        "no Python file in it contains request_vote".to_string()
+    } else {
+        // `StudentDir::read` has skipped the node, because the outer directory has Python files elsewhere.
+        "its node is in a directory named venv".to_string()
     }
 }
 

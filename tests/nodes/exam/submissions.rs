@@ -111,6 +111,77 @@ fn each_entry_without_row_is_listed_and_does_not_change_exit_code() {
     assert_eq!(output.status.code(), Some(0), "{report}");
 }
 
+/// Returns the entries of the report's section `not graded`.
+fn ungraded_entries(report: &str) -> Vec<&str> {
+    let (_, section) = report.split_once("\nnot graded:\n").unwrap_or_default();
+    section.lines().map(str::trim).collect()
+}
+
+/// Windows unpacks `NAME.zip` into a directory `NAME`, which doubles the outer directory.
+#[test]
+#[ignore = "needs python3"]
+fn each_student_in_outer_directory_is_named() {
+    for (outer, siblings) in [
+        ("in/lab 6", &[][..]),
+        ("in/lab 6/lab 6", &[("in/lab 6.zip", "PK")]),
+        ("in/lab 6", &[("in/late/node.py", REFERENCE_NODE)]),
+    ] {
+        let dir = TempDir::new();
+        write_files(dir.path(), siblings);
+        write_files(
+            &dir.path().join(outer),
+            &[
+                ("Ada/node.py", REFERENCE_NODE),
+                ("Ada/README.md", ""),
+                ("Bär/src/node.py", REFERENCE_NODE),
+                ("Bär/client.py", ""),
+                ("Cem/node.zip", "PK"),
+                ("Dora/node.ipynb", "{}"),
+                ("Eva/venv/node.py", REFERENCE_NODE),
+                ("Finn.py", ""),
+            ],
+        );
+
+        let (report, csv) = grade(&dir, "-", "in");
+        assert!(csv.contains(&format!("\n{outer}/Ada/node.py,ok,1,\r\n{outer}/Bär/src/node.py,ok,1,\r\n")), "{csv}");
+        assert_eq!(csv.lines().count(), 3 + siblings.len(), "{csv}");
+        let expected = [
+            "Cem: handed in as .zip: unpack it",
+            "Dora: no Python file in it contains request_vote",
+            "Eva: its node is in a directory named venv",
+            "Finn.py: it does not contain request_vote",
+        ];
+        assert_eq!(ungraded_entries(&report), expected.map(|entry| format!("{outer}/{entry}")), "{report}");
+        assert!(report.contains("Bär/src/node.py: all ok\nskipped (no request_vote): client.py\n"), "{report}");
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn each_student_is_named_if_outer_directory_has_no_node() {
+    let dir = TempDir::new();
+    write_files(dir.path(), &[("in/lab 6/Ada/lab.zip", "PK"), ("in/lab 6/Bär.7z", "")]);
+
+    let (report, csv) = grade(&dir, "-", "in");
+    assert!(csv.contains("\nin/lab 6,-,0,"), "{csv}");
+    let expected = ["in/lab 6/Ada: handed in as .zip: unpack it", "in/lab 6/Bär.7z: handed in as .7z: unpack it"];
+    assert_eq!(ungraded_entries(&report), expected, "{report}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn each_archive_next_to_a_node_is_named() {
+    let dir = TempDir::new();
+    write_files(
+        dir.path(),
+        &[("Ada/node.py", REFERENCE_NODE), ("Ada/v 2.zip", "PK"), ("Ada/später/v3.rar", ""), ("Ben/lab.zip", "PK")],
+    );
+
+    let (report, _) = grade(&dir, "-", ".");
+    let expected = ["Ada/später/v3.rar: handed in as .rar: unpack it", "Ada/v 2.zip: handed in as .zip: unpack it"];
+    assert_eq!(ungraded_entries(&report), expected, "{report}");
+}
+
 #[test]
 #[ignore = "needs python3"]
 fn directory_with_only_an_archive_is_inconclusive() {
