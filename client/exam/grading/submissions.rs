@@ -43,6 +43,8 @@ impl Submissions {
                 Ok(()) => {}
             }
         }
+
+        submissions.remove_online_text_rows();
         Ok(submissions)
     }
 
@@ -115,6 +117,21 @@ impl Submissions {
         }
     }
 
+    /// Moodle exports the text that a student has typed into the submission form as a separate entry. It keeps its row
+    /// only if the student has no other.
+    fn remove_online_text_rows(&mut self) {
+        let other_rows = self.files.iter().filter(|row| !is_online_text(row));
+        let graded_students: BTreeSet<String> = other_rows.filter_map(|row| moodle_student(row)).collect();
+
+        for row in std::mem::take(&mut self.files) {
+            if is_online_text(&row) && moodle_student(&row).is_some_and(|student| graded_students.contains(&student)) {
+                self.ungraded.insert(row, "online text of a student who has another row".to_string());
+            } else {
+                self.files.push(row);
+            }
+        }
+    }
+
     /// Returns the report line about skipped files next to `file`, or an empty string.
     pub fn skip_notice(&self, file: &Path) -> String {
         self.skip_notices.get(file).map_or(String::new(), |notice| format!("{notice}\n"))
@@ -184,6 +201,19 @@ fn why_dir_has_no_row(dir: &Path) -> String {
         // `StudentDir::read` has skipped the node, because the outer directory has Python files elsewhere.
         "its node is in a directory named venv".to_string()
     }
+}
+
+/// Returns the start of the path that identifies a student in a Moodle export, such as `in/Ada_41` for
+/// `in/Ada_41_assignsubmission_file/node.py`.
+fn moodle_student(row: &Path) -> Option<String> {
+    let path = row.to_string_lossy();
+    let (student, _) = path.split_once("_assignsubmission_")?;
+    Some(student.to_string())
+}
+
+/// Returns true if the row is Moodle's online text, and has neither a Python file nor an archive attached.
+fn is_online_text(row: &Path) -> bool {
+    row.to_string_lossy().contains("_assignsubmission_onlinetext") && !is_python_file(row) && obstacle(row).is_none()
 }
 
 /// Lists up to [`MAX_LISTED_FILES`] of the files, with paths relative to `dir`.

@@ -182,6 +182,37 @@ fn each_archive_next_to_a_node_is_named() {
     assert_eq!(ungraded_entries(&report), expected, "{report}");
 }
 
+/// Some versions of Moodle end the name of each directory with an underscore.
+#[test]
+#[ignore = "needs python3"]
+fn online_text_gets_row_only_if_student_has_no_other() {
+    let dir = TempDir::new();
+    let files = [
+        ("Ada Ek_41_assignsubmission_file/src/node.py", REFERENCE_NODE),
+        ("Ada Ek_41_assignsubmission_onlinetext/onlinetext.html", "Hi"),
+        ("Ada Ek_4_assignsubmission_onlinetext/onlinetext.html", "Hi"),
+        ("Bär_5_assignsubmission_file_/report.pdf", ""),
+        ("Bär_5_assignsubmission_onlinetext_/onlinetext.html", "Hi"),
+        ("Cem_6_assignsubmission_file/report.pdf", ""),
+        ("Cem_6_assignsubmission_onlinetext/node.py", REFERENCE_NODE),
+    ];
+    write_files(dir.path(), &files);
+    let entries = files.map(|(name, _)| name.split_once('/').unwrap().0);
+    let expected_rows = [files[0].0, entries[2], entries[3], entries[5], files[6].0];
+    let expected_list =
+        [entries[1], entries[4]].map(|name| format!("{name}: online text of a student who has another row"));
+
+    // The second run gets its arguments as from `client exam *`.
+    for arguments in [&["."][..], &entries] {
+        let output = run_to_completion(
+            exam_command().current_dir(dir.path()).args(["--only", "starts", "--csv", "-"]).args(arguments),
+        );
+        let rows: Vec<&str> = utf8(&output.stdout).lines().skip(1).map(|row| row.split_once(',').unwrap().0).collect();
+        assert_eq!(rows, expected_rows);
+        assert_eq!(ungraded_entries(utf8(&output.stderr)), expected_list);
+    }
+}
+
 #[test]
 #[ignore = "needs python3"]
 fn directory_with_only_an_archive_is_inconclusive() {
