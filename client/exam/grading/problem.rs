@@ -62,7 +62,7 @@ pub const RULE_STABLE_LEADER: &str = "The leader stays the leader while it is ru
   What makes it a follower again: a failed call, or a heartbeat that it sends to itself?";
 pub const RULE_ONE_FOLLOWER_SUFFICES: &str =
     "Two of three are a majority: the leader and one follower. Nodes may stop, and the others continue.
-  How many answers does the leader require, and does it count itself? Does a call to the stopped node skip the count?";
+  How many answers does the leader require, with its own? Does a failed call skip the count? What does it return?";
 const RULE_ACCEPT_STRING: &str = "A follower accepts the leader's string, and returns True.
   When does heartbeat() return False, and does it wait for a lock?";
 
@@ -220,7 +220,7 @@ impl Run<'_> {
         let (rule, text) = match last_request {
             Some(request) if request.at >= midpoint => return None,
             _ if self.has_called_stopped_node(midpoint) => {
-                (RULE_ONE_VOTER_SUFFICES, "calls to a stopped node continue, but no vote request follows them")
+                (RULE_ONE_VOTER_SUFFICES, "a stopped node is still called, but a running node gets no vote request")
             }
             Some(_) => (RULE_RETRY_ELECTION, "no further vote request reaches another node"),
             None if self.history.failed_lookup_times.is_empty() => {

@@ -343,7 +343,7 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
     expect_election_with_one_voter(world, NodeId(2))?;
     expect_heartbeats_with_one_follower(world)?;
     expect_election_with_one_voter(world, NodeId(3))?;
-    Ok("a node keeps running when its calls to a stopped node fail".to_string())
+    Ok("a node survives calls to a stopped node, and wins an election without it".to_string())
 }
 
 /// Lets node_1 run alone. Checks that it wins an election once `voter` returns, while the third node stays stopped.

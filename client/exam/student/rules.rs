@@ -36,7 +36,7 @@ const RULE_ACK_AFTER_COMMIT: &str =
   Does the result of leader_receive_log() depend on what the followers answered?";
 const RULE_COMMIT_NEEDS_FOLLOWER: &str =
     "The client gets True only when the entry is committed: when two of the three nodes have it.
-  Does the leader return True without a commit, count a failed call as a yes, or compare with the nodes that answer?";
+  Does the leader return True without a commit, count a failed call as a yes, or omit stopped nodes from the total?";
 pub const RULE_SERVE_ON_PORT: &str =
     "A node serves is_leader, request_vote, heartbeat and leader_receive_log by XML-RPC on 0.0.0.0, port 1234.
   What does python3 FILE 1 print, in a terminal?";

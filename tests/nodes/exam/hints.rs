@@ -36,7 +36,7 @@ fn report_names_cause_of_failure() {
             "logging.info() needs basicConfig(level='INFO')",
         ),
         (variant("missing_module"), "starts", "the assignment forbids modules that are not part of Python"),
-        (variant("counts_who_answers"), "honest-answers", "or compare with the nodes that answer?"),
+        (variant("counts_who_answers"), "honest-answers", "or omit stopped nodes from the total?"),
         (variant("needs_all_votes"), "split-vote", "what does it compare the count with?"),
         (variant("constant_timeout"), "split-vote", "Does each election use a new random timeout"),
         (variant("heartbeat_clears_vote"), "votes", "Does heartbeat() clear the stored vote"),
