@@ -17,6 +17,9 @@ use crate::terminal::output::Failure;
 /// The maximum number of file names in a message.
 const MAX_LISTED_FILES: usize = 5;
 
+/// The number of rows at or below each path. A path without a row is absent.
+type RowCounts<'a> = BTreeMap<&'a Path, usize>;
+
 #[derive(Default)]
 pub struct Submissions {
     /// The files to grade. If a student's directory has no Python file, the directory itself is listed.
@@ -64,16 +67,20 @@ impl Submissions {
             return Err(format!("{} contains no Python file", path.display()));
         };
 
-        let graded: BTreeSet<&Path> = rows.iter().flat_map(|row| row.ancestors()).collect();
-        self.list_ungraded(listing, &graded, is_output);
+        let mut row_counts = RowCounts::new();
+        for ancestor in rows.iter().flat_map(|row| row.ancestors()) {
+            *row_counts.entry(ancestor).or_default() += 1;
+        }
+
+        self.list_ungraded(listing, &row_counts, is_output);
         self.files.extend(rows);
         Ok(())
     }
 
-    /// Lists each entry that is not in `graded`, which holds the rows and all directories above them.
-    fn list_ungraded(&mut self, listing: DirListing, graded: &BTreeSet<&Path>, is_output: &dyn Fn(&Path) -> bool) {
+    /// Lists each entry that has no row. Does the same in each subdirectory that may hold several students.
+    fn list_ungraded(&mut self, listing: DirListing, row_counts: &RowCounts, is_output: &dyn Fn(&Path) -> bool) {
         for file in listing.files {
-            if !graded.contains(file.as_path()) && !is_output(&file) {
+            if !row_counts.contains_key(file.as_path()) && !is_output(&file) {
                 let reason = why_file_has_no_row(&file);
                 self.ungraded.insert(file, reason);
             }
@@ -81,19 +88,15 @@ impl Submissions {
 
         let has_single_dir = listing.dirs.len() == 1;
         for dir in listing.dirs {
-            if !graded.contains(dir.as_path()) {
+            let row_count = row_counts.get(dir.as_path()).copied().unwrap_or(0);
+            // Gradescope and GitHub Classroom put all submissions into one outer directory.
+            let may_hold_several_students = has_single_dir || row_count > 1;
+
+            if row_count == 0 {
                 let reason = why_dir_has_no_row(&dir);
                 self.ungraded.insert(dir, reason);
-                continue;
-            }
-
-            // If the directory is unreadable, its row has the reason.
-            let Ok(entries) = read_without_output_dirs(&dir, is_output) else { continue };
-            let graded_subdirs = entries.dirs.iter().filter(|subdir| graded.contains(subdir.as_path())).count();
-            // Gradescope and GitHub Classroom put all submissions into one outer directory.
-            let may_hold_several_students = has_single_dir || graded_subdirs > 1;
-            if may_hold_several_students {
-                self.list_ungraded(entries, graded, is_output);
+            } else if may_hold_several_students && let Ok(entries) = read_without_output_dirs(&dir, is_output) {
+                self.list_ungraded(entries, row_counts, is_output);
             } else {
                 self.list_skipped_files(&dir);
             }

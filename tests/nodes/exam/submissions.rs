@@ -124,7 +124,7 @@ fn each_student_in_outer_directory_is_named() {
     for (outer, siblings) in [
         ("in/lab 6", &[][..]),
         ("in/lab 6/lab 6", &[("in/lab 6.zip", "PK")]),
-        ("in/lab 6", &[("in/late/node.py", REFERENCE_NODE)]),
+        ("in/lab 6/lab 6", &[("in/late/node.py", REFERENCE_NODE)]),
     ] {
         let dir = TempDir::new();
         write_files(dir.path(), siblings);
