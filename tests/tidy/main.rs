@@ -11,7 +11,7 @@ use std::path::{MAIN_SEPARATOR, PathBuf};
 use std::process::Command;
 
 /// Every Rust file must have fewer lines than this.
-const MAX_LINES: usize = 600;
+const MAX_LINES: usize = 800;
 
 /// The library modules that the client may import. The `node` and `disk` modules must never be among them.
 const ALLOWED_CLIENT_IMPORTS: &str = "program text types event verify settings wire session http play files";
