@@ -23,35 +23,54 @@ impl ClientLineLimiter {
     /// Returns the text to log, or `None` if the line is suppressed. Lines with the same `dedup_key` count as repeats.
     pub fn filter(&mut self, now: Duration, dedup_key: &str, text: &str) -> Option<String> {
         // A window with too many lines stays open until `due_summaries` has reported their number.
-        if self.count <= CLIENT_EVENTS_PER_SECOND && self.window_expired(now) {
-            (self.window_start, self.count) = (now, 0);
+        if self.excess_count() == 0 && self.window_expired(now) {
+            self.start_window(now);
         }
-        let text =
-            if self.count < CLIENT_EVENTS_PER_SECOND { Some(self.repeats.report(now, dedup_key, text)?) } else { None };
+
+        if self.count >= CLIENT_EVENTS_PER_SECOND {
+            self.count += 1;
+            return None;
+        }
+
+        // A suppressed repeat does not count towards the limit.
+        let line = self.repeats.report(now, dedup_key, text)?;
         self.count += 1;
-        text
+        Some(line)
     }
 
     /// Returns summaries of the suppressed lines whose window has expired.
     pub fn due_summaries(&mut self, now: Duration) -> Vec<String> {
-        let mut lines: Vec<_> = self.repeats.overdue(now).collect();
-        if self.count > CLIENT_EVENTS_PER_SECOND && self.window_expired(now) {
-            lines.extend(self.overflow_summary());
-            (self.window_start, self.count) = (now, 0);
+        let mut lines: Vec<String> = self.repeats.overdue(now).collect();
+        if self.excess_count() > 0 && self.window_expired(now) {
+            lines.push(self.excess_summary());
+            self.start_window(now);
         }
         lines
     }
 
     /// Returns summaries of all suppressed lines, without waiting for their windows to expire.
     pub fn flush(&mut self) -> Vec<String> {
-        let lines = self.repeats.flush().collect::<Vec<_>>().into_iter().chain(self.overflow_summary()).collect();
-        self.count = self.count.min(CLIENT_EVENTS_PER_SECOND);
+        let mut lines: Vec<String> = self.repeats.flush().collect();
+        if self.excess_count() > 0 {
+            lines.push(self.excess_summary());
+            // The window stays full.
+            self.count = CLIENT_EVENTS_PER_SECOND;
+        }
         lines
     }
 
-    fn overflow_summary(&self) -> Option<String> {
-        let suppressed = self.count.checked_sub(CLIENT_EVENTS_PER_SECOND).filter(|suppressed| *suppressed > 0)?;
-        Some(format!("{suppressed} similar answers were not logged"))
+    /// Returns the number of lines in this window that were over the limit.
+    fn excess_count(&self) -> u32 {
+        self.count.saturating_sub(CLIENT_EVENTS_PER_SECOND)
+    }
+
+    fn excess_summary(&self) -> String {
+        format!("{} similar answers were not logged", self.excess_count())
+    }
+
+    fn start_window(&mut self, now: Duration) {
+        self.window_start = now;
+        self.count = 0;
     }
 
     fn window_expired(&self, now: Duration) -> bool {

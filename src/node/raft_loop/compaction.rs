@@ -30,13 +30,30 @@ pub struct Compaction<I: Io> {
     verifying: Option<SnapshotMeta>,
     /// The snapshot on disk, unless its file is corrupt.
     current: Option<SnapshotMeta>,
-    /// While the file is corrupt: the time of the next attempt to replace it, and the delay after that attempt.
-    repair_at: Duration,
-    repair_delay: Duration,
+    /// Matters only while the file is corrupt.
+    repair: RepairSchedule,
     /// A leader's complete snapshot, which the next step may install.
     received: Option<I::Received>,
     /// The state from a snapshot that was just installed on disk. It is about to replace the state machine.
     installed_store: Option<Store>,
+}
+
+/// Spaces out the attempts to replace a corrupt snapshot.
+struct RepairSchedule {
+    next_attempt_at: Duration,
+    /// The time from the next attempt to the one after it.
+    delay: Duration,
+}
+
+impl RepairSchedule {
+    fn starting_now() -> Self {
+        RepairSchedule { next_attempt_at: Duration::ZERO, delay: FIRST_REPAIR_DELAY }
+    }
+
+    fn record_attempt(&mut self, now: Duration) {
+        self.next_attempt_at = now + self.delay;
+        self.delay *= 2;
+    }
 }
 
 impl<I: Io> Compaction<I> {
@@ -46,8 +63,7 @@ impl<I: Io> Compaction<I> {
             is_writing: false,
             verifying: None,
             current,
-            repair_at: Duration::ZERO,
-            repair_delay: FIRST_REPAIR_DELAY,
+            repair: RepairSchedule::starting_now(),
             received: None,
             installed_store: None,
         }
@@ -61,47 +77,68 @@ impl<I: Io> Compaction<I> {
     ) -> Result<Option<Input>, DiskError> {
         match result {
             SnapshotResult::Written(Ok(snapshot)) => self.publish(snapshot, replica),
-            SnapshotResult::Written(Err(error)) => self.on_snapshot_error(error, replica).map(|()| None),
+            SnapshotResult::Written(Err(error)) => {
+                self.on_snapshot_error(error, replica)?;
+                Ok(None)
+            }
             SnapshotResult::Verified(result) => {
                 self.on_verified(result, replica);
                 Ok(None)
             }
-            SnapshotResult::Received(meta, snapshot) => Ok(Some(self.on_received(meta, snapshot?, replica))),
+            SnapshotResult::Received(meta, Ok(snapshot)) => {
+                let input = self.on_received(meta, snapshot, replica);
+                Ok(Some(input))
+            }
+            SnapshotResult::Received(_, Err(error)) => Err(error),
         }
     }
 
     /// Starts a snapshot when the log is long. If a snapshot would free too little space, at most rotates the log.
     /// Everything must be synced before this call, because the new log file starts with the state in memory.
     pub fn compact_if_due(&mut self, replica: &mut Replica<I>) -> Result<(), DiskError> {
-        let (Replica { raft, store, .. }, size) = (&*replica, replica.io.log_size());
-        let files = LogFiles { grown_bytes: size.grown_bytes, limit: self.min_log_bytes };
         // After a restart, applying the log takes many steps. Wait until that is done, because rotating copies all
         // unapplied entries to the new file.
-        let is_applying = store.last_applied() < raft.commit_index();
+        let is_applying = replica.store.last_applied() < replica.raft.commit_index();
+        if self.is_writing || is_applying {
+            return Ok(());
+        }
+
+        // There are two reasons to act: a corrupt snapshot, or a long log.
+        let is_damaged = self.current.is_none() && replica.raft.snapshot().is_some();
+        let is_repair_due = is_damaged && replica.io.now() >= self.repair.next_attempt_at;
+        let size = replica.io.log_size();
+        let files = LogFiles { grown_bytes: size.grown_bytes, limit: self.min_log_bytes };
+        if !is_repair_due && replica.raft.snapshot_due(&files).is_none() {
+            return Ok(());
+        }
+
         // A corrupt snapshot is replaced even if that frees no space. The log may not grow until a follower has it.
-        let is_damaged = self.current.is_none() && raft.snapshot().is_some();
-        let is_repair_due = is_damaged && replica.io.now() >= self.repair_at;
-        if self.is_writing || is_applying || !(is_repair_due || raft.snapshot_due(&files).is_some()) {
-            return Ok(());
-        }
         let snapshot_bytes = self.current.map_or(0, |meta| meta.bytes);
-        let needs_snapshot = is_damaged || frees_enough(snapshot_bytes + size.log_bytes, store.strings().bytes());
-        let needs_new_file = needs_snapshot || size.active_bytes > self.min_log_bytes;
-        if !needs_new_file || !replica.may_change_files()? {
+        let stored_bytes = snapshot_bytes + size.log_bytes;
+        let needs_snapshot = is_damaged || frees_enough(stored_bytes, replica.store.strings().bytes());
+        let is_active_file_large = size.active_bytes > self.min_log_bytes;
+        if !needs_snapshot && !is_active_file_large {
             return Ok(());
         }
-        if is_repair_due {
-            self.repair_at = replica.io.now() + self.repair_delay;
-            self.repair_delay *= 2;
+
+        // This check comes last, because it reads the disk and may print an error.
+        if !replica.may_change_files()? {
+            return Ok(());
         }
-        if needs_snapshot { self.start_snapshot(replica) } else { rotate_log(replica, I::rotate) }
+
+        if is_repair_due {
+            self.repair.record_attempt(replica.io.now());
+        }
+        if needs_snapshot { self.start_snapshot(replica) } else { rotate_log(replica) }
     }
 
     /// Rotates the log, and has the snapshot thread write a copy of the state machine.
     fn start_snapshot(&mut self, replica: &mut Replica<I>) -> Result<(), DiskError> {
         // The copy is cheap, because it shares its strings with the original.
         let store = replica.store.clone();
-        rotate_log(replica, |io, opening| io.start_snapshot(opening, store))?;
+        let opening = replica.raft.opening_records(store.last_applied());
+        replica.write(replica.status(), |io| io.start_snapshot(&opening, store))?;
+
         self.is_writing = true;
         Ok(())
     }
@@ -109,24 +146,32 @@ impl<I: Io> Compaction<I> {
     /// Replaces the old log files with the new snapshot, unless a newer one from a leader was installed meanwhile.
     fn publish(&mut self, snapshot: I::Written, replica: &mut Replica<I>) -> Result<Option<Input>, DiskError> {
         self.is_writing = false;
+
         let published = replica.write(replica.status(), |io| io.publish(snapshot))?;
-        self.current = published.or(self.current);
-        Ok(published.map(|meta| Input::SnapshotMade { meta }))
+        let Some(meta) = published else { return Ok(None) };
+
+        self.current = Some(meta);
+        Ok(Some(Input::SnapshotMade { meta }))
     }
 
     /// Handles a failure to write a snapshot. A full disk is only reported, and the old log files are kept. Any other
     /// error is fatal.
     fn on_snapshot_error(&mut self, error: DiskError, replica: &mut Replica<I>) -> Result<(), DiskError> {
         self.is_writing = false;
-        let DiskError { path, what: description, no_room: true, .. } = error else { return Err(error) };
+        if !error.no_room {
+            return Err(error);
+        }
+
         let help = "help: free some disk space. The node keeps running, and retries later";
-        replica.report(EventKind::Error { text: format!("{}: {description}; {help}", path.display()) });
+        let text = format!("{}: {}; {help}", error.path.display(), error.what);
+        replica.report(EventKind::Error { text });
         Ok(())
     }
 
     /// Starts verifying the current snapshot file, after a follower rejected it or a chunk could not be read.
     pub fn verify(&mut self, meta: SnapshotMeta, io: &mut I) {
-        if self.current == Some(meta) && !self.is_writing && self.verifying.is_none() {
+        let is_busy = self.is_writing || self.verifying.is_some();
+        if self.current == Some(meta) && !is_busy {
             io.verify_snapshot();
             self.verifying = Some(meta);
         }
@@ -134,18 +179,23 @@ impl<I: Io> Compaction<I> {
 
     /// Handles the result of `verify`. If the current snapshot is corrupt, `compact_if_due` will write a new one.
     fn on_verified(&mut self, result: Result<(), String>, replica: &mut Replica<I>) {
-        if let Some((meta, reason)) = self.verifying.take().zip(result.err())
-            && self.current == Some(meta)
-        {
-            // Stop sending it at once. If the disk is too full for a new snapshot, followers would otherwise receive
-            // and reject the corrupt one again and again.
-            (self.current, self.repair_at, self.repair_delay) = (None, Duration::ZERO, FIRST_REPAIR_DELAY);
-            let text = format!(
-                "the snapshot on this node's disk is damaged: {reason}; writing a new one from memory. Do not trust \
-                 this disk"
-            );
-            replica.report(EventKind::Error { text });
+        let Some(meta) = self.verifying.take() else { return };
+        let Err(reason) = result else { return };
+        if self.current != Some(meta) {
+            // The corrupt file has already been replaced.
+            return;
         }
+
+        // Stop sending it at once. If the disk is too full for a new snapshot, followers would otherwise receive and
+        // reject the corrupt one again and again.
+        self.current = None;
+        self.repair = RepairSchedule::starting_now();
+
+        let text = format!(
+            "the snapshot on this node's disk is damaged: {reason}; writing a new one from memory. Do not trust this \
+             disk"
+        );
+        replica.report(EventKind::Error { text });
     }
 
     /// Sends a chunk to a follower. Drops the chunk if its snapshot has been replaced, because the algorithm then
@@ -158,9 +208,13 @@ impl<I: Io> Compaction<I> {
 
     /// Keeps a leader's snapshot for `install`, and checks that it contains everything that this node has committed.
     fn on_received(&mut self, meta: SnapshotMeta, snapshot: I::Received, replica: &Replica<I>) -> Input {
-        let (Replica { store, raft, .. }, state) = (replica, I::state_of(self.received.insert(snapshot)));
-        let extends_state = state.descends_from(store, raft.committed_after(store.last_applied()));
-        Input::SnapshotStored { meta, identity: state.identity().clone(), goes_on: extends_state }
+        let state = I::state_of(&snapshot);
+        let unapplied_entries = replica.raft.committed_after(replica.store.last_applied());
+        let extends_state = state.descends_from(&replica.store, unapplied_entries);
+        let identity = state.identity().clone();
+
+        self.received = Some(snapshot);
+        Input::SnapshotStored { meta, identity, goes_on: extends_state }
     }
 
     /// Replaces everything on disk with a leader's snapshot and a new log file.
@@ -168,18 +222,22 @@ impl<I: Io> Compaction<I> {
         let Some(snapshot) = self.received.take() else {
             panic!("the snapshot through {} is installed, but was never stored", meta.last)
         };
-        self.installed_store = Some(io.install(records, snapshot)?);
+
+        let store = io.install(records, snapshot)?;
+        self.installed_store = Some(store);
         self.current = Some(meta);
         Ok(())
     }
 
     /// Replaces the state machine with the snapshot that `install` has written.
     pub fn replace_store(&mut self, meta: SnapshotMeta, replica: &mut Replica<I>) {
-        let Some(new_store) = self.installed_store.take().filter(|store| store.last_applied() == meta.last.index)
-        else {
-            panic!("the snapshot through {} is installed, but was never written", meta.last)
+        let new_store = match self.installed_store.take() {
+            Some(store) if store.last_applied() == meta.last.index => store,
+            _ => panic!("the snapshot through {} is installed, but was never written", meta.last),
         };
-        replica.io.free(std::mem::replace(&mut replica.store, new_store));
+
+        let old_store = std::mem::replace(&mut replica.store, new_store);
+        replica.io.free(old_store);
     }
 
     /// Frees a received snapshot that the algorithm did not install.
@@ -190,8 +248,8 @@ impl<I: Io> Compaction<I> {
     }
 }
 
-/// Calls `rotate` with the first records of a new log file: the term, the vote, and the entries that are not applied.
-fn rotate_log<I: Io, T>(replica: &mut Replica<I>, rotate: impl FnOnce(&mut I, &[Record]) -> T) -> T {
+/// Starts a new log file. Its first records are the term, the vote, and the entries that are not applied.
+fn rotate_log(replica: &mut Replica<impl Io>) -> Result<(), DiskError> {
     let opening = replica.raft.opening_records(replica.store.last_applied());
-    replica.write(replica.status(), |io| rotate(io, &opening))
+    replica.write(replica.status(), |io| io.rotate(&opening))
 }

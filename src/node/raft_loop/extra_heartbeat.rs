@@ -10,17 +10,24 @@ use crate::raft::ready::Input;
 use crate::types::Role;
 use crate::types::message::Body;
 
-/// Returns the event to log if `input` is an extra heartbeat, or causes one. Call it before
-/// passing `input` to [`Raft::step`].
+/// Returns the event to log if `input` is an extra heartbeat, or causes one. Call it before passing `input` to
+/// [`Raft::step`].
 pub fn log_line(raft: &Raft, input: &Input) -> Option<EventKind> {
     match (raft.role(), input) {
-        // `hello().size` is the number of nodes. A single node sends no heartbeats.
-        (Role::Leader, Input::Read { .. }) if raft.hello().size > 1 => Some(EventKind::Client {
-            text: "read: sending an extra heartbeat to check that it is still the leader".into(),
-        }),
-        (Role::Follower, Input::Message { from, message }) if message.term == raft.current_term() => {
-            let is_empty = matches!(&message.body, Body::AppendEntries { entries, .. } if entries.is_empty());
-            is_empty.then_some(EventKind::HeartbeatReceived { from: from.node })
+        (Role::Leader, Input::Read { .. }) => {
+            // A single node sends no heartbeats.
+            let cluster_size = raft.hello().size;
+            if cluster_size <= 1 {
+                return None;
+            }
+
+            let text = "read: sending an extra heartbeat to check that it is still the leader";
+            Some(EventKind::Client { text: text.into() })
+        }
+        (Role::Follower, Input::Message { from, message }) => {
+            let Body::AppendEntries { entries, .. } = &message.body else { return None };
+            let is_heartbeat = entries.is_empty() && message.term == raft.current_term();
+            if is_heartbeat { Some(EventKind::HeartbeatReceived { from: from.node }) } else { None }
         }
         _ => None,
     }
