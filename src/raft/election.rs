@@ -11,43 +11,60 @@ use super::ready::HeartbeatTimer;
 use super::state::{Raft, State, Tally};
 use crate::event::{EventKind, Reason, Source};
 use crate::types::message::{Body, Message};
-use crate::types::{Command, DiskId, EntryId, MAX_NUMBER, NodeId, Role, Term};
+use crate::types::{Command, DiskId, EntryId, NodeId, Role};
 
 // Figure 2: RequestVote RPC, receiver implementation.
 impl Raft {
     /// `last_log` is lastLogIndex and lastLogTerm. Extension: `disk` confirms this node's new disk, if it lost one.
     pub(super) fn on_request_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
         // 1. "Reply false if term < currentTerm": `check_term` below has done this.
-        let term = self.current_term();
-        // Extension (`trust.rs`): a node that has lost data may have to deny its vote.
-        let eligible = self.check_vote_after_data_loss(term, last_log, disk);
 
         // 2. "If votedFor is null or candidateId, and candidate's log is at least as up-to-date as receiver's log,
         //    grant vote."
-        let vote = match self.voted_for() {
-            None => eligible.and_then(|()| self.check_up_to_date(last_log)),
-            // The same candidate asks again. Its log was checked the first time.
-            voted_for if self.config.rules.may_vote(voted_for, candidate) => Ok(()),
-            Some(node) if node == self.config.id => Err(Reason::VotedForItself { node }),
-            Some(other) => Err(Reason::Voted { candidate: other }),
-        };
-        let granted = vote.is_ok();
-        if let Err(why) = vote {
+        if let Err(why) = self.check_candidate(candidate, last_log, disk) {
             self.report(EventKind::Denied { pre: false, to: candidate, why });
-        } else if self.voted_for().is_none() {
+            self.send(candidate, Body::RequestVoteReply { granted: false });
+            return;
+        }
+
+        // If the candidate has asked before, the vote is already recorded.
+        if self.voted_for().is_none() {
+            let term = self.current_term();
             self.set_term_and_vote(term, Some(candidate));
             self.report(EventKind::Granted { pre: false, to: candidate, term });
             self.reset_election_timer();
         }
-        self.send(candidate, Body::RequestVoteReply { granted });
+        self.send(candidate, Body::RequestVoteReply { granted: true });
+    }
+
+    /// Checks the conditions of step 2. The error is the reason to deny the vote.
+    fn check_candidate(&self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) -> Result<(), Reason> {
+        // "If votedFor is null or candidateId, …"
+        if let Some(voted_for) = self.voted_for() {
+            if self.config.rules.may_vote(Some(voted_for), candidate) {
+                // The same candidate asks again. Its log was checked the first time.
+                return Ok(());
+            }
+            if voted_for == self.config.id {
+                return Err(Reason::VotedForItself { node: voted_for });
+            }
+            return Err(Reason::Voted { candidate: voted_for });
+        }
+
+        // Extension (`trust.rs`): a node that has lost data may have to deny its vote.
+        self.check_vote_after_data_loss(self.current_term(), last_log, disk)?;
+
+        // "… and candidate's log is at least as up-to-date as receiver's log."
+        self.check_up_to_date(last_log)
     }
 
     /// The election restriction (§5.4.1). `ShorterLog` means that the candidate's log is less up-to-date.
-    pub(super) fn check_up_to_date(&self, candidate: EntryId) -> Result<(), Reason> {
-        let mine = self.log.last();
-        match self.config.rules.up_to_date(candidate, mine) {
-            true => Ok(()),
-            false => Err(Reason::ShorterLog { its: candidate, mine }),
+    pub(super) fn check_up_to_date(&self, candidate_last: EntryId) -> Result<(), Reason> {
+        let own_last = self.log.last();
+        if self.config.rules.up_to_date(candidate_last, own_last) {
+            Ok(())
+        } else {
+            Err(Reason::ShorterLog { its: candidate_last, mine: own_last })
         }
     }
 }
@@ -58,21 +75,27 @@ impl Raft {
     pub(super) fn check_term(&mut self, from: NodeId, message: &Message) -> bool {
         // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to follower."
         if message.term > self.current_term() {
-            let (old_term, why) = (self.current_term(), self.newer_term_reason(from, message));
+            let old_term = self.current_term();
+            let why = self.newer_term_reason(from, message);
             // Print pending APPEND lines now, while they still belong to the old term.
             self.report_appended();
+
             self.set_term_and_vote(message.term, None);
             self.become_follower(None, why.clone());
             self.report(EventKind::Term { from: old_term, why });
         }
+
         // Step 1 of both RPCs: "Reply false if term < currentTerm." A stale leader gets the message `TermIsOver`, and a
         // stale reply is dropped.
-        let is_stale = self.config.rules.is_stale(message, self.current_term());
-        if is_stale && let Some(reply) = self.config.rules.answer_to_stale(&message.body) {
-            self.report_stale_vote_request(from, message);
-            self.send(from, reply);
+        if self.config.rules.is_stale(message, self.current_term()) {
+            if let Some(reply) = self.config.rules.answer_to_stale(&message.body) {
+                self.report_stale_vote_request(from, message);
+                self.send(from, reply);
+            }
+            return false;
         }
-        !is_stale
+
+        true
     }
 }
 
@@ -87,20 +110,26 @@ impl Raft {
     pub(super) fn on_election_timeout(&mut self) {
         // Extension (`pre_vote.rs`): a leader uses the timer to check that it still reaches a majority.
         if self.role() == Role::Leader {
-            return self.check_quorum();
+            self.check_quorum();
+            return;
         }
+
         // Print pending COMMIT lines now, while they still belong to the old term.
         self.report_committed(self.commit_index());
+
         // Extension (`trust.rs`): a node that has lost its disk or a committed entry must not become a candidate.
         if self.has_lost_data() {
-            return self.on_timeout_after_data_loss();
+            self.on_timeout_after_data_loss();
+            return;
         }
+
         let why = self.timeout_reason();
-        // Extension (`pre_vote.rs`), unless `PRE_VOTE=off`: calls `start_election` only if a majority agrees.
         if self.config.pre_vote {
-            return self.start_pre_vote(why);
+            // Extension (`pre_vote.rs`), unless `PRE_VOTE=off`: calls `start_election` only if a majority agrees.
+            self.start_pre_vote(why);
+        } else {
+            self.start_election(why);
         }
-        self.start_election(why);
     }
 }
 
@@ -108,40 +137,48 @@ impl Raft {
 impl Raft {
     /// "On conversion to candidate, start election."
     pub(super) fn start_election(&mut self, why: Reason) {
-        let term = self.current_term();
-        if term >= MAX_NUMBER {
-            return self.report_error(format!("t{term} is the highest possible term; help: start a new cluster"));
+        // Extension (`validation.rs`): terms and indexes have an upper limit.
+        if let Err(error) = self.check_number_limits() {
+            self.report_error(error);
+            return;
         }
-        // A leader must append an entry. Releases up to 0.8.0 stored a peer's snapshot whatever its last index was.
-        if self.log.last().index >= MAX_NUMBER {
-            return self.report_error("the log ends at the highest possible index; help: start a new cluster".into());
-        }
+
         // "Increment currentTerm." "Vote for self."
-        self.set_term_and_vote(term + 1, Some(self.config.id));
-        self.change_role(State::Candidate(Tally::new(self.config.id, self.now)), why);
+        let term = self.current_term() + 1;
+        self.set_term_and_vote(term, Some(self.config.id));
+
+        let tally = Tally::new(self.config.id, self.now);
+        self.change_role(State::Candidate(tally), why);
         self.report(EventKind::VotedForItself { votes: 1, size: self.config.size });
+
         // "Reset election timer."
         self.reset_election_timer();
-        // "Send RequestVote RPCs to all other servers." `voter` is the receiver's disk id, if it was readmitted.
-        self.request_votes(term + 1, |last, disk| Body::RequestVote { last, voter: disk });
+
+        // "Send RequestVote RPCs to all other servers."
+        for peer in self.peers() {
+            // Extension (`trust.rs`): if the peer has replaced a lost disk, the request confirms its new one.
+            let voter_disk = self.trust.readmitted_with(peer, term);
+            self.send(peer, Body::RequestVote { last: self.log.last(), voter: voter_disk });
+        }
+
         // In a cluster of one node, its own vote is a majority.
         self.become_leader_if_elected();
     }
 
-    pub(super) fn request_votes(&mut self, term: Term, request: fn(EntryId, Option<DiskId>) -> Body) {
-        for peer in self.peers() {
-            // Extension (`trust.rs`): if the peer has replaced a lost disk, the request confirms its new one.
-            let disk = self.trust.readmitted_with(peer, term);
-            self.send(peer, request(self.log.last(), disk));
-        }
-    }
-
     pub(super) fn on_request_vote_reply(&mut self, voter: NodeId, granted: bool) {
         // Extension (`trust.rs`): the vote of a node that has lost its disk may not count.
-        let counts = self.trust.vote_counts(voter, self.current_term());
+        if !self.trust.vote_counts(voter, self.current_term()) {
+            return;
+        }
+
         let State::Candidate(tally) = &mut self.state else { return };
         // A late denial of an earlier term's request carries the current term. It must not erase a granted vote.
-        if counts && tally.ballots.get(&voter) != Some(&true) && tally.record(voter, granted) {
+        if tally.has_vote_of(voter) {
+            return;
+        }
+
+        let is_new = tally.record(voter, granted);
+        if is_new {
             self.report_vote_reply(voter, granted);
             self.become_leader_if_elected();
         }
@@ -150,7 +187,9 @@ impl Raft {
     /// "If votes received from majority of servers: become leader."
     fn become_leader_if_elected(&mut self) {
         let State::Candidate(tally) = &self.state else { return };
-        let (votes, size) = (tally.votes(), self.config.size);
+
+        let votes = tally.votes();
+        let size = self.config.size;
         if self.config.rules.wins(votes, size as usize) {
             self.become_leader(Reason::Votes { votes, size });
         }
@@ -166,11 +205,11 @@ impl Raft {
             None => self.become_follower(Some(from), Reason::Leads { leader: from, term }),
             Some(leader) if leader == from => {}
             Some(leader) => {
-                let leader = if leader == self.config.id { "this node".to_owned() } else { leader.to_string() };
-                self.report_error(format!("{from} claims to be the leader of t{term}, but that is {leader}"));
+                self.report_second_leader(from, leader);
                 return false;
             }
         }
+
         self.last_contact = self.now;
         self.reset_election_timer();
         true
@@ -183,14 +222,18 @@ impl Raft {
     /// prevent election timeouts."
     fn become_leader(&mut self, why: Reason) {
         // Each nextIndex is "initialized to leader last log index + 1", and each matchIndex to 0 (`progress.rs`).
-        let leader = Leader::new(self.peers(), self.log.last().index + 1, self.now);
+        let next_index = self.log.last().index + 1;
+        let leader = Leader::new(self.peers(), next_index, self.now);
         self.change_role(State::Leader(leader), why);
+
         // The first heartbeat is sent at the end of this step. Each tick of the timer schedules another one.
         self.schedule_heartbeat();
         self.ready.heartbeat_timer = Some(HeartbeatTimer::Start);
+
         // Extensions (`pre_vote.rs`, `divergence.rs`).
-        self.arm_check_quorum(self.config.election_timeout.0);
+        self.arm_check_quorum(self.config.min_election_timeout());
         self.clear_divergence();
+
         // The leader's first entry is a no-op. Committing it also commits all earlier entries (§5.4.2, §8), so the
         // first heartbeat carries it, and is not empty.
         // Extension (`trust.rs`): the entry instead registers the nodes' disk ids, if any are not in the log yet.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::progress::Progress;
 use super::rules::majority_reached;
 use crate::event::PeerState;
-use crate::types::{Index, NodeId, Token};
+use crate::types::{Entry, Index, NodeId, Token};
 
 /// Limits on the uncommitted client entries. Beyond them, the leader replies `busy`.
 const MAX_PENDING_ENTRIES: usize = 16 * 1024;
@@ -18,7 +18,7 @@ const MAX_PENDING_BYTES: usize = 64 * 1024 * 1024;
 pub struct Leader {
     pub progress: BTreeMap<NodeId, Progress>,
     /// The client requests whose entries this leader has not applied yet, in log order.
-    pub pending_writes: VecDeque<(Index, Token)>,
+    pub pending_writes: VecDeque<PendingWrite>,
     /// The memory used by the entries of `pending_writes`.
     pending_bytes: usize,
     /// True if a heartbeat must be sent at the end of this step.
@@ -28,8 +28,22 @@ pub struct Leader {
     /// A counter that each AppendEntries carries, and that the reply echoes. A reply with a given round proves that the
     /// follower still accepted this leader after that round started (`reads.rs`).
     pub round: u64,
-    /// The pending reads, each with the round that a majority must reply to before the read is served.
-    pub pending_reads: VecDeque<(u64, Token)>,
+    /// The reads that this leader has not served yet, oldest first.
+    pub pending_reads: VecDeque<PendingRead>,
+}
+
+/// A client request that waits until the entry at `index` is applied.
+#[derive(Clone, Debug)]
+pub struct PendingWrite {
+    pub index: Index,
+    pub token: Token,
+}
+
+/// A client request that waits until a majority has replied to `round`.
+#[derive(Clone, Debug)]
+pub struct PendingRead {
+    pub round: u64,
+    pub token: Token,
 }
 
 impl Leader {
@@ -56,18 +70,26 @@ impl Leader {
         links: &BTreeMap<NodeId, PeerState>,
     ) -> impl Iterator<Item = (NodeId, &mut Progress)> {
         let followers = self.progress.iter_mut().map(|(peer, progress)| (*peer, progress));
-        followers.filter(|(peer, _)| links.get(peer).is_none_or(|link| *link == PeerState::Connected))
+        followers.filter(|(peer, _)| matches!(links.get(peer), None | Some(PeerState::Connected)))
     }
 
     /// Increments `round` if `round_due` is set, and clears that flag. Returns true if a new round has started.
     pub fn start_round_if_needed(&mut self) -> bool {
-        self.round += u64::from(self.round_due);
-        std::mem::take(&mut self.round_due)
+        if !self.round_due {
+            return false;
+        }
+
+        self.round += 1;
+        self.round_due = false;
+        true
     }
 
-    /// Returns the highest value that a majority has reached, including the leader.
+    /// Returns the highest value that a majority has reached, including the leader. `follower_value` selects the value
+    /// from a follower's progress, for example its `match_index`.
     pub fn reached_by_majority<T: Ord + Copy>(&self, leader_value: T, follower_value: impl Fn(&Progress) -> T) -> T {
-        majority_reached(self.progress.values().map(follower_value).chain([leader_value]).collect())
+        let follower_values = self.progress.values().map(follower_value);
+        let values = follower_values.chain([leader_value]).collect();
+        majority_reached(values)
     }
 
     /// Returns when the leader last had contact with a majority. Its contact with itself counts as `now`.
@@ -75,20 +97,21 @@ impl Leader {
         self.reached_by_majority(now, |progress| progress.last_contact)
     }
 
-    /// Registers a request that waits for the entry at `index`. Returns false if too many are pending.
-    pub fn add_pending_write(&mut self, index: Index, token: Token, bytes: usize) -> bool {
-        if self.pending_writes.len() >= MAX_PENDING_ENTRIES || self.pending_bytes + bytes > MAX_PENDING_BYTES {
-            return false;
-        }
-        self.pending_bytes += bytes;
-        self.pending_writes.push_back((index, token));
-        true
+    /// Returns true if another entry that uses `bytes` of memory stays within the limits.
+    pub fn has_room_for_write(&self, bytes: usize) -> bool {
+        self.pending_writes.len() < MAX_PENDING_ENTRIES && self.pending_bytes + bytes <= MAX_PENDING_BYTES
     }
 
-    /// Removes and returns the request that waits for the entry at `index`, if any.
-    pub fn take_pending_write(&mut self, index: Index, bytes: usize) -> Option<Token> {
-        let (_, token) = self.pending_writes.pop_front_if(|(pending_index, _)| *pending_index == index)?;
-        self.pending_bytes -= bytes;
-        Some(token)
+    /// Registers a request that waits for the entry at `index`, which uses `bytes` of memory.
+    pub fn add_pending_write(&mut self, index: Index, token: Token, bytes: usize) {
+        self.pending_bytes += bytes;
+        self.pending_writes.push_back(PendingWrite { index, token });
+    }
+
+    /// Removes and returns the request that waits for `entry`, if any.
+    pub fn take_pending_write(&mut self, entry: &Entry) -> Option<Token> {
+        let write = self.pending_writes.pop_front_if(|write| write.index == entry.id.index)?;
+        self.pending_bytes -= entry.command.weight();
+        Some(write.token)
     }
 }

@@ -25,31 +25,45 @@ pub struct Log {
     recovered_index: Index,
     /// The entries up to this index are synced to disk.
     durable_index: Index,
-    /// The batches that are being written, oldest first: each batch's number, and the last index that it makes durable.
-    /// Truncation lowers these indexes, so that a batch does not cover a later entry that reuses an index.
-    pending_batches: VecDeque<(u64, Index)>,
+    /// The batches that are being written, oldest first.
+    pending_batches: VecDeque<PendingBatch>,
     /// The number of the last batch, or 0 at startup.
     last_batch_number: u64,
     /// The number of the last batch with a record other than an entry, such as a vote. 0 at startup.
     last_metadata_batch_number: u64,
 }
 
+#[derive(Clone, Debug)]
+struct PendingBatch {
+    number: u64,
+    /// The last index that the batch makes durable. Truncation lowers it, so that the batch does not cover a later
+    /// entry that reuses an index.
+    last_index: Index,
+}
+
 impl Log {
     /// Builds the log from the state that was read from disk. All its entries are durable.
     pub fn recover(persistent: &mut Persistent) -> Log {
         let mut log = Log { base: persistent.base, base_checksum: persistent.base_sum, ..Log::default() };
-        std::mem::take(&mut persistent.entries).into_iter().for_each(|entry| log.push(entry));
+        for entry in std::mem::take(&mut persistent.entries) {
+            log.push(entry);
+        }
+
         log.durable_index = log.last().index;
-        log.recovered_index = log.durable_index;
+        log.recovered_index = log.last().index;
         log
     }
 
-    /// Adds an entry, and extends the running checksum. `Names` and `Readmit` entries register data directories.
+    /// Adds an entry, and extends the running checksum.
     fn push(&mut self, entry: Entry) {
-        self.checksums.push_back(chain_entry(self.checksum(self.last().index), &entry));
-        if matches!(entry.command, Command::Names(_) | Command::Readmit { .. }) {
+        let previous_checksum = self.checksum(self.last().index);
+        self.checksums.push_back(chain_entry(previous_checksum, &entry));
+
+        let registers_disk = matches!(entry.command, Command::Names(_) | Command::Readmit { .. });
+        if registers_disk {
             self.registrations.insert(entry.id.index, entry.clone());
         }
+
         self.entries.push_back(entry);
     }
 
@@ -70,52 +84,83 @@ impl Log {
 
     /// Converts a log index to a position in `entries`. Returns `None` at or before the base.
     fn position(&self, index: Index) -> Option<usize> {
-        Some(index.checked_sub(self.base.index + 1)? as usize)
+        let first_index = self.base.index + 1;
+        if index < first_index {
+            return None;
+        }
+        Some((index - first_index) as usize)
     }
 
     /// Returns the id of the entry or base at `index`, or `None` if `index` is before the base or after the end.
     pub fn id(&self, index: Index) -> Option<EntryId> {
-        match index == self.base.index {
-            true => Some(self.base),
-            false => self.entries.get(self.position(index)?).map(|entry| entry.id),
+        if index == self.base.index {
+            return Some(self.base);
         }
+        self.entry(index).map(|entry| entry.id)
+    }
+
+    /// Returns the term of the entry or base at `index`, or 0 if there is none.
+    pub(super) fn term_at(&self, index: Index) -> Term {
+        self.id(index).map_or(0, |id| id.term)
     }
 
     /// Returns the entry at `index`, or `None` if it is compacted or after the end.
     pub fn entry(&self, index: Index) -> Option<&Entry> {
-        self.entries.get(self.position(index)?)
+        let position = self.position(index)?;
+        self.entries.get(position)
     }
 
     /// Returns the running checksum up to `index`, which must be between the base and the end.
     pub fn checksum(&self, index: Index) -> u32 {
-        self.position(index).map_or(self.base_checksum, |position| self.checksums[position])
+        match self.position(index) {
+            Some(position) => self.checksums[position],
+            None => self.base_checksum,
+        }
+    }
+
+    /// Returns true if `id` is in the log or is its base.
+    pub(super) fn has(&self, id: EntryId) -> bool {
+        self.id(id.index) == Some(id)
     }
 
     /// Returns true if `id` is in the log or is its base, and has this running checksum.
-    pub(super) fn contains(&self, id: EntryId, checksum: u32) -> bool {
-        self.id(id.index) == Some(id) && self.checksum(id.index) == checksum
+    pub(super) fn has_with_checksum(&self, id: EntryId, checksum: u32) -> bool {
+        self.has(id) && self.checksum(id.index) == checksum
     }
 
     /// Returns the entries from `first` to `last` inclusive, or none if `first > last`. They must not be compacted.
     pub fn range(&self, first: Index, last: Index) -> impl DoubleEndedIterator<Item = &Entry> + ExactSizeIterator {
-        let base = self.base.index;
-        assert!(first > base || first > last, "entry {first} is in the snapshot through {}", self.base);
-        let positions = if first > last { 0..0 } else { (first - base) as usize - 1..(last - base) as usize };
-        self.entries.range(positions)
+        if first > last {
+            return self.entries.range(0..0);
+        }
+
+        let Some(start) = self.position(first) else {
+            panic!("entry {first} is in the snapshot through {}", self.base)
+        };
+        let count = (last - first + 1) as usize;
+        self.entries.range(start..start + count)
     }
 
     /// Returns the first entry after the base that has the same term as the entry at `index` (§5.3). If `index` is the
     /// base, returns the base.
     pub fn first_of_term_at(&self, index: Index) -> EntryId {
-        let term = self.id(index).map_or(0, |id| id.term);
+        // Terms never decrease along the log, so a binary search finds where a term starts.
+        let term = self.term_at(index);
         let position = self.entries.partition_point(|entry| entry.id.term < term);
-        self.entries.get(position).filter(|entry| entry.id.index <= index).map_or(self.base, |entry| entry.id)
+
+        match self.entries.get(position) {
+            Some(first) if first.id.index <= index => first.id,
+            _ => self.base,
+        }
     }
 
     /// Returns the index of the last entry with this term, if any.
     pub fn last_of_term(&self, term: Term) -> Option<Index> {
-        let end = self.entries.partition_point(|entry| entry.id.term <= term);
-        self.id(self.base.index + end as Index).filter(|id| id.term == term).map(|id| id.index)
+        // Find the last entry of this term or an earlier one. That may be the base.
+        let count = self.entries.partition_point(|entry| entry.id.term <= term);
+        let last = self.id(self.base.index + count as Index)?;
+
+        if last.term == term { Some(last.index) } else { None }
     }
 
     /// Removes the entries up to `last`, which a snapshot now covers. They are returned, so that the caller can free
@@ -123,13 +168,15 @@ impl Log {
     #[must_use]
     pub fn compact(&mut self, last: EntryId) -> VecDeque<Entry> {
         assert_eq!(self.id(last.index), Some(last), "a snapshot of another log");
+
+        let removed_count = (last.index - self.base.index) as usize;
         self.base_checksum = self.checksum(last.index);
-        let count = (last.index - self.base.index) as usize;
-        // The remaining entries move to a new allocation, so that the memory of a burst is released.
-        let remaining_entries = self.entries.split_off(count);
-        self.checksums = self.checksums.split_off(count);
         self.base = last;
         self.registrations.retain(|index, _| *index > last.index);
+
+        // `split_off` moves what remains to a new allocation, so that the memory of a burst is released.
+        self.checksums = self.checksums.split_off(removed_count);
+        let remaining_entries = self.entries.split_off(removed_count);
         std::mem::replace(&mut self.entries, remaining_entries)
     }
 
@@ -138,38 +185,51 @@ impl Log {
     /// are not durable until the next batch is synced.
     #[must_use]
     pub fn install(&mut self, last: EntryId, checksum: u32, keeps_tail: bool) -> VecDeque<Entry> {
-        let removed = if keeps_tail {
-            self.compact(last)
-        } else {
-            self.checksums = VecDeque::new();
-            self.registrations.clear();
-            self.base = last;
-            self.recovered_index = self.recovered_index.min(last.index);
-            std::mem::take(&mut self.entries)
-        };
+        let removed = if keeps_tail { self.compact(last) } else { self.discard_all(last) };
         self.base_checksum = checksum;
+
         self.durable_index = last.index;
-        self.pending_batches.iter_mut().for_each(|(_, durable)| *durable = last.index);
+        for batch in &mut self.pending_batches {
+            batch.last_index = last.index;
+        }
+
         removed
+    }
+
+    /// Removes and returns all entries. The log then continues after `new_base`.
+    fn discard_all(&mut self, new_base: EntryId) -> VecDeque<Entry> {
+        self.base = new_base;
+        self.recovered_index = self.recovered_index.min(new_base.index);
+        self.checksums = VecDeque::new();
+        self.registrations.clear();
+        std::mem::take(&mut self.entries)
     }
 
     pub fn append(&mut self, entry: Entry) -> Record {
         let last = self.last();
         assert!(entry.id.index == last.index + 1 && entry.id.term >= last.term, "{} after {last}", entry.id);
+
         self.push(entry.clone());
         Record::Entry(entry)
     }
 
     /// Removes the entry at index `from`, and all that follow it.
     pub fn truncate(&mut self, from: Index) -> Record {
-        let position = self.position(from).filter(|position| *position < self.entries.len());
-        let position = position.unwrap_or_else(|| panic!("cut from {from} of {}..{}", self.base, self.last()));
+        let position = match self.position(from) {
+            Some(position) if position < self.entries.len() => position,
+            _ => panic!("cut from {from} of {}..{}", self.base, self.last()),
+        };
         self.entries.truncate(position);
         self.checksums.truncate(position);
         self.registrations.retain(|index, _| *index < from);
-        self.recovered_index = self.recovered_index.min(from - 1);
-        self.durable_index = self.durable_index.min(from - 1);
-        self.pending_batches.iter_mut().for_each(|(_, durable)| *durable = (*durable).min(from - 1));
+
+        let last_kept = from - 1;
+        self.recovered_index = self.recovered_index.min(last_kept);
+        self.durable_index = self.durable_index.min(last_kept);
+        for batch in &mut self.pending_batches {
+            batch.last_index = batch.last_index.min(last_kept);
+        }
+
         Record::Truncate { from }
     }
 
@@ -177,25 +237,30 @@ impl Log {
     /// all entries that are in the log now are durable.
     pub fn start_batch(&mut self, records: &[Record]) -> u64 {
         self.last_batch_number += 1;
-        if !records.iter().all(|record| matches!(record, Record::Entry(_))) {
-            self.last_metadata_batch_number = self.last_batch_number;
+        let number = self.last_batch_number;
+
+        let has_only_entries = records.iter().all(|record| matches!(record, Record::Entry(_)));
+        if !has_only_entries {
+            self.last_metadata_batch_number = number;
         }
-        self.pending_batches.push_back((self.last_batch_number, self.last().index));
-        self.last_batch_number
+
+        self.pending_batches.push_back(PendingBatch { number, last_index: self.last().index });
+        number
     }
 
     /// Marks all batches up to this one as synced.
-    pub fn mark_persisted(&mut self, batch: u64) {
-        assert!(batch <= self.last_batch_number, "batch {batch} of {}", self.last_batch_number);
-        while let Some((_, last)) = self.pending_batches.pop_front_if(|(number, _)| *number <= batch) {
-            self.durable_index = self.durable_index.max(last);
+    pub fn mark_persisted(&mut self, number: u64) {
+        assert!(number <= self.last_batch_number, "batch {number} of {}", self.last_batch_number);
+
+        while let Some(batch) = self.pending_batches.pop_front_if(|batch| batch.number <= number) {
+            self.durable_index = self.durable_index.max(batch.last_index);
         }
     }
 
     /// Returns true while a record other than an entry, such as a vote, is not synced. No message may be sent
     /// meanwhile.
     pub fn has_unsynced_metadata(&self) -> bool {
-        self.pending_batches.front().is_some_and(|(oldest, _)| *oldest <= self.last_metadata_batch_number)
+        self.pending_batches.front().is_some_and(|oldest| oldest.number <= self.last_metadata_batch_number)
     }
 
     /// Returns the last index up to which the log is unchanged since startup.

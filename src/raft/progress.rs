@@ -110,6 +110,7 @@ impl Progress {
     /// Forgets the requests in flight, and starts probing at `next_index`.
     pub fn probe(&mut self, next_index: Index) {
         assert!(next_index > self.match_index, "next {next_index}, match {}", self.match_index);
+
         self.next_index = next_index;
         self.mode = Mode::Probe { in_flight: false };
         self.commit_sent = 0;
@@ -119,13 +120,19 @@ impl Progress {
     /// Retries at `next_index`, after the follower has rejected a request whose prevLogIndex was `prev_index` (§5.3).
     /// Switches to sending the snapshot if the entries up to `prev_index` are compacted (§7).
     pub fn decrement_next_index(&mut self, next_index: Index, prev_index: Index, log: &Log) {
-        match prev_index > log.base().index {
-            true => self.probe(next_index.clamp(self.match_index.max(log.base().index) + 1, prev_index)),
-            false => self.start_snapshot(),
+        let base = log.base().index;
+        if prev_index <= base {
+            self.start_snapshot();
+            return;
         }
+
+        // Go back by at least one entry, but not to entries that are acknowledged or compacted.
+        let lowest = self.match_index.max(base) + 1;
+        self.probe(next_index.clamp(lowest, prev_index));
     }
 
     pub fn start_snapshot(&mut self) {
+        // `probe` forgets the requests in flight.
         self.probe(self.next_index);
         self.mode = Mode::Snapshot { in_flight: false };
     }
@@ -133,16 +140,22 @@ impl Progress {
     /// Starts probing again, because the messages in flight on the old connection are lost.
     pub fn on_reconnect(&mut self, log: &Log) {
         // A message in flight may have been too large for the connection, so send smaller ones.
-        if self.flow.clear_in_flight() || matches!(self.mode, Mode::Snapshot { in_flight: true }) {
+        let lost_entries = self.flow.clear_in_flight();
+        let lost_chunk = matches!(self.mode, Mode::Snapshot { in_flight: true });
+        if lost_entries || lost_chunk {
             self.flow.shrink_batch_limit();
         }
-        let last = if self.acknowledged_index == 0 { log.last().index } else { self.acknowledged_index };
-        self.probe(last.max(log.base().index) + 1);
+
+        // Continue after the last acknowledged entry. Without one, start at the end of the log, like a new leader.
+        let likely_match = if self.acknowledged_index > 0 { self.acknowledged_index } else { log.last().index };
+        let prev_index = likely_match.max(log.base().index);
+        self.probe(prev_index + 1);
     }
 
     /// Forgets the follower's acknowledgements, after it has lost data.
     pub fn reset_match(&mut self) {
-        (self.match_index, self.acknowledged_index) = (0, 0);
+        self.match_index = 0;
+        self.acknowledged_index = 0;
     }
 
     pub fn record_reply(&mut self, now: Duration, round: u64) {
@@ -157,16 +170,19 @@ impl Progress {
     }
 
     /// Updates the mode and the flow control after the follower has acknowledged `index`. Call it after updating
-    /// `match_index`. `round` is the leader's current round.
-    pub fn on_append_ack(&mut self, old_match_index: Index, index: Index, round: u64) {
+    /// `match_index`.
+    pub fn on_append_ack(&mut self, old_match_index: Index, index: Index, leader_round: u64) {
         if index > self.acknowledged_index {
-            (self.acknowledged_index, self.acknowledged_round) = (index, round);
+            self.acknowledged_index = index;
+            self.acknowledged_round = leader_round;
         }
         if index > old_match_index {
             self.flow.grow_batch_limit();
         }
+
         // A reply to an earlier request does not end a probe or a snapshot transfer.
-        if matches!(self.mode, Mode::Pipeline) || self.match_index + 1 == self.next_index {
+        let matches_up_to_next = self.match_index + 1 == self.next_index;
+        if matches_up_to_next || matches!(self.mode, Mode::Pipeline) {
             self.mode = Mode::Pipeline;
             self.flow.matched(self.match_index);
             self.transfer = None;
@@ -189,14 +205,25 @@ impl Progress {
     /// Returns the offset of the next snapshot chunk, if one is due. The final chunk is resent until the follower has
     /// installed the snapshot, or asks for another offset.
     pub fn next_chunk(&mut self, meta: SnapshotMeta) -> Option<u64> {
-        let Mode::Snapshot { in_flight } = &mut self.mode else { return None };
-        let resumed = self.transfer.take_if(|transfer| transfer.meta == meta);
-        if resumed.is_none() {
-            self.next_index = meta.last.index + 1;
-            *in_flight = false;
-        }
-        let transfer = self.transfer.insert(resumed.unwrap_or(Transfer { meta, offset: 0, stalled_heartbeats: 0 }));
-        (!std::mem::replace(in_flight, true)).then_some(transfer.offset)
+        let Mode::Snapshot { in_flight } = self.mode else { return None };
+
+        let offset = match &self.transfer {
+            Some(transfer) if transfer.meta == meta => {
+                if in_flight {
+                    return None;
+                }
+                transfer.offset
+            }
+            // There is no transfer yet, or a newer snapshot has replaced the one that was being sent.
+            _ => {
+                self.transfer = Some(Transfer { meta, offset: 0, stalled_heartbeats: 0 });
+                self.next_index = meta.last.index + 1;
+                0
+            }
+        };
+
+        self.mode = Mode::Snapshot { in_flight: true };
+        Some(offset)
     }
 
     /// Records how many bytes of the snapshot the follower has stored. `last` and `crc` identify that snapshot. The
@@ -205,99 +232,121 @@ impl Progress {
     /// Returns true if the follower asks for offset 0 after the final chunk was sent. In that case either the snapshot
     /// is corrupt, or the follower has restarted.
     pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, window: Window) -> bool {
-        let chunk_bytes = self.flow.chunk_bytes(window) as u64;
-        // After a reconnect, this reply can arrive while the leader is probing.
-        let (Mode::Probe { in_flight } | Mode::Snapshot { in_flight }, Some(transfer)) =
-            (&mut self.mode, &mut self.transfer)
-        else {
-            return false;
+        let Some(transfer) = &mut self.transfer else { return false };
+        let in_flight = match &mut self.mode {
+            // After a reconnect, this reply can arrive while the leader is probing.
+            Mode::Snapshot { in_flight } | Mode::Probe { in_flight } => in_flight,
+            Mode::Pipeline => return false,
         };
-        if (transfer.meta.last, transfer.meta.crc) != (last, crc) || stored_bytes >= transfer.meta.bytes {
+
+        let is_same_snapshot = transfer.meta.last == last && transfer.meta.crc == crc;
+        if !is_same_snapshot || stored_bytes >= transfer.meta.bytes {
             return false;
         }
-        let is_retry_from_start =
-            stored_bytes == 0 && *in_flight && transfer.offset + chunk_bytes >= transfer.meta.bytes;
-        let old_offset = std::mem::replace(&mut transfer.offset, stored_bytes);
-        if stored_bytes > old_offset {
-            (*in_flight, transfer.stalled_heartbeats) = (false, 0);
+
+        let chunk_end = transfer.offset + self.flow.chunk_bytes(window) as u64;
+        let sent_final_chunk = *in_flight && chunk_end >= transfer.meta.bytes;
+
+        if stored_bytes > transfer.offset {
+            *in_flight = false;
+            transfer.stalled_heartbeats = 0;
             self.flow.grow_batch_limit();
         }
-        is_retry_from_start
+        transfer.offset = stored_bytes;
+
+        sent_final_chunk && stored_bytes == 0
     }
 
-    /// Returns true if a rejection of `prev` answers a request that is still in flight.
-    pub fn rejection_is_current(&self, prev: Index) -> bool {
+    /// Returns true if a rejection with this prevLogIndex answers a request that is still in flight.
+    pub fn rejection_is_current(&self, prev_index: Index) -> bool {
         match self.mode {
-            Mode::Probe { .. } => prev + 1 == self.next_index,
-            Mode::Pipeline => prev > self.match_index && prev < self.next_index,
+            Mode::Probe { .. } => prev_index + 1 == self.next_index,
+            Mode::Pipeline => self.match_index < prev_index && prev_index < self.next_index,
             Mode::Snapshot { .. } => false,
         }
     }
 
-    /// Treats an unanswered probe or chunk as lost, unless the follower is still receiving. An extra chunk per
-    /// heartbeat could overload a slow follower, so a chunk is resent only at the 1st, 2nd, 4th, 8th … heartbeat, and
-    /// is smaller each time.
+    /// Treats an unanswered probe or chunk as lost, unless the follower is still receiving.
     pub fn on_heartbeat(&mut self) {
-        let is_receiving = std::mem::take(&mut self.is_receiving);
-        match (&mut self.mode, &mut self.transfer) {
-            (Mode::Snapshot { in_flight }, Some(transfer)) if !is_receiving && *in_flight => {
-                transfer.stalled_heartbeats += 1;
-                if transfer.stalled_heartbeats.is_power_of_two() {
-                    *in_flight = false;
-                    self.flow.shrink_batch_limit();
-                }
-            }
-            (Mode::Probe { in_flight }, _) => *in_flight &= is_receiving,
-            _ => {}
+        if self.is_receiving {
+            self.is_receiving = false;
+            return;
+        }
+
+        match self.mode {
+            Mode::Probe { .. } => self.mode = Mode::Probe { in_flight: false },
+            Mode::Snapshot { in_flight: true } => self.on_chunk_stalled(),
+            Mode::Snapshot { in_flight: false } | Mode::Pipeline => {}
+        }
+    }
+
+    /// An extra chunk per heartbeat could overload a slow follower, so a chunk is resent only at the 1st, 2nd, 4th,
+    /// 8th … heartbeat, and is smaller each time.
+    fn on_chunk_stalled(&mut self) {
+        let Some(transfer) = &mut self.transfer else { return };
+
+        transfer.stalled_heartbeats += 1;
+        if transfer.stalled_heartbeats.is_power_of_two() {
+            self.mode = Mode::Snapshot { in_flight: false };
+            self.flow.shrink_batch_limit();
         }
     }
 
     /// Returns the next AppendEntries, starting at `next_index`, if one is due: for a probe, for entries that fit the
     /// window, for a new commit index, or because of `options`.
     pub fn next_append(&mut self, log: &Log, commit: Index, options: SendOptions, window: Window) -> Option<Body> {
-        let SendOptions { heartbeat, send_commit_now: sends_commit, starts_round, round } = options;
+        let SendOptions { heartbeat, send_commit_now, starts_round, round } = options;
         let must_send = heartbeat || starts_round;
-        let message = |prev, commit, entries, checksum| Body::AppendEntries {
-            prev,
-            commit,
-            heartbeat,
-            round,
-            entries,
-            sum: Some(checksum),
-        };
-        let (is_probe, can_send) = match self.mode {
-            Mode::Probe { in_flight } => (true, !in_flight),
-            Mode::Pipeline => (false, self.flow.has_room(window)),
+        let is_probe = matches!(self.mode, Mode::Probe { .. });
+        let has_room = match self.mode {
+            Mode::Probe { in_flight } => !in_flight,
+            Mode::Pipeline => self.flow.has_room(window),
             // During a snapshot transfer, send only empty heartbeats.
-            Mode::Snapshot { .. } => return must_send.then(|| message(EntryId::ZERO, 0, Vec::new(), 0)),
+            Mode::Snapshot { .. } if must_send => return Some(empty_request(heartbeat, round)),
+            Mode::Snapshot { .. } => return None,
         };
-        let (entries, bytes) = match can_send {
-            true => self.flow.next_batch(log.range(self.next_index, log.last().index), is_probe, window),
-            false => (Vec::new(), 0),
+
+        let (entries, bytes) = if has_room {
+            let unsent_entries = log.range(self.next_index, log.last().index);
+            self.flow.next_batch(unsent_entries, is_probe, window)
+        } else {
+            (Vec::new(), 0)
         };
-        // A message that only updates the commit index also needs space in the window. Otherwise an unresponsive
-        // follower would be sent one message per commit, without limit. The follower can commit only the entries that
-        // it was sent, so the commit index is capped at those.
-        let has_new_commit = sends_commit && commit.min(self.next_index - 1) > self.commit_sent;
-        let has_update = can_send && (is_probe || has_new_commit || !entries.is_empty());
-        if !has_update && !must_send {
+
+        // The follower can commit only the entries that it was sent, so the commit index is capped at those.
+        let prev_index = self.next_index - 1;
+        let has_new_commit = send_commit_now && commit.min(prev_index) > self.commit_sent;
+        let has_update = is_probe || has_new_commit || !entries.is_empty();
+
+        // A message that only updates the commit index also needs room in the window. Otherwise an unresponsive
+        // follower would be sent one message per commit, without limit.
+        let is_due = must_send || (has_room && has_update);
+        if !is_due {
             return None;
         }
-        let prev = log.id(self.next_index - 1);
-        let prev =
-            prev.unwrap_or_else(|| panic!("next_index {} of a log {}..{}", self.next_index, log.base(), log.last()));
-        let last = prev.index + entries.len() as Index;
-        match &mut self.mode {
-            Mode::Pipeline if last > prev.index => {
-                self.next_index = last + 1;
-                self.flow.sent(last, bytes);
-            }
-            Mode::Probe { in_flight } => *in_flight = true,
-            _ => {}
+
+        let Some(prev) = log.id(prev_index) else {
+            panic!("next_index {} of a log {}..{}", self.next_index, log.base(), log.last())
+        };
+        let last_index = prev_index + entries.len() as Index;
+
+        // Record the request as sent.
+        if is_probe {
+            self.mode = Mode::Probe { in_flight: true };
+        } else if !entries.is_empty() {
+            self.next_index = last_index + 1;
+            self.flow.sent(last_index, bytes);
         }
-        self.commit_sent = self.commit_sent.max(commit.min(last));
-        Some(message(prev, commit, entries, log.checksum(prev.index)))
+        self.commit_sent = self.commit_sent.max(commit.min(last_index));
+
+        let sum = Some(log.checksum(prev_index));
+        Some(Body::AppendEntries { prev, commit, heartbeat, round, entries, sum })
     }
+}
+
+/// Returns an AppendEntries that matches any log, because it has no entries and starts before the first index.
+fn empty_request(heartbeat: bool, round: u64) -> Body {
+    Body::AppendEntries { prev: EntryId::ZERO, commit: 0, heartbeat, round, entries: Vec::new(), sum: Some(0) }
 }
 
 #[cfg(test)]

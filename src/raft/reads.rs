@@ -9,6 +9,7 @@
 //! A follower redirects reads to the leader. To serve a read itself, it would have to contact the leader anyway, and
 //! after a redirect the client sends its later reads there directly.
 
+use super::leader::PendingRead;
 use super::ready::Refusal;
 use super::state::{Raft, State};
 use crate::types::Token;
@@ -20,14 +21,19 @@ impl Raft {
     /// Queues a read until the next round is confirmed. `token` identifies the client's request.
     pub(super) fn on_read(&mut self, token: Token) {
         let State::Leader(leader) = &mut self.state else {
-            return self.redirect_to_leader(token);
+            self.redirect_to_leader(token);
+            return;
         };
         if leader.pending_reads.len() >= MAX_PENDING_READS {
-            return self.ready.refusals.push((token, Refusal::Busy));
+            self.refuse(token, Refusal::Busy);
+            return;
         }
+
         let round = self.config.rules.read_round(leader.round);
-        leader.round_due |= round > leader.round;
-        leader.pending_reads.push_back((round, token));
+        if round > leader.round {
+            leader.round_due = true;
+        }
+        leader.pending_reads.push_back(PendingRead { round, token });
     }
 
     /// Passes the confirmed reads to the caller, which serves them. A read is confirmed once a majority has replied to
@@ -36,16 +42,25 @@ impl Raft {
         if self.last_applied < self.commit_index() {
             return;
         }
-        let (term, last_committed) = (self.current_term(), self.log.id(self.commit_index()));
-        let State::Leader(leader) = &mut self.state else { return };
-        let committed_term = last_committed.map_or(0, |id| id.term);
+
         // A new leader knows the commit index only after it has committed an entry of its own term.
-        if leader.pending_reads.is_empty() || !self.config.rules.knows_committed(committed_term, term) {
+        let rules = self.config.rules;
+        let committed_term = self.log.term_at(self.commit_index());
+        if !rules.knows_committed(committed_term, self.current_term()) {
             return;
         }
-        let confirmed_round = leader.reached_by_majority(leader.round, |progress| progress.round);
+
+        let State::Leader(leader) = &mut self.state else { return };
+        if leader.pending_reads.is_empty() {
+            return;
+        }
+
+        // The reads are ordered by round, so the confirmed ones are at the front.
+        let replied_round = leader.reached_by_majority(leader.round, |progress| progress.round);
         let confirmed_count =
-            leader.pending_reads.partition_point(|(round, _)| self.config.rules.is_confirmed(*round, confirmed_round));
-        self.ready.reads.extend(leader.pending_reads.drain(..confirmed_count).map(|(_, token)| token));
+            leader.pending_reads.partition_point(|read| rules.is_confirmed(read.round, replied_round));
+        for read in leader.pending_reads.drain(..confirmed_count) {
+            self.ready.reads.push(read.token);
+        }
     }
 }

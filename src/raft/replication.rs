@@ -18,59 +18,71 @@ impl Raft {
     /// `prev` is prevLogIndex and prevLogTerm. The reply echoes `round`, which the leader needs for reads (`reads.rs`).
     pub(super) fn on_append_entries(&mut self, leader: NodeId, request: AppendEntries) {
         // 1. "Reply false if term < currentTerm": `check_term` in `election.rs` has done this.
-        let last_new_index = request.last_index();
+
         // Extension (`divergence.rs`): skips compacted entries, and refuses entries that conflict with committed ones.
+        // Steps 2 to 4 see the shortened request, but the reply must cover all entries that the leader has sent.
+        let last_new_index = request.last_index();
         let Some(request) = self.check_for_divergence(leader, request) else { return };
         let AppendEntries { prev, mut entries, leader_commit, round, .. } = request;
 
         // 2. "Reply false if log doesn't contain an entry at prevLogIndex whose term matches prevLogTerm."
         //    `keeps_prefix` is this consistency check.
-        if !self.config.rules.keeps_prefix(prev, self.log.id(prev.index)) {
-            return self.send_rejected(leader, prev, round);
+        let own_prev = self.log.id(prev.index);
+        if !self.config.rules.keeps_prefix(prev, own_prev) {
+            self.send_rejected(leader, prev, round);
+            return;
         }
+
         // 3. "If an existing entry conflicts with a new one (same index but different terms), delete the existing
         //    entry and all that follow it." Without a conflict nothing is deleted: the request may be a delayed one.
-        let num_existing = entries.iter().take_while(|entry| self.log.id(entry.id.index) == Some(entry.id)).count();
-        if let Some(new) = entries.get(num_existing)
-            && let Some(conflicting) = self.log.id(new.id.index)
+        let existing_count = entries.iter().take_while(|entry| self.log.has(entry.id)).count();
+        if let Some(first_new) = entries.get(existing_count)
+            && let Some(conflicting) = self.log.id(first_new.id.index)
         {
-            self.report_truncated(conflicting, leader, new.id);
-            self.ready.records.push(self.log.truncate(conflicting.index));
+            self.report_truncated(conflicting, leader, first_new.id);
+            let record = self.log.truncate(conflicting.index);
+            self.ready.records.push(record);
         }
+
         // 4. "Append any new entries not already in the log."
-        for entry in entries.drain(num_existing..) {
+        for entry in entries.drain(existing_count..) {
             self.append_entry(entry, Source::Leader(leader));
         }
+
         // 5. "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)."
-        self.set_commit_index(self.config.rules.follower_commit(self.commit_index(), leader_commit, last_new_index));
+        let commit_index = self.config.rules.follower_commit(self.commit_index(), leader_commit, last_new_index);
+        self.set_commit_index(commit_index);
+
         self.send_matched(leader, last_new_index, round);
     }
 
     /// Replies with success = false, and a hint that lets the leader skip a whole term of conflicting entries (§5.3).
     fn send_rejected(&mut self, leader: NodeId, prev: EntryId, round: u64) {
-        let first_of_term = self.log.id(prev.index).map(|mine| self.log.first_of_term_at(mine.index));
+        let conflicting = self.log.id(prev.index);
+        let first_of_term = conflicting.map(|id| self.log.first_of_term_at(id.index));
         let conflict = self.config.rules.conflict(first_of_term, self.log.last().index);
+
         self.send(leader, Body::Rejected { prev, conflict, round });
     }
 
     /// Replies with success = true: the logs match up to `index`. Entries after it may still differ from the leader's.
     pub(super) fn send_matched(&mut self, leader: NodeId, index: Index, round: u64) {
-        let term = self.current_term();
         // Consecutive replies in one step are merged.
-        if let Some((to, queued)) = self.ready.messages.last_mut()
-            && (*to, queued.term) == (leader, term)
-            && let Body::Matched { index: queued_index, round: queued_round } = queued.body
-        {
-            queued.body = Body::Matched { index: index.max(queued_index), round: round.max(queued_round) };
-        } else {
-            self.send(leader, Body::Matched { index, round });
+        match self.ready.last_queued_for(leader) {
+            Some(Body::Matched { index: queued_index, round: queued_round }) => {
+                *queued_index = index.max(*queued_index);
+                *queued_round = round.max(*queued_round);
+            }
+            _ => self.send(leader, Body::Matched { index, round }),
         }
     }
 
     /// Appends to the log in memory, and queues the record for the disk.
     fn append_entry(&mut self, entry: Entry, source: Source) {
         let index = entry.id.index;
-        self.ready.records.push(self.log.append(entry));
+        let record = self.log.append(entry);
+        self.ready.records.push(record);
+
         self.report(EventKind::Append { span: self.span(index, index), source });
     }
 }
@@ -82,21 +94,24 @@ impl Raft {
     /// The raft loop owns the state machine, and applies `ready.committed` before the next step.
     pub(super) fn apply_committed(&mut self) {
         // After a restart, millions of entries may be due. To keep a step short, `window.applied` limits their number.
-        let (first, last) = (self.last_applied + 1, self.commit_index().min(self.last_applied + self.window.applied));
+        let first = self.last_applied + 1;
+        let last = self.commit_index().min(self.last_applied + self.window.applied);
         self.report_committed(last);
         if first > last {
             return;
         }
+
         for entry in self.log.range(first, last) {
+            // On the leader, a client may be waiting for this entry.
             let token = match &mut self.state {
-                // `weight` is the entry's approximate size in memory.
-                State::Leader(leader) => leader.take_pending_write(entry.id.index, entry.command.weight()),
+                State::Leader(leader) => leader.take_pending_write(entry),
                 _ => None,
             };
             self.ready.committed.push(Committed { entry: entry.clone(), token });
         }
         self.last_applied = last;
         self.ready.has_more_to_apply = last < self.commit_index();
+
         // Extension (`trust.rs`): some entries record the nodes' disk ids.
         self.apply_registrations(first, last);
     }
@@ -117,27 +132,44 @@ impl Raft {
     ///
     /// `token` identifies the request. `apply_committed` returns it with the entry, and the raft loop then responds.
     pub(super) fn propose(&mut self, token: Token, command: Command) {
-        let id = EntryId::new(self.log.last().index + 1, self.current_term());
-        let State::Leader(leader) = &mut self.state else { return self.redirect_to_leader(token) };
+        let id = self.next_entry_id();
+        let State::Leader(leader) = &mut self.state else {
+            self.redirect_to_leader(token);
+            return;
+        };
+
         // Extension (`leader.rs`): the number of uncommitted entries and their size in bytes are limited.
-        if !leader.add_pending_write(id.index, token, command.weight()) {
-            return self.ready.refusals.push((token, Refusal::Busy));
+        let bytes = command.weight();
+        if !leader.has_room_for_write(bytes) {
+            self.refuse(token, Refusal::Busy);
+            return;
         }
-        self.ready.records.push(self.log.append(Entry { id, command }));
+        leader.add_pending_write(id.index, token, bytes);
+
+        let record = self.log.append(Entry { id, command });
+        self.ready.records.push(record);
         self.defer_append_report(id.index);
     }
 
     /// Redirects a client to the leader, if this node knows one (§8).
     pub(super) fn redirect_to_leader(&mut self, token: Token) {
-        let refusal = self.leader().map_or(Refusal::NoLeader, |leader| Refusal::Redirect { leader });
-        self.ready.refusals.push((token, refusal));
+        match self.leader() {
+            Some(leader) => self.refuse(token, Refusal::Redirect { leader }),
+            None => self.refuse(token, Refusal::NoLeader),
+        }
     }
 
     /// Appends an entry that no client has sent, such as a new leader's no-op.
     pub(super) fn append_internal_entry(&mut self, command: Command, source: Source) {
-        let id = EntryId::new(self.log.last().index + 1, self.current_term());
+        // The APPEND lines of earlier entries come first.
         self.report_appended();
+
+        let id = self.next_entry_id();
         self.append_entry(Entry { id, command }, source);
+    }
+
+    fn next_entry_id(&self) -> EntryId {
+        EntryId::new(self.log.last().index + 1, self.current_term())
     }
 
     /// "If last log index ≥ nextIndex for a follower: send AppendEntries RPC with log entries starting at nextIndex."
@@ -145,25 +177,33 @@ impl Raft {
     /// Each reachable follower gets at most one request per step. `next_append` in `progress.rs` checks the condition,
     /// and builds the request. Once the logs match, it advances nextIndex on sending, so that requests are pipelined.
     pub(super) fn replicate(&mut self) {
-        let (term, leader_commit) = (self.current_term(), self.commit_index());
+        let term = self.current_term();
+        let leader_commit = self.commit_index();
         // Extension (`commit_delay.rs`): under load, a new commit index is sent with the next entry.
         let send_commit_now = self.commit_delayed_until().is_none();
         let State::Leader(leader) = &mut self.state else { return };
-        let heartbeat = std::mem::take(&mut leader.heartbeat_due);
+
+        let heartbeat = leader.heartbeat_due;
+        leader.heartbeat_due = false;
+
         // Extension (`reads.rs`): a read needs a new round of requests.
         let starts_round = leader.start_round_if_needed();
         let options = SendOptions { heartbeat, send_commit_now, starts_round, round: leader.round };
+
         let mut heartbeat_sent_to = Vec::new();
         for (follower, progress) in leader.reachable_followers(&self.links) {
             if heartbeat {
                 progress.on_heartbeat();
                 heartbeat_sent_to.push(follower);
             }
-            if let Some(body) = progress.next_append(&self.log, leader_commit, options, self.window) {
+
+            let request = progress.next_append(&self.log, leader_commit, options, self.window);
+            if let Some(body) = request {
                 // Unlike with `send`, this request leaves before the leader's own sync (thesis §10.2.1).
                 self.ready.early_messages.push((follower, Message { term, body }));
             }
         }
+
         if !heartbeat_sent_to.is_empty() {
             self.report(EventKind::HeartbeatSent { to: heartbeat_sent_to });
         }
@@ -173,12 +213,16 @@ impl Raft {
     pub(super) fn on_matched(&mut self, follower: NodeId, index: Index, round: u64) {
         let State::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.progress.get_mut(&follower) else { return };
-        let old_match_index = progress.match_index;
+
         // Replies can arrive out of order, so an old one must not lower either index.
+        let old_match_index = progress.match_index;
         progress.match_index = progress.match_index.max(index);
         progress.next_index = progress.next_index.max(progress.match_index + 1);
+
+        // Extension (`progress.rs`): the bookkeeping for reads, check-quorum and flow control.
         progress.record_reply(self.now, round);
         progress.on_append_ack(old_match_index, index, leader.round);
+
         self.report_replicated(follower, old_match_index, index);
     }
 
@@ -186,19 +230,26 @@ impl Raft {
     pub(super) fn on_rejected(&mut self, follower: NodeId, prev: EntryId, conflict: Conflict, round: u64) {
         let Some(progress) = self.state.progress(follower) else { return };
         progress.record_reply(self.now, round);
+
         // Extension (`divergence.rs`): the follower's snapshot has replaced `prev`, so it asks for later entries.
         if conflict.index() > prev.index {
-            return self.probe_after_follower_snapshot(follower, prev.index, conflict.index() - 1);
+            let snapshot_index = conflict.index() - 1;
+            self.probe_after_follower_snapshot(follower, prev.index, snapshot_index);
+            return;
         }
+
         // Ignore an invalid hint (logs start at index 1), and the rejection of an earlier request.
         if conflict.index() == 0 || !progress.rejection_is_current(prev.index) {
             return;
         }
+
         // Extension (`damaged_follower.rs`): if the follower has acknowledged `prev` before, it may have lost data. The
         // leader resets matchIndex, and repeats the request to make sure.
-        if !self.confirm_rejection(follower, prev, round) {
+        let is_confirmed = self.confirm_rejection(follower, prev, round);
+        if !is_confirmed {
             return;
         }
+
         // With the hint, nextIndex skips a whole conflicting term, or jumps to the end of the follower's log (§5.3).
         // `replicate` then retries.
         let last_of_term = match conflict {
@@ -216,11 +267,13 @@ impl Raft {
     /// currentTerm: set commitIndex = N."
     pub(super) fn advance_commit_index(&mut self) {
         let State::Leader(leader) = &self.state else { return };
+
         // The highest N with a majority of matchIndex ≥ N. The leader's own copy counts once it is on disk (thesis
         // §10.2.1).
-        let n = leader.reached_by_majority(self.log.durable(), |progress| progress.match_index);
-        let entry_term = self.log.id(n).map_or(0, |id| id.term);
-        if n > self.commit_index() && self.config.rules.may_commit(entry_term, self.current_term()) {
+        let own_match_index = self.log.durable();
+        let n = leader.reached_by_majority(own_match_index, |progress| progress.match_index);
+
+        if n > self.commit_index() && self.config.rules.may_commit(self.log.term_at(n), self.current_term()) {
             self.set_commit_index(n);
         }
     }

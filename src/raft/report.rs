@@ -14,13 +14,27 @@ use crate::types::{EntryId, Index, NodeId, Role};
 impl Raft {
     /// Adds a line to the output of this step.
     pub(super) fn report(&mut self, fact: EventKind) {
-        let (term, role) = (self.current_term(), self.role());
-        self.ready.events.push(Event { at: self.now, node: self.config.id, term, role, fact });
+        let event = Event { at: self.now, node: self.config.id, term: self.current_term(), role: self.role(), fact };
+        self.ready.events.push(event);
+    }
+
+    pub(super) fn report_start(&mut self) {
+        let last = self.log.last();
+        self.report(EventKind::Start {
+            size: self.config.size,
+            settings: self.config.settings.clone(),
+            new_disk: self.config.new_disk,
+            snapshot: self.log.base(),
+            last,
+            sum: self.log.checksum(last.index),
+            disk: Some(self.config.disk),
+        });
     }
 
     /// Returns the time since `earlier` in whole milliseconds, to match the timestamps of the printed lines.
     pub(super) fn since(&self, earlier: Duration) -> Duration {
-        Duration::from_millis(self.now.as_millis().saturating_sub(earlier.as_millis()) as u64)
+        let millis = self.now.as_millis().saturating_sub(earlier.as_millis());
+        Duration::from_millis(millis as u64)
     }
 
     pub(super) fn report_error(&mut self, text: String) {
@@ -29,9 +43,18 @@ impl Raft {
 
     /// Reports an error the first time, and then at growing intervals with a count.
     pub(super) fn report_repeated_error(&mut self, text: &str) {
-        if let Some(text) = self.reporting.repeated_errors.report(self.now, text, text) {
-            self.report_error(text);
+        // The text is also the key that identifies a repeat.
+        let line = self.reporting.repeated_errors.report(self.now, text, text);
+        if let Some(line) = line {
+            self.report_error(line);
         }
+    }
+
+    /// Reports that `from` acts as the leader of a term that already has `leader`.
+    pub(super) fn report_second_leader(&mut self, from: NodeId, leader: NodeId) {
+        let term = self.current_term();
+        let leader = if leader == self.config.id { "this node".to_owned() } else { leader.to_string() };
+        self.report_error(format!("{from} claims to be the leader of t{term}, but that is {leader}"));
     }
 
     /// Explains why the election timer has fired.
@@ -47,27 +70,39 @@ impl Raft {
     /// Explains why this node adopts the term of `message`. If a follower is asked for its vote, the explanation
     /// includes the time left on its own election timer, unless this step has reset that timer.
     pub(super) fn newer_term_reason(&self, from: NodeId, message: &Message) -> Reason {
-        let is_voter = matches!((&self.state, &message.body), (State::Follower { .. }, Body::RequestVote { .. }));
-        let deadline = self.reporting.election_deadline.filter(|_| is_voter && self.ready.election_timer.is_none());
-        let timer_left = deadline.map(|deadline| deadline.saturating_sub(self.now));
+        let is_asked_to_vote = self.role() == Role::Follower && matches!(message.body, Body::RequestVote { .. });
+        let timer_was_reset = self.ready.election_timer.is_some();
+
+        let timer_left = match self.reporting.election_deadline {
+            Some(deadline) if is_asked_to_vote && !timer_was_reset => Some(deadline.saturating_sub(self.now)),
+            _ => None,
+        };
         Reason::IsAt { node: from, term: message.term, timer_left }
     }
 
+    /// Reports the denial, if the stale `message` asks for a vote or a pre-vote.
     pub(super) fn report_stale_vote_request(&mut self, from: NodeId, message: &Message) {
-        if let Body::PreVote { .. } | Body::RequestVote { .. } = message.body {
-            let is_pre_vote = matches!(message.body, Body::PreVote { .. });
-            let reason = Reason::TermIsOver { asked: message.term, current: self.current_term() };
-            self.report(EventKind::Denied { pre: is_pre_vote, to: from, why: reason });
-        }
+        let is_pre_vote = match message.body {
+            Body::PreVote { .. } => true,
+            Body::RequestVote { .. } => false,
+            _ => return,
+        };
+
+        let why = Reason::TermIsOver { asked: message.term, current: self.current_term() };
+        self.report(EventKind::Denied { pre: is_pre_vote, to: from, why });
     }
 
     pub(super) fn report_vote_reply(&mut self, voter: NodeId, granted: bool) {
         let (State::PreCandidate(tally) | State::Candidate(tally)) = &self.state else { return };
-        let (is_pre_vote, votes, size) = (self.role() == Role::PreCandidate, tally.votes(), self.config.size);
-        self.report(match granted {
-            true => EventKind::Received { pre: is_pre_vote, from: voter, votes, size },
-            false => EventKind::Refused { pre: is_pre_vote, by: voter, votes, size },
-        });
+
+        let is_pre_vote = self.role() == Role::PreCandidate;
+        let votes = tally.votes();
+        let size = self.config.size;
+        if granted {
+            self.report(EventKind::Received { pre: is_pre_vote, from: voter, votes, size });
+        } else {
+            self.report(EventKind::Refused { pre: is_pre_vote, by: voter, votes, size });
+        }
     }
 
     /// Reports that the leader's `entry` replaces `first` and all entries after it. Call it before the truncation.
@@ -78,82 +113,102 @@ impl Raft {
     /// Reports the entries that a follower has newly acknowledged, if any.
     pub(super) fn report_replicated(&mut self, follower: NodeId, old_match_index: Index, index: Index) {
         let State::Leader(leader) = &self.state else { return };
-        let first = old_match_index.max(self.log.base().index) + 1;
-        if let (true, Some(first), Some(last)) = (first <= index, self.log.id(first), self.log.id(index)) {
-            let followers = leader.progress.values().filter(|progress| progress.match_index >= index).count();
-            let copies = followers + usize::from(self.log.durable() >= index);
-            self.report_appended();
-            self.report(EventKind::Replicated { first, last, on: follower, copies, size: self.config.size });
+
+        // Skip compacted entries, whose ids are no longer known.
+        let first_index = old_match_index.max(self.log.base().index) + 1;
+        if first_index > index {
+            return;
         }
+        let Some(first) = self.log.id(first_index) else { return };
+        let Some(last) = self.log.id(index) else { return };
+
+        let follower_copies = leader.progress.values().filter(|progress| progress.match_index >= index).count();
+        let own_copy = if self.log.durable() >= index { 1 } else { 0 };
+        let copies = follower_copies + own_copy;
+
+        self.report_appended();
+        self.report(EventKind::Replicated { first, last, on: follower, copies, size: self.config.size });
     }
 
     /// Defers the APPEND line of a client's entry until `report_appended`.
     pub(super) fn defer_append_report(&mut self, index: Index) {
-        self.reporting.first_unreported_append.get_or_insert(index);
+        if self.reporting.first_unreported_append.is_none() {
+            self.reporting.first_unreported_append = Some(index);
+        }
     }
 
     /// Reports the deferred APPEND lines. Call it before reporting anything that depends on those entries.
     pub(super) fn report_appended(&mut self) {
-        if let Some(first) = self.reporting.first_unreported_append.take() {
-            self.report_entries(first, self.log.last().index, |span| EventKind::Append {
-                span,
-                source: Source::Client,
-            });
+        let Some(first) = self.reporting.first_unreported_append.take() else { return };
+
+        for index in first..=self.log.last().index {
+            self.report(EventKind::Append { span: self.span(index, index), source: Source::Client });
         }
     }
 
-    /// Reports the committed entries up to `last` that have no COMMIT line yet. Entries that were loaded at startup
-    /// share one line, because an earlier run has already printed them one by one.
+    /// Reports the committed entries up to `last` that have no COMMIT line yet.
     pub(super) fn report_committed(&mut self, last: Index) {
-        let first = self.reporting.reported_commit + 1;
-        let last_recovered = self.log.recovered().min(self.commit_index());
-        if first <= last_recovered {
-            let span = self.span(first, last_recovered);
-            self.report(EventKind::Commit { span });
-        }
-        self.report_entries(first.max(last_recovered + 1), last, |span| EventKind::Commit { span });
-        self.reporting.reported_commit = self.reporting.reported_commit.max(last_recovered).max(last);
-    }
+        let mut reported = self.reporting.reported_commit;
 
-    /// Reports one line for each entry from `first` to `last`.
-    fn report_entries(&mut self, first: Index, last: Index, make_fact: impl Fn(Span) -> EventKind) {
-        for index in first..=last {
-            self.report(make_fact(self.span(index, index)));
+        // Entries that were loaded at startup share one line, because an earlier run has printed them one by one.
+        let last_recovered = self.log.recovered().min(self.commit_index());
+        if reported < last_recovered {
+            self.report(EventKind::Commit { span: self.span(reported + 1, last_recovered) });
+            reported = last_recovered;
         }
+
+        for index in reported + 1..=last {
+            self.report(EventKind::Commit { span: self.span(index, index) });
+        }
+        self.reporting.reported_commit = reported.max(last);
     }
 
     /// Merges consecutive APPEND lines of a finished step into one, and likewise COMMIT lines. A node does this only
     /// while its standard output cannot keep up.
     pub(crate) fn merge_into_ranges(&self, ready: &mut Ready) {
-        ready.events().dedup_by(|next, event| {
-            let same_term_and_role = (event.term, event.role) == (next.term, next.role);
-            let (range, next) = match (&mut event.fact, &next.fact) {
-                (EventKind::Commit { span }, EventKind::Commit { span: next }) => (span, next),
-                (EventKind::Append { span, source }, EventKind::Append { span: next, source: next_source })
-                    if source == next_source =>
-                {
-                    (span, next)
+        // `dedup_by` removes `next` if the closure returns true.
+        ready.events().dedup_by(|next, event| self.try_merge(event, next));
+    }
+
+    /// Extends `event` by the entries of `next`, if the two can share a line. Returns true if it has done so.
+    fn try_merge(&self, event: &mut Event, next: &Event) -> bool {
+        if event.term != next.term || event.role != next.role {
+            return false;
+        }
+
+        let (span, next_span) = match (&mut event.fact, &next.fact) {
+            (EventKind::Commit { span }, EventKind::Commit { span: next_span }) => (span, next_span),
+            (EventKind::Append { span, source }, EventKind::Append { span: next_span, source: next_source }) => {
+                if source != next_source {
+                    return false;
                 }
-                _ => return false,
-            };
-            // A merged line shows the log's checksum (`sum`) at its last entry. If this step has truncated that entry,
-            // the checksum is gone, and the lines stay separate.
-            let last = next.last;
-            let can_merge =
-                same_term_and_role && range.last.index + 1 == next.first.index && self.log.id(last.index) == Some(last);
-            if can_merge {
-                // `closing` is the text of the span's last entry.
-                (range.last, range.closing, range.sum) =
-                    (last, next.closing.clone(), Some(self.log.checksum(last.index)));
+                (span, next_span)
             }
-            can_merge
-        });
+            _ => return false,
+        };
+        if span.last.index + 1 != next_span.first.index {
+            return false;
+        }
+
+        // A merged line shows the log's checksum (`sum`) at its last entry. If this step has truncated that entry, the
+        // checksum is gone, and the lines stay separate.
+        if !self.log.has(next_span.last) {
+            return false;
+        }
+
+        span.last = next_span.last;
+        // `closing` is the text of the span's last entry.
+        span.closing = next_span.closing.clone();
+        span.sum = Some(self.log.checksum(span.last.index));
+        true
     }
 
     /// Summarizes the entries from `first` to `last` for a printed line. They must be in the log.
     pub(super) fn span(&self, first: Index, last: Index) -> Span {
         let mut entries = self.log.range(first, last);
-        let Some(first) = entries.next() else { panic!("a span of no entries") };
-        Span::of(first, entries.next_back().unwrap_or(first), self.log.checksum(last))
+        let Some(first_entry) = entries.next() else { panic!("a span of no entries") };
+        let last_entry = entries.next_back().unwrap_or(first_entry);
+
+        Span::of(first_entry, last_entry, self.log.checksum(last))
     }
 }

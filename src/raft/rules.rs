@@ -21,6 +21,8 @@ impl TrustRules for Paper {}
 /// Returns the highest value that a majority has reached, given one value per node (§5.3, thesis §6.2, §6.4).
 pub fn majority_reached<T: Ord + Copy>(mut values: Vec<T>) -> T {
     let majority = majority(values.len());
+
+    // Sort from highest to lowest. Each of the first `majority` nodes has reached the last of their values.
     values.sort_unstable_by(|a, b| b.cmp(a));
     values[majority - 1]
 }
@@ -42,7 +44,8 @@ pub trait Rules: TrustRules {
             Body::PreVote { .. } => Some(Body::PreVoteReply { granted: false }),
             Body::RequestVote { .. } => Some(Body::RequestVoteReply { granted: false }),
             // `TermIsOver` rejects a stale leader's AppendEntries or InstallSnapshot.
-            _ => (request.kind() == Kind::FromLeader).then_some(Body::TermIsOver),
+            request if request.kind() == Kind::FromLeader => Some(Body::TermIsOver),
+            _ => None,
         }
     }
 
@@ -50,7 +53,7 @@ pub trait Rules: TrustRules {
 
     /// "votedFor is null or candidateId": one vote per term, first come, first served.
     fn may_vote(&self, voted_for: Option<NodeId>, candidate: NodeId) -> bool {
-        voted_for.is_none_or(|voted_for| voted_for == candidate)
+        voted_for.is_none() || voted_for == Some(candidate)
     }
 
     /// "Candidate's log is at least as up-to-date as receiver's log" (§5.4.1). The arguments are the last entries of
@@ -73,7 +76,7 @@ pub trait Rules: TrustRules {
     /// Extension (`pre_vote.rs`): returns the time left until a leader must step down, if no majority has replied for
     /// `elapsed`. Returns `None` if it must step down now.
     fn may_lead_for(&self, elapsed: Duration, timeout: Duration) -> Option<Duration> {
-        timeout.checked_sub(elapsed).filter(|remaining| !remaining.is_zero())
+        if elapsed < timeout { Some(timeout - elapsed) } else { None }
     }
 
     // Replication (§5.3).
@@ -93,13 +96,19 @@ pub trait Rules: TrustRules {
     /// Returns the hint in a rejection. If the follower has a conflicting entry at prevLogIndex, `first_of_term` is its
     /// first entry of that term. Otherwise its log is too short: it ends at `last`, and lacks the next index.
     fn conflict(&self, first_of_term: Option<EntryId>, last: Index) -> Conflict {
-        first_of_term.map_or(Conflict::Lacks(last + 1), Conflict::Term)
+        match first_of_term {
+            Some(first) => Conflict::Term(first),
+            None => Conflict::Lacks(last + 1),
+        }
     }
 
     /// Returns nextIndex after a rejection. If the leader also has entries of the conflicting term, the logs can match
     /// up to its last one, `last_of_term`. Otherwise the leader resumes at the index in the hint.
     fn next_index(&self, conflict: Conflict, last_of_term: Option<Index>) -> Index {
-        last_of_term.map_or(conflict.index(), |last| last + 1)
+        match last_of_term {
+            Some(last) => last + 1,
+            None => conflict.index(),
+        }
     }
 
     // Commit (§5.3, §5.4.2).
@@ -110,10 +119,12 @@ pub trait Rules: TrustRules {
         entry_term == current_term
     }
 
-    /// "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)." The `max` keeps a
-    /// delayed request from lowering it.
+    /// "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)."
     fn follower_commit(&self, commit_index: Index, leader_commit: Index, last_new_index: Index) -> Index {
-        commit_index.max(leader_commit.min(last_new_index))
+        let new_commit_index = leader_commit.min(last_new_index);
+
+        // A delayed request must not lower the commit index.
+        commit_index.max(new_commit_index)
     }
 
     // Reads (`reads.rs`, thesis §6.4).

@@ -16,16 +16,20 @@ use crate::types::message::{Body, SendChunk, StoreChunk};
 use crate::types::sum::chain_entry;
 use crate::types::{Entry, EntryId, Identity, NodeId, SnapshotMeta};
 
+/// A reply to an AppendEntries echoes the request's round (`reads.rs`), but an InstallSnapshot has none.
+const NO_ROUND: u64 = 0;
+
 impl Raft {
     /// Sends the next chunk to each follower that needs entries from the snapshot.
     pub(super) fn send_snapshot_chunks(&mut self) {
         let term = self.current_term();
-        let (State::Leader(leader), Some(meta)) = (&mut self.state, self.snapshot) else { return };
-        for (to, progress) in leader.reachable_followers(&self.links) {
-            if let Some(offset) = progress.next_chunk(meta) {
-                let bytes = progress.flow.chunk_bytes(self.window);
-                self.ready.send_chunks.push(SendChunk { to, term, meta, offset, bytes });
-            }
+        let Some(meta) = self.snapshot else { return };
+        let State::Leader(leader) = &mut self.state else { return };
+
+        for (follower, progress) in leader.reachable_followers(&self.links) {
+            let Some(offset) = progress.next_chunk(meta) else { continue };
+            let bytes = progress.flow.chunk_bytes(self.window);
+            self.ready.send_chunks.push(SendChunk { to: follower, term, meta, offset, bytes });
         }
     }
 
@@ -35,134 +39,203 @@ impl Raft {
         if request.prev.index >= base.index {
             return;
         }
-        let count = request.entries.len().min((base.index - request.prev.index) as usize);
-        let skipped: Vec<Entry> = request.entries.drain(..count).collect();
-        (request.prev, request.checksum) = match skipped.last().filter(|last| last.id.index == base.index) {
-            // `chain_entry` extends the log's running checksum by one entry.
-            Some(last) => (last.id, request.checksum.map(|checksum| skipped.iter().fold(checksum, chain_entry))),
+
+        let entries_up_to_base = (base.index - request.prev.index) as usize;
+        let skipped_count = entries_up_to_base.min(request.entries.len());
+        let skipped: Vec<Entry> = request.entries.drain(..skipped_count).collect();
+
+        match skipped.last() {
+            Some(last) if last.id.index == base.index => {
+                request.prev = last.id;
+                // `chain_entry` extends the log's running checksum by one entry.
+                request.checksum = request.checksum.map(|checksum| skipped.iter().fold(checksum, chain_entry));
+            }
             // The request ends inside the snapshot. It must come from an older release, which sends no checksum: with a
             // checksum, `check_for_divergence` would have rejected it.
-            None => (base, None),
-        };
+            _ => {
+                request.prev = base;
+                request.checksum = None;
+            }
+        }
     }
 
     /// Figure 13, receiver implementation, steps 2 to 4.
-    pub(super) fn on_install_snapshot(&mut self, from: NodeId, meta: SnapshotMeta, offset: u64, data: Arc<str>) {
+    pub(super) fn on_install_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta, offset: u64, data: Arc<str>) {
         if meta.last.index <= self.known_committed() {
-            return self.on_committed_snapshot(from, meta);
-        }
-        // This snapshot is already known to conflict with this node's log (`divergence.rs`), so do not receive it
-        // again.
-        if self.diverged_at.is_some() && self.discarded_snapshot == Some(meta) {
-            return self.refuse_leader_log(from, meta.last, "");
-        }
-        if !self.validate_chunk(from, meta, offset.saturating_add(data.len() as u64)) {
+            self.on_committed_snapshot(leader, meta);
             return;
         }
-        let is_known = self.incoming_snapshot.as_ref().is_some_and(|incoming| incoming.meta == meta);
-        if !is_known && offset == 0 && !data.is_empty() {
-            let text = format!("receiving through {} from leader {from}: {} bytes", meta.last, meta.bytes);
+
+        // Extension (`divergence.rs`): do not receive a snapshot again that is known to conflict with this node's log.
+        // The conflict has been reported, so it needs no description.
+        if self.diverged_at.is_some() && self.discarded_snapshot == Some(meta) {
+            self.refuse_leader_log(leader, meta.last, "");
+            return;
+        }
+
+        // Extension (`validation.rs`).
+        let chunk_end = offset.saturating_add(data.len() as u64);
+        if let Err(error) = self.validate_chunk(leader, meta, chunk_end) {
+            self.report_error(error);
+            return;
+        }
+
+        // 2. "Create new snapshot file if first chunk (offset is 0)."
+        let is_first_chunk = offset == 0 && !data.is_empty();
+        if is_first_chunk && !self.is_receiving_snapshot(meta) {
+            let text = format!("receiving through {} from leader {leader}: {} bytes", meta.last, meta.bytes);
             self.report(EventKind::Snapshot { text });
             self.incoming_snapshot = Some(IncomingSnapshot { meta, stored_bytes: 0, pending_chunk_end: None });
         }
-        let stored_bytes = match &mut self.incoming_snapshot {
-            Some(incoming) if incoming.meta == meta => {
-                if incoming.pending_chunk_end.is_some() || self.ready.store_chunk.is_some() {
-                    // An earlier chunk is still being written. `on_chunk_stored` will reply.
-                    return;
-                }
-                if offset == incoming.stored_bytes && !data.is_empty() {
-                    incoming.pending_chunk_end = Some(offset + data.len() as u64);
-                    self.ready.store_chunk = Some(StoreChunk { meta, offset, data });
-                    return;
-                }
-                incoming.stored_bytes
-            }
-            _ => 0,
-        };
-        // Despite its name, `SnapshotTaken` acknowledges chunks: it reports the number of bytes stored so far.
-        self.send(from, Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes });
-    }
 
-    /// Handles a snapshot that covers only entries which this node has committed, and checks that they match.
-    fn on_committed_snapshot(&mut self, from: NodeId, SnapshotMeta { last, sum: checksum, .. }: SnapshotMeta) {
-        let compares_contents = self.config.rules.compares_contents();
-        if compares_contents && last.index < self.log.base().index {
-            self.request_entries_after_snapshot(from, last, 0);
-        } else if !compares_contents || self.log.contains(last, checksum) {
-            self.send_matched(from, last.index, 0);
+        let incoming = match &mut self.incoming_snapshot {
+            Some(incoming) if incoming.meta == meta => incoming,
+            // The first chunk has not arrived, so ask for it.
+            _ => {
+                self.send(leader, chunk_ack(meta, 0));
+                return;
+            }
+        };
+        if incoming.pending_chunk_end.is_some() || self.ready.store_chunk.is_some() {
+            // An earlier chunk is still being written. `on_chunk_stored` will reply.
+            return;
+        }
+
+        let stored_bytes = incoming.stored_bytes;
+        if offset == stored_bytes && !data.is_empty() {
+            // 3. "Write data into snapshot file at given offset." `on_chunk_stored` then replies, as in step 4.
+            incoming.pending_chunk_end = Some(chunk_end);
+            self.ready.store_chunk = Some(StoreChunk { meta, offset, data });
         } else {
-            self.refuse_leader_log(from, last, &self.describe_divergence(last));
+            // This is not the next chunk, so tell the leader where to continue.
+            self.send(leader, chunk_ack(meta, stored_bytes));
         }
     }
 
-    pub(super) fn on_chunk_ack(&mut self, from: NodeId, last: EntryId, crc: u32, stored_bytes: u64) {
-        let Some(progress) = self.state.progress(from) else { return };
+    fn is_receiving_snapshot(&self, meta: SnapshotMeta) -> bool {
+        self.incoming_snapshot.as_ref().is_some_and(|incoming| incoming.meta == meta)
+    }
+
+    /// Handles a snapshot that covers only entries which this node has committed, and checks that they match.
+    fn on_committed_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta) {
+        if !self.config.rules.compares_contents() {
+            self.send_matched(leader, meta.last.index, NO_ROUND);
+        } else if meta.last.index < self.log.base().index {
+            self.request_entries_after_snapshot(leader, meta.last, NO_ROUND);
+        } else if self.log.has_with_checksum(meta.last, meta.sum) {
+            self.send_matched(leader, meta.last.index, NO_ROUND);
+        } else {
+            self.refuse_diverged_entry(leader, meta.last);
+        }
+    }
+
+    /// Handles a follower's report of how many bytes it has stored. `last` and `crc` identify the snapshot.
+    pub(super) fn on_chunk_ack(&mut self, follower: NodeId, last: EntryId, crc: u32, stored_bytes: u64) {
+        let Some(progress) = self.state.progress(follower) else { return };
         progress.last_contact = self.now;
-        if progress.on_chunk_ack(last, crc, stored_bytes, self.window) {
+
+        let may_be_corrupt = progress.on_chunk_ack(last, crc, stored_bytes, self.window);
+        if may_be_corrupt {
             self.ready.check_snapshot = self.snapshot;
         }
     }
 
+    /// Figure 13, step 4: "Reply and wait for more data chunks if done is false."
     pub(super) fn on_chunk_stored(&mut self, meta: SnapshotMeta, stored_bytes: u64) {
+        let Some(incoming) = &mut self.incoming_snapshot else { return };
         // Ignore a chunk from an earlier transfer, which another leader's snapshot has interrupted.
-        let is_awaited = |incoming: &&mut IncomingSnapshot| {
-            incoming.meta == meta && incoming.pending_chunk_end == Some(stored_bytes)
-        };
-        let Some(incoming) = self.incoming_snapshot.as_mut().filter(is_awaited) else { return };
-        (incoming.stored_bytes, incoming.pending_chunk_end) = (stored_bytes, None);
+        if incoming.meta != meta || incoming.pending_chunk_end != Some(stored_bytes) {
+            return;
+        }
+
+        incoming.stored_bytes = stored_bytes;
+        incoming.pending_chunk_end = None;
         self.send_chunk_ack(meta, stored_bytes);
     }
 
     fn send_chunk_ack(&mut self, meta: SnapshotMeta, stored_bytes: u64) {
         if let State::Follower { leader: Some(leader) } = self.state {
-            self.send(leader, Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes });
+            self.send(leader, chunk_ack(meta, stored_bytes));
         }
     }
 
+    /// Asks the leader to start again, after the caller has discarded the snapshot that this node was receiving.
     pub(super) fn on_snapshot_discarded(&mut self, meta: SnapshotMeta, reason: String) {
-        if self.incoming_snapshot.take_if(|incoming| incoming.meta == meta).is_some() {
-            // The leader verifies its file and resends it. The same snapshot may fail many times, so report it only
-            // once.
-            if self.discarded_snapshot.replace(meta) != Some(meta) {
-                self.report_error(format!(
-                    "discarded the snapshot through {}: {reason}; requesting it again",
-                    meta.last
-                ));
-            }
-            self.send_chunk_ack(meta, 0);
+        if !self.is_receiving_snapshot(meta) {
+            return;
         }
+        self.incoming_snapshot = None;
+
+        // The leader verifies its file and resends it. The same snapshot may fail many times, so report it only once.
+        if self.discarded_snapshot != Some(meta) {
+            self.discarded_snapshot = Some(meta);
+            self.report_error(format!("discarded the snapshot through {}: {reason}; requesting it again", meta.last));
+        }
+
+        self.send_chunk_ack(meta, 0);
     }
 
-    /// Installs a completely received snapshot, and keeps the term and vote (Figure 13, steps 6 to 8).
+    /// Installs a completely received snapshot, unless it is no longer needed or conflicts with this node's log.
     ///
     /// `identity` is the cluster id and the nodes' disk ids in the snapshot (`trust.rs`). `extends_state` is false if
     /// the snapshot lacks entries that this node has committed.
     pub(super) fn on_snapshot_stored(&mut self, meta: SnapshotMeta, identity: &Identity, extends_state: bool) {
-        if self.incoming_snapshot.take_if(|incoming| incoming.meta == meta).is_none() {
+        if !self.is_receiving_snapshot(meta) {
             return;
         }
+        self.incoming_snapshot = None;
+
         // Without a known leader, ignore the snapshot. The next leader sends what this node lacks.
-        let State::Follower { leader: Some(from) } = self.state else { return };
+        let State::Follower { leader: Some(leader) } = self.state else { return };
         if meta.last.index <= self.known_committed() {
-            return self.on_committed_snapshot(from, meta);
+            self.on_committed_snapshot(leader, meta);
+            return;
         }
+
+        // Extension (`divergence.rs`).
         if !extends_state && self.config.rules.compares_contents() {
             self.discarded_snapshot = Some(meta);
             let description = format!("its snapshot through {} lacks entries that are committed here", meta.last);
-            return self.refuse_leader_log(from, meta.last, &description);
+            self.refuse_leader_log(leader, meta.last, &description);
+            return;
         }
+
+        self.install_snapshot(leader, meta, identity);
+    }
+
+    /// Figure 13, steps 6 to 8. The term and the vote are kept.
+    fn install_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta, identity: &Identity) {
         let SnapshotMeta { last, sum: checksum, bytes, .. } = meta;
-        let local_entry = self.log.id(last.index).filter(|_| self.log.checksum(last.index) == checksum);
-        let keeps_tail = self.config.rules.keeps_tail(last, local_entry);
+
+        // 6. "If existing log entry has same index and term as snapshot's last included entry, retain log entries
+        //    following it." Extension (`divergence.rs`): the checksum must be the same too.
+        // 7. Otherwise, "discard the entire log."
+        let own_entry = match self.log.id(last.index) {
+            Some(id) if self.log.checksum(id.index) == checksum => Some(id),
+            _ => None,
+        };
+        let keeps_tail = self.config.rules.keeps_tail(last, own_entry);
         self.ready.compacted = self.log.install(last, checksum, keeps_tail);
-        self.set_commit_index(last.index);
-        self.leader_commit = self.leader_commit.max(last.index);
-        (self.last_applied, self.reporting.reported_commit) = (last.index, last.index);
+
+        // 8. "Reset state machine using snapshot contents." The caller does that when it sees `installed`.
         self.snapshot = Some(meta);
         self.ready.installed = Some(meta);
-        self.report(EventKind::Installed { last, sum: checksum, bytes, from });
-        self.update_identity(self.config.rules.installed_identity(self.identity(), identity));
-        self.send_matched(from, last.index, 0);
+        self.set_commit_index(last.index);
+        self.last_applied = last.index;
+        self.leader_commit = self.leader_commit.max(last.index);
+
+        self.reporting.reported_commit = last.index;
+        self.report(EventKind::Installed { last, sum: checksum, bytes, from: leader });
+
+        // Extension (`trust.rs`).
+        let new_identity = self.config.rules.installed_identity(self.identity(), identity);
+        self.update_identity(new_identity);
+
+        self.send_matched(leader, last.index, NO_ROUND);
     }
+}
+
+/// Builds the acknowledgement of a chunk. Despite its name, `SnapshotTaken` reports the number of bytes stored so far.
+fn chunk_ack(meta: SnapshotMeta, stored_bytes: u64) -> Body {
+    Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes }
 }

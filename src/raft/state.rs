@@ -15,7 +15,7 @@ use crate::event::{EventKind, PeerState, Reason, StartSettings};
 use crate::policy::{BURST_APPENDS, BurstDetector, COMMIT_DELAY, Window};
 use crate::trust::Trust;
 use crate::types::message::{Body, Message};
-use crate::types::{Disk, DiskId, EntryId, Hello, Index, NodeId, Persistent, Record, Role, SnapshotMeta, Term};
+use crate::types::{Disk, DiskId, EntryId, Hello, Index, NodeId, Persistent, Record, Role, SnapshotMeta, Term, Token};
 
 /// The Raft state machine of one node.
 #[derive(Clone, Debug)]
@@ -107,6 +107,13 @@ pub struct Config {
     pub rules: &'static dyn Rules,
 }
 
+impl Config {
+    pub(super) fn min_election_timeout(&self) -> Duration {
+        let (min, _) = self.election_timeout;
+        min
+    }
+}
+
 /// A role, with the data that only this role has.
 #[derive(Clone, Debug)]
 pub enum State {
@@ -134,7 +141,16 @@ impl Tally {
 
     /// Records a reply. Returns false if it is a duplicate.
     pub fn record(&mut self, voter: NodeId, granted: bool) -> bool {
-        self.ballots.insert(voter, granted) != Some(granted)
+        let previous = self.ballots.insert(voter, granted);
+        previous != Some(granted)
+    }
+
+    pub fn has_vote_of(&self, voter: NodeId) -> bool {
+        self.ballots.get(&voter) == Some(&true)
+    }
+
+    pub fn has_denial(&self) -> bool {
+        self.votes() < self.ballots.len()
     }
 
     pub fn votes(&self) -> usize {
@@ -216,15 +232,19 @@ impl Raft {
         now: Duration,
     ) -> (Raft, Ready) {
         let base = persistent.base;
-        assert_eq!(snapshot.map_or(EntryId::ZERO, |meta| meta.last), base, "the log begins where the snapshot ends");
+        let snapshot_end = snapshot.map_or(EntryId::ZERO, |meta| meta.last);
+        assert_eq!(snapshot_end, base, "the log begins where the snapshot ends");
+
         // Extension (`trust.rs`): build the handshake. `since` is zero until the node rejoins after losing its disk.
         let disk = Disk { id: config.disk, since: EntryId::ZERO };
         let hello = Hello { node: config.id, size: config.size, cluster: None, disk };
+
+        let log = Log::recover(&mut persistent);
         let mut raft = Raft {
             now,
             current_term: persistent.current_term,
             voted_for: persistent.voted_for,
-            log: Log::recover(&mut persistent),
+            log,
             commit_index: base.index,
             leader_commit: base.index,
             last_applied: base.index,
@@ -243,21 +263,12 @@ impl Raft {
             ready: StepOutput::default(),
             config,
         };
-        let last = raft.log.last();
-        let checksum = raft.log.checksum(last.index);
-        let Config { size, new_disk, disk, .. } = raft.config;
-        let settings = raft.config.settings.clone();
-        raft.report(EventKind::Start {
-            size,
-            settings,
-            new_disk,
-            snapshot: base,
-            last,
-            sum: checksum,
-            disk: Some(disk),
-        });
+
+        raft.report_start();
         raft.reset_election_timer();
-        let ready = std::mem::take(&mut raft.ready).into_ready(&mut raft.log);
+
+        let output = std::mem::take(&mut raft.ready);
+        let ready = output.into_ready(&mut raft.log);
         (raft, ready)
     }
 
@@ -304,50 +315,68 @@ impl Raft {
     pub(super) fn set_commit_index(&mut self, index: Index) {
         let last = self.log.last().index;
         assert!(self.commit_index <= index && index <= last, "{} -> {index} of {last}", self.commit_index);
+
         self.commit_index = index;
     }
 
     /// Sets the term and the vote, and queues one record with both for the disk.
     pub(super) fn set_term_and_vote(&mut self, term: Term, voted_for: Option<NodeId>) {
+        let is_new_term = term > self.current_term;
         let is_first_vote = term == self.current_term && self.voted_for.is_none() && voted_for.is_some();
-        assert!(term > self.current_term || is_first_vote, "{voted_for:?} in t{term} after {:?}", self.voted_for);
+        assert!(is_new_term || is_first_vote, "{voted_for:?} in t{term} after {:?}", self.voted_for);
+
         self.current_term = term;
         self.voted_for = voted_for;
         self.ready.records.push(Record::Vote { term, voted_for });
+
         // Drop the queued messages of an older term.
         self.ready.messages.retain(|(_, message)| message.term == term);
     }
 
     /// Converts to follower. The term and the vote are kept, because a vote is valid for the entire term (§5.2).
-    pub(super) fn become_follower(&mut self, leader: Option<NodeId>, reason: Reason) {
+    pub(super) fn become_follower(&mut self, leader: Option<NodeId>, why: Reason) {
+        // Print pending APPEND lines now, while they still belong to the old role.
         self.report_appended();
+
         let old_role = self.role();
         let old_state = std::mem::replace(&mut self.state, State::Follower { leader });
-        if let State::Leader(leader) = old_state {
-            // The outcome of a pending write is unknown, because a later leader may still commit its entry.
-            let refusal = |index| Refusal::Unknown { id: self.log.id(index).unwrap_or_default() };
-            self.ready.refusals.extend(leader.pending_writes.into_iter().map(|(index, token)| (token, refusal(index))));
-            // A read has no effect, so its client can safely retry.
-            self.ready.refusals.extend(leader.pending_reads.into_iter().map(|(_, token)| (token, Refusal::NoLeader)));
-            self.ready.heartbeat_timer = Some(HeartbeatTimer::Stop);
-            self.last_contact = self.now;
-            self.reset_election_timer();
+        if let State::Leader(old_leader) = old_state {
+            self.end_leadership(old_leader);
         }
+
         if old_role != Role::Follower {
-            self.report(EventKind::State { from: old_role, why: reason });
+            self.report(EventKind::State { from: old_role, why });
         }
     }
 
+    /// Answers the clients that were waiting for this node as leader, and switches to a follower's timers.
+    fn end_leadership(&mut self, leader: Leader) {
+        // The outcome of a pending write is unknown, because a later leader may still commit its entry.
+        for write in leader.pending_writes {
+            let id = self.log.id(write.index).unwrap_or_default();
+            self.refuse(write.token, Refusal::Unknown { id });
+        }
+
+        // A read has no effect, so its client can safely retry.
+        for read in leader.pending_reads {
+            self.refuse(read.token, Refusal::NoLeader);
+        }
+
+        self.ready.heartbeat_timer = Some(HeartbeatTimer::Stop);
+        self.last_contact = self.now;
+        self.reset_election_timer();
+    }
+
     /// Converts to any role but follower, and reports the change. A repeated pre-vote is reported as a retry.
-    pub(super) fn change_role(&mut self, state: State, reason: Reason) {
+    pub(super) fn change_role(&mut self, state: State, why: Reason) {
         let old_role = self.role();
         self.state = state;
-        let is_retry = old_role == Role::PreCandidate && self.role() == old_role;
-        self.report(if is_retry {
-            EventKind::AskedAgain { why: reason }
+
+        if old_role == Role::PreCandidate && self.role() == Role::PreCandidate {
+            self.report(EventKind::AskedAgain { why });
         } else {
-            EventKind::State { from: old_role, why: reason }
-        });
+            self.report(EventKind::State { from: old_role, why });
+        }
     }
 
     /// Restarts the election timer. `RaftTimers::set_election` in `node/raft_loop/timers.rs` draws the random timeout.
@@ -358,6 +387,11 @@ impl Raft {
 
     pub(super) fn send(&mut self, to: NodeId, body: Body) {
         self.ready.messages.push((to, Message { term: self.current_term, body }));
+    }
+
+    /// Queues the answer that the client's request `token` has failed.
+    pub(super) fn refuse(&mut self, token: Token, refusal: Refusal) {
+        self.ready.refusals.push((token, refusal));
     }
 
     pub(super) fn peers(&self) -> Vec<NodeId> {

@@ -20,14 +20,19 @@ impl Raft {
 
     /// Returns each follower with its `next_index` and `match_index`. Empty unless this node is the leader.
     pub fn progress(&self) -> Vec<(NodeId, Index, Index)> {
-        if let State::Leader(leader) = &self.state { leader.indexes() } else { Vec::new() }
+        match &self.state {
+            State::Leader(leader) => leader.indexes(),
+            _ => Vec::new(),
+        }
     }
 
     /// Returns the nodes whose data this node does not trust, with the reason. An example is a node that has lost its
     /// data directory. The list includes this node itself if its log has diverged from the leader's.
     pub fn untrusted(&self) -> Vec<(NodeId, Distrust)> {
         let mut nodes = self.trust.untrusted(self.log.registrations());
+
         if self.diverged_at.is_some() {
+            // This reason replaces any other that is listed for this node.
             nodes.retain(|(node, _)| *node != self.config.id);
             nodes.push((self.config.id, Distrust::OtherCluster));
         }
@@ -37,10 +42,11 @@ impl Raft {
     /// Returns the time since this node last heard from its leader or, on a leader, from a majority. Returns `None` if
     /// no leader is known.
     pub fn time_since_contact(&self) -> Option<Duration> {
-        match &self.state {
-            State::Follower { leader: Some(_) } => Some(self.now.saturating_sub(self.last_contact)),
-            State::Leader(leader) => Some(self.now.saturating_sub(leader.last_majority_contact(self.now))),
-            _ => None,
-        }
+        let last_contact = match &self.state {
+            State::Follower { leader: Some(_) } => self.last_contact,
+            State::Leader(leader) => leader.last_majority_contact(self.now),
+            _ => return None,
+        };
+        Some(self.now.saturating_sub(last_contact))
     }
 }

@@ -17,16 +17,22 @@ impl Raft {
     pub(in crate::raft) fn confirm_rejection(&mut self, follower: NodeId, prev: EntryId, round: u64) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
         let Some(progress) = leader.progress.get_mut(&follower) else { return false };
+
+        // The usual case: the follower has never acknowledged `prev`.
         if prev.index > progress.acknowledged_index {
             return true;
         }
+
+        // The rejection may be older than the acknowledgement, so repeat the request in a new round.
         if round <= progress.acknowledged_round {
+            let prev_index = prev.index.max(self.log.base().index);
             progress.match_index = 0;
-            progress.probe(prev.index.max(self.log.base().index) + 1);
-            // Make this step start a new round.
+            progress.probe(prev_index + 1);
             leader.round_due = true;
             return false;
         }
+
+        // The rejection is newer, so the entry is lost.
         progress.reset_match();
         self.report_error(format!(
             "{follower} acknowledged {prev} but no longer has it: its disk lost synced data. Sending it again; do not \

@@ -26,41 +26,59 @@ impl Raft {
         leader: NodeId,
         mut request: AppendEntries,
     ) -> Option<AppendEntries> {
-        let last_index = request.last_index();
         // A real node always compares contents. Only a simulated one can have this rule turned off.
-        request.checksum.take_if(|_| !self.config.rules.compares_contents());
+        if !self.config.rules.compares_contents() {
+            request.checksum = None;
+        }
+
         // A `prev` with term 0 means that the leader has no entry at that index (see `probe_after_follower_snapshot`).
         if request.prev.term == 0 && request.prev.index > 0 {
             self.on_short_leader_log(leader, request.prev.index);
             return None;
         }
-        if request.checksum.is_some() && (1..self.log.base().index).contains(&last_index) {
+
+        // The entries that the snapshot has replaced cannot be compared.
+        let last_index = request.last_index();
+        let ends_inside_snapshot = 0 < last_index && last_index < self.log.base().index;
+        if ends_inside_snapshot && request.checksum.is_some() {
             self.request_entries_after_snapshot(leader, request.prev, request.round);
             return None;
         }
         self.skip_compacted_entries(&mut request);
-        let prev = request.prev;
+
         // Figure 2's consistency check: this log must contain `prev`.
+        let prev = request.prev;
         let prev_matches = self.config.rules.keeps_prefix(prev, self.log.id(prev.index));
         if !prev_matches && prev.index > self.known_committed() {
             // An ordinary inconsistency, after the last entry known to be committed. Step 2 of Figure 2's AppendEntries
             // rejects it.
             return Some(request);
         }
-        if let Some(entry) = if prev_matches { self.find_divergence(&request) } else { Some(prev) } {
-            self.refuse_leader_log(leader, entry, &self.describe_divergence(entry));
+        if !prev_matches {
+            self.refuse_diverged_entry(leader, prev);
             return None;
         }
-        if !self.validate_entries(leader, prev, &request.entries) {
+
+        if let Some(entry) = self.find_divergence(&request) {
+            self.refuse_diverged_entry(leader, entry);
             return None;
         }
-        // The logs now match at the index where they had diverged, so the divergence is over.
-        self.diverged_at.take_if(|index| request.checksum.is_some() && *index <= last_index);
+
+        if let Err(error) = self.validate_entries(leader, prev, &request.entries) {
+            self.report_error(error);
+            return None;
+        }
+
+        // If the logs now match at the index where they had diverged, the divergence is over.
+        let covers_divergence = self.diverged_at.is_some_and(|index| index <= last_index);
+        if covers_divergence && request.checksum.is_some() {
+            self.clear_divergence();
+        }
+
         Some(request)
     }
 
-    /// Forgets the divergence. Call it when this node becomes leader, because it then has no other leader to differ
-    /// from.
+    /// Forgets the divergence. A new leader calls this too, because it has no other leader to differ from.
     pub(in crate::raft) fn clear_divergence(&mut self) {
         self.diverged_at = None;
     }
@@ -74,78 +92,102 @@ impl Raft {
     }
 
     /// Resumes replication at `snapshot_index`, the last index in the follower's snapshot, after the follower has
-    /// rejected `prev` as compacted.
+    /// rejected the entry at `prev_index` as compacted.
     ///
     /// A leader normally has the entry at `snapshot_index`, because it has all committed entries. If it does not, it
     /// sends a `prev` with term 0, and the follower reports a divergence.
     pub(in crate::raft) fn probe_after_follower_snapshot(
         &mut self,
         follower: NodeId,
-        prev: Index,
+        prev_index: Index,
         snapshot_index: Index,
     ) {
-        let (has_entry, base, commit) =
-            (snapshot_index <= self.log.last().index, self.log.base().index, self.commit_index());
         let State::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.progress.get_mut(&follower) else { return };
-        if !has_entry {
-            let (prev, round) = (EntryId::new(snapshot_index, 0), leader.round);
-            let request =
-                Body::AppendEntries { prev, commit, heartbeat: false, round, entries: Vec::new(), sum: Some(0) };
+
+        if snapshot_index > self.log.last().index {
+            let round = leader.round;
+            let request = Body::AppendEntries {
+                prev: EntryId { index: snapshot_index, term: 0 },
+                commit: self.commit_index(),
+                heartbeat: false,
+                round,
+                entries: Vec::new(),
+                sum: Some(0),
+            };
             self.send(follower, request);
-        } else if progress.match_index < snapshot_index
-            && (progress.is_in_snapshot_mode() || progress.rejection_is_current(prev))
-        {
-            progress.probe(snapshot_index.max(base) + 1);
+            return;
+        }
+
+        let is_current = progress.is_in_snapshot_mode() || progress.rejection_is_current(prev_index);
+        if is_current && progress.match_index < snapshot_index {
+            // The leader's own snapshot may end even later.
+            let new_prev_index = snapshot_index.max(self.log.base().index);
+            progress.probe(new_prev_index + 1);
         }
     }
 
-    /// Returns the first entry of the request, including `prev`, that conflicts with a committed entry, or that has the
-    /// id of a local entry but different contents. `prev` must be in this node's log.
+    /// Returns the first entry of the request, including `prev`, at which the logs have diverged.
     fn find_divergence(&self, request: &AppendEntries) -> Option<EntryId> {
         let prev = request.prev;
-        if self.log.id(prev.index) == Some(prev)
-            && request.checksum.is_some_and(|checksum| checksum != self.log.checksum(prev.index))
+        if let Some(checksum) = request.checksum
+            && self.log.has(prev)
+            && self.log.checksum(prev.index) != checksum
         {
             return Some(prev);
         }
-        let compares_contents = self.config.rules.compares_contents();
+
+        let diverged = request.entries.iter().find(|entry| self.is_diverged(entry))?;
+        Some(diverged.id)
+    }
+
+    /// Returns true if the leader's entry conflicts with a committed entry, or has the id of a local entry but
+    /// different contents.
+    fn is_diverged(&self, leader_entry: &Entry) -> bool {
+        let Some(local) = self.log.entry(leader_entry.id.index) else { return false };
+        if local.id != leader_entry.id {
+            return local.id.index <= self.known_committed();
+        }
+
         // `chain_entry(0, entry)` is the checksum of a single entry.
-        let differs = |entry: &&Entry| match self.log.entry(entry.id.index) {
-            Some(local) if local.id == entry.id => compares_contents && chain_entry(0, local) != chain_entry(0, entry),
-            Some(local) => local.id.index <= self.known_committed(),
-            None => false,
-        };
-        request.entries.iter().find(differs).map(|entry| entry.id)
+        self.config.rules.compares_contents() && chain_entry(0, local) != chain_entry(0, leader_entry)
     }
 
     /// Handles a leader that was asked to resume after this node's snapshot, but has no entry at the snapshot's last
     /// `index`.
     fn on_short_leader_log(&mut self, leader: NodeId, index: Index) {
         if index <= self.known_committed() {
-            let leader_entry = EntryId::new(index, 0);
-            self.refuse_leader_log(leader, leader_entry, &self.describe_divergence(leader_entry));
+            self.refuse_diverged_entry(leader, EntryId { index, term: 0 });
         }
     }
 
-    /// Describes how the logs differ at `leader_entry`. Term 0 means that the leader has no entry at that index.
-    pub(in crate::raft) fn describe_divergence(&self, leader_entry: EntryId) -> String {
-        match self.log.id(leader_entry.index).unwrap_or(self.log.base()) {
-            local if leader_entry.term == 0 => format!("{local} is committed here, but the leader's log ends earlier"),
-            local if local == leader_entry => format!("both have {local}, but with different strings at or before it"),
-            local => format!("{local} is committed here, but the leader has {leader_entry}"),
-        }
+    /// Refuses the leader's log, and describes how it differs at `leader_entry`. Term 0 means that the leader has no
+    /// entry at that index.
+    pub(in crate::raft) fn refuse_diverged_entry(&mut self, leader: NodeId, leader_entry: EntryId) {
+        let local = self.log.id(leader_entry.index).unwrap_or(self.log.base());
+        let description = if leader_entry.term == 0 {
+            format!("{local} is committed here, but the leader's log ends earlier")
+        } else if local == leader_entry {
+            format!("both have {local}, but with different strings at or before it")
+        } else {
+            format!("{local} is committed here, but the leader has {leader_entry}")
+        };
+
+        self.refuse_leader_log(leader, leader_entry, &description);
     }
 
     /// Refuses a leader whose log diverges at or before `leader_entry`. The reply keeps the connection open, but the
     /// leader counts it neither as an acknowledgement nor for check-quorum.
     pub(in crate::raft) fn refuse_leader_log(&mut self, leader: NodeId, leader_entry: EntryId, description: &str) {
-        if self.diverged_at.replace(leader_entry.index).is_none() {
+        // Report only the start of a divergence.
+        if self.diverged_at.is_none() {
             self.report_error(format!(
                 "leader {leader} has a conflicting log: {description}. This node keeps its data and accepts no \
                  entries. Do not delete its data; see \"Copies of a running cluster\" in client/docs/data.md"
             ));
         }
+        self.diverged_at = Some(leader_entry.index);
+
         // `Refused` normally tells a node that it has the wrong disk id. With the leader's own disk id, it means
         // "conflicting log".
         if self.config.rules.compares_contents()

@@ -25,7 +25,10 @@ const MAX_TERM_LAG: Term = 1_000_000;
 impl Raft {
     /// Returns the committed entry that this node is waiting for, if any.
     pub(crate) fn missing_entry(&self) -> Option<EntryId> {
-        if let SavedCommit::Missing(missing) = &self.saved_commit { Some(missing.id) } else { None }
+        match &self.saved_commit {
+            SavedCommit::Missing(missing) => Some(missing.id),
+            SavedCommit::Unknown | SavedCommit::UpTo(_) => None,
+        }
     }
 
     /// Starts waiting for the entry `id`. `checksum` covers the log up to it.
@@ -38,12 +41,13 @@ impl Raft {
 
     /// Applies the election restriction (§5.4.1) to the missing entry. `last` is the candidate's last entry.
     pub(in crate::raft) fn check_log_covers_missing_entry(&self, last: EntryId) -> Result<(), Reason> {
-        match self.missing_entry() {
-            Some(missing) if !self.config.rules.up_to_date(last, missing) => {
-                Err(Reason::Other(Notice::CandidateLacksEntry { last, missing }.to_string()))
-            }
-            _ => Ok(()),
+        let Some(missing) = self.missing_entry() else { return Ok(()) };
+        if self.config.rules.up_to_date(last, missing) {
+            return Ok(());
         }
+
+        let notice = Notice::CandidateLacksEntry { last, missing };
+        Err(Reason::Other(notice.to_string()))
     }
 
     /// Tells the peers the id of this node's last entry, because they may be waiting for the missing entry too. The id
@@ -57,10 +61,9 @@ impl Raft {
 
     /// If `body` is a vote request of any term, records whether its sender lacks the missing entry too.
     pub(in crate::raft) fn record_whether_peer_lacks_entry(&mut self, from: NodeId, body: &Body) {
-        let (SavedCommit::Missing(missing), Kind::FromCandidate { last }) = (&mut self.saved_commit, body.kind())
-        else {
-            return;
-        };
+        let SavedCommit::Missing(missing) = &mut self.saved_commit else { return };
+        let Kind::FromCandidate { last: peer_last } = body.kind() else { return };
+
         // A peer lacks the entry if its log is less up-to-date than that entry. A peer also counts as lacking it if its
         // log is no more up-to-date than this node's.
         //
@@ -68,7 +71,7 @@ impl Raft {
         // log can look more up-to-date than the missing entry. The test is safe: to commit the missing entry, that
         // leader had to replicate an entry from its own term (§5.4.2). A majority has both entries, and is therefore
         // more up-to-date than this node.
-        if last < missing.id || last <= self.log.last() {
+        if peer_last < missing.id || peer_last <= self.log.last() {
             missing.peers_lacking_it.insert(from);
         } else {
             missing.peers_lacking_it.remove(&from);
@@ -82,10 +85,13 @@ impl Raft {
     /// may use the entry's term again. The wait then lasts until their log reaches that index, or the next election.
     pub(in crate::raft) fn update_missing_entry(&mut self) {
         let SavedCommit::Missing(missing) = &mut self.saved_commit else { return };
-        let (id, checksum, peers_lacking_it) = (missing.id, missing.checksum, missing.peers_lacking_it.len());
-        let is_reported = std::mem::replace(&mut missing.is_reported, true);
-        let (snapshot_end, committed) = (self.log.base(), self.log.id(self.commit_index()).unwrap_or_default());
-        if self.log.contains(id, checksum) {
+        let MissingEntry { id, checksum, is_reported: was_reported, .. } = *missing;
+        let lacking_count = missing.peers_lacking_it.len();
+        missing.is_reported = true;
+
+        let snapshot_end = self.log.base();
+        let committed = self.log.id(self.commit_index()).unwrap_or_default();
+        if self.log.has_with_checksum(id, checksum) {
             self.stop_waiting(id, Notice::EntryRecovered { id });
         } else if snapshot_end.index > id.index && snapshot_end.term >= id.term {
             // A snapshot does not list its entries, so the message cannot say that this entry was recovered.
@@ -93,9 +99,9 @@ impl Raft {
         } else if committed.index >= id.index || committed.term > id.term {
             // Terms never decrease along a log, so a committed entry of a later term also rules out the missing one.
             self.give_up(id, &format!("the cluster has committed {committed} without it"));
-        } else if peers_lacking_it == self.peers().len() {
+        } else if lacking_count == self.peers().len() {
             self.give_up(id, "no node has it");
-        } else if !is_reported {
+        } else if !was_reported {
             self.report_missing(id);
             self.restore_term(id);
         }
@@ -107,19 +113,23 @@ impl Raft {
         self.report(EventKind::Disk { text: notice.to_string() });
     }
 
+    /// Ends the wait for an entry that is definitely lost.
     fn give_up(&mut self, id: EntryId, reason: &str) {
         self.saved_commit = SavedCommit::Unknown;
-        self.report_error(format!("{}{reason}. This node continues without it", Notice::EntryLost { id }));
+
+        let notice = Notice::EntryLost { id };
+        self.report_error(format!("{notice}{reason}. This node continues without it"));
     }
 
     fn report_missing(&mut self, id: EntryId) {
-        let peers: Vec<String> = self.peers().iter().map(NodeId::to_string).collect();
+        let notice = Notice::EntryMissing { id };
+        let names: Vec<String> = self.peers().iter().map(NodeId::to_string).collect();
+        let peers = names.join(", ");
+
         self.report_error(format!(
-            "{}. Until it has the entry, it starts no election and waits for {}; help: start all nodes, unless you \
-             have just restored a backup. If a node or its disk is gone for good, stop this node and delete its file \
-             `committed`, which gives up the entry. See \"A missing entry\" in client/docs/data.md",
-            Notice::EntryMissing { id },
-            peers.join(", ")
+            "{notice}. Until it has the entry, it starts no election and waits for {peers}; help: start all nodes, \
+             unless you have just restored a backup. If a node or its disk is gone for good, stop this node and delete \
+             its file `committed`, which gives up the entry. See \"A missing entry\" in client/docs/data.md"
         ));
     }
 
@@ -127,11 +137,13 @@ impl Raft {
     /// leader. The term is stored in the log file, so it may have been lost along with the entry.
     fn restore_term(&mut self, id: EntryId) {
         let old_term = self.current_term();
-        if old_term < id.term {
-            let reason = Reason::Other(format!("entry {id} is committed"));
-            self.set_term_and_vote(id.term, None);
-            self.become_follower(None, reason.clone());
-            self.report(EventKind::Term { from: old_term, why: reason });
+        if old_term >= id.term {
+            return;
         }
+
+        let why = Reason::Other(format!("entry {id} is committed"));
+        self.set_term_and_vote(id.term, None);
+        self.become_follower(None, why.clone());
+        self.report(EventKind::Term { from: old_term, why });
     }
 }

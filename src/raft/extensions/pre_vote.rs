@@ -10,14 +10,23 @@ use crate::event::{EventKind, Reason};
 use crate::raft::ready::ElectionTimer;
 use crate::raft::state::{Raft, State, Tally};
 use crate::types::message::Body;
-use crate::types::{DiskId, EntryId, NodeId};
+use crate::types::{DiskId, EntryId, NodeId, Role, Term};
 
 impl Raft {
     /// Asks the peers whether they would vote for this node in the next term.
-    pub(in crate::raft) fn start_pre_vote(&mut self, reason: Reason) {
-        self.change_role(State::PreCandidate(Tally::new(self.config.id, self.now)), reason);
+    pub(in crate::raft) fn start_pre_vote(&mut self, why: Reason) {
+        let tally = Tally::new(self.config.id, self.now);
+        self.change_role(State::PreCandidate(tally), why);
         self.reset_election_timer();
-        self.request_votes(self.current_term() + 1, |last, voter_disk| Body::PreVote { last, voter: voter_disk });
+
+        let next_term = self.current_term() + 1;
+        for peer in self.peers() {
+            // If the peer has replaced a lost disk, the request confirms its new one (`trust.rs`).
+            let voter_disk = self.trust.readmitted_with(peer, next_term);
+            self.send(peer, Body::PreVote { last: self.log.last(), voter: voter_disk });
+        }
+
+        // In a cluster of one node, its own pre-vote is a majority.
         self.start_election_if_pre_vote_won();
     }
 
@@ -28,38 +37,54 @@ impl Raft {
     /// `disk` is set if the candidate knows that this node has lost its data and rejoined the cluster. It is the id of
     /// the data directory that this node rejoined with (`trust.rs`).
     pub(in crate::raft) fn on_pre_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
-        let (term, elapsed) = (self.current_term() + 1, self.since(self.last_contact));
-        let is_recent = self.config.rules.heard_lately(self.now - self.last_contact, self.config.heartbeat_interval);
-        let vote = match self.state {
-            State::Leader(_) => Err(Reason::Leads { leader: self.config.id, term: self.current_term() }),
-            State::Follower { leader: Some(leader) } if is_recent => {
-                Err(Reason::HeardLeader { leader, quiet: elapsed })
-            }
-            _ => self.check_vote_after_data_loss(term, last_log, disk).and_then(|()| self.check_up_to_date(last_log)),
-        };
-        self.send(candidate, Body::PreVoteReply { granted: vote.is_ok() });
-        // Log the decision.
-        self.report(match vote {
-            Ok(()) => EventKind::Granted { pre: true, to: candidate, term },
-            Err(why) => EventKind::Denied { pre: true, to: candidate, why },
-        });
+        let next_term = self.current_term() + 1;
+        let decision = self.check_pre_candidate(next_term, last_log, disk);
+        self.send(candidate, Body::PreVoteReply { granted: decision.is_ok() });
+
+        match decision {
+            Ok(()) => self.report(EventKind::Granted { pre: true, to: candidate, term: next_term }),
+            Err(why) => self.report(EventKind::Denied { pre: true, to: candidate, why }),
+        }
+    }
+
+    /// Checks whether this node would vote for the candidate in `term`. The error is the reason why it would not.
+    fn check_pre_candidate(&self, term: Term, last_log: EntryId, disk: Option<DiskId>) -> Result<(), Reason> {
+        if self.role() == Role::Leader {
+            return Err(Reason::Leads { leader: self.config.id, term: self.current_term() });
+        }
+
+        let silence = self.now - self.last_contact;
+        if let Some(leader) = self.leader()
+            && self.config.rules.heard_lately(silence, self.config.heartbeat_interval)
+        {
+            return Err(Reason::HeardLeader { leader, quiet: self.since(self.last_contact) });
+        }
+
+        self.check_vote_after_data_loss(term, last_log, disk)?;
+        self.check_up_to_date(last_log)
     }
 
     pub(in crate::raft) fn on_pre_vote_reply(&mut self, voter: NodeId, granted: bool) {
         let State::PreCandidate(tally) = &mut self.state else { return };
-        let is_first_denial = !granted && tally.votes() == tally.ballots.len();
-        if tally.record(voter, granted) {
-            self.report_vote_reply(voter, granted);
-            if is_first_denial {
-                self.retry_pre_vote_soon();
-            }
-            self.start_election_if_pre_vote_won();
+
+        let is_first_denial = !granted && !tally.has_denial();
+        let is_new = tally.record(voter, granted);
+        if !is_new {
+            return;
         }
+
+        self.report_vote_reply(voter, granted);
+        if is_first_denial {
+            self.retry_pre_vote_soon();
+        }
+        self.start_election_if_pre_vote_won();
     }
 
     fn start_election_if_pre_vote_won(&mut self) {
         let State::PreCandidate(tally) = &self.state else { return };
-        let (votes, size) = (tally.votes(), self.config.size);
+
+        let votes = tally.votes();
+        let size = self.config.size;
         if self.config.rules.wins(votes, size as usize) {
             self.start_election(Reason::PreVotes { votes, size });
         }
@@ -75,12 +100,16 @@ impl Raft {
 
     /// Steps down if no majority has replied within the minimum election timeout: there may be a new leader.
     pub(in crate::raft) fn check_quorum(&mut self) {
-        let (State::Leader(leader), true) = (&self.state, self.config.pre_vote) else { return };
-        let elapsed = self.now.saturating_sub(leader.last_majority_contact(self.now));
-        // `may_lead_for` returns the time left until the leader must step down.
-        match self.config.rules.may_lead_for(elapsed, self.config.election_timeout.0) {
-            Some(remaining) => self.arm_check_quorum(remaining),
-            None => self.become_follower(None, Reason::NoAnswers { quiet: elapsed }),
+        // The setting for pre-vote also enables check-quorum.
+        if !self.config.pre_vote {
+            return;
+        }
+        let State::Leader(leader) = &self.state else { return };
+
+        let silence = self.now.saturating_sub(leader.last_majority_contact(self.now));
+        match self.config.rules.may_lead_for(silence, self.config.min_election_timeout()) {
+            Some(time_left) => self.arm_check_quorum(time_left),
+            None => self.become_follower(None, Reason::NoAnswers { quiet: silence }),
         }
     }
 

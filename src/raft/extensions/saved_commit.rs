@@ -13,7 +13,7 @@ impl Raft {
     /// entry, the node waits to receive it again, and that `step` reports an error. An entry before the end of the
     /// snapshot is ignored.
     pub fn restore_committed(&mut self, last: EntryId, checksum: u32) {
-        if self.log.contains(last, checksum) {
+        if self.log.has_with_checksum(last, checksum) {
             self.saved_commit = SavedCommit::UpTo(last.index);
         } else if last.index > self.log.base().index {
             self.wait_for_entry(last, checksum);
@@ -22,28 +22,33 @@ impl Raft {
 
     /// Returns the highest index known to be committed, in this run or an earlier one.
     pub fn known_committed(&self) -> Index {
-        match self.saved_commit {
-            SavedCommit::UpTo(index) => self.commit_index().max(index.min(self.log.last().index)),
-            SavedCommit::Unknown | SavedCommit::Missing(_) => self.commit_index(),
-        }
+        let SavedCommit::UpTo(saved_index) = self.saved_commit else { return self.commit_index() };
+
+        let saved_in_log = saved_index.min(self.log.last().index);
+        self.commit_index().max(saved_in_log)
     }
 
     /// Returns the entries after index `applied` that are known to be committed. The result is empty if `applied` is
     /// before the log's base, which happens while the caller has yet to load a leader's snapshot.
     pub fn committed_after(&self, applied: Index) -> impl Iterator<Item = &Entry> {
+        // A range that ends at index 0 is empty.
         let last = if applied < self.log.base().index { 0 } else { self.known_committed() };
         self.log.range(applied + 1, last)
     }
 
     /// Returns the reason to refuse local reads, if this node's copy of the data may be incomplete.
     pub(crate) fn local_read_error(&self) -> Option<String> {
+        // The cluster believes that this node has lost its data directory (`trust.rs`).
+        if self.trust.is_rejected(self.leader(), self.log.registrations()) {
+            return Some("the cluster does not trust its disk".into());
+        }
+
+        // A diverged log is never repaired by a leader, and its data may exist nowhere else. Keep it readable.
+        if self.diverged_at.is_some() {
+            return None;
+        }
+
         match &self.saved_commit {
-            // The cluster believes that this node has lost its data directory (`trust.rs`).
-            _ if self.trust.is_rejected(self.leader(), self.log.registrations()) => {
-                Some("the cluster does not trust its disk".into())
-            }
-            // A diverged log is never repaired by a leader, and its data may exist nowhere else. Keep it readable.
-            _ if self.diverged_at.is_some() => None,
             SavedCommit::Unknown => Some("it does not know yet which entries are committed".into()),
             // `client status` reads the id from the end of this text, because the status cannot get a new field.
             SavedCommit::Missing(missing) => Some(format!("it is missing committed entry {}", missing.id)),
@@ -67,12 +72,14 @@ impl Raft {
     /// entries that earlier leaders have committed (§8).
     pub(in crate::raft) fn update_saved_commit(&mut self) {
         self.update_missing_entry();
+        if !matches!(self.saved_commit, SavedCommit::Unknown) {
+            return;
+        }
+
         let index = self.commit_index();
-        if matches!(self.saved_commit, SavedCommit::Unknown)
-            && self.leader().is_some()
-            && index >= self.leader_commit
-            && self.log.id(index).is_some_and(|id| id.term == self.current_term())
-        {
+        let has_caught_up = self.leader().is_some() && index >= self.leader_commit;
+        let is_from_current_term = self.log.term_at(index) == self.current_term();
+        if has_caught_up && is_from_current_term {
             self.saved_commit = SavedCommit::UpTo(index);
         }
     }

@@ -13,9 +13,23 @@ impl Raft {
     /// connection's handshake (`hello`). A message from an older term is ignored, so it does not delay an election.
     pub(in crate::raft) fn on_partial_message(&mut self, hello: &Hello, term: Term) {
         let from = hello.node;
-        let could_be_leader = self.peers().contains(&from) && self.leader().is_none_or(|leader| leader == from);
-        if term == self.current_term() && could_be_leader && self.check_sender(hello, None) && self.accept_leader(from)
-        {
+        if term != self.current_term() || !self.peers().contains(&from) {
+            return;
+        }
+
+        let has_other_leader = self.leader().is_some_and(|leader| leader != from);
+        if has_other_leader {
+            return;
+        }
+
+        let is_trusted = self.check_sender(hello, None);
+        if !is_trusted {
+            return;
+        }
+
+        // `accept_leader` resets the election timer.
+        let is_accepted = self.accept_leader(from);
+        if is_accepted {
             self.send(from, Body::Receiving);
         }
     }

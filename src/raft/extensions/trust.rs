@@ -13,7 +13,7 @@ use crate::raft::ready::Refusal;
 use crate::raft::state::{Raft, State};
 use crate::trust::{Readmission, SenderTrust};
 use crate::types::message::{Body, Kind, Message};
-use crate::types::{Command, Disk, DiskId, EntryId, Hello, Identity, Index, NodeId, Record, Role, Term, Token};
+use crate::types::{Command, DiskId, EntryId, Hello, Identity, Index, NodeId, Record, Role, Term, Token};
 
 impl Raft {
     /// Returns the handshake line that this node sends on each connection. Send it only after the last step is synced,
@@ -41,18 +41,25 @@ impl Raft {
     /// Returns true if the sender is trusted. Otherwise the sender may be sent a refusal, and its message must be
     /// ignored.
     pub(in crate::raft) fn check_sender(&mut self, from: &Hello, message: Option<&Message>) -> bool {
-        let node = from.node;
+        let peer = from.node;
         match self.trust.check_sender(from, message, self.log.registrations()) {
             SenderTrust::Trusted => true,
             SenderTrust::Replaced => {
                 // The peer has returned with another disk. Drop the queued replies to it, because a vote for the old
                 // process must not elect the new one.
-                self.ready.messages.retain(|(to, message)| *to != node || message.body.kind() != Kind::Answer);
+                self.ready.messages.retain(|(to, message)| {
+                    let is_reply_to_peer = *to == peer && message.body.kind() == Kind::Answer;
+                    !is_reply_to_peer
+                });
                 true
             }
             SenderTrust::Untrusted { complaint: error, refuse: registered_disk } => {
-                error.iter().for_each(|error| self.report_repeated_error(error));
-                registered_disk.into_iter().for_each(|disk| self.send(node, Body::Refused { disk }));
+                if let Some(error) = error {
+                    self.report_repeated_error(&error);
+                }
+                if let Some(disk) = registered_disk {
+                    self.send(peer, Body::Refused { disk });
+                }
                 false
             }
         }
@@ -69,7 +76,9 @@ impl Raft {
 
     /// Handles a peer's notice that it does not trust this node's disk.
     pub(in crate::raft) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
-        let Some((error, must_step_down)) = self.trust.on_refusal(from, disk, self.log.registrations()) else { return };
+        let outcome = self.trust.on_refusal(from, disk, self.log.registrations());
+        let Some((error, must_step_down)) = outcome else { return };
+
         self.report_repeated_error(&error);
         if must_step_down {
             self.step_down_if_ineligible();
@@ -110,17 +119,19 @@ impl Raft {
 
     /// Returns true if this node must not start an election, because it has lost its disk or a committed entry.
     pub(in crate::raft) fn has_lost_data(&self) -> bool {
-        self.missing_entry().is_some() || self.check_may_vote(self.current_term() + 1).is_err()
+        let next_term = self.current_term() + 1;
+        self.missing_entry().is_some() || self.check_may_vote(next_term).is_err()
     }
 
     /// Handles an election timeout on a node that has lost data, and so must not start an election. The leader seems to
     /// be down, so the node forgets it, and no longer redirects clients to it.
     pub(in crate::raft) fn on_timeout_after_data_loss(&mut self) {
         self.reset_election_timer();
+
         if self.missing_entry().is_some() {
             self.announce_last_entry();
-        } else if let State::Follower { leader } = &mut self.state {
-            *leader = None;
+        } else if self.role() == Role::Follower {
+            self.state = State::Follower { leader: None };
         }
     }
 
@@ -138,29 +149,33 @@ impl Raft {
 
     /// On a leader, appends an entry that registers newly seen disks.
     pub(in crate::raft) fn register_disks(&mut self) {
-        let State::Leader(_) = self.state else { return };
-        let Some(command) = self.disks_to_register() else { return };
-        // `NamesDisks` labels the entry as a disk registration in the log output.
-        self.append_internal_entry(command, Source::NamesDisks);
+        if self.role() != Role::Leader {
+            return;
+        }
+
+        if let Some(command) = self.disks_to_register() {
+            // `NamesDisks` labels the entry as a disk registration in the log output.
+            self.append_internal_entry(command, Source::NamesDisks);
+        }
     }
 
     /// Handles a client's request to trust `node` again, with its current disk. `token` identifies the request.
     pub(in crate::raft) fn on_readmit(&mut self, token: Token, node: NodeId) {
         let is_leader = self.role() == Role::Leader;
-        let refusal = match self.trust.decide_readmission(node, is_leader, self.log.registrations()) {
-            Readmission::AskLeader => return self.redirect_to_leader(token),
-            Readmission::NotRefused => Refusal::NotRefused { node },
-            Readmission::Cannot(reason) => Refusal::CannotReadmit { why: reason },
+        match self.trust.decide_readmission(node, is_leader, self.log.registrations()) {
+            Readmission::AskLeader => self.redirect_to_leader(token),
+            Readmission::NotRefused => self.refuse(token, Refusal::NotRefused { node }),
+            Readmission::Cannot(why) => self.refuse(token, Refusal::CannotReadmit { why }),
             Readmission::With(disk) => {
                 let old_last = self.log.last();
                 self.propose(token, Command::Readmit { node, disk });
+
+                // `propose` appends nothing if the leader is too busy.
                 if self.log.last() != old_last {
                     self.reset_progress(node);
                 }
-                return;
             }
-        };
-        self.ready.refusals.push((token, refusal));
+        }
     }
 
     /// Forgets the entries that the node acknowledged with its lost disk.
@@ -173,12 +188,15 @@ impl Raft {
 
     /// Adopts the cluster id and the registered disks from committed entries, or from an installed snapshot.
     pub(in crate::raft) fn update_identity(&mut self, identity: Identity) {
-        let Some(readmitted) = self.trust.update_identity(identity, self.log.registrations()) else { return };
+        let change = self.trust.update_identity(identity, self.log.registrations());
+        let Some(readmitted_nodes) = change else { return };
+
         self.ready.records.push(Record::Identity(self.identity().clone()));
-        for (peer, Disk { id: disk, since: entry }) in readmitted {
-            self.report(EventKind::Readmitted { peer, by: entry, disk });
+        for (peer, disk) in readmitted_nodes {
+            self.report(EventKind::Readmitted { peer, by: disk.since, disk: disk.id });
             self.reset_progress(peer);
         }
+
         self.step_down_if_ineligible();
     }
 }

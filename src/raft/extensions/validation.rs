@@ -19,19 +19,26 @@ impl Raft {
     /// (`trust.rs`).
     pub(in crate::raft) fn validate_and_dispatch(&mut self, hello: &Hello, message: Message) {
         let from = hello.node;
-        if from == self.config.id || from.0 == 0 || from.0 > self.config.size {
-            return self.report_error(format!("message from {from}, which is not a peer in this cluster; ignored"));
+        let NodeId(number) = from;
+        let is_member = (1..=self.config.size).contains(&number);
+        if !is_member || from == self.config.id {
+            self.report_error(format!("message from {from}, which is not a peer in this cluster; ignored"));
+            return;
         }
-        let is_trusted = self.check_sender(hello, Some(&message));
+
         // Drop the message if its sender is untrusted. Tests can replace `rules` to inject a bug here.
+        let is_trusted = self.check_sender(hello, Some(&message));
         let Some(message) = self.config.rules.heeds(message, is_trusted) else { return };
-        if message.term > self.current_term().saturating_add(MAX_TERM_JUMP) {
-            return self.report_error(format!(
-                "{from} reports t{}, which is impossibly far ahead of t{}; ignored. Stop whatever sends it",
-                message.term,
-                self.current_term()
+
+        let term = self.current_term();
+        if message.term > term.saturating_add(MAX_TERM_JUMP) {
+            self.report_error(format!(
+                "{from} reports t{}, which is impossibly far ahead of t{term}; ignored. Stop whatever sends it",
+                message.term
             ));
+            return;
         }
+
         match message.body {
             // The peer says this node has lost its data or has a conflicting log. This bypasses Raft's term check.
             Body::Refused { disk } => self.on_refused(from, disk),
@@ -39,50 +46,74 @@ impl Raft {
         }
     }
 
-    /// Returns true if the indexes are consecutive, and the terms neither decrease nor exceed the current term.
-    pub(in crate::raft) fn validate_entries(&mut self, leader: NodeId, mut prev: EntryId, entries: &[Entry]) -> bool {
+    /// Checks that the indexes are consecutive, and that the terms neither decrease nor exceed the current term.
+    pub(in crate::raft) fn validate_entries(
+        &self,
+        leader: NodeId,
+        mut prev: EntryId,
+        entries: &[Entry],
+    ) -> Result<(), String> {
         let term = self.current_term();
-        for &Entry { id, .. } in entries {
-            if id.index != prev.index + 1 || id.term < prev.term || id.term > term {
-                self.report_error(format!("append-entries from {leader}: entry {id} after {prev} in t{term}; ignored"));
-                return false;
+        for entry in entries {
+            let id = entry.id;
+            let is_next_index = id.index == prev.index + 1;
+            let is_possible_term = prev.term <= id.term && id.term <= term;
+            if !is_next_index || !is_possible_term {
+                return Err(format!("append-entries from {leader}: entry {id} after {prev} in t{term}; ignored"));
             }
             prev = id;
         }
-        true
+        Ok(())
     }
 
-    /// Returns true if the chunk ends within its snapshot, and the snapshot's last entry is plausible.
-    pub(in crate::raft) fn validate_chunk(&mut self, leader: NodeId, meta: SnapshotMeta, chunk_end: u64) -> bool {
+    /// Checks that the chunk ends within its snapshot, and that the snapshot's last entry is plausible.
+    pub(in crate::raft) fn validate_chunk(
+        &self,
+        leader: NodeId,
+        meta: SnapshotMeta,
+        chunk_end: u64,
+    ) -> Result<(), String> {
         let last = meta.last;
         let problem = if last.index > MAX_SNAPSHOT_INDEX {
             "impossibly high index"
         } else if last.term > self.current_term() || chunk_end > meta.bytes {
             "invalid chunk"
         } else {
-            return true;
+            return Ok(());
         };
-        self.report_error(format!(
-            "install-snapshot from {leader}: {problem} for the snapshot through {last}; ignored"
-        ));
-        false
+        Err(format!("install-snapshot from {leader}: {problem} for the snapshot through {last}; ignored"))
     }
 
-    /// Returns false if `body` replies to an AppendEntries that this leader cannot have sent, because its index or its
-    /// round is too high. The round is a counter that each AppendEntries carries, and that the reply echoes.
-    pub(in crate::raft) fn validate_reply(&mut self, from: NodeId, body: &Body) -> bool {
-        let State::Leader(leader) = &self.state else { return true };
-        let (last, last_round) = (self.log.last().index, leader.round);
-        self.report_error(match *body {
-            Body::Matched { index, round } if index > last || round > last_round => format!(
-                "{from} acknowledges index {index} and round {round}, but the last index is {last} and the last \
+    /// Fails if `body` replies to an AppendEntries that this leader cannot have sent, because its index or its round is
+    /// too high. The round is a counter that each AppendEntries carries, and that the reply echoes.
+    pub(in crate::raft) fn validate_reply(&self, from: NodeId, body: &Body) -> Result<(), String> {
+        let State::Leader(leader) = &self.state else { return Ok(()) };
+
+        let last_index = self.log.last().index;
+        let last_round = leader.round;
+        match *body {
+            Body::Matched { index, round } if index > last_index || round > last_round => Err(format!(
+                "{from} acknowledges index {index} and round {round}, but the last index is {last_index} and the last \
                  round is {last_round}"
-            ),
+            )),
             Body::Rejected { round, .. } if round > last_round => {
-                format!("{from} answers round {round}, but the last round is {last_round}")
+                Err(format!("{from} answers round {round}, but the last round is {last_round}"))
             }
-            _ => return true,
-        });
-        false
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that this node's term and log can still grow, as they must if it is elected.
+    pub(in crate::raft) fn check_number_limits(&self) -> Result<(), String> {
+        let term = self.current_term();
+        if term >= MAX_NUMBER {
+            return Err(format!("t{term} is the highest possible term; help: start a new cluster"));
+        }
+
+        // A leader must append an entry. Releases up to 0.8.0 stored a peer's snapshot whatever its last index was.
+        if self.log.last().index >= MAX_NUMBER {
+            return Err("the log ends at the highest possible index; help: start a new cluster".into());
+        }
+        Ok(())
     }
 }
