@@ -32,8 +32,12 @@ use crate::types::{
 };
 pub use rules::TrustRules;
 
-/// The committed and uncommitted log entries that register disks or readmit a node. Excludes compacted entries.
+/// The committed and uncommitted log entries that register disks or readmit a node. Excludes compacted entries. The log
+/// keeps them, and passes them to the methods of [`Trust`] as `disk_entries`.
 pub type DiskEntries = BTreeMap<Index, Entry>;
+
+/// Stands for the term of a node's newest entry if no message shows it.
+const UNKNOWN_LOG_TERM: Term = 0;
 
 /// One node's view of which disks are trusted, including its own.
 #[derive(Clone, Debug)]
@@ -80,12 +84,11 @@ pub enum Readmission {
 
 impl Trust {
     pub fn new(local: Hello, identity: Identity, rules: &'static dyn TrustRules) -> Trust {
-        let untrusted = BTreeMap::new();
         Trust {
             local,
             rules,
             identity,
-            untrusted,
+            untrusted: BTreeMap::new(),
             refused_by: BTreeSet::new(),
             last_hello: BTreeMap::new(),
             data_dir: None,
@@ -94,9 +97,12 @@ impl Trust {
 
     /// Returns the hello that this node sends as the first line of each connection.
     pub fn hello(&self) -> Hello {
-        let registered =
-            self.identity.disks.get(&self.local.node).filter(|registered| registered.id == self.local.disk.id);
-        Hello { cluster: self.identity.cluster, disk: *registered.unwrap_or(&self.local.disk), ..self.local }
+        // The registration of this node's disk also says when it was readmitted.
+        let disk = match self.identity.disks.get(&self.local.node) {
+            Some(registered) if registered.id == self.local.disk.id => *registered,
+            _ => self.local.disk,
+        };
+        Hello { cluster: self.identity.cluster, disk, ..self.local }
     }
 
     pub fn identity(&self) -> &Identity {
@@ -112,33 +118,51 @@ impl Trust {
     /// Returns the peer's disk for display, or `None` if the peer is not currently trusted. Untrusted disks are
     /// displayed only in error messages.
     pub fn trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
-        self.last_hello.get(&peer).filter(|_| !self.untrusted.contains_key(&peer)).map(|hello| hello.disk.id)
+        if self.untrusted.contains_key(&peer) {
+            return None;
+        }
+        self.last_trusted_disk_of(peer)
     }
 
     /// Checks whether the sender of a message is trusted, and records its hello. `message` is `None` if only the hello
     /// has arrived, or if the message is still incomplete.
-    pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> SenderTrust {
-        let node = from.node;
-        let Some(reason) = self.distrust_reason(from, message.map_or(0, Message::proven_log_term), log) else {
-            self.untrusted.remove(&node);
-            let prev = self.last_hello.get(&node).copied();
-            // A peer has two connections, so its hello from before a readmission may arrive after the new one. Keep the
-            // newer hello.
-            let newer = prev.filter(|prev| prev.disk.id == from.disk.id && prev.disk.since > from.disk.since);
-            self.last_hello.insert(node, newer.unwrap_or(*from));
-            if prev.is_none_or(|prev| prev.disk.id == from.disk.id) {
-                return SenderTrust::Trusted;
-            }
-            self.refused_by.remove(&node);
-            return SenderTrust::Replaced;
+    pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, disk_entries: &DiskEntries) -> SenderTrust {
+        let log_term = message.map_or(UNKNOWN_LOG_TERM, Message::proven_log_term);
+        let Some(reason) = self.distrust_reason(from, log_term, disk_entries) else {
+            return self.record_trusted_sender(from);
         };
-        self.untrusted.insert(node, *from);
+        self.untrusted.insert(from.node, *from);
+
+        // This state is temporary, and no error.
         if reason == Distrust::BeingReadmitted {
             return SenderTrust::Untrusted { complaint: None, refuse: None };
         }
-        let should_refuse = !matches!(message, Some(Message { body: Body::Refused { .. }, .. }));
-        let refuse = self.registered_disk(node, log).filter(|_| should_refuse);
-        SenderTrust::Untrusted { complaint: Some(self.untrusted_error(from, reason, log)), refuse }
+
+        // Never answer a refusal with a refusal, or two nodes could exchange them forever.
+        let is_refusal = message.is_some_and(|message| matches!(message.body, Body::Refused { .. }));
+        let refuse = if is_refusal { None } else { self.registered_disk(from.node, disk_entries) };
+        let error = self.untrusted_error(from, reason, disk_entries);
+        SenderTrust::Untrusted { complaint: Some(error), refuse }
+    }
+
+    fn record_trusted_sender(&mut self, hello: &Hello) -> SenderTrust {
+        let node = hello.node;
+        self.untrusted.remove(&node);
+
+        match self.last_hello.get(&node) {
+            Some(previous) if previous.disk.id != hello.disk.id => {
+                self.last_hello.insert(node, *hello);
+                self.refused_by.remove(&node);
+                SenderTrust::Replaced
+            }
+            // A peer has two connections, so its hello from before a readmission may arrive after the new one. Keep the
+            // newer hello.
+            Some(previous) if previous.disk.since > hello.disk.since => SenderTrust::Trusted,
+            _ => {
+                self.last_hello.insert(node, *hello);
+                SenderTrust::Trusted
+            }
+        }
     }
 
     /// Forgets that the peer is untrusted or has refused this node. Called when a connection to or from the peer
@@ -153,47 +177,68 @@ impl Trust {
     ///
     /// Only a node that has no cluster id yet must stop. If it did not, two nodes that have lost their disks could form
     /// a new cluster next to the old one.
-    pub fn on_refusal(&mut self, peer: NodeId, disk: DiskId, log: &DiskEntries) -> Option<(String, bool)> {
-        let Hello { node, disk: Disk { id: local_disk, .. }, .. } = self.local;
-        if disk == local_disk || self.self_distrust_reason(log).is_some() {
+    pub fn on_refusal(&mut self, peer: NodeId, disk: DiskId, disk_entries: &DiskEntries) -> Option<(String, bool)> {
+        let node = self.local.node;
+        let local_disk = self.local.disk.id;
+        if disk == local_disk || self.self_distrust_reason(disk_entries).is_some() {
             return None;
         }
         self.refused_by.insert(peer);
-        if !self.rules.believes_refusal(self.identity.cluster.is_some()) {
-            let text =
-                format!("{peer} does not trust this node's disk, and expects disk {disk}; this may be temporary");
-            return Some((text, false));
-        }
-        let location = self.data_dir.as_ref().map_or(String::new(), |dir| format!(" in {dir}"));
-        let text = format!(
-            "{peer} expects this node to have disk {disk}, but it has disk {local_disk}{location}, so it neither votes \
-             nor starts elections; help: restore its old data directory or, if a majority still has its disks, run \
-             `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
-        );
-        Some((text, true))
+
+        let must_stop = self.believes_refusals();
+        let text = if must_stop {
+            let location = match &self.data_dir {
+                Some(dir) => format!(" in {dir}"),
+                None => String::new(),
+            };
+            format!(
+                "{peer} expects this node to have disk {disk}, but it has disk {local_disk}{location}, so it neither \
+                 votes nor starts elections; help: restore its old data directory or, if a majority still has its \
+                 disks, run `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
+            )
+        } else {
+            format!("{peer} does not trust this node's disk, and expects disk {disk}; this may be temporary")
+        };
+        Some((text, must_stop))
+    }
+
+    /// Returns true if a peer's refusal stops this node from voting. It does only while the node has no cluster id.
+    fn believes_refusals(&self) -> bool {
+        let knows_cluster = self.identity.cluster.is_some();
+        self.rules.believes_refusal(knows_cluster)
     }
 
     /// Checks whether this node may vote in `term`, for itself or for another node. A node that has lost its disk does
     /// not know which votes it has already cast, so it may vote only in terms after its readmission.
-    pub fn may_vote_in(&self, term: Term, log: &DiskEntries) -> Result<(), Reason> {
-        if self.self_distrust_reason(log).is_some() {
+    pub fn may_vote_in(&self, term: Term, disk_entries: &DiskEntries) -> Result<(), Reason> {
+        if self.self_distrust_reason(disk_entries).is_some() {
             return Err(Reason::OtherDisk);
         }
-        // A peer's refusal stops this node from voting only while it has no cluster id (see `on_refusal`).
-        let honors_refusals = self.rules.believes_refusal(self.identity.cluster.is_some());
-        if let Some(peer) = self.refused_by.first().filter(|_| honors_refusals) {
+
+        if let Some(peer) = self.refused_by.first()
+            && self.believes_refusals()
+        {
             return Err(Reason::NewDisk { peer: *peer });
         }
+
         let readmit_term = self.identity.last_readmission(self.local.node).term;
-        // `CameBack` means that this node was readmitted in `term` or later.
-        if term <= readmit_term { Err(Reason::CameBack { term: readmit_term }) } else { Ok(()) }
+        if term <= readmit_term {
+            return Err(Reason::CameBack { term: readmit_term });
+        }
+        Ok(())
     }
 
     /// Returns whether this node's disk is untrusted according to its own log, or was refused by the leader. If there
     /// is no leader, any peer's refusal counts.
-    pub(crate) fn is_rejected(&self, leader: Option<NodeId>, log: &DiskEntries) -> bool {
-        let is_relevant = |peer: &NodeId| leader.is_none_or(|leader| leader == *peer);
-        self.self_distrust_reason(log).is_some() || self.refused_by.iter().any(is_relevant)
+    pub(crate) fn is_rejected(&self, leader: Option<NodeId>, disk_entries: &DiskEntries) -> bool {
+        if self.self_distrust_reason(disk_entries).is_some() {
+            return true;
+        }
+
+        match leader {
+            Some(leader) => self.refused_by.contains(&leader),
+            None => !self.refused_by.is_empty(),
+        }
     }
 
     /// Returns whether a vote from this peer counts in `term`. It does not if the peer was readmitted in `term` or
@@ -208,95 +253,149 @@ impl Trust {
     /// Returns the disk with which the peer was readmitted. Returns `None` if the peer was never readmitted, or if its
     /// vote does not count in `term`.
     pub fn readmitted_with(&self, peer: NodeId, term: Term) -> Option<DiskId> {
-        let disk = self.identity.disks.get(&peer).filter(|disk| disk.since > EntryId::ZERO)?;
-        self.vote_counts(peer, term).then_some(disk.id)
+        let disk = self.identity.disks.get(&peer)?;
+        let was_readmitted = disk.since > EntryId::ZERO;
+        if was_readmitted && self.vote_counts(peer, term) { Some(disk.id) } else { None }
     }
 
     /// Returns a command that registers all known but unregistered disks, or `None` if there are none. The first such
     /// command also sets the cluster id.
-    pub fn disks_to_register(&self, log: &DiskEntries) -> Option<Command> {
-        // Skip processes of other clusters. The cluster id may come from an uncommitted entry. That is safe, because a
-        // leader's log contains all entries that were committed in earlier terms.
-        let cluster = self.cluster(log);
-        let in_cluster = |hello: &&Hello| hello.cluster.is_none() || hello.cluster == cluster;
-        let known_disks =
-            self.last_hello.values().chain([&self.local]).filter(in_cluster).map(|hello| (hello.node, hello.disk.id));
-        let mut disks: BTreeMap<_, _> =
-            known_disks.filter(|(node, _)| self.registered_disk(*node, log).is_none()).collect();
-        let is_first = cluster.is_none();
-        if is_first {
-            // With a log from data format 1, the identity also has disks that were only seen in hellos. Register them
-            // too.
-            let seen_disks = self.identity.disks.iter().filter(|(_, disk)| disk.since == EntryId::ZERO);
-            disks.extend(seen_disks.map(|(node, disk)| (*node, disk.id)));
+    pub fn disks_to_register(&self, disk_entries: &DiskEntries) -> Option<Command> {
+        // The cluster id may come from an uncommitted entry. That is safe, because a leader's log contains all entries
+        // that were committed in earlier terms.
+        let cluster = self.cluster(disk_entries);
+
+        let mut disks = BTreeMap::new();
+        for hello in self.last_hello.values().chain([&self.local]) {
+            let is_in_other_cluster = hello.cluster.is_some() && hello.cluster != cluster;
+            if !is_in_other_cluster && self.registered_disk(hello.node, disk_entries).is_none() {
+                disks.insert(hello.node, hello.disk.id);
+            }
         }
-        let cluster = is_first.then_some(ClusterId(self.local.disk.id.0));
-        (is_first || !disks.is_empty()).then(|| Command::Names(Names { cluster, disks }.into()))
+
+        if cluster.is_none() {
+            return Some(self.first_registration(disks));
+        }
+        if disks.is_empty() {
+            return None;
+        }
+        Some(Command::Names(Names { cluster: None, disks }.into()))
+    }
+
+    /// Returns the command that registers `disks` and creates the cluster. This node's disk id becomes the cluster id.
+    fn first_registration(&self, mut disks: BTreeMap<NodeId, DiskId>) -> Command {
+        // With a log from data format 1, the identity also has disks that were only seen in hellos. Register them too.
+        for (node, disk) in &self.identity.disks {
+            if disk.since == EntryId::ZERO {
+                disks.insert(*node, disk.id);
+            }
+        }
+
+        let DiskId(number) = self.local.disk.id;
+        let names = Names { cluster: Some(ClusterId(number)), disks };
+        Command::Names(names.into())
     }
 
     /// Decides a client's request to readmit `node` with its new disk. `is_leader` refers to this node.
-    pub fn decide_readmission(&self, node: NodeId, is_leader: bool, log: &DiskEntries) -> Readmission {
-        let peer_hello = self.untrusted.get(&node);
-        let reason = peer_hello.and_then(|hello| self.distrust_reason(hello, 0, log));
-        match (self.lost_majority_error(log), peer_hello.zip(reason)) {
-            (Some(reason), _) => Readmission::Cannot(format!("cannot readmit {node}: {reason}")),
-            _ if !is_leader => Readmission::AskLeader,
-            _ if let Some(other) = self.pending_readmit_node(log) => Readmission::Cannot(format!(
+    pub fn decide_readmission(&self, node: NodeId, is_leader: bool, disk_entries: &DiskEntries) -> Readmission {
+        if let Some(error) = self.lost_majority_error(disk_entries) {
+            return Readmission::Cannot(format!("cannot readmit {node}: {error}"));
+        }
+        if !is_leader {
+            return Readmission::AskLeader;
+        }
+        if let Some(other) = self.pending_readmit_node(disk_entries) {
+            return Readmission::Cannot(format!(
                 "{other} is already being readmitted; wait until a majority of the other nodes has committed that"
-            )),
-            (_, None) => Readmission::NotRefused,
-            (_, Some((_, Distrust::OtherCluster))) => Readmission::Cannot(format!(
+            ));
+        }
+
+        let Some(hello) = self.untrusted.get(&node) else { return Readmission::NotRefused };
+        match self.distrust_reason(hello, UNKNOWN_LOG_TERM, disk_entries) {
+            None => Readmission::NotRefused,
+            Some(Distrust::OtherCluster) => Readmission::Cannot(format!(
                 "{node} has the data directory of another cluster; start it with its own directory or an empty one"
             )),
-            (_, Some((peer_hello, _))) => Readmission::With(peer_hello.disk.id),
+            Some(_) => Readmission::With(hello.disk.id),
         }
     }
 
     /// Returns the identity that results from committing the entries `first..=last`, or `None` if none of them concerns
     /// disks.
-    pub fn identity_after_commit(&self, first: Index, last: Index, log: &DiskEntries) -> Option<Identity> {
-        let mut entries = log.range(first..=last).map(|(_, entry)| entry).peekable();
-        entries.peek()?;
+    pub fn identity_after_commit(&self, first: Index, last: Index, disk_entries: &DiskEntries) -> Option<Identity> {
+        let committed: Vec<&Entry> = disk_entries.range(first..=last).map(|(_, entry)| entry).collect();
+        if committed.is_empty() {
+            return None;
+        }
+
         let mut identity = self.identity.clone();
-        entries.for_each(|entry| identity.apply(entry));
+        for entry in committed {
+            identity.apply(entry);
+        }
         Some(identity)
     }
 
     /// Replaces the identity with a newly committed one. Returns the nodes that it readmits, or `None` if it is
     /// unchanged.
-    pub fn update_identity(&mut self, identity: Identity, log: &DiskEntries) -> Option<Vec<(NodeId, Disk)>> {
-        let previous = std::mem::replace(&mut self.identity, identity);
-        if previous == self.identity {
+    pub fn update_identity(&mut self, identity: Identity, disk_entries: &DiskEntries) -> Option<Vec<(NodeId, Disk)>> {
+        if identity == self.identity {
             return None;
         }
-        if previous.last_readmission(self.local.node) < self.identity.last_readmission(self.local.node) {
+        let previous = std::mem::replace(&mut self.identity, identity);
+
+        // This node's own readmission ends the refusals of its peers.
+        let local_node = self.local.node;
+        if self.identity.last_readmission(local_node) > previous.last_readmission(local_node) {
             self.refused_by.clear();
         }
-        let nodes = std::mem::take(&mut self.untrusted);
-        self.untrusted = nodes.into_iter().filter(|(_, hello)| self.distrust_reason(hello, 0, log).is_some()).collect();
-        let disks = self.identity.disks.iter().map(|(node, disk)| (*node, *disk));
-        Some(disks.filter(|(node, disk)| disk.since > previous.last_readmission(*node)).collect())
+
+        // Judge the untrusted peers again, with the new identity.
+        for (node, hello) in std::mem::take(&mut self.untrusted) {
+            if self.distrust_reason(&hello, UNKNOWN_LOG_TERM, disk_entries).is_some() {
+                self.untrusted.insert(node, hello);
+            }
+        }
+
+        let mut readmitted = Vec::new();
+        for (node, disk) in &self.identity.disks {
+            if disk.since > previous.last_readmission(*node) {
+                readmitted.push((*node, *disk));
+            }
+        }
+        Some(readmitted)
     }
 
     /// Returns the nodes that this node does not trust, each with the reason.
-    pub fn untrusted(&self, log: &DiskEntries) -> Vec<(NodeId, Distrust)> {
-        let reason = |node: NodeId| match self.untrusted.get(&node) {
-            _ if node == self.local.node => self.self_distrust_reason(log).or(self.unregistered_reason(node)),
-            Some(hello) => self.distrust_reason(hello, 0, log),
-            None => self.unregistered_reason(node).or(self.being_readmitted_reason(node, log)),
-        };
-        let nodes = (1..=self.local.size).map(NodeId);
-        nodes.filter_map(|node| Some((node, reason(node)?))).collect()
+    pub fn untrusted(&self, disk_entries: &DiskEntries) -> Vec<(NodeId, Distrust)> {
+        let mut nodes = Vec::new();
+        for node in (1..=self.local.size).map(NodeId) {
+            // If two reasons apply, `or` selects the first.
+            let reason = if node == self.local.node {
+                self.self_distrust_reason(disk_entries).or(self.unregistered_reason(node))
+            } else if let Some(hello) = self.untrusted.get(&node) {
+                self.distrust_reason(hello, UNKNOWN_LOG_TERM, disk_entries)
+            } else {
+                self.unregistered_reason(node).or(self.being_readmitted_reason(node, disk_entries))
+            };
+
+            if let Some(reason) = reason {
+                nodes.push((node, reason));
+            }
+        }
+        nodes
     }
 
     /// Returns the error message to log about the untrusted sender `from`.
-    fn untrusted_error(&self, from: &Hello, reason: Distrust, log: &DiskEntries) -> String {
-        let (node, disk) = (from.node, from.disk.id);
-        let prefix = format!("{node} connected with unknown disk {disk}");
-        match (reason, self.lost_majority_error(log)) {
-            (Distrust::OtherCluster, _) => from.cluster_mismatch(&self.hello()).unwrap_or_default(),
-            (_, Some(majority_error)) => format!("{prefix}: ignored; {majority_error}"),
-            _ => format!(
+    fn untrusted_error(&self, from: &Hello, reason: Distrust, disk_entries: &DiskEntries) -> String {
+        if reason == Distrust::OtherCluster {
+            return from.cluster_mismatch(&self.hello()).unwrap_or_default();
+        }
+
+        let node = from.node;
+        let prefix = format!("{node} connected with unknown disk {}", from.disk.id);
+        match self.lost_majority_error(disk_entries) {
+            Some(majority_error) => format!("{prefix}: ignored; {majority_error}"),
+            None => format!(
                 "{prefix} and is ignored, because it has lost its votes and entries; help: restore its old data \
                  directory, or run `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
             ),
@@ -304,49 +403,51 @@ impl Trust {
     }
 
     /// Returns an error message if so many nodes have lost their disks that no Readmit can be committed.
-    fn lost_majority_error(&self, log: &DiskEntries) -> Option<String> {
+    fn lost_majority_error(&self, disk_entries: &DiskEntries) -> Option<String> {
         let size = self.local.size as usize;
-        (size - self.untrusted.len() < majority(size)).then(|| {
-            // Do not suggest restoring the old disk of a node that is being readmitted: that disk is no longer trusted.
-            let readmit_node = self.pending_readmit_node(log);
-            let restorable = self.untrusted.keys().filter(|node| Some(**node) != readmit_node);
-            let restorable: Vec<String> = restorable.map(NodeId::to_string).collect();
-            format!(
-                "a majority has lost its disks; help: restore the old data directory of {}, or start all nodes with \
-                 empty ones",
-                restorable.join(" or ")
-            )
-        })
+        let trusted_count = size - self.untrusted.len();
+        if trusted_count >= majority(size) {
+            return None;
+        }
+
+        // Do not suggest restoring the old disk of a node that is being readmitted: that disk is no longer trusted.
+        let being_readmitted = self.pending_readmit_node(disk_entries);
+        let restorable = self.untrusted.keys().filter(|node| Some(**node) != being_readmitted);
+        let names: Vec<String> = restorable.map(NodeId::to_string).collect();
+        Some(format!(
+            "a majority has lost its disks; help: restore the old data directory of {}, or start all nodes with empty \
+             ones",
+            names.join(" or ")
+        ))
     }
 
     /// Returns the cluster id, even if its entry is not yet committed.
-    fn cluster(&self, log: &DiskEntries) -> Option<ClusterId> {
-        let from_entry = |entry: &Entry| match &entry.command {
-            Command::Names(registration) => registration.cluster,
-            _ => None,
-        };
-        self.identity.cluster.or_else(|| log.values().find_map(from_entry))
+    fn cluster(&self, disk_entries: &DiskEntries) -> Option<ClusterId> {
+        if let Some(cluster) = self.identity.cluster {
+            return Some(cluster);
+        }
+        registrations(disk_entries).find_map(|registration| registration.cluster)
     }
 
     /// Returns the node's registered disk, even if the registration is not yet committed.
-    fn registered_disk(&self, node: NodeId, log: &DiskEntries) -> Option<DiskId> {
-        let from_entry = |entry: &Entry| match &entry.command {
-            Command::Names(registration) => registration.disks.get(&node).copied(),
-            _ => None,
-        };
-        let committed_disk = self.identity.disks.get(&node).map(|disk| disk.id);
-        committed_disk.or_else(|| log.values().find_map(from_entry))
+    fn registered_disk(&self, node: NodeId, disk_entries: &DiskEntries) -> Option<DiskId> {
+        if let Some(disk) = self.identity.disks.get(&node) {
+            return Some(disk.id);
+        }
+        registrations(disk_entries).find_map(|registration| registration.disks.get(&node).copied())
     }
 
     /// Returns the node's latest Readmit entry that is not known to be committed.
-    fn pending_readmit_id(&self, node: NodeId, log: &DiskEntries) -> Option<EntryId> {
-        log.values().rev().find(|entry| self.readmit_target(entry) == Some(node)).map(|entry| entry.id)
+    fn pending_readmit_id(&self, node: NodeId, disk_entries: &DiskEntries) -> Option<EntryId> {
+        let mut newest_first = disk_entries.values().rev();
+        let entry = newest_first.find(|entry| self.readmit_target(entry) == Some(node))?;
+        Some(entry.id)
     }
 
     /// Returns the node that an uncommitted Readmit entry readmits, if any. As with membership changes (thesis §4.1),
     /// only one may be in progress. With two nodes excluded, too few might remain to commit either entry.
-    fn pending_readmit_node(&self, log: &DiskEntries) -> Option<NodeId> {
-        log.values().find_map(|entry| self.readmit_target(entry))
+    fn pending_readmit_node(&self, disk_entries: &DiskEntries) -> Option<NodeId> {
+        disk_entries.values().find_map(|entry| self.readmit_target(entry))
     }
 
     /// Returns the node that `entry` readmits, if it is a Readmit that is not known to be committed.
@@ -357,46 +458,69 @@ impl Trust {
         }
     }
 
-    fn self_distrust_reason(&self, log: &DiskEntries) -> Option<Distrust> {
-        self.distrust_reason(&self.hello(), 0, log)
+    /// Returns why this node's own disk is not trusted according to its log, or `None` if it is.
+    fn self_distrust_reason(&self, disk_entries: &DiskEntries) -> Option<Distrust> {
+        self.distrust_reason(&self.hello(), UNKNOWN_LOG_TERM, disk_entries)
     }
 
     /// Returns why the sender of `hello` is not trusted, or `None` if it is. `log_term` is the term of the newest entry
-    /// that the sender is known to have, or 0.
-    fn distrust_reason(&self, hello: &Hello, log_term: Term, log: &DiskEntries) -> Option<Distrust> {
+    /// that the sender is known to have.
+    fn distrust_reason(&self, hello: &Hello, log_term: Term, disk_entries: &DiskEntries) -> Option<Distrust> {
         // Until this node has committed its cluster id, it cannot recognize a node from another cluster.
-        if hello.cluster.is_some_and(|theirs| self.identity.cluster.is_some_and(|ours| ours != theirs)) {
+        if let (Some(theirs), Some(ours)) = (hello.cluster, self.identity.cluster)
+            && theirs != ours
+        {
             return Some(Distrust::OtherCluster);
         }
+
         // The sender may learn before this node that its Readmit is committed, and then says so in its hello. Ignore
         // this if the sender has no cluster id, because such a sender has no committed entries.
-        let claimed_readmit = hello.cluster.map_or(EntryId::ZERO, |_| hello.disk.since);
-        // A pending Readmit is also resolved if the sender has an entry from a later term. The sender's log lacks the
-        // Readmit, because with an uncommitted one it would distrust itself. The Readmit was therefore not committed
-        // before that term. This node must accept such a sender, or it would keep the stale Readmit forever.
-        let is_resolved = |readmit: EntryId| claimed_readmit >= readmit || log_term > readmit.term;
-        if self.pending_readmit_id(hello.node, log).is_some_and(|readmit| !is_resolved(readmit)) {
-            return Some(Distrust::BeingReadmitted);
+        let claimed_readmit = if hello.cluster.is_some() { hello.disk.since } else { EntryId::ZERO };
+
+        if let Some(pending_readmit) = self.pending_readmit_id(hello.node, disk_entries) {
+            let is_committed = claimed_readmit >= pending_readmit;
+            // The Readmit is also resolved if the sender has an entry from a later term. The sender's log lacks the
+            // Readmit, because with an uncommitted one it would distrust itself. The Readmit was therefore not
+            // committed before that term. This node must accept such a sender, or it would keep the Readmit forever.
+            let is_stale = log_term > pending_readmit.term;
+            if !is_committed && !is_stale {
+                return Some(Distrust::BeingReadmitted);
+            }
         }
-        match self.registered_disk(hello.node, log) {
-            _ if claimed_readmit > self.identity.last_readmission(hello.node) => None,
-            Some(disk) if !self.rules.is_right_disk(disk, hello.disk.id) => Some(Distrust::OtherDisk),
-            _ => None,
+
+        // The sender knows of a newer readmission, so the disk that this node has registered for it is outdated.
+        if claimed_readmit > self.identity.last_readmission(hello.node) {
+            return None;
         }
+
+        // Any disk is trusted until one is registered.
+        let registered_disk = self.registered_disk(hello.node, disk_entries)?;
+        if self.rules.is_right_disk(registered_disk, hello.disk.id) { None } else { Some(Distrust::OtherDisk) }
     }
 
     /// Returns `BeingReadmitted` if the node's Readmit is uncommitted, or the node has not learned of the commit. In
     /// both cases, the node does not vote yet.
-    fn being_readmitted_reason(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
-        let since = self.identity.last_readmission(node);
-        let is_unaware = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < since);
-        (self.pending_readmit_id(node, log).is_some() || is_unaware).then_some(Distrust::BeingReadmitted)
+    fn being_readmitted_reason(&self, node: NodeId, disk_entries: &DiskEntries) -> Option<Distrust> {
+        let is_uncommitted = self.pending_readmit_id(node, disk_entries).is_some();
+
+        let last_readmission = self.identity.last_readmission(node);
+        let is_unaware = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < last_readmission);
+
+        if is_uncommitted || is_unaware { Some(Distrust::BeingReadmitted) } else { None }
     }
 
     /// Returns `NotNamed` ("not registered") if no committed entry has registered the node's disk yet.
     fn unregistered_reason(&self, node: NodeId) -> Option<Distrust> {
-        (!self.identity.disks.contains_key(&node)).then_some(Distrust::NotNamed)
+        if self.identity.disks.contains_key(&node) { None } else { Some(Distrust::NotNamed) }
     }
+}
+
+/// Returns the contents of the entries that register disks, oldest first.
+fn registrations(disk_entries: &DiskEntries) -> impl Iterator<Item = &Names> {
+    disk_entries.values().filter_map(|entry| match &entry.command {
+        Command::Names(registration) => Some(registration.as_ref()),
+        _ => None,
+    })
 }
 
 // The name in earlier releases.
