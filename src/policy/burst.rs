@@ -25,13 +25,16 @@ impl BurstDetector {
     }
 
     pub(crate) fn record(&mut self, now: Duration) {
-        self.count = if now < self.last_event_at + self.max_gap { self.count.saturating_add(1) } else { 1 };
+        let continues_run = now < self.last_event_at + self.max_gap;
+        self.count = if continues_run { self.count.saturating_add(1) } else { 1 };
         self.last_event_at = now;
     }
 
     /// Returns when the current burst will end if no further event occurs, or `None` if there is no burst.
     pub(crate) fn active_until(&self, now: Duration) -> Option<Duration> {
-        Some(self.last_event_at + self.max_gap).filter(|end| self.count > self.threshold && now < *end)
+        let run_end = self.last_event_at + self.max_gap;
+        let is_burst = self.count > self.threshold && now < run_end;
+        if is_burst { Some(run_end) } else { None }
     }
 }
 

@@ -21,7 +21,12 @@ const LARGE_STATE_BYTES: u64 = 64 * 1024 * 1024;
 /// If it would not, the caller skips the snapshot but still starts a new log file. This keeps the files small, which
 /// matters because startup reads each file into memory.
 pub fn frees_enough(stored_bytes: u64, string_bytes: u64) -> bool {
-    string_bytes < LARGE_STATE_BYTES || stored_bytes.saturating_sub(string_bytes) > string_bytes / 4
+    if string_bytes < LARGE_STATE_BYTES {
+        return true;
+    }
+
+    let freed_bytes = stored_bytes.saturating_sub(string_bytes);
+    freed_bytes > string_bytes / 4
 }
 
 /// The growth of the log on disk, and its configured limit.
@@ -39,10 +44,16 @@ impl LogFiles {
     /// while a follower is receiving it. `entries` is the number of entries in the log, and `committed` is how many of
     /// them are committed. A new snapshot would remove the committed ones.
     pub fn is_snapshot_due(&self, snapshot_bytes: u64, committed: u64, entries: u64, is_sending: bool) -> bool {
-        let limit = self.limit.max(LOG_TO_SNAPSHOT_RATIO * snapshot_bytes);
-        let factor = if is_sending { TRANSFER_LIMIT_FACTOR } else { 1 };
         // If most of the log is uncommitted, a snapshot would remove little of it.
-        self.grown_bytes > limit.saturating_mul(factor) && committed >= entries / 2
+        if committed < entries / 2 {
+            return false;
+        }
+
+        let mut limit = self.limit.max(LOG_TO_SNAPSHOT_RATIO * snapshot_bytes);
+        if is_sending {
+            limit = limit.saturating_mul(TRANSFER_LIMIT_FACTOR);
+        }
+        self.grown_bytes > limit
     }
 }
 

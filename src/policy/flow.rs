@@ -48,12 +48,18 @@ impl Default for Window {
 /// The flow control state of one follower: its in-flight messages, and an adaptive batch size limit.
 #[derive(Clone, Debug)]
 pub struct Flow {
-    /// The last index and size of each in-flight message with entries, oldest first. Excludes probes.
-    inflight: VecDeque<(Index, usize)>,
+    /// The in-flight messages with entries, oldest first. Excludes probes.
+    inflight: VecDeque<SentMessage>,
     inflight_bytes: usize,
     /// The size limit for one message. Halved when a message may have been lost (the connection failed, or a snapshot
     /// chunk stalled), doubled when a message is delivered.
     batch_limit: usize,
+}
+
+#[derive(Clone, Debug)]
+struct SentMessage {
+    last_index: Index,
+    bytes: usize,
 }
 
 impl Default for Flow {
@@ -65,21 +71,23 @@ impl Default for Flow {
 impl Flow {
     /// Records an in-flight message of size `bytes` whose last entry has the index `last`.
     pub fn sent(&mut self, last: Index, bytes: usize) {
-        self.inflight.push_back((last, bytes));
+        self.inflight.push_back(SentMessage { last_index: last, bytes });
         self.inflight_bytes += bytes;
     }
 
     /// Records that the follower has acknowledged all entries up to `index`.
     pub fn matched(&mut self, index: Index) {
-        while let Some((_, bytes)) = self.inflight.pop_front_if(|(last, _)| *last <= index) {
-            self.inflight_bytes -= bytes;
+        while let Some(message) = self.inflight.pop_front_if(|message| message.last_index <= index) {
+            self.inflight_bytes -= message.bytes;
         }
     }
 
     /// Clears the in-flight messages. Returns whether there were any.
     pub fn clear_in_flight(&mut self) -> bool {
+        let had_messages = self.inflight_bytes > 0;
         self.inflight.clear();
-        std::mem::take(&mut self.inflight_bytes) > 0
+        self.inflight_bytes = 0;
+        had_messages
     }
 
     /// Doubles the batch size limit, after a message was delivered.
@@ -94,8 +102,9 @@ impl Flow {
 
     /// Returns whether another message may be sent. The limit on in-flight bytes shrinks with the batch size limit.
     pub fn has_room(&self, window: Window) -> bool {
-        self.inflight.len() < window.messages
-            && self.inflight_bytes < self.batch_limit * (MAX_INFLIGHT_BYTES / MAX_APPEND_BYTES)
+        let max_full_batches = MAX_INFLIGHT_BYTES / MAX_APPEND_BYTES;
+        let byte_limit = max_full_batches * self.batch_limit;
+        self.inflight.len() < window.messages && self.inflight_bytes < byte_limit
     }
 
     /// Returns the maximum size of the next snapshot chunk.
@@ -121,6 +130,10 @@ impl Flow {
             bytes += size;
             batch.push(entry.clone());
         }
-        if is_probe && bytes > MAX_PROBE_BYTES { (Vec::new(), 0) } else { (batch, bytes) }
+
+        if is_probe && bytes > MAX_PROBE_BYTES {
+            return (Vec::new(), 0);
+        }
+        (batch, bytes)
     }
 }
