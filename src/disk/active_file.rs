@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use super::error::{DiskError, IoContext};
 use super::log_text::{self, MAX_OWNER_BYTES};
-use super::ownership::{CheckError, FileId};
+use super::ownership::{CheckError, FileChange, FileId};
 use super::record::Owner;
 
 /// The active file is extended in steps of this size, ahead of the writes. A sync then rarely has to update the file's
@@ -72,7 +72,7 @@ impl ActiveFile {
         let is_unchanged = self.id.check(&self.path)? == self.file_len
             && self.has_own_text(owner).map_err(|error| CheckError::io(&self.path, &error))?;
         if !is_unchanged {
-            return Err(CheckError::lost(&self.path, "overwritten"));
+            return Err(CheckError::lost(&self.path, FileChange::Overwritten));
         }
         self.checked_len = self.len;
         Ok(())

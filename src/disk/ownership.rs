@@ -16,7 +16,16 @@ use super::error::{DiskError, IoContext};
 /// The file that a running node holds locked. It has no contents, and every startup creates it if it is missing.
 pub(super) const LOCK_FILE: &str = "lock";
 
-const DELETED: &str = "deleted or moved";
+/// What someone else has done to a file in the data directory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FileChange {
+    DeletedOrMoved,
+    /// Its path leads to another file.
+    Replaced,
+    /// It is the same file, but has other contents.
+    Overwritten,
+    Added,
+}
 
 #[derive(Debug)]
 pub(crate) enum CheckError {
@@ -27,8 +36,14 @@ pub(crate) enum CheckError {
 }
 
 impl CheckError {
-    pub(super) fn lost(path: &Path, how: &str) -> CheckError {
-        let advice = if how == DELETED && path.ends_with(LOCK_FILE) {
+    pub(super) fn lost(path: &Path, change: FileChange) -> CheckError {
+        let how = match change {
+            FileChange::DeletedOrMoved => "deleted or moved",
+            FileChange::Replaced => "replaced",
+            FileChange::Overwritten => "overwritten",
+            FileChange::Added => "added",
+        };
+        let advice = if change == FileChange::DeletedOrMoved && path.ends_with(LOCK_FILE) {
             "if nothing else was deleted or moved, start the node again; otherwise see"
         } else {
             "stop the nodes before you delete, move or restore their data. See"
@@ -39,7 +54,7 @@ impl CheckError {
 
     pub(super) fn io(path: &Path, error: &io::Error) -> CheckError {
         if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) {
-            return CheckError::lost(path, DELETED);
+            return CheckError::lost(path, FileChange::DeletedOrMoved);
         }
         let help = "make the data directory accessible again, because the node needs it for snapshots";
         CheckError::Inconclusive(DiskError::new(path, format!("cannot check the file: {error}"), help))
@@ -65,7 +80,7 @@ impl FileId {
     pub(super) fn check(self, path: &Path) -> Result<u64, CheckError> {
         match fs::metadata(path) {
             Ok(metadata) if FileId::from_metadata(&metadata) == self => Ok(metadata.len()),
-            Ok(_) => Err(CheckError::lost(path, "replaced")),
+            Ok(_) => Err(CheckError::lost(path, FileChange::Replaced)),
             Err(error) => Err(CheckError::io(path, &error)),
         }
     }
