@@ -20,7 +20,8 @@ use std::path::{Path, PathBuf};
 
 use super::directory::{self, DataDir, Files, snapshot_name};
 use super::error::{DiskError, IoContext, corrupt};
-use super::log_text::{self, RecordPosition, wal_name};
+use super::log_line::{self, RecordPosition};
+use super::log_text::{self, wal_name};
 use super::record::{self, Owner};
 use super::recover::Recovery;
 use crate::store::snapshot;
@@ -113,7 +114,7 @@ fn upgrade_log(bytes: &[u8], mut identity: Identity) -> Option<Vec<u8>> {
         if let Some((position, node, disk)) = line.strip_suffix(b"\n").and_then(read_v1_line) {
             identity.disks.insert(node, disk);
             let mut text = String::new();
-            log_text::push_line(&mut text, position, |out| {
+            log_line::push_line(&mut text, position, |out| {
                 record::push_record(out, &Record::Identity(identity.clone()))
             });
             log.extend_from_slice(&bytes[copied_len..offset]);
@@ -131,7 +132,7 @@ fn read_v1_line(line: &[u8]) -> Option<(RecordPosition, NodeId, Disk)> {
     if !line.splitn(3, |byte| *byte == b' ').nth(2)?.starts_with(V1_RECORD_PREFIX.as_bytes()) {
         return None;
     }
-    let (position, text) = log_text::check_line(line).ok()?;
+    let (position, text) = log_line::check_line(line).ok()?;
     let (node, disk) = read_peer(text.strip_prefix(V1_RECORD_PREFIX)?).ok()?;
     Some((position, node, disk))
 }

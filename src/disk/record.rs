@@ -1,4 +1,4 @@
-//! Encodes and parses a single record of the write-ahead log. `log_text.rs` turns a record into a line, by prefixing a
+//! Encodes and parses a single record of the write-ahead log. `log_line.rs` turns a record into a line, by prefixing a
 //! checksum and the record's position in the file.
 //!
 //! A *disk* is a data directory, identified by a random id. An `identity` record holds the cluster id and the disk that
@@ -97,7 +97,7 @@ fn is_readable(record: &Record) -> bool {
 
 /// Parses the output of [`push_owner`] or [`push_record`], and rejects anything else.
 ///
-/// Never scans the rest of `text` after an entry record. After a damaged line, `log_text.rs` tries this
+/// Never scans the rest of `text` after an entry record. After a damaged line, `log_line.rs` tries this
 /// parser at many offsets, and would otherwise take quadratic time.
 pub(super) fn parse_line(text: &str) -> Result<WalLine, TextError> {
     let mut tokens = Tokens::new(text);
