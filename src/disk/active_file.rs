@@ -26,41 +26,74 @@ pub(super) struct ActiveFile {
     pub(super) path: PathBuf,
     /// The `N` in `wal.N`.
     pub(super) number: u64,
+
     /// The number of the last batch in the file.
     pub(super) last_batch_number: u64,
     /// The number of bytes written, which is also the offset of the next batch.
     pub(super) len: u64,
     /// The size of the header and the opening batch in bytes; 0 for `wal.1`, which has no opening batch.
     pub(super) opening_batch_end: u64,
+
     id: FileId,
     /// The length of the file, including the trailing NULs.
-    file_len: u64,
+    padded_len: u64,
     /// The value of `len` at the last successful check.
     checked_len: u64,
 }
 
+/// What a log file contains when it becomes the active file. [`ActiveFile`] describes the fields.
+pub(super) struct Layout {
+    pub(super) last_batch_number: u64,
+    pub(super) len: u64,
+    pub(super) opening_batch_end: u64,
+}
+
 impl ActiveFile {
-    pub(super) fn new(
-        file: File,
-        path: PathBuf,
-        number: u64,
-        last_batch_number: u64,
-        len: u64,
-        opening_batch_end: u64,
-    ) -> Result<ActiveFile, DiskError> {
-        let (id, file_len) = (FileId::of(&file, &path)?, file.metadata().context("read the metadata", &path)?.len());
-        Ok(ActiveFile { file, path, number, last_batch_number, len, opening_batch_end, id, file_len, checked_len: len })
+    pub(super) fn new(file: File, path: PathBuf, number: u64, layout: Layout) -> Result<ActiveFile, DiskError> {
+        let id = FileId::of(&file, &path)?;
+        let metadata = file.metadata().context("read the metadata", &path)?;
+
+        Ok(ActiveFile {
+            file,
+            path,
+            number,
+            last_batch_number: layout.last_batch_number,
+            len: layout.len,
+            opening_batch_end: layout.opening_batch_end,
+            id,
+            padded_len: metadata.len(),
+            checked_len: layout.len,
+        })
     }
 
-    /// Extends the file to the next multiple of `EXTEND_BYTES`, if a batch of `bytes` does not fit. If the batch
-    /// is large or the extension fails, the write itself grows the file.
-    pub(super) fn extend(&mut self, bytes: u64) {
-        let needed = self.len + bytes;
-        if needed > self.file_len {
-            let file_len = needed.next_multiple_of(EXTEND_BYTES);
-            let extended = bytes <= SMALL_BATCH_BYTES && self.file.set_len(file_len).is_ok();
-            self.file_len = if extended { file_len } else { needed };
+    /// Extends the file to the next multiple of `EXTEND_BYTES`, if the next batch does not fit. If the batch is large
+    /// or the extension fails, the write itself grows the file.
+    pub(super) fn make_room_for(&mut self, batch_len: u64) {
+        let needed_len = self.len + batch_len;
+        if needed_len <= self.padded_len {
+            return;
         }
+        if batch_len > SMALL_BATCH_BYTES {
+            self.padded_len = needed_len;
+            return;
+        }
+
+        let extended_len = needed_len.next_multiple_of(EXTEND_BYTES);
+        self.padded_len = match self.file.set_len(extended_len) {
+            Ok(()) => extended_len,
+            Err(_) => needed_len,
+        };
+    }
+
+    /// Trims the trailing NULs when the file is sealed. A failure is harmless, because readers ignore them.
+    pub(super) fn release_unused_room(&self) {
+        let _ = self.file.set_len(self.len);
+    }
+
+    /// Returns the error for a failed `action` on the batch that is being appended.
+    pub(super) fn batch_error(&self, action: &str, batch_number: u64, error: &io::Error) -> DiskError {
+        let description = format!("{action} batch {batch_number} at byte {}", self.len);
+        DiskError::io(&self.path, &description, error)
     }
 
     /// Checks that the file is still at its path, and was not overwritten. `cp` keeps the inode, and because of the
@@ -69,11 +102,16 @@ impl ActiveFile {
     /// The check misses an edit that keeps the length of the text. On Windows, it also misses that the file was
     /// replaced by another of the same length, because [`FileId`] cannot tell them apart.
     pub(super) fn check(&mut self, owner: Owner) -> Result<(), CheckError> {
-        let is_unchanged = self.id.check(&self.path)? == self.file_len
-            && self.has_own_text(owner).map_err(|error| CheckError::io(&self.path, &error))?;
-        if !is_unchanged {
+        let actual_len = self.id.check(&self.path)?;
+        if actual_len != self.padded_len {
             return Err(CheckError::lost(&self.path, FileChange::Overwritten));
         }
+
+        let has_own_text = self.has_own_text(owner).map_err(|error| CheckError::io(&self.path, &error))?;
+        if !has_own_text {
+            return Err(CheckError::lost(&self.path, FileChange::Overwritten));
+        }
+
         self.checked_len = self.len;
         Ok(())
     }
@@ -81,12 +119,19 @@ impl ActiveFile {
     /// Returns whether the header names `owner`, and the text continues from `checked_len` to exactly `len`. An older
     /// copy leaves NULs in that range, even if the node has appended to it.
     fn has_own_text(&self, owner: Owner) -> io::Result<bool> {
-        let (mut file, mut header) = (&self.file, Vec::with_capacity(MAX_OWNER_BYTES));
+        let mut file = &self.file;
+        let mut header = Vec::with_capacity(MAX_OWNER_BYTES);
         file.rewind()?;
         file.take(MAX_OWNER_BYTES as u64).read_to_end(&mut header)?;
-        let start = file.seek(SeekFrom::Start(self.checked_len - 1))?;
-        // The added NUL ends the text of a file that has no trailing NULs.
-        let bytes_through_nul = BufReader::new(file.chain(&[0][..])).skip_until(0)? as u64;
-        Ok(log_text::owner(&header) == Some(owner) && start + bytes_through_nul == self.len + 1)
+
+        // The text ends at the first NUL. Search from the last byte that was checked, which must still be text.
+        let search_start = file.seek(SeekFrom::Start(self.checked_len - 1))?;
+        // The file may have no trailing NULs, so read as if one followed it.
+        let nul: &[u8] = &[0];
+        let mut reader = BufReader::new(file.chain(nul));
+        let bytes_through_nul = reader.skip_until(0)? as u64;
+        let text_end = search_start + bytes_through_nul - 1;
+
+        Ok(log_text::owner(&header) == Some(owner) && text_end == self.len)
     }
 }

@@ -26,39 +26,60 @@ const FILE_NAME: &str = "committed";
 /// An upper bound on the length of the two lines.
 const MAX_BYTES: u64 = 80;
 
-/// Writes the file.
+/// The writer of the file `committed`. It keeps the file open between writes.
 #[derive(Debug)]
 pub(super) struct CommitFile {
     dir: DataDir,
     path: PathBuf,
     /// `None` after an error. The next write then opens the file again.
-    file: Option<(File, FileId)>,
+    open_file: Option<OpenFile>,
+}
+
+#[derive(Debug)]
+struct OpenFile {
+    file: File,
+    id: FileId,
 }
 
 impl CommitFile {
     /// Opens or creates the file. If that fails, the first write tries again and returns the error.
     pub(super) fn new(dir: &DataDir) -> CommitFile {
-        let closed = CommitFile { dir: dir.clone(), path: dir.join(FILE_NAME), file: None };
-        CommitFile { file: closed.open().ok(), ..closed }
+        let mut commit_file = CommitFile { dir: dir.clone(), path: dir.join(FILE_NAME), open_file: None };
+        commit_file.open_file = commit_file.open().ok();
+        commit_file
     }
 
-    fn open(&self) -> Result<(File, FileId), DiskError> {
-        // `DataDir::open` would wait for a conclusive check, and so block the raft loop.
+    fn open(&self) -> Result<OpenFile, DiskError> {
+        // Fail at once if the check is inconclusive. `DataDir::open` would wait, and so block the Raft loop.
         self.dir.check().map_err(CheckError::into_inner)?;
+
         let file = self.dir.open(&self.path, File::options().create(true).truncate(false), "open the file")?;
-        FileId::of(&file, &self.path).map(|id| (file, id))
+        let id = FileId::of(&file, &self.path)?;
+        Ok(OpenFile { file, id })
     }
 
+    /// Overwrites the start of the file with `end`.
     pub(super) fn write(&mut self, end: LogEnd) -> Result<(), DiskError> {
-        let (mut file, id) = self.file.take().map_or_else(|| self.open(), Ok)?;
-        file.rewind().and_then(|()| file.write_all(encode(end).as_bytes())).context("write the file", &self.path)?;
-        self.file = Some((file, id));
+        // The file is put back only after a successful write, so an error closes it.
+        let mut open_file = match self.open_file.take() {
+            Some(open_file) => open_file,
+            None => self.open()?,
+        };
+
+        let text = encode(end);
+        open_file.file.rewind().context("write the file", &self.path)?;
+        open_file.file.write_all(text.as_bytes()).context("write the file", &self.path)?;
+
+        self.open_file = Some(open_file);
         Ok(())
     }
 
     /// Closes the file if it was deleted or replaced, so that the next write reaches its path.
     pub(super) fn close_if_lost(&mut self) {
-        self.file.take_if(|(_, id)| matches!(id.check(&self.path), Err(CheckError::Lost(_))));
+        let Some(open_file) = &self.open_file else { return };
+        if let Err(CheckError::Lost(_)) = open_file.id.check(&self.path) {
+            self.open_file = None;
+        }
     }
 }
 
@@ -70,46 +91,67 @@ pub(super) fn read(dir: &Path, log: &Persistent) -> (Option<LogEnd>, Option<Stri
         Err(error) if error.kind() == ErrorKind::NotFound => (None, None),
         Err(error) => (None, Some(format!("ignored: cannot read it: {error}"))),
     };
-    (saved, problem.map(|problem| format!("{}: {problem}", path.display())))
+
+    let note = problem.map(|problem| format!("{}: {problem}", path.display()));
+    (saved, note)
 }
 
 fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let file = File::open(path)?;
     let mut bytes = Vec::new();
-    File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
+    file.take(MAX_BYTES).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
-/// Removes the file if it holds a saved commit, and then returns a message for the operator. Call this when the log is
-/// lost, and sync the directory before a new log is written. Otherwise a crash could leave the stale file next to it.
-pub(super) fn discard(dir: &DataDir) -> Result<Option<String>, DiskError> {
+/// Removes the file if it holds a saved commit, and then adds a message for the operator to `notes`. Call this when the
+/// log is lost, and sync the directory before a new log is written. Otherwise a crash could leave the stale file next
+/// to the new log.
+pub(super) fn discard(dir: &DataDir, notes: &mut Vec<String>) -> Result<(), DiskError> {
     let path = dir.join(FILE_NAME);
-    let Some((LogEnd { last, .. }, _)) = split_first_line(&read_bytes(&path).unwrap_or_default()) else {
-        return Ok(None);
-    };
+    let bytes = read_bytes(&path).unwrap_or_default();
+    let Some((saved, _)) = split_first_line(&bytes) else { return Ok(()) };
+
     dir.remove(&path)?;
-    Ok(Some(format!(
-        "{}: discarded: it names entry {last}, but the log is gone, so this is a new disk",
-        path.display()
-    )))
+
+    let reason = format!("it names entry {}, but the log is gone, so this is a new disk", saved.last);
+    notes.push(format!("{}: discarded: {reason}", path.display()));
+    Ok(())
 }
 
-pub(crate) fn encode(LogEnd { last, sum }: LogEnd) -> String {
-    let line = format!("{last} {sum:08x}");
-    format!("{line}\ncrc={:08x}\n", crc32(0, line.as_bytes()))
+/// Returns the two lines of the file.
+pub(crate) fn encode(end: LogEnd) -> String {
+    let line = format!("{} {:08x}", end.last, end.sum);
+    let crc = crc32(0, line.as_bytes());
+    format!("{line}\ncrc={crc:08x}\n")
 }
 
-/// Like [`read`], for the contents of the file. With a wrong checksum, the entry counts only if `log` contains it, so
-/// that the node never waits for an entry that did not exist. A file without a checksum, from 0.7.0, is trusted.
+/// Parses the contents of the file. Returns the saved commit if it can be trusted, and a description of any damage.
 pub(crate) fn decode(bytes: &[u8], log: &Persistent) -> (Option<LogEnd>, Option<String>) {
-    let Some((end, rest)) = split_first_line(bytes) else {
-        return (None, (!bytes.is_empty()).then(|| "ignored: the file is damaged".to_owned()));
+    if bytes.is_empty() {
+        return (None, None);
+    }
+    let Some((saved, rest)) = split_first_line(bytes) else {
+        return (None, Some("ignored: the file is damaged".to_owned()));
     };
-    // In a file of 0.7.0, only the ends of earlier first lines can follow.
-    let has_no_checksum = rest.iter().all(|byte| byte.is_ascii_hexdigit() || b"@ \n".contains(byte));
-    if has_no_checksum || bytes.starts_with(encode(end).as_bytes()) {
-        (Some(end), None)
-    } else if log.has(end.last) && checksum_up_to(log, None, end.last) == end.sum {
-        (Some(end), Some(format!("wrong checksum, but the log confirms entry {}", end.last)))
+
+    // A file from version 0.7.0 has no `crc=` line, and is trusted. Only the ends of earlier, longer first lines can
+    // follow its first line.
+    let has_no_crc_line = rest.iter().all(|byte| byte.is_ascii_hexdigit() || b"@ \n".contains(byte));
+    if has_no_crc_line {
+        return (Some(saved), None);
+    }
+
+    let is_intact = bytes.starts_with(encode(saved).as_bytes());
+    if is_intact {
+        return (Some(saved), None);
+    }
+
+    // The checksum is wrong. Trust the entry only if the log contains it, so that the node never waits for an entry
+    // that did not exist.
+    let is_in_log = log.has(saved.last) && checksum_up_to(log, None, saved.last) == saved.sum;
+    if is_in_log {
+        let problem = format!("wrong checksum, but the log confirms entry {}", saved.last);
+        (Some(saved), Some(problem))
     } else {
         (None, Some("ignored: wrong checksum".to_owned()))
     }
@@ -117,10 +159,16 @@ pub(crate) fn decode(bytes: &[u8], log: &Persistent) -> (Option<LogEnd>, Option<
 
 /// Parses the first line, and also returns the bytes after it.
 fn split_first_line(bytes: &[u8]) -> Option<(LogEnd, &[u8])> {
-    let len = find(bytes, b'\n')?;
-    let mut tokens = Tokens::new(str::from_utf8(&bytes[..len]).ok()?);
-    let commit = LogEnd { last: tokens.value("the entry").ok()?, sum: tokens.value("the checksum").ok()? };
-    tokens.end().is_ok().then_some((commit, &bytes[len + 1..]))
+    let newline = find(bytes, b'\n')?;
+    let line = str::from_utf8(&bytes[..newline]).ok()?;
+    let rest = &bytes[newline + 1..];
+
+    let mut tokens = Tokens::new(line);
+    let last = tokens.value("the entry").ok()?;
+    let sum = tokens.value("the checksum").ok()?;
+    tokens.end().ok()?;
+
+    Some((LogEnd { last, sum }, rest))
 }
 
 #[cfg(test)]

@@ -31,10 +31,14 @@ impl std::error::Error for DiskError {}
 
 /// The advice for corrupt data. Assumes that the rest of the cluster is healthy. `client readmit` makes the cluster
 /// accept a node that has lost its data.
-const HELP_DATA_LOST: &str = "this node has lost synced data and cannot start. If the other nodes are healthy, move the directory away (with \
- Docker: its volume), start with an empty one, and run `client readmit N`";
+const HELP_DATA_LOST: &str = "this node has lost synced data and cannot start. If the other nodes are healthy, move \
+                              the directory away (with Docker: its volume), start with an empty one, and run \
+                              `client readmit N`";
 
 const HELP_OTHER_VERSION: &str = "another version wrote this file; run that version. No data was lost or changed";
+
+/// The error code of macOS for an unsupported operation. std has no `ErrorKind` for it.
+const MACOS_ENOTSUP: i32 = 45;
 
 /// Converts an I/O error into a [`DiskError`] that names the failed action.
 pub(super) trait IoContext<T> {
@@ -55,8 +59,7 @@ pub(super) fn is_out_of_space(error: &io::Error) -> bool {
 
 /// Returns whether the file or its file system does not support the operation.
 pub(super) fn is_unsupported(error: &io::Error) -> bool {
-    // `ENOTSUP` of macOS, for which std has no `ErrorKind`.
-    let is_enotsup = cfg!(target_os = "macos") && error.raw_os_error() == Some(45);
+    let is_enotsup = cfg!(target_os = "macos") && error.raw_os_error() == Some(MACOS_ENOTSUP);
     is_enotsup || matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported)
 }
 
@@ -64,7 +67,8 @@ pub(super) fn is_unsupported(error: &io::Error) -> bool {
 /// the advice is to run that version.
 pub(super) fn corrupt(dir: &Path, corruption: &Corruption) -> DiskError {
     let help = if corruption.is_foreign { HELP_OTHER_VERSION } else { HELP_DATA_LOST };
-    DiskError::new(&dir.join(wal_name(corruption.file)), corruption.to_string(), help)
+    let path = dir.join(wal_name(corruption.file));
+    DiskError::new(&path, corruption.to_string(), help)
 }
 
 impl DiskError {
@@ -78,29 +82,43 @@ impl DiskError {
 
     /// Wraps an I/O error in the message "cannot `action`", with advice that depends on the error's kind.
     pub(super) fn io(path: &Path, action: &str, error: &io::Error) -> DiskError {
-        let no_room = is_out_of_space(error);
-        let help = match error.kind() {
-            _ if no_room => "free some disk space and restart the node; no acknowledged data is lost",
-            ErrorKind::PermissionDenied => {
-                "give the node's user read and write access, or choose another directory with --data-dir"
-            }
-            ErrorKind::NotFound => "choose another directory with --data-dir",
-            ErrorKind::ReadOnlyFilesystem => {
-                "mount the file system read-write, or choose another directory with --data-dir"
-            }
-            ErrorKind::IsADirectory | ErrorKind::NotADirectory | ErrorKind::AlreadyExists => {
-                "move the existing file or directory away, or choose another directory with --data-dir"
-            }
-            _ if is_unsupported(error) && path.metadata().is_ok_and(|file| !file.is_file() && !file.is_dir()) => {
-                "expected a regular file that supports fsync; move it away, or choose another directory with \
-                 --data-dir"
-            }
-            _ if is_unsupported(error) => {
-                "the file system does not support this operation, as on some shared folders and network drives; \
-                 choose a local directory with --data-dir"
-            }
-            _ => "check the disk and the kernel log, then restart the node; no acknowledged data is lost",
+        DiskError {
+            path: path.to_owned(),
+            what: format!("cannot {action}: {error}"),
+            help: advice_for(path, error).to_owned(),
+            no_room: is_out_of_space(error),
+        }
+    }
+}
+
+/// Returns what the operator can do about an I/O error at `path`.
+fn advice_for(path: &Path, error: &io::Error) -> &'static str {
+    if is_out_of_space(error) {
+        return "free some disk space and restart the node; no acknowledged data is lost";
+    }
+
+    if is_unsupported(error) {
+        // For example, a device or a pipe.
+        let is_special_file = path.metadata().is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir());
+        return if is_special_file {
+            "expected a regular file that supports fsync; move it away, or choose another directory with --data-dir"
+        } else {
+            "the file system does not support this operation, as on some shared folders and network drives; choose a \
+             local directory with --data-dir"
         };
-        DiskError { no_room, ..DiskError::new(path, format!("cannot {action}: {error}"), help) }
+    }
+
+    match error.kind() {
+        ErrorKind::PermissionDenied => {
+            "give the node's user read and write access, or choose another directory with --data-dir"
+        }
+        ErrorKind::NotFound => "choose another directory with --data-dir",
+        ErrorKind::ReadOnlyFilesystem => {
+            "mount the file system read-write, or choose another directory with --data-dir"
+        }
+        ErrorKind::IsADirectory | ErrorKind::NotADirectory | ErrorKind::AlreadyExists => {
+            "move the existing file or directory away, or choose another directory with --data-dir"
+        }
+        _ => "check the disk and the kernel log, then restart the node; no acknowledged data is lost",
     }
 }

@@ -27,7 +27,7 @@ use super::recover::Recovery;
 use crate::store::snapshot;
 use crate::text::checksum::crc32;
 use crate::text::{TextError, Tokens, shorten};
-use crate::types::{Disk, EntryId, Identity, NodeId, Record};
+use crate::types::{Disk, EntryId, Identity, NodeId, Record, SnapshotMeta};
 
 /// The format version that this program writes.
 pub const FORMAT: u64 = 2;
@@ -43,29 +43,37 @@ const V1_RECORD_PREFIX: &str = "peer ";
 pub(super) fn has_current_version_file(dir: &Path) -> Result<bool, DiskError> {
     let path = dir.join(FILE_NAME);
     let bytes = match fs::read(&path) {
+        Ok(bytes) => bytes,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
-        bytes => bytes.context("read the format of the directory", &path)?,
+        Err(error) => return Err(DiskError::io(&path, "read the format of the directory", &error)),
     };
+
     let text = String::from_utf8_lossy(&bytes);
-    match text.trim().parse::<u64>() {
-        Ok(format) if format > FORMAT => Err(DiskError::new(
-            dir,
-            format!("the directory has format {format}, and this program knows the formats up to {FORMAT}"),
-            "a newer version wrote this directory; run that version. If none did, the file `format` is damaged: \
-             remove it",
-        )),
-        Ok(format) => Ok(format == FORMAT),
-        Err(_) => Err(DiskError::new(
-            &path,
-            format!("expected a format number, found {}", shorten(text.trim())),
-            "if no newer version has used the directory, remove this file",
-        )),
+    let Ok(version) = text.trim().parse::<u64>() else {
+        let message = format!("expected a format number, found {}", shorten(text.trim()));
+        let help = "if no newer version has used the directory, remove this file";
+        return Err(DiskError::new(&path, message, help));
+    };
+
+    if version > FORMAT {
+        let message = format!("the directory has format {version}, and this program knows the formats up to {FORMAT}");
+        let help = "a newer version wrote this directory; run that version. If none did, the file `format` is damaged: \
+                    remove it";
+        return Err(DiskError::new(dir, message, help));
     }
+    Ok(version == FORMAT)
 }
 
 /// Writes the current version to the `format` file.
 pub(super) fn write_version(dir: &DataDir) -> Result<(), DiskError> {
-    dir.replace(&dir.join(FILE_NAME), format!("{FORMAT}\n").as_bytes())
+    let text = format!("{FORMAT}\n");
+    dir.replace(&dir.join(FILE_NAME), text.as_bytes())
+}
+
+/// A file in the current format that is still only in memory.
+struct ConvertedFile {
+    path: PathBuf,
+    bytes: Vec<u8>,
 }
 
 /// Converts all files of an older format to the current one. Returns whether any file was converted.
@@ -78,68 +86,112 @@ pub(super) fn upgrade(
     files: &Files,
     check_owner: impl Fn(&Owner) -> Result<(), DiskError>,
 ) -> Result<bool, DiskError> {
-    let mut replacements: Vec<(PathBuf, Vec<u8>)> = Vec::new();
+    let mut converted_files = Vec::new();
+
+    // Convert and validate the newest snapshot.
     let mut snapshot = None;
-    if let Some(number) = files.snapshots.iter().copied().max() {
+    if let Some(&number) = files.snapshots.iter().max() {
         let path = dir.join(snapshot_name(number));
-        let text = fs::read(&path).context("read the snapshot", &path)?;
-        let to_error = |reason: &str| DiskError::corrupt_snapshot(&path, reason);
-        let converted = upgrade_snapshot(&text).map_err(to_error)?;
-        let parsed = snapshot::read(&mut converted.as_deref().unwrap_or(&text));
-        snapshot = Some((number, parsed.map_err(|error| to_error(&error.to_string()))?.0));
-        replacements.extend(converted.map(|text| (path, text)));
+        let original = fs::read(&path).context("read the snapshot", &path)?;
+
+        let converted = upgrade_snapshot(&path, &original)?;
+        let current_text = converted.as_deref().unwrap_or(&original);
+        let meta = validate_snapshot(&path, current_text)?;
+
+        snapshot = Some((number, meta));
+        if let Some(bytes) = converted {
+            converted_files.push(ConvertedFile { path, bytes });
+        }
     }
+
+    // Convert the log files, and validate them by running a recovery.
     let mut recovery = Recovery::new(snapshot, files.wals.clone()).map_err(|error| corrupt(dir, &error))?;
-    for number in recovery.files().filter(|number| files.wals.contains(number)) {
+    for number in recovery.files() {
+        // In a new directory, `wal.1` does not exist yet.
+        if !files.wals.contains(&number) {
+            continue;
+        }
+
         let path = dir.join(wal_name(number));
-        let bytes = directory::read_log(&path)?;
-        let bytes = log_text::trim_trailing_nuls(&bytes);
-        log_text::owner(bytes).map_or(Ok(()), |owner| check_owner(&owner))?;
-        let converted = upgrade_log(bytes, recovery.recovered.log.persistent.identity.clone());
-        recovery.read(number, converted.as_deref().unwrap_or(bytes)).map_err(|error| corrupt(dir, &error))?;
-        replacements.extend(converted.map(|log| (path, log)));
+        let padded = directory::read_log(&path)?;
+        let original = log_text::trim_trailing_nuls(&padded);
+        if let Some(owner) = log_text::owner(original) {
+            check_owner(&owner)?;
+        }
+
+        let identity_so_far = recovery.recovered.log.persistent.identity.clone();
+        let converted = upgrade_log(original, identity_so_far);
+        let current_text = converted.as_deref().unwrap_or(original);
+        recovery.read(number, current_text).map_err(|error| corrupt(dir, &error))?;
+
+        if let Some(bytes) = converted {
+            converted_files.push(ConvertedFile { path, bytes });
+        }
     }
-    for (path, bytes) in &replacements {
-        dir.replace(path, bytes)?;
+
+    // Everything is valid, so the files may be replaced.
+    for file in &converted_files {
+        dir.replace(&file.path, &file.bytes)?;
     }
-    Ok(!replacements.is_empty())
+    Ok(!converted_files.is_empty())
 }
 
 /// Replaces each `peer` record with an `identity` record. Returns `None` if the log has no `peer` record. The argument
 /// `identity` holds the trusted disks from earlier files. Corrupt lines are copied unchanged, for recovery to detect.
-fn upgrade_log(bytes: &[u8], mut identity: Identity) -> Option<Vec<u8>> {
-    let mut log = Vec::new();
-    let (mut copied_len, mut offset) = (0, 0);
-    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-        if let Some((position, node, disk)) = line.strip_suffix(b"\n").and_then(read_v1_line) {
-            identity.disks.insert(node, disk);
-            let mut text = String::new();
-            log_line::push_line(&mut text, position, |out| {
-                record::push_record(out, &Record::Identity(identity.clone()))
-            });
-            log.extend_from_slice(&bytes[copied_len..offset]);
-            log.extend_from_slice(text.as_bytes());
-            copied_len = offset + line.len();
-        }
-        offset += line.len();
-    }
-    (copied_len > 0).then(|| [&log, &bytes[copied_len..]].concat())
-}
+fn upgrade_log(original: &[u8], mut identity: Identity) -> Option<Vec<u8>> {
+    let mut converted = Vec::new();
+    // The other lines are copied only when a `peer` line follows, so that a log in the current format is not copied.
+    let mut uncopied_start = 0;
+    let mut line_start = 0;
 
-/// Parses a `peer` line of format 1. Returns `None` for any other line, or if the checksum is wrong.
-fn read_v1_line(line: &[u8]) -> Option<(RecordPosition, NodeId, Disk)> {
-    // Check the prefix first, to avoid computing the checksum of every entry.
-    if !line.splitn(3, |byte| *byte == b' ').nth(2)?.starts_with(V1_RECORD_PREFIX.as_bytes()) {
+    for line in original.split_inclusive(|byte| *byte == b'\n') {
+        let line_end = line_start + line.len();
+        if let Some(peer) = read_peer_line(line) {
+            identity.disks.insert(peer.node, peer.disk);
+            let identity_record = Record::Identity(identity.clone());
+            let mut new_line = String::new();
+            log_line::push_line(&mut new_line, peer.position, |out| record::push_record(out, &identity_record));
+
+            converted.extend_from_slice(&original[uncopied_start..line_start]);
+            converted.extend_from_slice(new_line.as_bytes());
+            uncopied_start = line_end;
+        }
+        line_start = line_end;
+    }
+
+    if converted.is_empty() {
         return None;
     }
-    let (position, text) = log_line::check_line(line).ok()?;
-    let (node, disk) = read_peer(text.strip_prefix(V1_RECORD_PREFIX)?).ok()?;
-    Some((position, node, disk))
+    converted.extend_from_slice(&original[uncopied_start..]);
+    Some(converted)
+}
+
+/// A log line of format 1 that names the trusted disk of one peer.
+struct PeerLine {
+    position: RecordPosition,
+    node: NodeId,
+    disk: Disk,
+}
+
+/// Parses a `peer` line, including its newline. Returns `None` for any other line, or if the checksum is wrong.
+fn read_peer_line(line: &[u8]) -> Option<PeerLine> {
+    let line = line.strip_suffix(b"\n")?;
+
+    // A line is `CRC POSITION RECORD`. Look at the record first, to avoid computing the checksum of every entry.
+    let unchecked_record = line.splitn(3, |byte| *byte == b' ').nth(2)?;
+    if !unchecked_record.starts_with(V1_RECORD_PREFIX.as_bytes()) {
+        return None;
+    }
+
+    let (position, record) = log_line::check_line(line).ok()?;
+    let fields = record.strip_prefix(V1_RECORD_PREFIX)?;
+    let (node, disk) = read_peer(fields).ok()?;
+    Some(PeerLine { position, node, disk })
 }
 
 /// Parses the fields of a `peer` record, such as `node_3 disk=9f3a01c2d4e5f607 since=12@4`.
 fn read_peer(text: &str) -> Result<(NodeId, Disk), TextError> {
-    let tokens = &mut Tokens::new(text);
+    let mut tokens = Tokens::new(text);
     let node = tokens.value("the peer")?;
     let id = tokens.field("disk=")?;
     let since = if tokens.is_empty() { EntryId::ZERO } else { tokens.field("since=")? };
@@ -148,38 +200,59 @@ fn read_peer(text: &str) -> Result<(NodeId, Disk), TextError> {
 }
 
 /// Converts a snapshot to the current format. Returns `None` if it does not have format 1.
-fn upgrade_snapshot(text: &[u8]) -> Result<Option<Vec<u8>>, &'static str> {
-    match str::from_utf8(text) {
-        Ok(text) if text.starts_with(V1_SNAPSHOT_PREFIX) => {
-            convert_v1_snapshot(text).map(Some).ok_or("checksum mismatch")
-        }
-        // The snapshot parser validates everything else.
-        _ => Ok(None),
+fn upgrade_snapshot(path: &Path, bytes: &[u8]) -> Result<Option<Vec<u8>>, DiskError> {
+    // Anything but a snapshot of format 1 is left to `validate_snapshot`.
+    let Ok(text) = str::from_utf8(bytes) else { return Ok(None) };
+    if !text.starts_with(V1_SNAPSHOT_PREFIX) {
+        return Ok(None);
+    }
+
+    match convert_v1_snapshot(text) {
+        Some(converted) => Ok(Some(converted)),
+        None => Err(DiskError::corrupt_snapshot(path, "checksum mismatch")),
+    }
+}
+
+/// Parses a snapshot of the current format, and returns its metadata.
+fn validate_snapshot(path: &Path, mut bytes: &[u8]) -> Result<SnapshotMeta, DiskError> {
+    match snapshot::read(&mut bytes) {
+        Ok((meta, _store)) => Ok(meta),
+        Err(error) => Err(DiskError::corrupt_snapshot(path, &error.to_string())),
     }
 }
 
 /// Rewrites a snapshot of format 1 in format 2. Returns `None` if its header or its checksum line is invalid.
 fn convert_v1_snapshot(text: &str) -> Option<Vec<u8>> {
-    let (body, _) = text.strip_suffix('\n')?.rsplit_once('\n')?;
-    let (body, trailer) = text.split_at(body.len() + 1);
-    let trailer_for = |body: &str| {
-        let lines = body.bytes().filter(|byte| *byte == b'\n').count() + 1;
-        format!("end lines={lines} crc={:08x}\n", crc32(0, body.as_bytes()))
-    };
+    // The last line is the trailer, and everything before it is the body.
+    let trailer_start = text.strip_suffix('\n')?.rfind('\n')? + 1;
+    let (body, trailer) = text.split_at(trailer_start);
     if trailer != trailer_for(body) {
         return None;
     }
+
+    // In the header, `readmitted=` becomes `clusters=0 disks=`.
     let (header, mut rest) = body.strip_prefix(V1_SNAPSHOT_PREFIX)?.split_once('\n')?;
     let (fields, counts) = header.split_once(" readmitted=")?;
     let mut converted = format!("snapshot 2 {fields} clusters=0 disks={counts}\n");
-    while let Some((disk, after)) = rest.strip_prefix("readmitted ").and_then(|line| line.split_once('\n')) {
-        converted.extend(["disk ", disk, "\n"]);
-        rest = after;
+
+    // Each `readmitted` line becomes a `disk` line. The lines after them stay the same.
+    while let Some((line, later_lines)) = rest.split_once('\n') {
+        let Some(disk) = line.strip_prefix("readmitted ") else { break };
+        converted.push_str(&format!("disk {disk}\n"));
+        rest = later_lines;
     }
     converted.push_str(rest);
-    let trailer = trailer_for(&converted);
-    converted.push_str(&trailer);
+
+    let new_trailer = trailer_for(&converted);
+    converted.push_str(&new_trailer);
     Some(converted.into_bytes())
+}
+
+/// Returns the last line of a snapshot. It holds the number of lines, including itself, and the checksum of `body`.
+fn trailer_for(body: &str) -> String {
+    let body_lines = body.bytes().filter(|byte| *byte == b'\n').count();
+    let crc = crc32(0, body.as_bytes());
+    format!("end lines={} crc={crc:08x}\n", body_lines + 1)
 }
 
 #[cfg(test)]

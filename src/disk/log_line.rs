@@ -9,6 +9,12 @@ use super::record::parse_line;
 use crate::text::checksum::crc32;
 use crate::text::{find, hex, number, push_hex, push_number};
 
+/// The number of hexadecimal digits in a line's checksum.
+const CHECKSUM_DIGITS: usize = 8;
+
+/// One more than the digits of the largest valid number, which is enough to recognize a number that is too long.
+const MAX_EXAMINED_DIGITS: usize = 17;
+
 /// The position of a record: number `pos` of the `count` records of its batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RecordPosition {
@@ -23,21 +29,29 @@ impl fmt::Display for RecordPosition {
     }
 }
 
-/// Appends one line to `out`. The checksum covers the rest of the line, so it is filled in last.
-pub(super) fn push_line(out: &mut String, position: RecordPosition, push_body: impl FnOnce(&mut String)) {
-    let start = out.len();
+/// Appends one line to `out`. `push_record` appends the text of the record.
+pub(super) fn push_line(out: &mut String, position: RecordPosition, push_record: impl FnOnce(&mut String)) {
+    // The checksum covers the rest of the line, so start with a placeholder.
+    let line_start = out.len();
+    out.push_str("00000000 ");
+    let payload_start = out.len();
+
     // This runs for every entry on every node, so it avoids the overhead of `fmt`.
-    for (prefix, number) in [("00000000 ", position.batch), (".", position.pos), ("/", position.count)] {
-        out.push_str(prefix);
-        push_number(out, number);
-    }
+    push_number(out, position.batch);
+    out.push('.');
+    push_number(out, position.pos);
+    out.push('/');
+    push_number(out, position.count);
     out.push(' ');
-    push_body(out);
-    let payload = &out.as_bytes()[start + "00000000 ".len()..];
+    push_record(out);
+
+    let payload = &out.as_bytes()[payload_start..];
     assert!(find(payload, b'\n').is_none(), "a record is one line");
-    let mut checksum = String::with_capacity("00000000".len());
-    push_hex(&mut checksum, u64::from(crc32(0, payload)), 8);
-    out.replace_range(start..start + checksum.len(), &checksum);
+
+    let crc = crc32(0, payload);
+    let mut crc_text = String::with_capacity(CHECKSUM_DIGITS);
+    push_hex(&mut crc_text, u64::from(crc), CHECKSUM_DIGITS as u32);
+    out.replace_range(line_start..line_start + CHECKSUM_DIGITS, &crc_text);
     out.push('\n');
 }
 
@@ -47,16 +61,20 @@ pub(super) fn check_line(line: &[u8]) -> Result<(RecordPosition, &str), &'static
     if crc32(0, payload) != crc {
         return Err("the checksum does not match");
     }
+
     // With a valid checksum, the following checks are only defensive.
     let Ok(text) = str::from_utf8(payload) else { return Err("the line is not UTF-8") };
     split_position(text).ok_or("the line has no batch number")
 }
 
-/// Splits `CRC rest` into the checksum and the rest.
+/// Splits `CRC payload` into the checksum and the payload.
 fn split_checksum(line: &[u8]) -> Option<(u32, &[u8])> {
-    let (digits, rest) = line.split_at_checked(8)?;
-    let checksum = hex(str::from_utf8(digits).ok()?, 8)?;
-    Some((u32::try_from(checksum).ok()?, rest.strip_prefix(b" ")?))
+    let (digits, rest) = line.split_at_checked(CHECKSUM_DIGITS)?;
+    let digits = str::from_utf8(digits).ok()?;
+    let crc = u32::try_from(hex(digits, CHECKSUM_DIGITS)?).ok()?;
+
+    let payload = rest.strip_prefix(b" ")?;
+    Some((crc, payload))
 }
 
 /// Splits `BATCH.POS/COUNT rest` into the position and the rest.
@@ -69,44 +87,62 @@ fn split_position(text: &str) -> Option<(RecordPosition, &str)> {
 
 /// Parses a number followed by `delimiter`, and returns it with the rest. Examines a bounded number of bytes.
 fn split_number(text: &str, delimiter: char) -> Option<(u64, &str)> {
-    let digits = text.bytes().take(17).take_while(u8::is_ascii_digit).count();
-    let (digits, rest) = text.split_at(digits);
-    Some((number(digits)?, rest.strip_prefix(delimiter)?))
+    let digit_count = text.bytes().take(MAX_EXAMINED_DIGITS).take_while(u8::is_ascii_digit).count();
+    let (digits, rest) = text.split_at(digit_count);
+
+    let value = number(digits)?;
+    let rest = rest.strip_prefix(delimiter)?;
+    Some((value, rest))
 }
 
 /// Finds the first valid record of batch `min_batch` or later, and returns its offset and position.
 ///
-/// The record may start in the middle of a line, because a corrupt newline joins two lines. It must end at a newline.
-/// This rules out a lookalike inside a client's string, which would include the string's closing quote and so have
-/// unbalanced quotes.
+/// The record may start in the middle of a line, because a corrupt newline joins two lines. But it must end at a
+/// newline. That rules out a client's string that looks like a record: the string's closing quote would be part of that
+/// record, and make it invalid.
 ///
 /// The search takes linear time: the parser stops at the end of each candidate record, and the checksum is computed
 /// only if the line ends there too.
 pub(super) fn find_later_record(region: &[u8], min_batch: u64) -> Option<(usize, RecordPosition)> {
-    let mut start = 0;
-    for segment in region.split_inclusive(|byte| *byte == b'\n') {
-        if let Some(line) = segment.strip_suffix(b"\n") {
-            // A record can only be in the line's longest suffix of valid UTF-8.
-            let text = line.utf8_chunks().last().filter(|chunk| chunk.invalid().is_empty());
-            let text = text.map_or("", |chunk| chunk.valid());
-            if let Some((offset, position)) = find_in_line(text, min_batch) {
-                return Some((start + line.len() - text.len() + offset, position));
-            }
+    let mut line_start = 0;
+    for line_with_newline in region.split_inclusive(|byte| *byte == b'\n') {
+        let Some(line) = line_with_newline.strip_suffix(b"\n") else { break };
+
+        // A record is valid UTF-8, so it can only be in this part of the line.
+        let text = longest_utf8_suffix(line);
+        let text_start = line_start + line.len() - text.len();
+        if let Some((offset, position)) = find_in_line(text, min_batch) {
+            return Some((text_start + offset, position));
         }
-        start += segment.len();
+
+        line_start += line_with_newline.len();
     }
     None
 }
 
-/// Finds a valid record of batch `min_batch` or later that ends at the end of `text`. Each space could be the one that
-/// follows a record's 8-digit checksum.
+/// Returns the text after the last byte that is not valid UTF-8.
+fn longest_utf8_suffix(bytes: &[u8]) -> &str {
+    // Each chunk consists of valid text, followed by invalid bytes.
+    match bytes.utf8_chunks().last() {
+        Some(chunk) if chunk.invalid().is_empty() => chunk.valid(),
+        _ => "",
+    }
+}
+
+/// Finds a valid record of batch `min_batch` or later that ends at the end of `text`. Returns its offset and position.
 fn find_in_line(text: &str, min_batch: u64) -> Option<(usize, RecordPosition)> {
-    for space in text.bytes().enumerate().filter(|(_, byte)| *byte == b' ').map(|(offset, _)| offset) {
-        let Some(offset) = space.checked_sub(8) else { continue };
-        let Some((checksum, payload)) = split_checksum(&text.as_bytes()[offset..]) else { continue };
+    // Each space could be the one that follows a checksum.
+    for (space, _) in text.match_indices(' ') {
+        let Some(start) = space.checked_sub(CHECKSUM_DIGITS) else { continue };
+        let Some((crc, payload)) = split_checksum(&text.as_bytes()[start..]) else { continue };
         let Some((position, record)) = split_position(&text[space + 1..]) else { continue };
-        if position.batch >= min_batch && parse_line(record).is_ok() && crc32(0, payload) == checksum {
-            return Some((offset, position));
+        if position.batch < min_batch {
+            continue;
+        }
+
+        // The checksum comes last, because it reads the whole rest of the line.
+        if parse_line(record).is_ok() && crc32(0, payload) == crc {
+            return Some((start, position));
         }
     }
     None

@@ -50,6 +50,9 @@ pub const OPENING_BATCH: u64 = 2;
 /// leave a longer file, so a longer file without a valid header is corrupt.
 pub const MAX_OWNER_BYTES: usize = 128;
 
+/// The position of the header, which is the only record of its batch.
+const HEADER_POSITION: RecordPosition = RecordPosition { batch: FIRST_BATCH, pos: 1, count: 1 };
+
 /// Returns the name of the log file with the given number.
 pub fn wal_name(number: u64) -> String {
     format!("wal.{number}")
@@ -110,26 +113,31 @@ impl fmt::Display for Corruption {
 
 /// Appends the header line to `out`.
 pub fn encode_header(owner: &Owner, out: &mut String) {
-    push_line(out, RecordPosition { batch: FIRST_BATCH, pos: 1, count: 1 }, |out| push_owner(out, owner));
+    push_line(out, HEADER_POSITION, |out| push_owner(out, owner));
 }
 
 /// Appends `records` to `out` as batch number `batch`.
 pub fn encode_batch(batch: u64, records: &[Record], out: &mut String) {
     assert!(FIRST_BATCH < batch && batch <= MAX_NUMBER, "batch {batch}");
+
     let count = records.len() as u64;
     for (record, pos) in records.iter().zip(1..) {
-        push_line(out, RecordPosition { batch, pos, count }, |out| push_record(out, record));
+        let position = RecordPosition { batch, pos, count };
+        push_line(out, position, |out| push_record(out, record));
     }
 }
 
 /// Strips the trailing NULs of a file that was extended in advance. This is safe because no record ends with a NUL.
 /// NULs that are followed by text are kept, and make their line invalid.
 pub(super) fn trim_trailing_nuls(mut bytes: &[u8]) -> &[u8] {
+    // There can be megabytes of NULs, so first strip them in large blocks.
     while let Some(rest) = bytes.strip_suffix(&[0; 4096]) {
         bytes = rest;
     }
-    let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    &bytes[..end]
+    while let Some(rest) = bytes.strip_suffix(&[0]) {
+        bytes = rest;
+    }
+    bytes
 }
 
 /// Parses `bytes`, the contents of `wal.<file>`, in linear time. The bytes may be arbitrary data.
@@ -144,13 +152,16 @@ pub(super) fn scan_file(
     previous_base: Option<LogEnd>,
 ) -> Result<Scanned, Corruption> {
     let scanned = Scanned { persistent: prior_state, ..Scanned::default() };
-    let mut scanner = Scanner { file, snapshot, previous_base, bytes, offset: 0, line: 1, batch: None, scanned };
+    let mut scanner =
+        Scanner { file, snapshot, previous_base, bytes, offset: 0, line_number: 1, partial_batch: None, scanned };
+
     while scanner.offset < bytes.len() {
         if let Err(error) = scanner.scan_line() {
             return scanner.classify_error(error);
         }
     }
-    if let Some(partial) = &scanner.batch {
+
+    if let Some(partial) = &scanner.partial_batch {
         let reason = format!("the log ends after record {} of {}", partial.records.len(), partial.count);
         return scanner.classify_error(LineError::Damaged(reason));
     }
@@ -169,22 +180,27 @@ enum LineError {
 
 /// A batch of which only some records have been read.
 struct PartialBatch {
+    /// The number of records in the complete batch.
     count: u64,
     records: Vec<Record>,
 }
 
 /// The parser state for one log file.
 struct Scanner<'a> {
+    /// The `N` in `wal.N`.
     file: u64,
     /// The snapshot that replaces the earlier files, if any.
     snapshot: Option<SnapshotMeta>,
     /// The base of the previous file, from which the checksum computation can resume.
     previous_base: Option<LogEnd>,
     bytes: &'a [u8],
-    /// The byte offset and the number of the current line.
+
+    /// The byte offset of the current line.
     offset: usize,
-    line: usize,
-    batch: Option<PartialBatch>,
+    line_number: usize,
+    /// The records since the last complete batch, if any.
+    partial_batch: Option<PartialBatch>,
+    /// The result so far.
     scanned: Scanned,
 }
 
@@ -192,155 +208,237 @@ impl Scanner<'_> {
     /// Parses the current line and advances to the next one.
     fn scan_line(&mut self) -> Result<(), LineError> {
         let rest = &self.bytes[self.offset..];
-        let Some(length) = find(rest, b'\n') else {
+        let Some(line_len) = find(rest, b'\n') else {
             return Err(LineError::Damaged("missing newline".to_owned()));
         };
-        let (position, text) = check_line(&rest[..length]).map_err(|reason| LineError::Damaged(reason.to_owned()))?;
+        let line = &rest[..line_len];
+        let line_end = self.offset + line_len + 1;
+
+        let (position, text) = check_line(line).map_err(|reason| LineError::Damaged(reason.to_owned()))?;
         self.check_position(position)?;
-        let line = parse_line(text)
+        let parsed = parse_line(text)
             .map_err(|reason| LineError::UnknownRecord(format!("unknown record with a valid checksum: {reason}")))?;
-        let end = self.offset + length + 1;
-        self.add_record(position, line, end)?;
-        self.offset = end;
-        self.line += 1;
+
+        let added = match parsed {
+            WalLine::Owner(owner) => self.add_header(position, owner, line_end),
+            WalLine::Record(record) => self.add_record(position, record, line_end),
+        };
+        if let Err(reason) = added {
+            return Err(LineError::Misplaced(format!("record conflicts with earlier records: {reason}")));
+        }
+
+        self.offset = line_end;
+        self.line_number += 1;
         Ok(())
     }
 
+    /// Fails unless `position` directly follows the position of the previous line.
     fn check_position(&self, position: RecordPosition) -> Result<(), LineError> {
         let batch = self.scanned.last_batch + 1;
-        let (pos, count) = match &self.batch {
-            Some(partial) => (partial.records.len() as u64 + 1, partial.count),
-            None => (1, position.count.max(1)),
+        let expected = match &self.partial_batch {
+            Some(partial) => RecordPosition { batch, pos: partial.records.len() as u64 + 1, count: partial.count },
+            // The first record of a batch may announce any count except 0.
+            None => RecordPosition { batch, pos: 1, count: position.count.max(1) },
         };
-        if position == (RecordPosition { batch, pos, count }) {
+        if position == expected {
             return Ok(());
         }
+
         // A torn write can damage or drop the last lines, but cannot move intact ones. The file was therefore edited.
-        let reason =
-            format!("expected record {pos} of batch {batch}, found {position}: a line is missing, duplicated or moved");
-        Err(LineError::Misplaced(reason))
+        Err(LineError::Misplaced(format!(
+            "expected record {} of batch {batch}, found {position}: a line is missing, duplicated or moved",
+            expected.pos
+        )))
     }
 
-    /// Adds a record, which ends at byte `end`, to the current batch. Applies the batch once it is complete.
-    fn add_record(&mut self, position: RecordPosition, line: WalLine, end: usize) -> Result<(), LineError> {
-        let conflict =
-            |reason: String| LineError::Misplaced(format!("record conflicts with earlier records: {reason}"));
-        let record = match line {
-            WalLine::Owner(owner) => {
-                if position != (RecordPosition { batch: FIRST_BATCH, pos: 1, count: 1 }) {
-                    return Err(conflict("only the first record may name the node".to_owned()));
-                }
-                self.scanned.owner = Some(owner);
-                self.finish_batch(position.batch, end);
-                return Ok(());
-            }
-            WalLine::Record(record) => record,
-        };
-        if position.batch == FIRST_BATCH {
-            return Err(conflict("the first record must name the node".to_owned()));
+    /// Accepts the header, which ends at byte `end`.
+    fn add_header(&mut self, position: RecordPosition, owner: Owner, end: usize) -> Result<(), String> {
+        if position != HEADER_POSITION {
+            return Err("only the first record may name the node".to_owned());
         }
-        let expects_base = self.file > FIRST_FILE && (position.batch, position.pos) == (OPENING_BATCH, 1);
-        match &record {
-            Record::Base { id, sum } if expects_base => self.scanned.base = Some(LogEnd { last: *id, sum: *sum }),
-            Record::Base { .. } => {
-                return Err(conflict("a base record is only allowed at the start of a file".to_owned()));
-            }
-            _ if expects_base => {
-                return Err(conflict("every file after the first must start with a base record".to_owned()));
-            }
-            // Forget the base if its entry is truncated. That entry was committed, so this happens only if nodes were
-            // restored from old backups.
-            Record::Truncate { from } => _ = self.scanned.base.take_if(|base| *from <= base.last.index),
-            _ => {}
-        }
-        let partial = self.batch.get_or_insert_with(|| PartialBatch { count: position.count, records: Vec::new() });
-        partial.records.push(record);
-        if position.pos < position.count {
-            return Ok(());
-        }
-        let records = self.batch.take().map(|partial| partial.records).unwrap_or_default();
-        if let Some(base) = self.scanned.base
-            && position.batch == OPENING_BATCH
-        {
-            self.scanned.unfounded = !self.has_base(base).map_err(conflict)?;
-        }
-        if !self.scanned.unfounded {
-            records.into_iter().try_for_each(|record| self.scanned.persistent.apply(record)).map_err(conflict)?;
-        } else if end < self.bytes.len() {
-            return Err(conflict("the file has entries, but the snapshot of its base record is missing".to_owned()));
-        }
+
+        self.scanned.owner = Some(owner);
         self.finish_batch(position.batch, end);
         Ok(())
     }
 
-    /// Returns whether the snapshot or the earlier files contain this file's base. Fails if they contradict it.
-    fn has_base(&self, LogEnd { last: id, sum }: LogEnd) -> Result<bool, String> {
-        let prior = &self.scanned.persistent;
-        let (source, actual) = match self.snapshot {
-            Some(meta) if meta.last == id => ("the snapshot", meta.sum),
-            Some(meta) => return Err(format!("the file starts after {id}, but the snapshot ends at {}", meta.last)),
-            None if prior.has(id) => ("the previous log file", checksum_up_to(prior, self.previous_base, id)),
-            None => return Ok(false),
-        };
-        if actual != sum {
-            return Err(format!("{source} has checksum {actual:08x} through {id}, but this file has {sum:08x}"));
+    /// Adds a record, which ends at byte `end`, to the current batch. Applies the batch once it is complete.
+    fn add_record(&mut self, position: RecordPosition, record: Record, end: usize) -> Result<(), String> {
+        if position.batch == FIRST_BATCH {
+            return Err("the first record must name the node".to_owned());
         }
+        self.track_base(position, &record)?;
+
+        let mut records = match self.partial_batch.take() {
+            Some(partial) => partial.records,
+            None => Vec::new(),
+        };
+        records.push(record);
+        if position.pos < position.count {
+            self.partial_batch = Some(PartialBatch { count: position.count, records });
+            return Ok(());
+        }
+
+        self.apply_batch(position.batch, records, end)?;
+        self.finish_batch(position.batch, end);
+        Ok(())
+    }
+
+    /// Keeps `scanned.base` up to date. Fails unless the base record is exactly at the start of the opening batch.
+    fn track_base(&mut self, position: RecordPosition, record: &Record) -> Result<(), String> {
+        let is_base = matches!(record, Record::Base { .. });
+        let expects_base = self.is_opening_batch(position.batch) && position.pos == 1;
+        if is_base && !expects_base {
+            return Err("a base record is only allowed at the start of a file".to_owned());
+        }
+        if expects_base && !is_base {
+            return Err("every file after the first must start with a base record".to_owned());
+        }
+
+        match *record {
+            Record::Base { id, sum } => self.scanned.base = Some(LogEnd { last: id, sum }),
+            Record::Truncate { from } => {
+                // The base entry was committed, so it is truncated only if nodes were restored from old backups.
+                let removes_base = self.scanned.base.is_some_and(|base| from <= base.last.index);
+                if removes_base {
+                    self.scanned.base = None;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Applies the records of a complete batch, which ends at byte `end`, to the state.
+    fn apply_batch(&mut self, batch: u64, records: Vec<Record>, end: usize) -> Result<(), String> {
+        if batch == OPENING_BATCH
+            && let Some(base) = self.scanned.base
+        {
+            let has_base = self.has_base(base)?;
+            self.scanned.unfounded = !has_base;
+        }
+
+        // A missing base means a crash while a snapshot was being installed. Nothing can have been appended since.
+        if self.scanned.unfounded {
+            if end < self.bytes.len() {
+                return Err("the file has entries, but the snapshot of its base record is missing".to_owned());
+            }
+            return Ok(());
+        }
+
+        for record in records {
+            self.scanned.persistent.apply(record)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the snapshot or the earlier files contain this file's base. Fails if they contradict it.
+    fn has_base(&self, base: LogEnd) -> Result<bool, String> {
+        if let Some(meta) = self.snapshot {
+            if meta.last != base.last {
+                return Err(format!("the file starts after {}, but the snapshot ends at {}", base.last, meta.last));
+            }
+            check_base_sum(base, "the snapshot", meta.sum)?;
+            return Ok(true);
+        }
+
+        let earlier_log = &self.scanned.persistent;
+        if !earlier_log.has(base.last) {
+            return Ok(false);
+        }
+        let sum = checksum_up_to(earlier_log, self.previous_base, base.last);
+        check_base_sum(base, "the previous log file", sum)?;
         Ok(true)
     }
 
     /// Marks the file as valid up to byte `end`, where `batch` ends.
     fn finish_batch(&mut self, batch: u64, end: usize) {
-        self.scanned.last_batch = batch;
-        self.scanned.last_batch_at = self.scanned.valid_len;
-        if self.file > FIRST_FILE && batch == OPENING_BATCH {
-            (self.scanned.last_batch_at, self.scanned.opening) = (0, end);
+        if self.is_opening_batch(batch) {
+            // Its write began with the header.
+            self.scanned.last_batch_at = 0;
+            self.scanned.opening = end;
+        } else {
+            self.scanned.last_batch_at = self.scanned.valid_len;
         }
+
+        self.scanned.last_batch = batch;
         self.scanned.valid_len = end;
+    }
+
+    /// The first file has no opening batch, so its batch number 2 is an ordinary one.
+    fn is_opening_batch(&self, batch: u64) -> bool {
+        self.file > FIRST_FILE && batch == OPENING_BATCH
     }
 
     /// Classifies an invalid line. Returns `Ok` for a torn write, and `Err` for corruption.
     fn classify_error(self, error: LineError) -> Result<Scanned, Corruption> {
-        let is_foreign = matches!(error, LineError::UnknownRecord(_));
-        let corrupt = |what| Corruption { file: self.file, line: self.line, offset: self.offset, what, is_foreign };
         let what = match error {
-            LineError::Misplaced(what) | LineError::UnknownRecord(what) => return Err(corrupt(what)),
             LineError::Damaged(what) => what,
+            LineError::Misplaced(what) => return Err(self.corruption(what)),
+            LineError::UnknownRecord(what) => return Err(Corruption { is_foreign: true, ..self.corruption(what) }),
         };
-        // In every file but the first, the header and the opening batch share one write.
-        let first_write = if self.file > FIRST_FILE { OPENING_BATCH } else { FIRST_BATCH };
-        let torn_batch = (self.scanned.last_batch + 1).max(first_write);
-        if let Some((offset, position)) = find_later_record(&self.bytes[self.offset..], torn_batch + 1) {
-            let offset = self.offset + offset;
-            return Err(corrupt(format!(
+
+        // Find the last batch that an interrupted write could have contained. In every file but the first, the header
+        // and the opening batch share one write.
+        let last_batch_of_first_write = if self.file > FIRST_FILE { OPENING_BATCH } else { FIRST_BATCH };
+        let current_batch = self.scanned.last_batch + 1;
+        let torn_batch = current_batch.max(last_batch_of_first_write);
+
+        // A later batch proves that this one had been synced.
+        let rest = &self.bytes[self.offset..];
+        if let Some((offset_in_rest, position)) = find_later_record(rest, torn_batch + 1) {
+            let offset = self.offset + offset_in_rest;
+            return Err(self.corruption(format!(
                 "{what}; this is not an interrupted write, because record {position} of a later batch follows at byte \
                  {offset}"
             )));
         }
+
         if torn_batch == FIRST_BATCH && self.bytes.len() > MAX_OWNER_BYTES {
-            return Err(corrupt(format!("{what}; the file is too long for an interrupted write of its first record")));
+            let what = format!("{what}; the file is too long for an interrupted write of its first record");
+            return Err(self.corruption(what));
         }
-        Ok(Scanned { torn: Some(corrupt(what)), ..self.scanned })
+
+        let torn_write = self.corruption(what);
+        Ok(Scanned { torn: Some(torn_write), ..self.scanned })
     }
+
+    /// Returns an error at the current line.
+    fn corruption(&self, what: String) -> Corruption {
+        Corruption { file: self.file, line: self.line_number, offset: self.offset, what, is_foreign: false }
+    }
+}
+
+/// Fails unless `base` agrees with `source_sum`, the checksum that `source` has for the same entries.
+fn check_base_sum(base: LogEnd, source: &str, source_sum: u32) -> Result<(), String> {
+    let LogEnd { last, sum } = base;
+    if source_sum != sum {
+        return Err(format!("{source} has checksum {source_sum:08x} through {last}, but this file has {sum:08x}"));
+    }
+    Ok(())
 }
 
 /// Returns the running checksum of `log` up to `id`, which must be one of its entries or its base. Resumes from
 /// `checkpoint` if that lies between the base and `id`.
 pub(super) fn checksum_up_to(log: &Persistent, checkpoint: Option<LogEnd>, id: EntryId) -> u32 {
-    let base = LogEnd { last: log.base, sum: log.base_sum };
-    let from = checkpoint.filter(|end| (log.base.index..=id.index).contains(&end.last.index)).unwrap_or(base);
-    let [start, end] = [from.last, id].map(|id| (id.index - log.base.index) as usize);
-    log.entries[start..end].iter().fold(from.sum, chain_entry)
-}
+    let usable_indexes = log.base.index..=id.index;
+    let known = match checkpoint {
+        Some(checkpoint) if usable_indexes.contains(&checkpoint.last.index) => checkpoint,
+        _ => LogEnd { last: log.base, sum: log.base_sum },
+    };
 
-/// Verifies the checksum of a line (without its newline), and returns the record's text.
-pub(super) fn record_text(line: &[u8]) -> Result<&str, &'static str> {
-    check_line(line).map(|(_, text)| text)
+    // Add the entries after `known`, up to and including `id`. `log.entries` starts after the base.
+    let start = (known.last.index - log.base.index) as usize;
+    let end = (id.index - log.base.index) as usize;
+    log.entries[start..end].iter().fold(known.sum, chain_entry)
 }
 
 /// Returns the owner in the header of a log file, or `None` if the header is invalid.
 pub(super) fn owner(bytes: &[u8]) -> Option<Owner> {
-    let line = &bytes[..find(bytes, b'\n')?];
-    match parse_line(record_text(line).ok()?) {
+    let newline = find(bytes, b'\n')?;
+    let (_position, text) = check_line(&bytes[..newline]).ok()?;
+
+    match parse_line(text) {
         Ok(WalLine::Owner(owner)) => Some(owner),
         _ => None,
     }

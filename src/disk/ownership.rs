@@ -27,6 +27,7 @@ pub(super) enum FileChange {
     Added,
 }
 
+/// The reason why a check of the files did not pass.
 #[derive(Debug)]
 pub(crate) enum CheckError {
     /// The files no longer belong to this node. It must exit.
@@ -36,6 +37,7 @@ pub(crate) enum CheckError {
 }
 
 impl CheckError {
+    /// Returns the error for a file that someone else has changed.
     pub(super) fn lost(path: &Path, change: FileChange) -> CheckError {
         let how = match change {
             FileChange::DeletedOrMoved => "deleted or moved",
@@ -43,56 +45,68 @@ impl CheckError {
             FileChange::Overwritten => "overwritten",
             FileChange::Added => "added",
         };
-        let advice = if change == FileChange::DeletedOrMoved && path.ends_with(LOCK_FILE) {
+        let message = format!("the file was {how} while the node was running");
+
+        let is_lock_file_gone = change == FileChange::DeletedOrMoved && path.ends_with(LOCK_FILE);
+        let advice = if is_lock_file_gone {
             "if nothing else was deleted or moved, start the node again; otherwise see"
         } else {
             "stop the nodes before you delete, move or restore their data. See"
         };
         let help = format!("{advice} \"Files that change while a node runs\" in client/docs/data.md");
-        CheckError::Lost(DiskError::new(path, format!("the file was {how} while the node was running"), help))
+
+        CheckError::Lost(DiskError::new(path, message, help))
     }
 
+    /// Classifies an I/O error during a check. Only a missing file proves that something has changed.
     pub(super) fn io(path: &Path, error: &io::Error) -> CheckError {
         if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) {
             return CheckError::lost(path, FileChange::DeletedOrMoved);
         }
+
+        let message = format!("cannot check the file: {error}");
         let help = "make the data directory accessible again, because the node needs it for snapshots";
-        CheckError::Inconclusive(DiskError::new(path, format!("cannot check the file: {error}"), help))
+        CheckError::Inconclusive(DiskError::new(path, message, help))
     }
 
     pub(super) fn into_inner(self) -> DiskError {
-        let (CheckError::Lost(error) | CheckError::Inconclusive(error)) = self;
-        error
+        match self {
+            CheckError::Lost(error) | CheckError::Inconclusive(error) => error,
+        }
     }
 }
 
 /// The device and inode of a file, which are unique while it is open. Outside Unix, std offers no such id, and all
 /// files compare equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct FileId(u64, u64);
+pub(super) struct FileId {
+    device: u64,
+    inode: u64,
+}
 
 impl FileId {
     pub(super) fn of(file: &File, path: &Path) -> Result<FileId, DiskError> {
-        file.metadata().map(|metadata| FileId::from_metadata(&metadata)).context("read the metadata", path)
+        let metadata = file.metadata().context("read the metadata", path)?;
+        Ok(FileId::from_metadata(&metadata))
     }
 
     /// Checks that `path` still leads to this file, and returns its length.
     pub(super) fn check(self, path: &Path) -> Result<u64, CheckError> {
-        match fs::metadata(path) {
-            Ok(metadata) if FileId::from_metadata(&metadata) == self => Ok(metadata.len()),
-            Ok(_) => Err(CheckError::lost(path, FileChange::Replaced)),
-            Err(error) => Err(CheckError::io(path, &error)),
+        let metadata = fs::metadata(path).map_err(|error| CheckError::io(path, &error))?;
+        if FileId::from_metadata(&metadata) != self {
+            return Err(CheckError::lost(path, FileChange::Replaced));
         }
+        Ok(metadata.len())
     }
 
     #[cfg(unix)]
     fn from_metadata(metadata: &Metadata) -> FileId {
         use std::os::unix::fs::MetadataExt;
-        FileId(metadata.dev(), metadata.ino())
+        FileId { device: metadata.dev(), inode: metadata.ino() }
     }
 
     #[cfg(not(unix))]
     fn from_metadata(_: &Metadata) -> FileId {
-        FileId(0, 0)
+        FileId { device: 0, inode: 0 }
     }
 }

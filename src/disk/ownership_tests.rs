@@ -139,11 +139,11 @@ fn no_snapshot_step_changes_a_replaced_directory() {
 }
 
 #[test]
-fn prune_leaves_a_replaced_directory_unchanged() {
+fn removal_of_old_files_leaves_a_replaced_directory_unchanged() {
     let dir = TempDir::new();
     let (data_dir, _lock) = DataDir::lock(&dir.0).unwrap();
     fs::write(dir.0.join("wal.1"), "").unwrap();
-    assert_successor_untouched(&dir.0, || data_dir.prune(2));
+    assert_successor_untouched(&dir.0, || data_dir.remove_files_below(2));
 }
 
 #[test]

@@ -9,8 +9,8 @@ use std::fmt::{self, Write};
 
 use crate::text::{Field, TextError, Tokens, line_codec};
 use crate::types::{
-    Command, Disk, DiskId, Entry, Identity, MAX_CLUSTER_SIZE, MAX_KEY_BYTES, MAX_NUMBER, MAX_TEXT_BYTES, MAX_VALUES,
-    NodeId, Record, Session,
+    Command, Disk, DiskId, Entry, EntryId, Identity, MAX_CLUSTER_SIZE, MAX_KEY_BYTES, MAX_NUMBER, MAX_TEXT_BYTES,
+    MAX_VALUES, NodeId, Record, Session,
 };
 use crate::wire::entry::{push_entry, read_entry};
 
@@ -63,79 +63,108 @@ pub(super) fn push_record(out: &mut String, record: &Record) {
 /// Returns whether [`parse_line`] will accept the encoded record. Writing any other record would leave the node unable
 /// to restart. The wire codecs enforce the same limits, so external input always passes.
 fn is_readable(record: &Record) -> bool {
-    let is_node = |node: &NodeId| (1..=MAX_CLUSTER_SIZE).contains(&node.0);
-    let in_range = |number: u64| (1..=MAX_NUMBER).contains(&number);
     match record {
-        Record::Vote { term, voted_for } => *term <= MAX_NUMBER && voted_for.as_ref().is_none_or(is_node),
-        Record::Truncate { from } => in_range(*from),
+        Record::Vote { term, voted_for } => *term <= MAX_NUMBER && voted_for.as_ref().is_none_or(is_valid_node),
+        Record::Truncate { from } => is_valid_positive(*from),
         Record::Identity(identity) => {
             // `since` is the id of the entry that readmitted the node with this disk, or zero.
-            let disk_ok = |disk: &Disk| disk.since.index <= MAX_NUMBER && disk.since.term <= MAX_NUMBER;
-            identity.disks.iter().all(|(node, disk)| is_node(node) && disk_ok(disk))
+            identity.disks.iter().all(|(node, disk)| is_valid_node(node) && is_valid_id_or_zero(disk.since))
         }
-        Record::Base { id, .. } => id.index <= MAX_NUMBER && id.term <= MAX_NUMBER,
+        Record::Base { id, .. } => is_valid_id_or_zero(*id),
         Record::Entry(entry) => {
-            // `born` is the session's creation time, expressed as a committed log index.
-            let session_ok = |session: &Option<Session>| {
-                session.is_none_or(|session| in_range(session.seq) && session.client.born <= MAX_NUMBER)
-            };
-            let is_valid_command = match &entry.command {
-                Command::Noop => true,
-                // `Names` registers the nodes' disks, and `Readmit` replaces a lost one.
-                Command::Names(names) => names.disks.keys().all(is_node),
-                Command::Readmit { node, .. } => is_node(node),
-                Command::Append { session, text } => text.len() <= MAX_TEXT_BYTES && session_ok(session),
-                Command::Write { session, write } => {
-                    let key_ok = (1..=MAX_KEY_BYTES).contains(&write.key.len());
-                    key_ok && write.values.len() <= MAX_VALUES && write.bytes() <= MAX_TEXT_BYTES && session_ok(session)
-                }
-            };
-            is_valid_command && in_range(entry.id.index) && in_range(entry.id.term)
+            let is_valid_id = is_valid_positive(entry.id.index) && is_valid_positive(entry.id.term);
+            is_valid_id && is_valid_command(&entry.command)
         }
     }
 }
 
+fn is_valid_command(command: &Command) -> bool {
+    match command {
+        Command::Noop => true,
+
+        // `Names` registers the nodes' disks, and `Readmit` replaces a lost one.
+        Command::Names(names) => names.disks.keys().all(is_valid_node),
+        Command::Readmit { node, .. } => is_valid_node(node),
+
+        Command::Append { session, text } => text.len() <= MAX_TEXT_BYTES && is_valid_session(session),
+        Command::Write { session, write } => {
+            let is_valid_key = (1..=MAX_KEY_BYTES).contains(&write.key.len());
+            let is_small_enough = write.values.len() <= MAX_VALUES && write.bytes() <= MAX_TEXT_BYTES;
+            is_valid_key && is_small_enough && is_valid_session(session)
+        }
+    }
+}
+
+fn is_valid_session(session: &Option<Session>) -> bool {
+    let Some(session) = session else { return true };
+    // `born` is the session's creation time, expressed as a committed log index.
+    is_valid_positive(session.seq) && session.client.born <= MAX_NUMBER
+}
+
+fn is_valid_node(node: &NodeId) -> bool {
+    (1..=MAX_CLUSTER_SIZE).contains(&node.0)
+}
+
+fn is_valid_id_or_zero(id: EntryId) -> bool {
+    id.index <= MAX_NUMBER && id.term <= MAX_NUMBER
+}
+
+fn is_valid_positive(number: u64) -> bool {
+    (1..=MAX_NUMBER).contains(&number)
+}
+
 /// Parses the output of [`push_owner`] or [`push_record`], and rejects anything else.
 ///
-/// Never scans the rest of `text` after an entry record. After a damaged line, `log_line.rs` tries this
-/// parser at many offsets, and would otherwise take quadratic time.
+/// Stops at the end of an entry record, however long `text` is. This matters after a damaged line: `log_line.rs` then
+/// tries this parser at many offsets, which would otherwise take quadratic time.
 pub(super) fn parse_line(text: &str) -> Result<WalLine, TextError> {
     let mut tokens = Tokens::new(text);
     let kind = tokens.word("a record")?;
     // Prefix error messages with the record's keyword.
     tokens.set_context(kind);
+
     if kind == "node" {
-        read_owner(tokens).map(WalLine::Owner)
-    } else {
-        Record::take_fields(kind, &mut tokens).and_then(|record| tokens.end().map(|()| WalLine::Record(record)))
+        return read_owner(tokens).map(WalLine::Owner);
     }
+
+    let record = Record::take_fields(kind, &mut tokens)?;
+    tokens.end()?;
+    Ok(WalLine::Record(record))
 }
 
+/// Parses the rest of a header record, such as `1 of 3 disk=9f3a01c2d4e5f607`.
 fn read_owner(mut tokens: Tokens) -> Result<Owner, TextError> {
     let node = tokens.value("the node")?;
     tokens.literal("of")?;
     let size = tokens.value("the cluster size")?;
-    if !(1..=MAX_CLUSTER_SIZE).contains(&size) || !(1..=size).contains(&node) {
+
+    let node_exists = (1..=MAX_CLUSTER_SIZE).contains(&size) && (1..=size).contains(&node);
+    if !node_exists {
         return Err(tokens.error(format_args!("there is no node {node} of {size}")));
     }
-    let owner = Owner { node: NodeId(node), size, disk: tokens.field("disk=")? };
-    tokens.end().map(|()| owner)
+
+    let disk = tokens.field("disk=")?;
+    tokens.end()?;
+    Ok(Owner { node: NodeId(node), size, disk })
 }
 
 impl Field for Entry {
-    fn push_field(&self, _: &str, out: &mut String) {
+    fn push_field(&self, _prefix: &str, out: &mut String) {
         out.push(' ');
         push_entry(out, self);
     }
 
-    fn take_field(tokens: &mut Tokens, _: &str) -> Result<Entry, TextError> {
+    fn take_field(tokens: &mut Tokens, _prefix: &str) -> Result<Entry, TextError> {
         read_entry(tokens)
     }
 }
 
 impl Field for Identity {
-    fn push_field(&self, _: &str, out: &mut String) {
-        self.cluster.iter().for_each(|cluster| cluster.push_field("cluster=", out));
+    fn push_field(&self, _prefix: &str, out: &mut String) {
+        if let Some(cluster) = &self.cluster {
+            cluster.push_field("cluster=", out);
+        }
+
         for (node, Disk { id, since }) in &self.disks {
             node.push_field("", out);
             id.push_field("disk=", out);
@@ -143,18 +172,22 @@ impl Field for Identity {
         }
     }
 
-    fn take_field(tokens: &mut Tokens, _: &str) -> Result<Identity, TextError> {
+    fn take_field(tokens: &mut Tokens, _prefix: &str) -> Result<Identity, TextError> {
         let mut identity = Identity::default();
         if tokens.begins("cluster=") {
             identity.cluster = Some(tokens.field("cluster=")?);
         }
+
         while !tokens.is_empty() {
             let node = tokens.value("the node")?;
-            let disk = Disk { id: tokens.field("disk=")?, since: tokens.field("since=")? };
-            if identity.disks.keys().next_back().is_some_and(|previous| *previous >= node) {
+            let id = tokens.field("disk=")?;
+            let since = tokens.field("since=")?;
+
+            let previous_node = identity.disks.keys().next_back();
+            if previous_node.is_some_and(|previous| *previous >= node) {
                 return Err(tokens.error(format_args!("{node} is out of order")));
             }
-            identity.disks.insert(node, disk);
+            identity.disks.insert(node, Disk { id, since });
         }
         Ok(identity)
     }

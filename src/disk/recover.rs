@@ -4,8 +4,15 @@
 //! incomplete. Every file but the first has an *opening batch* after its header. It holds the *base* (the last entry in
 //! the file's snapshot), the term and vote, the registered disks, and all entries after the base.
 
-use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, Scanned};
+use std::ops::RangeInclusive;
+
+use super::directory::snapshot_name;
+use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, Scanned, wal_name};
+use super::record::Owner;
 use crate::types::SnapshotMeta;
+
+/// Describes a file that ends before its header or its opening batch.
+const FIRST_RECORDS_MISSING: &str = "the first records are missing";
 
 /// The state recovered from all log files of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,87 +36,143 @@ pub struct Recovered {
 /// a torn write. If that file's opening batch is incomplete, or refers to a snapshot that was never installed, the file
 /// is discarded and the previous one becomes the active file.
 pub(super) struct Recovery {
-    /// The file number and the metadata of the newest snapshot.
-    snapshot: Option<(u64, SnapshotMeta)>,
-    /// The numbers of the first and the last file to replay.
+    /// The newest snapshot, which precedes the file `first`.
+    snapshot_meta: Option<SnapshotMeta>,
+    /// The number of the first file to replay.
     first: u64,
+    /// The number of the last file to replay.
     last: u64,
     /// The state recovered from the files read so far.
     pub(super) recovered: Recovered,
 }
 
 impl Recovery {
-    /// Starts a recovery from the newest snapshot and the numbers of all log files. Fails if a file is missing.
+    /// Starts a recovery from the number and the metadata of the newest snapshot, and the numbers of all log files.
+    /// Fails if a file is missing.
     pub(super) fn new(snapshot: Option<(u64, SnapshotMeta)>, mut numbers: Vec<u64>) -> Result<Recovery, Corruption> {
+        let snapshot_number = snapshot.map(|(number, _)| number);
+        let snapshot_meta = snapshot.map(|(_, meta)| meta);
+        let first = snapshot_number.unwrap_or(FIRST_FILE);
+
+        // The snapshot replaces the files before `first`. The others must all be there.
         numbers.sort_unstable();
-        let first = snapshot.map_or(FIRST_FILE, |(number, _)| number);
-        let (discard, numbers): (Vec<u64>, Vec<u64>) = numbers.into_iter().partition(|number| *number < first);
-        for (number, next) in numbers.iter().zip(first..) {
-            if *number != next {
-                let also_missing =
-                    if next == FIRST_FILE { format!(", and so is snapshot.{number}") } else { String::new() };
-                return Err(file_error(next, format!("the file is missing{also_missing}, but wal.{number} exists")));
-            }
+        let (replaced, needed): (Vec<u64>, Vec<u64>) = numbers.into_iter().partition(|number| *number < first);
+        check_consecutive(&needed, first)?;
+        if needed.is_empty() && snapshot.is_some() {
+            return Err(file_error(first, format!("the file is missing, but snapshot.{first} exists")));
         }
-        let last = match (numbers.last(), snapshot) {
-            (Some(last), _) => *last,
-            (None, None) => FIRST_FILE,
-            (None, Some(_)) => {
-                return Err(file_error(first, format!("the file is missing, but snapshot.{first} exists")));
-            }
-        };
-        let recovered = Recovered { snapshot: snapshot.map(|(number, _)| number), discard, ..Recovered::default() };
-        Ok(Recovery { snapshot, first, last, recovered })
+
+        // A new directory has no log file yet.
+        let last = needed.last().copied().unwrap_or(FIRST_FILE);
+        let recovered = Recovered { snapshot: snapshot_number, discard: replaced, ..Recovered::default() };
+        Ok(Recovery { snapshot_meta, first, last, recovered })
     }
 
     /// Returns the numbers of the files to pass to [`Recovery::read`], in order.
-    pub(super) fn files(&self) -> std::ops::RangeInclusive<u64> {
+    pub(super) fn files(&self) -> RangeInclusive<u64> {
         self.first..=self.last
     }
 
     /// Replays the contents of the next log file.
     pub(super) fn read(&mut self, number: u64, bytes: &[u8]) -> Result<(), Corruption> {
         let bytes = log_text::trim_trailing_nuls(bytes);
-        let snapshot = self.snapshot.filter(|(snapshot, _)| *snapshot == number).map(|(_, meta)| meta);
+        let snapshot = if number == self.first { self.snapshot_meta } else { None };
         let prior_state = std::mem::take(&mut self.recovered.log.persistent);
-        let mut log = log_text::scan_file(number, bytes, snapshot, prior_state, self.recovered.log.base)?;
-        let Scanned { owner, last_batch, valid_len, unfounded: is_base_missing, .. } = log;
-        let tail_error = log.torn.take();
-        let is_incomplete = is_base_missing || (number > FIRST_FILE && last_batch < OPENING_BATCH);
-        if number < self.last && (is_incomplete || tail_error.is_some() || last_batch == 0) {
-            let cause = tail_error.unwrap_or_else(|| file_error(number, "the first records are missing".to_owned()));
-            let what = format!("{}; this is not an interrupted write, because wal.{} exists", cause.what, number + 1);
-            return Err(Corruption { what, ..cause });
+        let scanned = log_text::scan_file(number, bytes, snapshot, prior_state, self.recovered.log.base)?;
+
+        // A crash while the file was being started leaves it incomplete.
+        let is_base_missing = scanned.unfounded;
+        let is_opening_batch_missing = number > FIRST_FILE && scanned.last_batch < OPENING_BATCH;
+        let is_incomplete = is_base_missing || is_opening_batch_missing;
+
+        // A file is synced before the next one is created, so a crash can damage only the last file.
+        let is_header_missing = scanned.last_batch == 0;
+        let is_damaged = is_incomplete || is_header_missing || scanned.torn.is_some();
+        if is_damaged && number < self.last {
+            return Err(not_a_torn_write(number, scanned.torn, &wal_name(number + 1)));
         }
+
+        // Likewise, the opening batch is synced before the file's snapshot gets its final name.
         if is_incomplete && number == self.first {
-            let cause = tail_error.unwrap_or_else(|| file_error(number, "the first records are missing".to_owned()));
-            let what = format!("{}; this is not an interrupted write, because snapshot.{number} exists", cause.what);
-            return Err(Corruption { what, ..cause });
+            return Err(not_a_torn_write(number, scanned.torn, &snapshot_name(number)));
         }
-        if let (Some(expected), Some(actual)) = (self.recovered.log.owner, owner)
-            && expected != actual
-        {
+
+        self.check_same_owner(number, scanned.owner)?;
+
+        if is_incomplete {
+            self.discard_file(number, scanned);
+        } else {
+            self.accept_file(number, scanned, bytes.len());
+        }
+        Ok(())
+    }
+
+    /// Fails if the file `number` has another owner than the previous file.
+    fn check_same_owner(&self, number: u64, owner: Option<Owner>) -> Result<(), Corruption> {
+        let Some(expected) = self.recovered.log.owner else { return Ok(()) };
+        let Some(actual) = owner else { return Ok(()) };
+
+        if actual != expected {
             let what = format!("the file belongs to {actual}, but the previous file belongs to {expected}");
             return Err(file_error(number, what));
         }
-        if is_incomplete {
-            let cause = match tail_error {
-                Some(error) => error.to_string(),
-                None if is_base_missing => "its snapshot is missing".to_owned(),
-                None => "the first records are missing".to_owned(),
-            };
-            self.recovered.torn = Some(format!("wal.{number}: removed an incomplete file ({cause})"));
-            self.recovered.discard.push(number);
-            self.recovered.log.persistent = log.persistent;
-            return Ok(());
-        }
-        (self.recovered.log, self.recovered.active) = (log, number);
-        self.recovered.torn = tail_error.map(|error| {
-            let (batch, removed_len) = (last_batch + 1, bytes.len() - valid_len);
-            format!("wal.{number}: batch {batch} is incomplete ({error}): removed the last {removed_len} bytes")
-        });
         Ok(())
     }
+
+    /// Marks an incomplete file for removal. The previous file remains the active one.
+    fn discard_file(&mut self, number: u64, scanned: Scanned) {
+        let cause = if let Some(error) = scanned.torn {
+            error.to_string()
+        } else if scanned.unfounded {
+            "its snapshot is missing".to_owned()
+        } else {
+            FIRST_RECORDS_MISSING.to_owned()
+        };
+        self.recovered.torn = Some(format!("wal.{number}: removed an incomplete file ({cause})"));
+        self.recovered.discard.push(number);
+
+        // The scan has applied no record of this file, so this is still the state from the earlier files.
+        self.recovered.log.persistent = scanned.persistent;
+    }
+
+    /// Makes a file the active one. It may end in a torn write.
+    fn accept_file(&mut self, number: u64, mut scanned: Scanned, file_len: usize) {
+        let torn_write = scanned.torn.take();
+        self.recovered.torn = torn_write.map(|error| {
+            let batch = scanned.last_batch + 1;
+            let removed_len = file_len - scanned.valid_len;
+            format!("wal.{number}: batch {batch} is incomplete ({error}): removed the last {removed_len} bytes")
+        });
+
+        self.recovered.log = scanned;
+        self.recovered.active = number;
+    }
+}
+
+/// Fails unless the sorted file `numbers` count up from `first` without a gap.
+fn check_consecutive(numbers: &[u64], first: u64) -> Result<(), Corruption> {
+    for (&number, expected) in numbers.iter().zip(first..) {
+        if number == expected {
+            continue;
+        }
+
+        // If even `wal.1` is missing, the lost file may instead be the snapshot that had replaced it.
+        let what = if expected == FIRST_FILE {
+            format!("the file is missing, and so is snapshot.{number}, but wal.{number} exists")
+        } else {
+            format!("the file is missing, but wal.{number} exists")
+        };
+        return Err(file_error(expected, what));
+    }
+    Ok(())
+}
+
+/// Returns the error for damage that a crash cannot explain, because `later_file` was created after the damaged part
+/// had been synced. `damage` is the invalid line, if there is one.
+fn not_a_torn_write(file: u64, damage: Option<Corruption>, later_file: &str) -> Corruption {
+    let cause = damage.unwrap_or_else(|| file_error(file, FIRST_RECORDS_MISSING.to_owned()));
+    let what = format!("{}; this is not an interrupted write, because {later_file} exists", cause.what);
+    Corruption { what, ..cause }
 }
 
 /// Returns an error that concerns a whole file, not a particular line.
