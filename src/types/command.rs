@@ -16,7 +16,7 @@ pub const MAX_TEXT_BYTES: usize = 64 * 1024;
 pub const MAX_KEY_BYTES: usize = 256;
 /// The maximum number of strings in one `put` or `append-to`. Key and strings must also fit in [`MAX_TEXT_BYTES`].
 pub const MAX_VALUES: usize = 1024;
-/// The key that holds the string log of strings. Its list is append-only.
+/// The key whose list is the *string log*, the strings that clients have appended. This list is append-only.
 pub const LOG_KEY: &str = "log";
 
 /// The memory overhead of one string, in bytes: a pointer, the reference counts, and the allocator's overhead. Do not
@@ -25,6 +25,8 @@ pub const VALUE_BYTES: usize = 64;
 
 /// An upper bound on the encoded size of an entry without its strings: index, term, session and keywords.
 const OVERHEAD_BYTES: usize = 112;
+/// An upper bound on the encoded size of one id in [`Names`]: ` cluster=` or ` node_1=`, followed by 16 digits.
+const ID_FIELD_BYTES: usize = 32;
 
 /// An entry of the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,25 +83,28 @@ impl KeyWrite {
     /// Appends the key and the values to `out`, separated by spaces and quoted as in the encoded entry.
     pub fn push_strings(&self, out: &mut String) {
         // `push_quoted_plainly` is the legacy quoting.
-        self.push_strings_with(out, if self.plain { push_quoted_plainly } else { push_quoted });
+        let push_string = if self.plain { push_quoted_plainly } else { push_quoted };
+        self.push_strings_with(out, push_string);
     }
 
-    fn push_strings_with(&self, out: &mut String, push: fn(&mut String, &str)) {
-        push(out, &self.key);
+    fn push_strings_with(&self, out: &mut String, push_string: fn(&mut String, &str)) {
+        push_string(out, &self.key);
         for value in &self.values {
             out.push(' ');
-            push(out, value);
+            push_string(out, value);
         }
     }
 
     /// Returns the total length of the key and the values, in bytes.
     pub fn bytes(&self) -> usize {
-        self.key.len() + self.values.iter().map(|value| value.len()).sum::<usize>()
+        let values_len: usize = self.values.iter().map(|value| value.len()).sum();
+        self.key.len() + values_len
     }
 
     /// Returns the approximate size of the key and the values in memory, including the overhead of each string.
     pub fn weight(&self) -> usize {
-        (1 + self.values.len()) * VALUE_BYTES + self.bytes()
+        let string_count = 1 + self.values.len();
+        string_count * VALUE_BYTES + self.bytes()
     }
 }
 
@@ -118,11 +123,12 @@ impl Command {
     pub fn wire_bytes(&self) -> usize {
         let payload_bytes = match self {
             Command::Noop | Command::Readmit { .. } => 0,
-            // Each field is ` cluster=` or ` node_1=`, followed by 16 digits.
-            Command::Names(names) => 32 * (1 + names.disks.len()),
+            // One field for the cluster, and one for each disk.
+            Command::Names(names) => ID_FIELD_BYTES * (1 + names.disks.len()),
             Command::Append { text, .. } => quoted_len(text),
             Command::Write { write, .. } => {
-                quoted_len(&write.key) + write.values.iter().map(|value| 1 + quoted_len(value)).sum::<usize>()
+                let values_len: usize = write.values.iter().map(|value| " ".len() + quoted_len(value)).sum();
+                quoted_len(&write.key) + values_len
             }
         };
         OVERHEAD_BYTES + payload_bytes

@@ -4,28 +4,58 @@ use super::ids::{ClientId, ClusterId, DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId}
 use super::role::Role;
 use crate::text::{TextError, Tokens, Word, hex, impl_word, number, push_hex, push_number};
 
-// Each row has a type, a description of its format for error messages, an encoder, and a parser.
+// Implements the trait `Word` for each type. The three lines after a type are:
+//
+// 1. a description of its format, for error messages
+// 2. the encoder, which appends a value to the string `out`
+// 3. the parser, which returns `None` if `word` is invalid
 impl_word! {
-    // The id of an entry, or `0@0` for the position before the first entry.
-    EntryId: "0@0, or INDEX@TERM with both at least 1 and without leading zeros", |out, id| push_id(out, *id),
-        |word| any_id(word).filter(|id| (id.index == 0) == (id.term == 0));
-    NodeId: "a name from node_1 to node_9", |out, node| out.push_str(&node.to_string()), node_id;
-    Option<NodeId>: "a node like node_1, or none",
-        |out, node| out.push_str(&node.map_or("none".to_owned(), |node| node.to_string())),
-        |word| if word == "none" { Some(None) } else { node_id(word).map(Some) };
-    Role: "follower, pre-candidate, candidate or leader", |out, role| out.push_str(role.name()),
+    EntryId:
+        "0@0, or INDEX@TERM with both at least 1 and without leading zeros",
+        |out, id| push_id(out, *id),
+        parse_entry_id_or_zero;
+
+    NodeId:
+        "a name from node_1 to node_9",
+        |out, node| out.push_str(&node.to_string()),
+        node_id;
+
+    Option<NodeId>:
+        "a node like node_1, or none",
+        |out, node| match node {
+            Some(node) => node.push_value(out),
+            None => out.push_str("none"),
+        },
+        parse_optional_node;
+
+    Role:
+        "follower, pre-candidate, candidate or leader",
+        |out, role| out.push_str(role.name()),
         |word| Role::ALL.into_iter().find(|role| role.name() == word);
-    DiskId: "16 hexadecimal digits in lower case", |out, disk| push_hex(out, disk.0, 16),
+
+    DiskId:
+        "16 hexadecimal digits in lower case",
+        |out, disk| push_hex(out, disk.0, 16),
         |word| hex(word, 16).map(DiskId);
-    ClusterId: "16 hexadecimal digits in lower case", |out, cluster| push_hex(out, cluster.0, 16),
+
+    ClusterId:
+        "16 hexadecimal digits in lower case",
+        |out, cluster| push_hex(out, cluster.0, 16),
         |word| hex(word, 16).map(ClusterId);
-    ClientId: "a session like 17-9f3a01c2d4e5f607, exactly as a node has sent it",
-        |out, client| push_client(out, *client), client_id;
+
+    ClientId:
+        "a session like 17-9f3a01c2d4e5f607, exactly as a node has sent it",
+        |out, client| push_client(out, *client),
+        client_id;
+
     // A checksum.
-    u32: "8 hexadecimal digits in lower case", |out, sum| push_hex(out, u64::from(*sum), 8), checksum;
+    u32:
+        "8 hexadecimal digits in lower case",
+        |out, sum| push_hex(out, u64::from(*sum), 8),
+        checksum;
 }
 
-// The description of `NodeId` above names node_9.
+// The description of `NodeId` above names node_9. The build fails here if the limit changes.
 const _: () = assert!(MAX_CLUSTER_SIZE == 9);
 
 /// Appends `index@term`. This runs several times per entry, so it avoids the overhead of `fmt`.
@@ -44,6 +74,13 @@ pub fn any_id(text: &str) -> Option<EntryId> {
 /// Parses the id of an entry that can exist in a log: `index@term`, both at least 1.
 pub fn parse_entry_id(text: &str) -> Option<EntryId> {
     any_id(text).filter(|id| id.index > 0 && id.term > 0)
+}
+
+/// Like [`parse_entry_id`], but also accepts `0@0`, the position before the first entry.
+fn parse_entry_id_or_zero(text: &str) -> Option<EntryId> {
+    let id = any_id(text)?;
+    let is_entry = id.index > 0 && id.term > 0;
+    if is_entry || id == EntryId::ZERO { Some(id) } else { None }
 }
 
 /// Reads the next token with [`parse_entry_id`].
@@ -67,18 +104,32 @@ pub fn push_client(out: &mut String, client: ClientId) {
 
 /// Parses a node id from `node_1` to `node_9`.
 pub fn node_id(text: &str) -> Option<NodeId> {
-    named_node(text).filter(|_| text.starts_with("node_"))
+    if !text.starts_with("node_") {
+        return None;
+    }
+    named_node(text)
 }
 
 /// Like [`node_id`], but also accepts the bare number that a user may type: `node_1` or `1`.
 pub fn named_node(text: &str) -> Option<NodeId> {
-    let id = number(text.strip_prefix("node_").unwrap_or(text))?;
-    (1..=MAX_CLUSTER_SIZE).contains(&id).then_some(NodeId(id))
+    let digits = text.strip_prefix("node_").unwrap_or(text);
+    let id = number(digits)?;
+    if (1..=MAX_CLUSTER_SIZE).contains(&id) { Some(NodeId(id)) } else { None }
+}
+
+/// Parses a node id, or `none`. The outer `Option` is `None` if the text is neither.
+fn parse_optional_node(text: &str) -> Option<Option<NodeId>> {
+    if text == "none" {
+        return Some(None);
+    }
+    let node = node_id(text)?;
+    Some(Some(node))
 }
 
 /// Parses a checksum of 8 hexadecimal digits.
 pub fn checksum(digits: &str) -> Option<u32> {
-    hex(digits, 8).and_then(|sum| u32::try_from(sum).ok())
+    let sum = hex(digits, 8)?;
+    u32::try_from(sum).ok()
 }
 
 // The name in earlier releases.

@@ -39,10 +39,12 @@ impl Identity {
                     self.disks.entry(*node).or_insert(Disk { id: *id, since: EntryId::ZERO });
                 }
             }
-            Command::Readmit { node, disk } if self.last_readmission(*node) < entry.id => {
-                self.disks.insert(*node, Disk { id: *disk, since: entry.id });
+            Command::Readmit { node, disk } => {
+                if entry.id > self.last_readmission(*node) {
+                    self.disks.insert(*node, Disk { id: *disk, since: entry.id });
+                }
             }
-            Command::Noop | Command::Append { .. } | Command::Write { .. } | Command::Readmit { .. } => {}
+            Command::Noop | Command::Append { .. } | Command::Write { .. } => {}
         }
     }
 
@@ -50,8 +52,13 @@ impl Identity {
     pub fn merged(&self, other: &Identity) -> Identity {
         let mut merged = self.clone();
         merged.set_cluster_if_unknown(other.cluster);
+
         for (node, disk) in &other.disks {
-            if merged.disks.get(node).is_none_or(|known| known.since < disk.since) {
+            let is_newer = match merged.disks.get(node) {
+                Some(known) => disk.since > known.since,
+                None => true,
+            };
+            if is_newer {
                 merged.disks.insert(*node, *disk);
             }
         }
@@ -105,13 +112,16 @@ pub struct Hello {
 impl Hello {
     /// Returns an error message if the sender belongs to a different cluster than `local`.
     pub fn cluster_mismatch(&self, local: &Hello) -> Option<String> {
-        let (theirs, ours) = (self.cluster?, local.cluster?);
-        (theirs != ours).then(|| {
-            format!(
-                "{} has data of cluster {theirs}, but {} belongs to cluster {ours}; help: start each node with its \
-                 own data directory, or see \"Data of two clusters\" in client/docs/data.md",
-                self.node, local.node
-            )
-        })
+        let theirs = self.cluster?;
+        let ours = local.cluster?;
+        if theirs == ours {
+            return None;
+        }
+
+        Some(format!(
+            "{} has data of cluster {theirs}, but {} belongs to cluster {ours}; help: start each node with its own \
+             data directory, or see \"Data of two clusters\" in client/docs/data.md",
+            self.node, local.node
+        ))
     }
 }

@@ -63,7 +63,9 @@ impl Persistent {
 
     /// Returns the entry at `index`, or `None` if it is compacted or does not exist.
     pub fn entry(&self, index: Index) -> Option<&Entry> {
-        self.entries.get(index.checked_sub(self.base.index + 1)? as usize)
+        let first_index = self.base.index + 1;
+        let position = index.checked_sub(first_index)?;
+        self.entries.get(position as usize)
     }
 
     /// Returns true if `id` is in the log, or is the last entry in the snapshot.
@@ -74,58 +76,96 @@ impl Persistent {
     /// Discards the entries up to and including `id`, which a snapshot now covers. `sum` is the checksum up to `id`.
     pub fn compact(&mut self, id: EntryId, sum: u32) {
         assert!(self.has(id), "a snapshot through {id} of a log {}..{}", self.base, self.last());
-        self.entries.drain(..(id.index - self.base.index) as usize);
-        (self.base, self.base_sum) = (id, sum);
+
+        let covered_count = self.count_through(id.index);
+        self.entries.drain(..covered_count);
+        self.base = id;
+        self.base_sum = sum;
+    }
+
+    /// Returns how many of `entries` have an index up to and including `index`, which must be in the log or at `base`.
+    fn count_through(&self, index: Index) -> usize {
+        (index - self.base.index) as usize
     }
 
     /// Applies a record. Returns an error if it is inconsistent with the earlier records.
     pub fn apply(&mut self, record: Record) -> Result<(), String> {
         match record {
-            Record::Vote { term, voted_for } => {
-                if term < self.current_term {
-                    return Err(format!("term {term} after term {}", self.current_term));
-                }
-                if term == self.current_term && self.voted_for.is_some() && voted_for != self.voted_for {
-                    return Err(format!("a second vote in term {term}"));
-                }
-                self.current_term = term;
-                self.voted_for = voted_for;
-            }
-            Record::Entry(entry) => {
-                let last = self.last();
-                let next = last.index + 1;
-                if entry.id.index != next || entry.id.term < last.term || entry.id.term > self.current_term {
-                    return Err(format!("entry {} where {next}@{}…{} is due", entry.id, last.term, self.current_term));
-                }
-                self.entries.push(entry);
-            }
-            Record::Truncate { from } => {
-                let (base, last) = (self.base.index, self.last().index);
-                if from <= base || from > last {
-                    return Err(format!("cut from {from}, but the log goes from {base} to {last}"));
-                }
-                self.entries.truncate((from - base) as usize - 1);
-            }
-            Record::Identity(identity) => {
-                if let (Some(old_id), Some(new_id)) = (self.identity.cluster, identity.cluster)
-                    && old_id != new_id
-                {
-                    return Err(format!("cluster {new_id} after cluster {old_id}"));
-                }
-                self.identity = identity;
-            }
-            // The log already contains `id`. Drop the later entries, because the next records repeat them. Keep the
-            // entries up to `id`, because the node may have crashed before it finished writing the snapshot.
-            Record::Base { id, .. } if self.has(id) => self.entries.truncate((id.index - self.base.index) as usize),
-            // The log does not contain `id`, so the snapshot replaces the whole log.
-            Record::Base { id, sum } => {
-                if id.index <= self.base.index {
-                    return Err(format!("a log that begins after {id}, after one that began after {}", self.base));
-                }
-                self.entries.clear();
-                (self.base, self.base_sum) = (id, sum);
-            }
+            Record::Vote { term, voted_for } => self.apply_vote(term, voted_for),
+            Record::Entry(entry) => self.apply_entry(entry),
+            Record::Truncate { from } => self.apply_truncate(from),
+            Record::Identity(identity) => self.apply_identity(identity),
+            Record::Base { id, sum } => self.apply_base(id, sum),
         }
+    }
+
+    fn apply_vote(&mut self, term: Term, voted_for: Option<NodeId>) -> Result<(), String> {
+        if term < self.current_term {
+            return Err(format!("term {term} after term {}", self.current_term));
+        }
+
+        let has_voted_in_term = term == self.current_term && self.voted_for.is_some();
+        if has_voted_in_term && voted_for != self.voted_for {
+            return Err(format!("a second vote in term {term}"));
+        }
+
+        self.current_term = term;
+        self.voted_for = voted_for;
+        Ok(())
+    }
+
+    fn apply_entry(&mut self, entry: Entry) -> Result<(), String> {
+        let last = self.last();
+        let next_index = last.index + 1;
+        let allowed_terms = last.term..=self.current_term;
+        if entry.id.index != next_index || !allowed_terms.contains(&entry.id.term) {
+            return Err(format!("entry {} where {next_index}@{}…{} is due", entry.id, last.term, self.current_term));
+        }
+
+        self.entries.push(entry);
+        Ok(())
+    }
+
+    fn apply_truncate(&mut self, from: Index) -> Result<(), String> {
+        let base = self.base.index;
+        let last = self.last().index;
+        if from <= base || from > last {
+            return Err(format!("cut from {from}, but the log goes from {base} to {last}"));
+        }
+
+        let kept_count = self.count_through(from - 1);
+        self.entries.truncate(kept_count);
+        Ok(())
+    }
+
+    fn apply_identity(&mut self, identity: Identity) -> Result<(), String> {
+        if let (Some(old_id), Some(new_id)) = (self.identity.cluster, identity.cluster)
+            && old_id != new_id
+        {
+            return Err(format!("cluster {new_id} after cluster {old_id}"));
+        }
+
+        self.identity = identity;
+        Ok(())
+    }
+
+    fn apply_base(&mut self, id: EntryId, sum: u32) -> Result<(), String> {
+        if self.has(id) {
+            // Drop the entries after `id`, because the next records repeat them. Keep the entries up to `id`, because
+            // the node may have crashed before it finished writing the snapshot.
+            let kept_count = self.count_through(id.index);
+            self.entries.truncate(kept_count);
+            return Ok(());
+        }
+
+        if id.index <= self.base.index {
+            return Err(format!("a log that begins after {id}, after one that began after {}", self.base));
+        }
+
+        // The log does not contain `id`, so the snapshot replaces the whole log.
+        self.entries.clear();
+        self.base = id;
+        self.base_sum = sum;
         Ok(())
     }
 }

@@ -20,16 +20,20 @@ pub enum Content<'a> {
 /// an index match up to that index. It must also be computable from a node's printed output. That output omits the disk
 /// ids that a no-op may carry ([`Command::Names`]), so the checksum omits them too.
 pub fn chain(sum: u32, id: EntryId, content: Content) -> u32 {
-    let (kind, text) = match content {
+    let (kind_byte, text) = match content {
         Content::Noop => (0, ""),
         Content::Text(text) => (1, text),
         Content::Words(text) => (2, text),
     };
+
+    // 8 bytes of index, 8 bytes of term, and 1 byte for the kind of content.
     let mut header = [0; 17];
     header[..8].copy_from_slice(&id.index.to_le_bytes());
     header[8..16].copy_from_slice(&id.term.to_le_bytes());
-    header[16] = kind;
-    crc32(crc32(sum, &header), text.as_bytes())
+    header[16] = kind_byte;
+
+    let sum_with_header = crc32(sum, &header);
+    crc32(sum_with_header, text.as_bytes())
 }
 
 /// Calls [`chain`] with the id and content of `entry`.
@@ -43,6 +47,9 @@ pub fn chain_entry(sum: u32, entry: &Entry) -> u32 {
             write.push_strings(&mut text);
             chain(sum, entry.id, Content::Words(&text))
         }
-        command => chain(sum, entry.id, Content::Words(&command.display_text())),
+        Command::Readmit { .. } => {
+            let text = entry.command.display_text();
+            chain(sum, entry.id, Content::Words(&text))
+        }
     }
 }
