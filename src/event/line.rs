@@ -9,17 +9,19 @@ use std::fmt::{self, Write};
 use std::str::FromStr;
 
 use super::template::{
-    TemplateField, consume_literal, consume_one_of, consume_value, parse_template, template_fields, write_template,
+    TemplateField, consume_literal, consume_one_of, consume_value, parse_element, parse_template, template_fields,
+    write_element,
 };
 use crate::event::{Event, EventKind, PeerState, Reason, Source};
 use crate::text::{Strings, TextError, TimeOfDay, hex, shorten};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
 /// The column widths, in characters. The columns stay aligned up to term 99.
-const TERM_WIDTH: usize = 1 + TERM_DIGITS;
 const TERM_DIGITS: usize = 2;
+const TERM_WIDTH: usize = "t".len() + TERM_DIGITS;
 const ROLE_WIDTH: usize = 9;
 const TOPIC_WIDTH: usize = 10;
+const NO_PADDING: usize = 0;
 
 /// The columns of a log line that its text can refer to.
 #[derive(Clone, Copy)]
@@ -29,25 +31,32 @@ struct Columns {
     role: Role,
 }
 
-/// Generates the formatter and the parser from a table. Each row has a topic, a variant of [`EventKind`], and the
-/// template of its text. START has no row, because it has optional parts.
+/// Generates `topic`, `write_to` and `parse` for [`EventKind`] from a table. Each row has a topic, a variant, and the
+/// template of its text. For example, this row stands for the line `… HEARTBEAT  received from leader node_1`:
+///
+/// ```text
+/// "HEARTBEAT" HeartbeatReceived { from } = ["received from leader " from];
+/// ```
+///
+/// START has no row, because it has optional parts.
 macro_rules! facts {
-    ($($topic:literal $fact:ident $fields:tt = [$($element:tt)+];)+) => {
+    ($($topic:literal $variant:ident $fields:tt = [$($element:tt)+];)+) => {
         impl EventKind {
             /// Returns the event type, as printed in the TOPIC column.
             pub fn topic(&self) -> &'static str {
                 #[allow(unreachable_patterns, reason = "some facts have several texts")]
                 match self {
                     EventKind::Start { .. } => "START",
-                    $(EventKind::$fact { .. } => $topic,)+
+                    $(EventKind::$variant { .. } => $topic,)+
                 }
             }
 
             fn write_to(&self, columns: Columns, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
-                    EventKind::Start { .. } => self.write_start(columns, f)?,
-                    $(EventKind::$fact $fields => {
-                        write_template!(f columns: $($element)+);
+                    EventKind::Start { .. } => write_start(self, columns.node, f)?,
+                    // One arm for each row.
+                    $(EventKind::$variant $fields => {
+                        $(write_element!(f, columns, $element);)+
                     })+
                 }
                 Ok(())
@@ -55,17 +64,21 @@ macro_rules! facts {
 
             /// Parses a fact, using the first row that matches. Also returns the row number, where START is row 0.
             fn parse(topic: &str, text: &str, columns: Columns) -> Option<(usize, EventKind)> {
+                let mut row = 0;
                 if topic == "START" {
-                    return Some((0, EventKind::parse_start(columns, &mut &*text)?));
+                    let fact = parse_start(text, columns.node)?;
+                    return Some((row, fact));
                 }
-                let row = 0;
+
+                // This block is repeated for each row.
                 $(
-                    let row = row + 1;
-                    let parse_row = |text: &mut &str| {
-                        parse_template!(text columns: $($element)+);
-                        text.is_empty().then_some(EventKind::$fact $fields)
+                    row += 1;
+                    let parse_row = |rest: &mut &str| {
+                        $(parse_element!(rest, columns, $element);)+
+                        if rest.is_empty() { Some(EventKind::$variant $fields) } else { None }
                     };
-                    if topic == $topic && let Some(fact) = parse_row(&mut &*text) {
+                    let mut unread = text;
+                    if topic == $topic && let Some(fact) = parse_row(&mut unread) {
                         return Some((row, fact));
                     }
                 )+
@@ -75,13 +88,14 @@ macro_rules! facts {
 
         /// The variant name of each row, in table order.
         #[cfg(test)]
-        const ROW_NAMES: &[&str] = &[$(stringify!($fact)),+];
+        const ROW_NAMES: &[&str] = &[$(stringify!($variant)),+];
     };
 }
 
 facts! {
     "STATE" State { from, why } = [from " -> " [role] ": " why];
     "TERM" Term { from, why } = ["t" from " -> t" [term] ": " why];
+
     "VOTE" VotedForItself { votes, size } = ["voted for " [node] " (itself): " (votes size)];
     "VOTE" Granted { pre: true, to, term } = ["pre-vote granted to " to " for t" term];
     "VOTE" Granted { pre: false, to, term } = ["granted to " to {term}];
@@ -89,8 +103,10 @@ facts! {
     "VOTE" Received { pre, from, votes, size } = [pre "received from " from ": " (votes size)];
     "VOTE" Refused { pre, by, votes, size } = [pre "refused by " by ": " (votes size) " so far"];
     "VOTE" AskedAgain { why } = ["pre-vote asked again: " why];
+
     "HEARTBEAT" HeartbeatSent { to } = ["sent to " to];
     "HEARTBEAT" HeartbeatReceived { from } = ["received from leader " from];
+
     "APPEND" Append { span, source: Source::Leader(leader) } = [span " from leader " leader];
     "APPEND" Append { span, source: Source::Client } = [span " from client"];
     "APPEND" Append { span, source: Source::OpensTerm } = [span ": opens term " [term]];
@@ -98,13 +114,16 @@ facts! {
     "REPLICATED" Replicated { first, last, on, copies, size } = [(first last) " on " on ": " (copies size)];
     "COMMIT" Commit { span } = [span];
     "TRUNCATE" Truncate { first, last, why } = [(first last) ": " why];
+
     "PEER" Peer { peer, state, why, disk } = [peer " " state ": " (why disk)];
     "PEER" Readmitted { peer, by, disk } = [peer " readmitted by " (by disk)];
+
     "SNAPSHOT" Compacted { last, sum, bytes, entries } =
         ["made through " last " sum=" sum ": " bytes " bytes, " entries " entries leave the log"];
     "SNAPSHOT" Installed { last, sum, bytes, from } =
         ["installed through " last " sum=" sum " from leader " from ": " bytes " bytes"];
     "SNAPSHOT" Snapshot { text } = [text];
+
     "CLIENT" Client { text } = [text];
     "FAULT" Fault { text } = [text];
     "DISK" Disk { text } = [text];
@@ -112,7 +131,7 @@ facts! {
 }
 
 template_fields! {
-    PeerState: "{}" |text| consume_one_of(text, &PeerState::ALL, PeerState::name);
+    PeerState: "{}", |text| consume_one_of(text, &PeerState::ALL, PeerState::name);
 }
 
 /// The pre-vote flag: `pre-vote ` if set, otherwise empty.
@@ -122,7 +141,8 @@ impl TemplateField for bool {
     }
 
     fn parse_from(text: &mut &str) -> Option<bool> {
-        Some(consume_literal(text, "pre-vote ").is_some())
+        let is_pre_vote = consume_literal(text, "pre-vote ").is_some();
+        Some(is_pre_vote)
     }
 }
 
@@ -139,14 +159,19 @@ impl TemplateField for Reason {
 /// `node_2, node_3`, or `nobody`
 impl TemplateField for Vec<NodeId> {
     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<_> = self.iter().map(NodeId::to_string).collect();
-        if names.is_empty() { f.write_str("nobody") } else { f.write_str(&names.join(", ")) }
+        if self.is_empty() {
+            return f.write_str("nobody");
+        }
+
+        let names: Vec<String> = self.iter().map(NodeId::to_string).collect();
+        f.write_str(&names.join(", "))
     }
 
     fn parse_from(text: &mut &str) -> Option<Vec<NodeId>> {
         if consume_literal(text, "nobody").is_some() {
             return Some(Vec::new());
         }
+
         let mut nodes = vec![NodeId::parse_from(text)?];
         while consume_literal(text, ", ").is_some() {
             nodes.push(NodeId::parse_from(text)?);
@@ -164,10 +189,10 @@ impl TemplateField for (EntryId, DiskId) {
     }
 
     fn parse_from(text: &mut &str) -> Option<(EntryId, DiskId)> {
-        parse_template!(text (): entry " with disk " disk ": its votes count from t" term " on");
-        // The parsed term is not checked here, because `Event::from_str` formats the event again and compares the
-        // lines.
-        let _: Term = term;
+        parse_template!(text, [entry " with disk " disk ": its votes count from t"]);
+        // The term is not checked here, because `Event::from_str` formats the event again and compares the lines.
+        let _term = Term::parse_from(text)?;
+        consume_literal(text, " on")?;
         Some((entry, disk))
     }
 }
@@ -175,72 +200,103 @@ impl TemplateField for (EntryId, DiskId) {
 /// The rest of the line, which may end with `, disk 9f3a01c2d4e5f607`.
 impl TemplateField for (Reason, Option<DiskId>) {
     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.write_to(f)?;
-        self.1.map_or(Ok(()), |disk| write!(f, ", disk {disk}"))
+        let (reason, disk) = self;
+        reason.write_to(f)?;
+        if let Some(disk) = disk {
+            write!(f, ", disk {disk}")?;
+        }
+        Ok(())
     }
 
     fn parse_from(text: &mut &str) -> Option<(Reason, Option<DiskId>)> {
-        let disk = text.rsplit_once(", disk ").and_then(|(reason, disk)| Some((reason, DiskId(hex(disk, 16)?))));
-        let (mut reason, disk) = disk.map_or((*text, None), |(reason, disk)| (reason, Some(disk)));
-        *text = "";
-        Some((Reason::parse_from(&mut reason)?, disk))
+        let mut reason_text = std::mem::take(text);
+        let mut disk = None;
+        if let Some((before, digits)) = reason_text.rsplit_once(", disk ")
+            && let Some(id) = hex(digits, 16)
+        {
+            reason_text = before;
+            disk = Some(DiskId(id));
+        }
+
+        let reason = Reason::parse_from(&mut reason_text)?;
+        Some((reason, disk))
     }
 }
 
-impl EventKind {
-    /// Formats the text of START: the settings, then the contents of the data directory. Absent parts are omitted.
-    fn write_start(&self, columns: Columns, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk } = self else { return Ok(()) };
-        write_template!(f columns: [node] " of " size ", ");
-        settings.to_string().write_to(f)?;
-        match disk {
-            Some(disk) if *new_disk => write!(f, ", new disk {disk}")?,
-            _ => f.write_str(if *new_disk { ", new disk" } else { "" })?,
+/// Formats the text of `node`'s START line: the settings, then the contents of the data directory. Absent parts are
+/// omitted. Writes nothing if `fact` is another variant.
+fn write_start(fact: &EventKind, node: NodeId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let EventKind::Start { size, ref settings, new_disk, snapshot, last, sum, disk } = *fact else { return Ok(()) };
+
+    write!(f, "{node} of {size}, ")?;
+    // As a `String`, the settings are escaped like any free text.
+    settings.to_string().write_to(f)?;
+
+    if new_disk {
+        f.write_str(", new disk")?;
+        if let Some(disk) = disk {
+            write!(f, " {disk}")?;
         }
-        if snapshot.index > 0 {
-            write!(f, ", snapshot through {snapshot}")?;
-        }
-        match last.index {
-            0 if *new_disk => {}
-            0 => f.write_str(", empty log")?,
-            _ => write!(f, ", log through {last} sum={sum:08x}")?,
-        }
-        disk.filter(|_| !new_disk).map_or(Ok(()), |disk| write!(f, ", disk {disk}"))
     }
 
-    fn parse_start(columns: Columns, text: &mut &str) -> Option<EventKind> {
-        parse_template!(text columns: [node] " of " size ", ");
-        let (mut new_disk, mut disk) = (false, None);
-        let (mut snapshot, mut last) = (EntryId::ZERO, EntryId::ZERO);
-        let mut sum = 0;
-        // Parse the optional parts from the end, until only the settings remain.
-        while let Some((before, mut part)) = text.rsplit_once(", ") {
-            let part = &mut part;
-            if consume_literal(part, "new disk").is_some() {
-                new_disk = true;
-                disk = if consume_literal(part, " ").is_some() { DiskId::parse_from(part) } else { disk };
-            } else if consume_literal(part, "disk ").is_some() {
-                disk = DiskId::parse_from(part);
-            } else if consume_literal(part, "snapshot through ").is_some() {
-                snapshot = EntryId::parse_from(part)?;
-            } else if consume_literal(part, "log through ").is_some() {
-                parse_template!(part (): id " sum=" checksum);
-                (last, sum) = (id, checksum);
-            } else if *part != "empty log" {
-                break;
+    if snapshot.index > 0 {
+        write!(f, ", snapshot through {snapshot}")?;
+    }
+
+    if last.index > 0 {
+        write!(f, ", log through {last} sum={sum:08x}")?;
+    } else if !new_disk {
+        f.write_str(", empty log")?;
+    }
+
+    if !new_disk && let Some(disk) = disk {
+        write!(f, ", disk {disk}")?;
+    }
+    Ok(())
+}
+
+/// Parses the text of `node`'s START line. It does not check the order of the optional parts or their exact spelling,
+/// because `Event::from_str` formats the event again and compares the lines.
+fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
+    consume_value(&mut text, node)?;
+    consume_literal(&mut text, " of ")?;
+    let size = u64::parse_from(&mut text)?;
+    consume_literal(&mut text, ", ")?;
+
+    let mut new_disk = false;
+    let mut disk = None;
+    let mut snapshot = EntryId::ZERO;
+    let mut last = EntryId::ZERO;
+    let mut sum = 0;
+
+    // Parse the optional parts from the end, until only the settings remain.
+    while let Some((before, part)) = text.rsplit_once(", ") {
+        if let Some(rest) = part.strip_prefix("new disk") {
+            new_disk = true;
+            if let Some(mut id) = rest.strip_prefix(' ') {
+                disk = DiskId::parse_from(&mut id);
             }
-            *text = before;
+        } else if let Some(mut id) = part.strip_prefix("disk ") {
+            disk = DiskId::parse_from(&mut id);
+        } else if let Some(mut id) = part.strip_prefix("snapshot through ") {
+            snapshot = EntryId::parse_from(&mut id)?;
+        } else if let Some(mut rest) = part.strip_prefix("log through ") {
+            last = EntryId::parse_from(&mut rest)?;
+            consume_literal(&mut rest, " sum=")?;
+            sum = u32::parse_from(&mut rest)?;
+        } else if part != "empty log" {
+            // This part belongs to the settings.
+            break;
         }
-        let settings = String::parse_from(text)?.into();
-        let is_valid = (1..=MAX_CLUSTER_SIZE).contains(&size) && snapshot <= last;
-        is_valid.then_some(EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk })
+        text = before;
     }
+    let settings = String::parse_from(&mut text)?.into();
 
-    /// Returns `false` for a truncated SNAPSHOT line. A complete `made …` or `installed …` line parses as its own
-    /// variant. If such a line was parsed as free text instead, part of it must be missing.
-    fn is_complete(&self) -> bool {
-        !matches!(self, EventKind::Snapshot { text } if text.starts_with("made ") || text.starts_with("installed "))
+    let is_valid_size = (1..=MAX_CLUSTER_SIZE).contains(&size);
+    if !is_valid_size || snapshot > last {
+        return None;
     }
+    Some(EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk })
 }
 
 impl fmt::Display for Event {
@@ -253,7 +309,10 @@ impl Event {
     /// Formats the columns that precede the text.
     pub(super) fn columns(&self) -> impl fmt::Display {
         let Event { at, node, term, role, fact } = self;
-        let (time, role, topic) = (TimeOfDay(*at), role.column(), fact.topic());
+        let time = TimeOfDay(*at);
+        let role = role.column();
+        let topic = fact.topic();
+
         fmt::from_fn(move |f| {
             write!(f, "{time} {node} t{term:<TERM_DIGITS$} {role:<ROLE_WIDTH$} {topic:<TOPIC_WIDTH$} ")
         })
@@ -261,8 +320,8 @@ impl Event {
 
     /// Formats the text after the TOPIC column.
     pub fn text(&self) -> impl fmt::Display {
-        let Event { node, term, role, fact, .. } = self;
-        fmt::from_fn(move |f| fact.write_to(Columns { node: *node, term: *term, role: *role }, f))
+        let columns = Columns { node: self.node, term: self.term, role: self.role };
+        fmt::from_fn(move |f| self.fact.write_to(columns, f))
     }
 
     /// Returns a compact form of the line, without time and node: `L t1 COMMIT 2@1 "SET 5"`.
@@ -278,9 +337,14 @@ impl FromStr for Event {
     fn from_str(line: &str) -> Result<Event, TextError> {
         let error = || TextError(format!("no line of a node: {}", shorten(line)));
         let event = parse_event(line).ok_or_else(error)?;
+
         // Reject all non-canonical spellings by formatting the event again and comparing.
         let mut formatted = String::with_capacity(line.len());
-        if write!(formatted, "{event}").is_ok() && formatted == line { Ok(event) } else { Err(error()) }
+        write!(formatted, "{event}").map_err(|_| error())?;
+        if formatted != line {
+            return Err(error());
+        }
+        Ok(event)
     }
 }
 
@@ -288,49 +352,81 @@ impl Event {
     /// A lenient `from_str`: also accepts a line whose padding was collapsed, for example by a web page or an email
     /// client.
     pub fn read(line: &str) -> Option<Event> {
-        line.parse().ok().or_else(|| {
-            let line = collapse_whitespace(line);
-            let columns: Vec<&str> = line.splitn(6, ' ').collect();
-            let [time, node, term, role, topic, text] = columns[..] else { return None };
-            format!("{time} {node} {term:<TERM_WIDTH$} {role:<ROLE_WIDTH$} {topic:<TOPIC_WIDTH$} {text}").parse().ok()
-        })
+        if let Ok(event) = line.parse() {
+            return Some(event);
+        }
+
+        // Restore the padding, and try again.
+        let collapsed = collapse_whitespace(line);
+        let columns: Vec<&str> = collapsed.splitn(6, ' ').collect();
+        let [time, node, term, role, topic, text] = columns[..] else { return None };
+        let padded = format!("{time} {node} {term:<TERM_WIDTH$} {role:<ROLE_WIDTH$} {topic:<TOPIC_WIDTH$} {text}");
+        padded.parse().ok()
     }
 }
 
-/// Collapses each run of whitespace to one space, except in quoted strings.
+/// Collapses each run of whitespace to one space, except in quoted strings. Drops whitespace at the end.
 fn collapse_whitespace(line: &str) -> String {
-    let (mut text, mut pending_space) = (String::with_capacity(line.len()), false);
-    let (mut scanner, mut in_string) = (Strings::default(), false);
+    let mut collapsed = String::with_capacity(line.len());
+    let mut quote_scanner = Strings::default();
+    let mut in_string = false;
+    let mut is_space_pending = false;
+
     for c in line.chars() {
         if c.is_whitespace() && !in_string {
-            pending_space = true;
+            is_space_pending = true;
             continue;
         }
-        text.push_str(if std::mem::take(&mut pending_space) { " " } else { "" });
-        text.push(c);
-        in_string = scanner.step(c);
+
+        if is_space_pending {
+            collapsed.push(' ');
+            is_space_pending = false;
+        }
+        collapsed.push(c);
+        in_string = quote_scanner.step(c);
     }
-    text
+    collapsed
 }
 
 fn parse_event(mut line: &str) -> Option<Event> {
-    let time = TimeOfDay::read(consume_column(&mut line, 0)?)?;
-    let node = NodeId::parse_from(&mut consume_column(&mut line, 0)?)?;
-    let term = u64::parse_from(&mut consume_column(&mut line, TERM_WIDTH)?.strip_prefix('t')?)?;
-    let role = consume_column(&mut line, ROLE_WIDTH)?;
-    let role = Role::ALL.into_iter().find(|candidate| candidate.column() == role)?;
+    let time_text = consume_column(&mut line, NO_PADDING)?;
+    let TimeOfDay(at) = TimeOfDay::read(time_text)?;
+
+    let mut node_text = consume_column(&mut line, NO_PADDING)?;
+    let node = NodeId::parse_from(&mut node_text)?;
+
+    let mut term_text = consume_column(&mut line, TERM_WIDTH)?;
+    consume_literal(&mut term_text, "t")?;
+    let term = Term::parse_from(&mut term_text)?;
+
+    let role_text = consume_column(&mut line, ROLE_WIDTH)?;
+    let role = Role::ALL.into_iter().find(|role| role.column() == role_text)?;
+
     let topic = consume_column(&mut line, TOPIC_WIDTH)?;
-    let (_, fact) =
-        EventKind::parse(topic, line, Columns { node, term, role }).filter(|(_, fact)| fact.is_complete())?;
-    Some(Event { at: time.0, node, term, role, fact })
+    let (_row, fact) = EventKind::parse(topic, line, Columns { node, term, role })?;
+    if is_truncated_snapshot(&fact) {
+        return None;
+    }
+    Some(Event { at, node, term, role, fact })
 }
 
 /// Consumes one column, including its padding and the separating space, and returns its value.
 fn consume_column<'a>(line: &mut &'a str, width: usize) -> Option<&'a str> {
-    let (word, rest) = line.split_once(' ')?;
+    let (value, rest) = line.split_once(' ')?;
     *line = rest;
-    (word.len()..width).try_for_each(|_| consume_literal(line, " "))?;
-    Some(word)
+
+    let padding = width.saturating_sub(value.len());
+    for _ in 0..padding {
+        consume_literal(line, " ")?;
+    }
+    Some(value)
+}
+
+/// Returns whether this is a truncated SNAPSHOT line. A complete `made …` or `installed …` line parses as its own
+/// variant. If such a line was parsed as free text instead, part of it must be missing.
+fn is_truncated_snapshot(fact: &EventKind) -> bool {
+    let EventKind::Snapshot { text } = fact else { return false };
+    text.starts_with("made ") || text.starts_with("installed ")
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@
 //! Whitespace is normalized outside of quoted strings, because web pages and email may collapse it.
 
 use std::fmt;
+use std::ops::Range;
 
 use crate::text::checksum::crc32;
 use crate::text::{Strings, number, push_number};
@@ -22,8 +23,10 @@ use crate::text::{Strings, number, push_number};
 /// excluded, because they look like 1 and 0.
 const ALPHABET: &[u8; 24] = b"abcdefghijkmnpqrstuvwxyz";
 /// With four letters, about one in 330,000 modified lines has a valid mark by chance.
-const LETTER_COUNT: u32 = 4;
-const MODULUS: u32 = (ALPHABET.len() as u32).pow(LETTER_COUNT);
+const LETTER_COUNT: usize = 4;
+const BASE: u32 = ALPHABET.len() as u32;
+/// The number of values that the letters can encode. All checksums and their sums are taken modulo this number.
+const MODULUS: u32 = BASE.pow(LETTER_COUNT as u32);
 
 /// The id of one run of a node process, from startup to exit. It is the checksum of that run's START line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -51,6 +54,7 @@ impl Marker {
         self.line_count += 1;
         let line_checksum = checksum(self.line_count, line);
         let letters = (line_checksum + self.run_id.0) % MODULUS;
+
         if self.line_count == 1 {
             self.run_id = RunId(line_checksum);
         }
@@ -61,13 +65,15 @@ impl Marker {
 impl Mark {
     /// Splits a line into its text and its mark. Returns `None` if it does not end with a mark.
     pub fn split(line: &str) -> Option<(&str, Mark)> {
-        let line = line.trim_end();
-        let (text, mark) = line.rsplit_once('#')?;
-        let (digits, letters) = mark.split_at_checked(mark.len().checked_sub(LETTER_COUNT as usize)?)?;
-        let digit = |byte: u8| ALPHABET.iter().position(|letter| *letter == byte).map(|digit| digit as u32);
-        let letters =
-            letters.bytes().rev().try_fold(0, |value, byte| Some(value * ALPHABET.len() as u32 + digit(byte)?))?;
-        let number = number(digits).filter(|number| *number > 0)?;
+        let (text, mark) = line.trim_end().rsplit_once('#')?;
+        let digit_count = mark.len().checked_sub(LETTER_COUNT)?;
+        let (digits, letters) = mark.split_at_checked(digit_count)?;
+
+        let letters = decode_letters(letters)?;
+        let number = number(digits)?;
+        if number == 0 {
+            return None;
+        }
         Some((text.trim_end(), Mark { number, letters }))
     }
 
@@ -75,27 +81,35 @@ impl Mark {
     /// have lost the newlines between them.
     pub fn end(text: &[u8]) -> Option<usize> {
         let mut quote_scanner = Strings::default();
-        let mark_end = |at: usize| {
-            let digits = text[at + 1..].iter().take_while(|byte| byte.is_ascii_digit()).count();
-            let end = at + 1 + digits + LETTER_COUNT as usize;
-            let mark = str::from_utf8(text.get(at..end)?).ok()?;
-            Mark::split(mark).map(|_| end)
-        };
-        (0..text.len()).filter(|at| !quote_scanner.step(text[*at]) && text[*at] == b'#').find_map(mark_end)
+        for (at, &byte) in text.iter().enumerate() {
+            let in_string = quote_scanner.step(byte);
+            if in_string || byte != b'#' {
+                continue;
+            }
+            if let Some(len) = leading_mark_len(&text[at..]) {
+                return Some(at + len);
+            }
+        }
+        None
     }
 
     /// Returns the line without its mark.
     pub fn strip(line: &str) -> &str {
-        Mark::split(line).map_or(line, |(text, _)| text)
+        match Mark::split(line) {
+            Some((text, _)) => text,
+            None => line,
+        }
     }
 
     /// Returns the id of the run that printed the line. The result is meaningful only if the line is intact.
     pub fn run_id(self, line: &str) -> RunId {
         let line_checksum = checksum(self.number, line);
-        match (self.letters + MODULUS - line_checksum) % MODULUS {
-            0 if self.number == 1 => RunId(line_checksum),
-            start_checksum => RunId(start_checksum),
-        }
+        // Adding `MODULUS` keeps the difference from going below zero.
+        let start_checksum = (self.letters + MODULUS - line_checksum) % MODULUS;
+
+        // The letters of a START line encode only its own checksum, so nothing remains after the subtraction.
+        let is_start = self.number == 1 && start_checksum == 0;
+        if is_start { RunId(line_checksum) } else { RunId(start_checksum) }
     }
 
     /// Returns whether this is the intact first line of a process.
@@ -106,53 +120,107 @@ impl Mark {
 
 impl fmt::Display for Mark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let base = ALPHABET.len() as u32;
-        let letters = [1, base, base.pow(2), base.pow(3)].map(|unit| ALPHABET[(self.letters / unit % base) as usize]);
-        write!(f, "#{}{}", self.number, str::from_utf8(&letters).unwrap_or_default())
+        let letters = encode_letters(self.letters);
+        let letters = str::from_utf8(&letters).unwrap_or_default();
+        write!(f, "#{}{letters}", self.number)
     }
+}
+
+/// Encodes a number in base 24, with the least significant letter first.
+fn encode_letters(mut value: u32) -> [u8; LETTER_COUNT] {
+    let mut letters = [0; LETTER_COUNT];
+    for letter in &mut letters {
+        *letter = ALPHABET[(value % BASE) as usize];
+        value /= BASE;
+    }
+    letters
+}
+
+/// The inverse of [`encode_letters`]. Returns `None` if a letter is not in the alphabet.
+fn decode_letters(letters: &str) -> Option<u32> {
+    let mut value = 0;
+    for byte in letters.bytes().rev() {
+        let digit = ALPHABET.iter().position(|letter| *letter == byte)?;
+        value = value * BASE + digit as u32;
+    }
+    Some(value)
+}
+
+/// Given text that starts with `#`, returns the length of the mark that starts there, or `None` if it is not a mark.
+fn leading_mark_len(text: &[u8]) -> Option<usize> {
+    let digit_count = text[1..].iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let len = "#".len() + digit_count + LETTER_COUNT;
+
+    let candidate = str::from_utf8(text.get(..len)?).ok()?;
+    let is_mark = Mark::split(candidate).is_some();
+    if is_mark { Some(len) } else { None }
 }
 
 /// Returns the checksum of a line and its number. Whitespace is normalized outside of quoted strings.
 fn checksum(number: u64, line: &str) -> u32 {
-    // Checksumming one buffer is faster than checksumming each word.
-    let mut text = String::with_capacity(line.len() + 21);
-    push_number(&mut text, number);
-    text.push(' ');
-    let (mut text, mut rest) = (text.into_bytes(), line);
-    while !rest.is_empty() {
-        let (unquoted, string, after) = split_at_string(rest);
-        push_collapsed(&mut text, unquoted.trim());
-        text.extend(string.as_bytes());
-        rest = after;
+    // Checksumming one buffer is faster than checksumming each word. The number and its space take at most 21 bytes.
+    let mut buffer = String::with_capacity(21 + line.len());
+    push_number(&mut buffer, number);
+    buffer.push(' ');
+
+    let mut normalized = buffer.into_bytes();
+    let mut rest = line;
+    while let Some(Range { start, end }) = find_quoted_string(rest) {
+        push_collapsed(&mut normalized, rest[..start].trim());
+        normalized.extend(&rest.as_bytes()[start..end]);
+        rest = &rest[end..];
     }
-    crc32(0, &text) % MODULUS
+    push_collapsed(&mut normalized, rest.trim());
+
+    crc32(0, &normalized) % MODULUS
 }
 
-/// Appends `text`, collapsing consecutive whitespace to one space. The loop is branchless, as it runs for every line.
-fn push_collapsed(out: &mut Vec<u8>, text: &str) {
-    let start = out.len();
-    match text.bytes().fold(true, |is_printable, byte| is_printable & (b' '..=b'~').contains(&byte)) {
-        true => out.extend(text.as_bytes()),
-        false => out.extend(text.replace(char::is_whitespace, " ").as_bytes()),
+/// Returns the position of the first quoted string, including its quotes. Returns `None` if there is no string, or if
+/// it is not closed.
+fn find_quoted_string(text: &str) -> Option<Range<usize>> {
+    let start = text.find('"')?;
+
+    let mut quote_scanner = Strings::default();
+    for (offset, byte) in text[start..].bytes().enumerate() {
+        let in_string = quote_scanner.step(byte);
+        if !in_string {
+            let closing_quote = start + offset;
+            return Some(start..closing_quote + 1);
+        }
     }
-    let (bytes, mut len, mut previous) = (&mut out[..], start, 0);
-    for at in start..bytes.len() {
-        let byte = bytes[at];
-        bytes[len] = byte;
-        len += usize::from((byte != b' ') | (previous != b' '));
+    None
+}
+
+/// Appends `text`, collapsing consecutive whitespace to one space.
+///
+/// This runs for every line, so its loops are branchless: they use `&` and arithmetic in place of `&&` and `if`.
+fn push_collapsed(out: &mut Vec<u8>, text: &str) {
+    let mut is_printable_ascii = true;
+    for byte in text.bytes() {
+        is_printable_ascii &= (b' '..=b'~').contains(&byte);
+    }
+
+    // Append the text with a space for each whitespace character. Printable ASCII has no whitespace other than spaces.
+    let start = out.len();
+    if is_printable_ascii {
+        out.extend(text.as_bytes());
+    } else {
+        let with_spaces = text.replace(char::is_whitespace, " ");
+        out.extend(with_spaces.as_bytes());
+    }
+
+    // Remove repeated spaces in place. Each byte is copied to `write_at`, which advances only if the byte is kept.
+    let bytes = out.as_mut_slice();
+    let mut write_at = start;
+    let mut previous = 0;
+    for read_at in start..bytes.len() {
+        let byte = bytes[read_at];
+        let is_repeated_space = (byte == b' ') & (previous == b' ');
+        bytes[write_at] = byte;
+        write_at += usize::from(!is_repeated_space);
         previous = byte;
     }
-    out.truncate(len);
-}
-
-/// Splits `text` around its first quoted string, and returns (before, string, after).
-fn split_at_string(text: &str) -> (&str, &str, &str) {
-    let Some(start) = text.find('"') else { return (text, "", "") };
-    let mut quote_scanner = Strings::default();
-    match text.bytes().skip(start).position(|byte| !quote_scanner.step(byte)) {
-        Some(len) => (&text[..start], &text[start..=start + len], &text[start + len + 1..]),
-        None => (text, "", ""),
-    }
+    out.truncate(write_at);
 }
 
 // The name in earlier releases.

@@ -1,7 +1,8 @@
 //! The free texts in log lines that a program must interpret, such as the web page.
 //!
 //! The released event types `Client`, `Disk`, `Error` and `Fault` hold only a string. The tables below generate both
-//! the formatter and the parser of such strings, so a reworded message is still recognized.
+//! the formatter and the parser of such strings, so a reworded message is still recognized. template.rs describes the
+//! syntax of the tables.
 
 use std::fmt;
 use std::time::Duration;
@@ -35,17 +36,22 @@ pub enum Notice {
     CrashEnded { after: Duration },
 }
 
+// Generates `Display` and `Notice::matching_rows`. `Notice::parse` uses the first row that matches.
 template_table! { Notice:
     SkippedRetry { id, entry, first } = [id " " entry " is skipped: a retry, already applied as " first];
     SkippedOldRetry { id, entry } = [id " " entry " is skipped: a retry, already applied as an earlier entry"];
     Skipped { id, entry } = [id " " entry " is skipped: "];
+
     EntryMissing { id } = ["committed entry " id " is missing from this node's log"];
     EntryRecovered { id } = ["recovered committed entry " id];
     EntryInSnapshot { id, snapshot } =
         ["stopped waiting for entry " id ": the snapshot through " snapshot " covers its index"];
     EntryLost { id } = ["committed entry " id " is lost: "];
+
+    // The parser of `EntryId` rejects `0@0`, so an empty log needs its own row.
     CandidateLacksEntry { last: EntryId::ZERO, missing } = ["its log ends at 0@0, but " missing " is committed"];
     CandidateLacksEntry { last, missing } = ["its log ends at " last ", but " missing " is committed"];
+
     PauseEnded { after } = ["the pause is over after " after];
     CrashEnded { after } = ["the crash is over: back from the disk after " after];
 }
@@ -71,6 +77,7 @@ pub enum NotLeader {
     },
 }
 
+// Generates `Display` and `NotLeader::matching_rows`.
 template_table! { NotLeader:
     Redirected { leader } = ["redirected to " leader];
     NoLeader {} = ["refused: no leader is known"];
@@ -82,10 +89,17 @@ impl NotLeader {
     pub fn parse(text: &str) -> Option<(&str, NotLeader)> {
         // Search only after the request's quoted strings, which can contain anything.
         let strings_end = text.rfind('"').unwrap_or(0);
-        text[strings_end..].match_indices(' ').find_map(|(offset, _)| {
-            let (request, rest) = text.split_at(strings_end + offset);
-            NotLeader::matching_rows(&rest[1..]).next().map(|(outcome, _)| (request, outcome))
-        })
+
+        // The outcome may start after any space.
+        for (offset, _) in text[strings_end..].match_indices(' ') {
+            let space = strings_end + offset;
+            let request = &text[..space];
+            let after_request = &text[space + 1..];
+            if let Some((outcome, _)) = NotLeader::matching_rows(after_request).next() {
+                return Some((request, outcome));
+            }
+        }
+        None
     }
 }
 

@@ -1,8 +1,8 @@
 //! Merges the log lines of several processes by time, keeping each cause before its effects. For example, a vote is
 //! granted before it is received, even if the clocks of the two nodes disagree.
 //!
-//! Each line is an [`Event`]. [`shows`] returns the cause that a line reports, and
-//! [`needs`] returns the causes that must precede it. A *stream* is the sequence of one node's lines.
+//! Each line is an [`Event`]. [`shows`] returns the cause that a line reports, and [`needs`] returns the causes that
+//! must precede it. [`sort`] uses both to merge the *streams*, each of which is the sequence of one node's lines.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -48,80 +48,280 @@ pub struct CauseRef {
     pub entries: Option<RangeInclusive<Index>>,
 }
 
+impl CauseRef {
+    fn without_entries(cause: Cause) -> CauseRef {
+        CauseRef { cause, entries: None }
+    }
+
+    fn for_entry(cause: Cause, entry: &EntryId) -> CauseRef {
+        CauseRef { cause, entries: Some(entry.index..=entry.index) }
+    }
+}
+
 /// Returns the cause that this event reports, or `None` if no other event can depend on it.
 pub fn shows(event: &Event) -> Option<CauseRef> {
-    let (node, term) = (event.node, event.term);
+    let Event { node, term, role, .. } = *event;
     let next_term = term.saturating_add(1);
-    let mut entries = None;
-    let mut set_entries = |first: Index, last: Index| entries = Some(first..=last);
+
     let cause = match &event.fact {
-        EventKind::State { .. } if event.role == Role::PreCandidate => Cause::Asks(node, next_term),
+        EventKind::State { .. } if role == Role::PreCandidate => Cause::Asks(node, next_term),
+        EventKind::State { .. } if role == Role::Leader => Cause::Leads(node, term),
         EventKind::AskedAgain { .. } => Cause::Asks(node, next_term),
-        EventKind::State { .. } if event.role == Role::Leader => Cause::Leads(node, term),
         EventKind::VotedForItself { .. } | EventKind::Term { .. } => Cause::IsAt(node, term),
+
         EventKind::Granted { pre, to, term } => Cause::Granted { pre: *pre, by: node, to: *to, term: *term },
         EventKind::Denied { to, .. } => Cause::Denied { by: node, to: *to },
-        EventKind::Received { pre, .. } => Cause::Elects(node, if *pre { next_term } else { term }, *pre),
+        EventKind::Received { pre, .. } => Cause::Elects(node, election_term(term, *pre), *pre),
+
         EventKind::HeartbeatSent { .. } => Cause::Beat(node),
-        EventKind::Append { span, .. } => {
-            set_entries(span.first.index, span.last.index);
-            Cause::Has(node, span.last.term)
-        }
-        EventKind::Installed { last, .. } => {
-            set_entries(0, last.index);
-            Cause::Has(node, last.term)
-        }
-        EventKind::Replicated { first, last, .. } => {
-            set_entries(first.index, last.index);
-            Cause::Copied(node, last.term)
-        }
-        EventKind::Commit { span } if event.role == Role::Leader => {
-            set_entries(span.first.index, span.last.index);
-            Cause::Commits(term)
-        }
+        EventKind::Append { span, .. } => Cause::Has(node, span.last.term),
+        EventKind::Installed { last, .. } => Cause::Has(node, last.term),
+        EventKind::Replicated { last, .. } => Cause::Copied(node, last.term),
+        EventKind::Commit { .. } if role == Role::Leader => Cause::Commits(term),
+
         _ => return None,
+    };
+
+    let entries = match &event.fact {
+        EventKind::Append { span, .. } | EventKind::Commit { span } => Some(span.first.index..=span.last.index),
+        EventKind::Installed { last, .. } => Some(0..=last.index),
+        EventKind::Replicated { first, last, .. } => Some(first.index..=last.index),
+        _ => None,
     };
     Some(CauseRef { cause, entries })
 }
 
 /// Returns the causes that must precede this event. Each is reported by another event (see [`shows`]).
 pub fn needs(event: &Event) -> Vec<CauseRef> {
-    let (node, term) = (event.node, event.term);
-    let to_ref = |cause| CauseRef { cause, entries: None };
-    let for_entry = |cause, last: &EntryId| CauseRef { cause, entries: Some(last.index..=last.index) };
+    let Event { node, term, role, .. } = *event;
+    let only = |cause| vec![CauseRef::without_entries(cause)];
+
     match &event.fact {
-        EventKind::State { why, .. } | EventKind::Term { why, .. } | EventKind::Truncate { why, .. } => {
-            vec![to_ref(match why {
-                Reason::IsAt { node, term, .. } => Cause::IsAt(*node, *term),
-                Reason::Leads { leader, term } => Cause::Leads(*leader, *term),
-                Reason::LeaderHas { leader, .. } => Cause::Leads(*leader, term),
-                Reason::PreVotes { .. } => Cause::Elects(node, term, true),
-                Reason::Votes { .. } => Cause::Elects(node, term, false),
-                _ => return Vec::new(),
-            })]
-        }
-        EventKind::Granted { pre: true, to, term } => vec![to_ref(Cause::Asks(*to, *term))],
-        EventKind::Granted { to, .. } | EventKind::Denied { pre: false, to, .. } => {
-            vec![to_ref(Cause::IsAt(*to, term))]
-        }
+        EventKind::State { why, .. } | EventKind::Term { why, .. } | EventKind::Truncate { why, .. } => match why {
+            Reason::IsAt { node: peer, term: peer_term, .. } => only(Cause::IsAt(*peer, *peer_term)),
+            Reason::Leads { leader, term: leader_term } => only(Cause::Leads(*leader, *leader_term)),
+            Reason::LeaderHas { leader, .. } => only(Cause::Leads(*leader, term)),
+            Reason::PreVotes { .. } => only(Cause::Elects(node, term, true)),
+            Reason::Votes { .. } => only(Cause::Elects(node, term, false)),
+            _ => Vec::new(),
+        },
+
+        // At the voter, an answer needs the candidate's request.
+        EventKind::Granted { pre: true, to, term: asked_term } => only(Cause::Asks(*to, *asked_term)),
+        EventKind::Granted { pre: false, to, .. } => only(Cause::IsAt(*to, term)),
+        EventKind::Denied { pre: false, to, .. } => only(Cause::IsAt(*to, term)),
+
+        // At the candidate, it needs the voter's decision.
         EventKind::Received { pre, from, .. } => {
-            let term = term.saturating_add(u64::from(*pre));
-            vec![to_ref(Cause::Granted { pre: *pre, by: *from, to: node, term })]
+            only(Cause::Granted { pre: *pre, by: *from, to: node, term: election_term(term, *pre) })
         }
-        EventKind::Refused { by, .. } => vec![to_ref(Cause::Denied { by: *by, to: node })],
+        EventKind::Refused { by, .. } => only(Cause::Denied { by: *by, to: node }),
+
+        // Whatever a follower receives needs an elected leader.
         EventKind::HeartbeatReceived { from } => {
-            vec![to_ref(Cause::Leads(*from, term)), to_ref(Cause::Beat(*from))]
+            let is_elected = CauseRef::without_entries(Cause::Leads(*from, term));
+            let has_sent = CauseRef::without_entries(Cause::Beat(*from));
+            vec![is_elected, has_sent]
         }
         EventKind::Append { span: Span { last, .. }, source: Source::Leader(leader) } => {
-            vec![to_ref(Cause::Leads(*leader, term)), for_entry(Cause::Has(*leader, last.term), last)]
+            let is_elected = CauseRef::without_entries(Cause::Leads(*leader, term));
+            let has_entry = CauseRef::for_entry(Cause::Has(*leader, last.term), last);
+            vec![is_elected, has_entry]
         }
-        EventKind::Installed { from, .. } => vec![to_ref(Cause::Leads(*from, term))],
-        EventKind::Replicated { last, on, .. } => vec![for_entry(Cause::Has(*on, last.term), last)],
-        EventKind::Commit { span: Span { last, .. } } if event.role == Role::Leader => {
-            vec![for_entry(Cause::Has(node, last.term), last), for_entry(Cause::Copied(node, last.term), last)]
+        EventKind::Installed { from, .. } => only(Cause::Leads(*from, term)),
+
+        // An entry is stored, then reported as replicated, then committed by the leader, and then by the followers.
+        EventKind::Replicated { last, on, .. } => vec![CauseRef::for_entry(Cause::Has(*on, last.term), last)],
+        EventKind::Commit { span: Span { last, .. } } if role == Role::Leader => {
+            let has_entry = CauseRef::for_entry(Cause::Has(node, last.term), last);
+            let is_replicated = CauseRef::for_entry(Cause::Copied(node, last.term), last);
+            vec![has_entry, is_replicated]
         }
-        EventKind::Commit { span } => vec![for_entry(Cause::Commits(term), &span.last)],
+        EventKind::Commit { span } => vec![CauseRef::for_entry(Cause::Commits(term), &span.last)],
+
         _ => Vec::new(),
+    }
+}
+
+/// Returns the term that a node in `current_term` collects votes for. A pre-vote is for the next term.
+fn election_term(current_term: Term, is_pre_vote: bool) -> Term {
+    if is_pre_vote { current_term.saturating_add(1) } else { current_term }
+}
+
+/// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
+/// order. Does nothing if `event_of` returns `None` for any line.
+pub fn sort<T>(lines: &mut Vec<T>, event_of: impl Fn(&T) -> Option<&Event>) {
+    // Split the lines into one stream per node, and remember the index of each in `lines`.
+    let mut events_by_node: BTreeMap<NodeId, Vec<&Event>> = BTreeMap::new();
+    let mut indexes_by_node: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
+    for (index, line) in lines.iter().enumerate() {
+        let Some(event) = event_of(line) else { return };
+        events_by_node.entry(event.node).or_default().push(event);
+        indexes_by_node.entry(event.node).or_default().push(index);
+    }
+    let streams: Vec<Vec<&Event>> = events_by_node.into_values().collect();
+    let indexes: Vec<Vec<usize>> = indexes_by_node.into_values().collect();
+
+    let order = merge_causally(&streams);
+
+    // Wrapping the lines in `Option` allows moving them out in any order.
+    let mut unsorted: Vec<Option<T>> = lines.drain(..).map(Some).collect();
+    for (stream, position) in order {
+        let index = indexes[stream][position];
+        if let Some(line) = unsorted[index].take() {
+            lines.push(line);
+        }
+    }
+}
+
+/// Merges the streams by time, and returns the (stream, position) of each line in merged order.
+///
+/// Each stream keeps its own order, even if its clock was set back. If a cause has a later timestamp than its effect,
+/// the clock of the cause's stream must be ahead. That stream is then merged up to the cause, and the difference is
+/// subtracted from its later timestamps.
+///
+/// Causes that appear in no stream are ignored. A dependency cycle is broken by merging its first line.
+fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
+    let mut merger = Merger::new(streams);
+    for stream in 0..streams.len() {
+        merger.queue_next_line(stream);
+    }
+
+    while let Some(Reverse(earliest)) = merger.queue.pop() {
+        merger.merge_after_its_causes(earliest.stream, earliest.position);
+    }
+    merger.order
+}
+
+/// The state of [`merge_causally`]. A `stream` is an index into `streams`, and a `position` is the index of a line
+/// within its stream.
+struct Merger<'a> {
+    streams: Vec<Stream<'a>>,
+    /// All lines that report a cause, sorted.
+    cause_lines: Vec<CauseLine>,
+    /// The next line of each stream, earliest first. A line that is merged ahead of its turn stays in the queue.
+    queue: BinaryHeap<Reverse<QueuedLine>>,
+    /// The (stream, position) of the lines merged so far.
+    order: Vec<(usize, usize)>,
+}
+
+/// A line that waits to be merged. Ordered by time.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct QueuedLine {
+    time: i128,
+    stream: usize,
+    position: usize,
+}
+
+impl<'a> Merger<'a> {
+    fn new(events: &'a [Vec<&'a Event>]) -> Merger<'a> {
+        let streams = build_streams(events);
+        let cause_lines = sorted_cause_lines(&streams);
+        let line_count = events.iter().map(Vec::len).sum();
+        Merger { streams, cause_lines, queue: BinaryHeap::new(), order: Vec::with_capacity(line_count) }
+    }
+
+    /// Merges a line, unless it is already merged. Before it, merges other streams up to the causes that it needs.
+    fn merge_after_its_causes(&mut self, stream: usize, position: usize) {
+        // Each line on the stack waits for a cause in the stream of the line above it.
+        let mut stack = vec![(stream, position)];
+
+        while let Some((stream, position)) = stack.pop() {
+            self.streams[stream].is_blocked = false;
+            let is_merged = position < self.streams[stream].merged_count;
+            if is_merged {
+                continue;
+            }
+
+            let Some(cause) = self.blocking_cause(stream, position) else {
+                self.merge_next_line(stream);
+                continue;
+            };
+
+            // Come back to this line after the cause's stream has advanced by one line.
+            self.streams[stream].is_blocked = true;
+            stack.push((stream, position));
+
+            if self.streams[cause.stream].is_blocked {
+                // The streams wait for each other. Break the cycle.
+                self.merge_next_line(cause.stream);
+            } else {
+                let effect_time = self.streams[stream].time(position);
+                let cause_stream = &mut self.streams[cause.stream];
+                cause_stream.correct_clock(cause.position, effect_time);
+                stack.push((cause.stream, cause_stream.merged_count));
+            }
+        }
+    }
+
+    fn merge_next_line(&mut self, stream: usize) {
+        let position = self.streams[stream].merged_count;
+        self.order.push((stream, position));
+        self.streams[stream].merged_count += 1;
+        self.queue_next_line(stream);
+    }
+
+    /// Queues the first unmerged line of a stream, if there is one.
+    fn queue_next_line(&mut self, stream: usize) {
+        let position = self.streams[stream].merged_count;
+        if position < self.streams[stream].lines.len() {
+            let time = self.streams[stream].time(position);
+            self.queue.push(Reverse(QueuedLine { time, stream, position }));
+        }
+    }
+
+    /// Returns an unmerged cause in another stream that must precede this line, if any.
+    fn blocking_cause(&self, stream: usize, position: usize) -> Option<CauseLine> {
+        let effect = self.streams[stream].lines[position];
+        let effect_time = self.streams[stream].time(position);
+
+        for needed in needs(effect) {
+            let found = match needed.entries {
+                Some(entries) => self.find_cause_by_entry(needed.cause, *entries.end()),
+                None => self.find_cause_by_time(needed.cause, effect_time),
+            };
+            let Some(cause) = found else { continue };
+
+            let is_merged = cause.position < self.streams[cause.stream].merged_count;
+            if cause.stream != stream && !is_merged {
+                return Some(cause);
+            }
+        }
+        None
+    }
+
+    /// Returns the line that reports `cause` for the entry at `index`.
+    fn find_cause_by_entry(&self, cause: Cause, index: Index) -> Option<CauseLine> {
+        let index = i128::from(index);
+        let lines = self.lines_reporting(cause);
+
+        let earlier_count = lines.partition_point(|line| line.last < index);
+        let line = *lines.get(earlier_count)?;
+        if line.first <= index { Some(line) } else { None }
+    }
+
+    /// Returns the latest line up to `effect_time` that reports `cause`, or else the first later one.
+    fn find_cause_by_time(&self, cause: Cause, effect_time: i128) -> Option<CauseLine> {
+        let lines = self.lines_reporting(cause);
+        let first_line = *lines.first()?;
+
+        // The times in `lines` are uncorrected, so convert the effect's time to the clock of their stream.
+        let latest_time = effect_time + self.streams[first_line.stream].clock_offset;
+        let earlier_count = lines.partition_point(|line| line.last <= latest_time);
+        if earlier_count > 0 {
+            return Some(lines[earlier_count - 1]);
+        }
+
+        // Heartbeats and denials repeat, so a later one is probably not the cause.
+        let repeats = matches!(cause, Cause::Beat(_) | Cause::Denied { .. });
+        if repeats { None } else { Some(first_line) }
+    }
+
+    /// Returns the lines that report `cause`, sorted by `last`.
+    fn lines_reporting(&self, cause: Cause) -> &[CauseLine] {
+        let start = self.cause_lines.partition_point(|line| line.cause < cause);
+        let end = self.cause_lines.partition_point(|line| line.cause <= cause);
+        &self.cause_lines[start..end]
     }
 }
 
@@ -138,12 +338,23 @@ struct CauseLine {
     first: i128,
 }
 
-impl CauseLine {
-    fn from_event(event: &Event, at: i128, stream: usize, position: usize) -> Option<CauseLine> {
-        let CauseRef { cause, entries } = shows(event)?;
-        let (first, last) = entries.map_or((at, at), |entries| ((*entries.start()).into(), (*entries.end()).into()));
-        Some(CauseLine { cause, last, stream, position, first })
+fn sorted_cause_lines(streams: &[Stream]) -> Vec<CauseLine> {
+    let mut cause_lines = Vec::new();
+    for (stream, Stream { lines, times, .. }) in streams.iter().enumerate() {
+        for (position, event) in lines.iter().enumerate() {
+            let Some(CauseRef { cause, entries }) = shows(event) else { continue };
+
+            let time = millis(times[position]);
+            let (first, last) = match entries {
+                Some(entries) => (i128::from(*entries.start()), i128::from(*entries.end())),
+                None => (time, time),
+            };
+            cause_lines.push(CauseLine { cause, last, stream, position, first });
+        }
     }
+
+    cause_lines.sort_unstable();
+    cause_lines
 }
 
 /// The lines of one process, or of consecutive runs of one node.
@@ -151,130 +362,65 @@ struct Stream<'a> {
     lines: &'a [&'a Event],
     /// The time of each line, measured from the midnight before the first line. Never decreases.
     times: Vec<Duration>,
-    /// The number of lines merged so far.
+    /// The number of lines merged so far, which is also the position of the next line.
     merged_count: usize,
     /// An estimate of how far this stream's clock is ahead of the others, in milliseconds.
     clock_offset: i128,
+    /// True while a line of this stream waits for a cause in another stream.
+    is_blocked: bool,
 }
 
-impl Stream<'_> {
-    /// Returns the time of a line in milliseconds, corrected by the clock offset.
-    fn time(&self, position: usize) -> Option<i128> {
-        self.times.get(position).map(|at| millis(at) - self.clock_offset)
+impl<'a> Stream<'a> {
+    fn new(lines: &'a [&'a Event]) -> Stream<'a> {
+        Stream { lines, times: monotonic_times(lines), merged_count: 0, clock_offset: 0, is_blocked: false }
     }
-}
 
-/// Merges the streams by time, and returns the (stream, position) of each line in merged order.
-///
-/// Each stream keeps its own order, even if its clock was set back. If a cause has a later timestamp than its effect,
-/// the clock of the cause's stream must be ahead. That stream is then emitted up to the cause, and the difference is
-/// subtracted from its later timestamps.
-///
-/// Causes that appear in no stream are ignored. A dependency cycle is broken by emitting its first line.
-fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
-    let mut streams = build_streams(streams);
-    let cause_lines = |(stream_id, stream): (usize, &Stream)| {
-        let lines = stream.lines.iter().zip(&stream.times).enumerate();
-        lines.filter_map(|(i, (event, at))| CauseLine::from_event(event, millis(at), stream_id, i)).collect::<Vec<_>>()
-    };
-    let mut causes: Vec<CauseLine> = streams.iter().enumerate().flat_map(cause_lines).collect();
-    causes.sort_unstable();
-    let head = |streams: &[Stream], stream_id: usize| {
-        let position = streams[stream_id].merged_count;
-        Some(Reverse((streams[stream_id].time(position)?, stream_id, position)))
-    };
-    let mut heads: BinaryHeap<_> = (0..streams.len()).filter_map(|stream_id| head(&streams, stream_id)).collect();
-    let mut order = Vec::with_capacity(streams.iter().map(|stream| stream.lines.len()).sum());
-    let mut is_blocked = vec![false; streams.len()];
-    while let Some(Reverse((_, first_id, position))) = heads.pop() {
-        // A stack of blocked lines. Each waits for a cause in the stream of the line above it.
-        let mut stack = vec![(first_id, position)];
-        while let Some((mut stream_id, position)) = stack.pop() {
-            is_blocked[stream_id] = false;
-            if streams[stream_id].merged_count != position {
-                continue;
-            }
-            if let Some(cause) = blocking_cause(&streams, &causes, stream_id) {
-                let timestamps = streams[cause.stream].time(cause.position).zip(streams[stream_id].time(position));
-                stack.push((stream_id, position));
-                is_blocked[stream_id] = true;
-                stream_id = cause.stream;
-                if !is_blocked[stream_id] {
-                    streams[stream_id].clock_offset += timestamps.map_or(0, |(cause, effect)| (cause - effect).max(0));
-                    stack.push((stream_id, streams[stream_id].merged_count));
-                    continue;
-                }
-            }
-            order.push((stream_id, streams[stream_id].merged_count));
-            streams[stream_id].merged_count += 1;
-            heads.extend(head(&streams, stream_id));
+    /// Returns the time of a line in milliseconds, corrected by the clock offset.
+    fn time(&self, position: usize) -> i128 {
+        millis(self.times[position]) - self.clock_offset
+    }
+
+    /// Raises the clock offset if needed, so that the cause at `position` is no later than its effect.
+    fn correct_clock(&mut self, position: usize, effect_time: i128) {
+        let cause_time = self.time(position);
+        if cause_time > effect_time {
+            self.clock_offset += cause_time - effect_time;
         }
     }
-    order
 }
 
-/// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
-/// order. Does nothing if `event_of` returns `None` for any line.
-pub fn sort<T>(lines: &mut Vec<T>, event_of: impl Fn(&T) -> Option<&Event>) {
-    let mut nodes: BTreeMap<NodeId, (Vec<&Event>, Vec<usize>)> = BTreeMap::new();
-    for (index, line) in lines.iter().enumerate() {
-        let Some(event) = event_of(line) else { return };
-        let (events, indexes) = nodes.entry(event.node).or_default();
-        events.push(event);
-        indexes.push(index);
-    }
-    let (streams, indexes): (Vec<_>, Vec<_>) = nodes.into_values().unzip();
-    let order = merge_causally(&streams);
-    let mut unsorted: Vec<Option<T>> = lines.drain(..).map(Some).collect();
-    lines.extend(order.into_iter().filter_map(|(stream, position)| unsorted[indexes[stream][position]].take()));
-}
+fn build_streams<'a>(events: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
+    let mut streams: Vec<Stream> = events.iter().map(|lines| Stream::new(lines)).collect();
 
-/// Returns an unmerged cause in another stream that must precede this stream's next line, if any.
-fn blocking_cause<'a>(streams: &[Stream], causes: &'a [CauseLine], stream_id: usize) -> Option<&'a CauseLine> {
-    let stream = &streams[stream_id];
-    let now = stream.time(stream.merged_count)?;
-    needs(stream.lines[stream.merged_count]).into_iter().find_map(|CauseRef { cause, entries }| {
-        let causes = &causes[causes.partition_point(|line| line.cause < cause)..];
-        let lower_bound = |last: i128| causes.partition_point(|line| (line.cause, line.last) < (cause, last));
-        let found = match entries.map(|entries| i128::from(*entries.end())) {
-            Some(index) => causes.get(lower_bound(index)).filter(|line| line.first <= index),
-            // Use the latest matching cause up to now. If there is none, use the first later one. Heartbeats and
-            // denials are an exception: they repeat, so a later one is probably not the cause of this line.
-            None => match lower_bound(now + streams[causes.first()?.stream].clock_offset + 1) {
-                0 if matches!(cause, Cause::Beat(_) | Cause::Denied { .. }) => None,
-                after => causes.get(after.saturating_sub(1)),
-            },
-        };
-        found.filter(|line| {
-            line.cause == cause && line.stream != stream_id && line.position >= streams[line.stream].merged_count
-        })
-    })
-}
-
-fn build_streams<'a>(streams: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
-    let stream = |lines: &'a Vec<&'a Event>| {
-        let mut at = Duration::ZERO;
-        let (mut latest, mut correction) = (at, at);
-        let time = |event: &&Event| {
-            // Add whole days, so that the time keeps growing after midnight.
-            at = time_after(event.at, at);
-            // If the clock was set back, shift the following times so that they never decrease.
-            latest = latest.max(at + correction);
-            correction = latest - at;
-            latest
-        };
-        Stream { lines, times: lines.iter().map(time).collect(), merged_count: 0, clock_offset: 0 }
-    };
-    let mut streams: Vec<Stream> = streams.iter().map(stream).collect();
-    // Streams may start on different days.
-    let days = start_days(streams.iter().map(|stream| span(stream.times.iter().copied())));
-    for (stream, days) in streams.iter_mut().zip(days) {
-        stream.clock_offset = -millis(&(DAY * days));
+    // Streams may start on different days. One that starts a day later is treated as if its clock were a day behind.
+    let time_ranges = streams.iter().map(|stream| span(stream.times.iter().copied()));
+    let days = start_days(time_ranges);
+    for (stream, day) in streams.iter_mut().zip(days) {
+        stream.clock_offset = -millis(DAY * day);
     }
     streams
 }
 
-fn millis(time: &Duration) -> i128 {
+/// Returns the time of each line, measured from the midnight before the first line. The times never decrease.
+fn monotonic_times(lines: &[&Event]) -> Vec<Duration> {
+    let mut times = Vec::with_capacity(lines.len());
+    let mut clock_time = Duration::ZERO;
+    let mut monotonic_time = Duration::ZERO;
+    let mut total_setback = Duration::ZERO;
+
+    for event in lines {
+        // Add whole days, so that the time keeps growing after midnight.
+        clock_time = time_after(event.at, clock_time);
+
+        // If the clock was set back, shift the following times so that they never decrease.
+        monotonic_time = monotonic_time.max(clock_time + total_setback);
+        total_setback = monotonic_time - clock_time;
+        times.push(monotonic_time);
+    }
+    times
+}
+
+fn millis(time: Duration) -> i128 {
     time.as_millis() as i128
 }
 
@@ -283,7 +429,8 @@ fn millis(time: &Duration) -> i128 {
 #[doc(hidden)]
 pub fn time_after(at: Duration, previous: Duration) -> Duration {
     let earliest = previous.saturating_sub(MAX_CLOCK_SETBACK);
-    let days = earliest.saturating_sub(at).as_millis().div_ceil(DAY.as_millis());
+    let too_early_by = earliest.saturating_sub(at);
+    let days = too_early_by.as_millis().div_ceil(DAY.as_millis());
     at + DAY * days as u32
 }
 
@@ -296,23 +443,55 @@ pub fn continuous_time(at: Duration, previous: Duration, _is_start: bool) -> Dur
 /// Returns the first and the last of these times.
 pub fn span(mut times: impl DoubleEndedIterator<Item = Duration>) -> (Duration, Duration) {
     let first = times.next().unwrap_or_default();
-    (first, times.next_back().unwrap_or(first))
+    let last = times.next_back().unwrap_or(first);
+    (first, last)
 }
 
 /// Returns the day on which each stream starts, counted from 0, given the first and last time of each stream. Log lines
 /// have no date, so this picks the day that puts a stream closest to the longest stream.
 pub fn start_days(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32> {
-    let ranges: Vec<_> = ranges.collect();
-    let longest = ranges.iter().max_by_key(|(first, last)| last.saturating_sub(*first)).copied().unwrap_or_default();
-    let (start, end) = (longest.0 + DAY, longest.1 + DAY);
-    let day = |(first, last): (Duration, Duration)| {
-        let distance =
-            |days: &u32| start.saturating_sub(last + DAY * *days).max((first + DAY * *days).saturating_sub(end));
-        [1, 2, 0].into_iter().min_by_key(distance).unwrap_or(1)
-    };
-    let days: Vec<u32> = ranges.into_iter().map(day).collect();
-    let first = days.iter().copied().min().unwrap_or(0);
-    days.into_iter().map(|day| day - first).collect()
+    let ranges: Vec<TimeRange> = ranges.map(|(first, last)| TimeRange { first, last }).collect();
+    let Some(longest) = ranges.iter().max_by_key(|range| range.length()) else { return Vec::new() };
+
+    // Put the longest stream on day 1, so that the others can start a day earlier or later.
+    let reference = longest.on_day(1);
+    let days: Vec<u32> = ranges.iter().map(|range| range.day_closest_to(reference)).collect();
+
+    let earliest_day = days.iter().copied().min().unwrap_or(0);
+    days.into_iter().map(|day| day - earliest_day).collect()
+}
+
+/// The times of a stream's first and last line.
+#[derive(Clone, Copy)]
+struct TimeRange {
+    first: Duration,
+    last: Duration,
+}
+
+impl TimeRange {
+    fn length(self) -> Duration {
+        self.last.saturating_sub(self.first)
+    }
+
+    /// Moves a range from day 0 to `day`.
+    fn on_day(self, day: u32) -> TimeRange {
+        TimeRange { first: self.first + DAY * day, last: self.last + DAY * day }
+    }
+
+    /// Returns the time between two ranges, or zero if they overlap.
+    fn gap_to(self, other: TimeRange) -> Duration {
+        let gap_if_earlier = other.first.saturating_sub(self.last);
+        let gap_if_later = self.first.saturating_sub(other.last);
+        gap_if_earlier.max(gap_if_later)
+    }
+
+    /// Returns the day, from 0 to 2, on which this range is closest to `reference`, a range on day 1.
+    fn day_closest_to(self, reference: TimeRange) -> u32 {
+        // On a tie, the first candidate wins: the same day, then the day after, then the day before.
+        let candidates = [1, 2, 0];
+        let closest = candidates.into_iter().min_by_key(|day| self.on_day(*day).gap_to(reference));
+        closest.unwrap_or(1)
+    }
 }
 
 // The names in earlier releases.

@@ -10,9 +10,18 @@ use crate::event::mark::Mark;
 use crate::event::{Event, EventKind};
 use crate::types::Role;
 
+/// The character that starts each colour code.
+const ESC: char = '\x1b';
+
 /// Resets all colours and styles.
 pub const RESET: &str = "\x1b[0m";
+const BOLD: &str = "\x1b[1m";
 const DIM: &str = "\x1b[2m";
+const RED: &str = "\x1b[31m";
+const BOLD_RED: &str = "\x1b[1;31m";
+const GREEN: &str = "\x1b[32m";
+const YELLOW: &str = "\x1b[33m";
+const CYAN: &str = "\x1b[36m";
 
 /// Returns true if colours are unwanted, that is, if the environment has a non-empty `NO_COLOR` or `TERM=dumb`.
 pub fn is_color_disabled(env_var: impl Fn(&str) -> Option<String>) -> bool {
@@ -23,26 +32,31 @@ pub fn is_color_disabled(env_var: impl Fn(&str) -> Option<String>) -> bool {
 /// text. It sets neither `TERM` nor `WT_SESSION`, the variable of Windows Terminal.
 #[doc(hidden)]
 pub fn is_ansi_terminal(stream: &impl IsTerminal) -> bool {
-    stream.is_terminal() && env::var_os("TERM").or(env::var_os("WT_SESSION")).is_some_and(|name| name != "dumb")
+    if !stream.is_terminal() {
+        return false;
+    }
+
+    let terminal = env::var_os("TERM").or(env::var_os("WT_SESSION"));
+    terminal.is_some_and(|name| name != "dumb")
 }
 
 /// Returns the colour code of a role. Followers have none, because they print most of the lines.
 pub fn of_role(role: Role) -> &'static str {
     match role {
         Role::Follower => "",
-        Role::PreCandidate => "\x1b[36m",
-        Role::Candidate => "\x1b[33m",
-        Role::Leader => "\x1b[32m",
+        Role::PreCandidate => CYAN,
+        Role::Candidate => YELLOW,
+        Role::Leader => GREEN,
     }
 }
 
 /// Returns the colour code for lines with this payload, or `None` for the default style.
 pub fn of_fact(fact: &EventKind) -> Option<&'static str> {
     match fact {
-        EventKind::Error { .. } => Some("\x1b[1;31m"),
-        EventKind::State { .. } => Some("\x1b[1m"),
+        EventKind::Error { .. } => Some(BOLD_RED),
+        EventKind::State { .. } => Some(BOLD),
         fact if fact.is_heartbeat() => Some(DIM),
-        EventKind::Truncate { .. } | EventKind::Fault { .. } => Some("\x1b[31m"),
+        EventKind::Truncate { .. } | EventKind::Fault { .. } => Some(RED),
         _ => None,
     }
 }
@@ -50,39 +64,60 @@ pub fn of_fact(fact: &EventKind) -> Option<&'static str> {
 /// Appends a coloured line, its dimmed mark, and a newline. Colour codes surround the text and never interrupt it, so
 /// `grep 't2  LEADER'` works on saved output.
 pub fn push_line(out: &mut String, event: &Event, line: &str) {
-    let trimmed = line.trim_end_matches('\n');
-    let (line, mark) = Mark::split(trimmed).map_or((trimmed, None), |(line, mark)| (line, Some(mark)));
-    push_with_mark(out, event, line, mark);
+    let line = line.trim_end_matches('\n');
+    match Mark::split(line) {
+        Some((text, mark)) => push_with_mark(out, event, text, Some(mark)),
+        None => push_with_mark(out, event, line, None),
+    }
 }
 
 /// Like [`push_line`], but for a line whose mark is passed separately.
 pub(super) fn push_with_mark(out: &mut String, event: &Event, line: &str, mark: Option<Mark>) {
-    let codes = [of_role(event.role), of_fact(&event.fact).unwrap_or_default()];
-    out.extend(codes);
+    let role_code = of_role(event.role);
+    let fact_code = of_fact(&event.fact).unwrap_or_default();
+    let is_colored = !role_code.is_empty() || !fact_code.is_empty();
+
+    out.push_str(role_code);
+    out.push_str(fact_code);
     out.push_str(line);
-    out.push_str(if codes == ["", ""] { "" } else { RESET });
-    // Writing to a String cannot fail.
-    let _ = mark.map(|mark| write!(out, " {DIM}{mark}{RESET}"));
+    if is_colored {
+        out.push_str(RESET);
+    }
+
+    if let Some(mark) = mark {
+        // Writing to a String cannot fail.
+        let _ = write!(out, " {DIM}{mark}{RESET}");
+    }
     out.push('\n');
 }
 
 /// Removes colour codes (`ESC [ … letter`). Quoted strings are unaffected, because a node escapes ESC in them.
 pub(crate) fn without_colors(line: &str) -> String {
     let mut uncolored = String::with_capacity(line.len());
+
     // Searching for a single character is much faster than searching for a string.
-    let mut parts = line.split('\x1b');
-    uncolored.extend(parts.next());
-    for part in parts {
-        match part.strip_prefix('[') {
-            Some(code) => {
-                let mut rest = code.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';').chars();
-                rest.next();
-                uncolored.push_str(rest.as_str());
-            }
-            None => uncolored.extend(["\x1b", part]),
+    let mut parts = line.split(ESC);
+    let before_first_esc = parts.next().unwrap_or_default();
+    uncolored.push_str(before_first_esc);
+
+    for after_esc in parts {
+        if let Some(code_and_text) = after_esc.strip_prefix('[') {
+            uncolored.push_str(skip_code(code_and_text));
+        } else {
+            // This ESC does not start a colour code, so keep it.
+            uncolored.push(ESC);
+            uncolored.push_str(after_esc);
         }
     }
     uncolored
+}
+
+/// Skips the numbers and the final letter of a colour code, such as `1;31m`, and returns the text after them.
+fn skip_code(code_and_text: &str) -> &str {
+    let after_numbers = code_and_text.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
+    let mut chars = after_numbers.chars();
+    let _final_letter = chars.next();
+    chars.as_str()
 }
 
 // The name in earlier releases.

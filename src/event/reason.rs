@@ -73,12 +73,14 @@ impl TemplateField for Address {
     }
 
     fn parse_from(text: &mut &str) -> Option<Address> {
-        let (address, rest) = text.split_at(text.find(": ")?);
+        let address_len = text.find(": ")?;
+        let (address, rest) = text.split_at(address_len);
         *text = rest;
         Some(Address(address.to_owned()))
     }
 }
 
+// Generates `Display` and the parser `Reason::matching_rows`. template.rs describes the syntax.
 template_table! { Reason:
     NoHeartbeat { quiet } = ["no heartbeat for " quiet];
     NoMajority { since } = ["no majority for " since];
@@ -88,29 +90,38 @@ template_table! { Reason:
     Leads { leader, term } = [leader " leads t" term];
     IsAt { node, term, timer_left: None } = [node " is at t" term];
     IsAt { node, term, timer_left: Some(left) } = [node " is at t" term "; my own timer had " left " left"];
+
     TermIsOver { asked, current } = ["t" asked " is over, this is t" current];
     HeardLeader { leader, quiet } = ["leader " leader " was heard " quiet " ago"];
     Voted { candidate } = ["already voted for " candidate];
     VotedForItself { node } = ["already voted for " node " (itself)"];
+    // The parser of `EntryId` rejects `0@0`, so an empty log needs its own row.
     ShorterLog { its: EntryId::ZERO, mine } = ["its log ends at 0@0, mine at " mine];
     ShorterLog { its, mine } = ["its log ends at " its ", mine at " mine];
     OtherDisk {} = ["this node's disk is not the one that the log names"];
     NewDisk { peer } = ["this node's disk is new, " peer " knows another one"];
     CameBack { term } = ["this node came back in t" term " with a new disk, it votes in later terms only"];
+
     LeaderHas { leader, entry } = ["leader " leader " has " entry " there"];
+
     Refused { at } = [at ": connection refused"];
     NoSuchName { at } = [at ": its name does not resolve"];
     Closed {} = ["closed by it"];
     Reset {} = ["connection reset by peer"];
     ConnectedAgain {} = ["it has connected again"];
+
     _ = Other;
 }
 
 impl From<String> for Reason {
     /// Parses a reason. Text that matches no other variant exactly becomes [`Reason::Other`].
     fn from(text: String) -> Reason {
-        let reason = Reason::matching_rows(&text).find_map(|(reason, rest)| rest.is_empty().then_some(reason));
-        reason.filter(|reason| reason.to_string() == text).unwrap_or(Reason::Other(text))
+        let full_match = Reason::matching_rows(&text).find(|(_, rest)| rest.is_empty());
+        match full_match {
+            // Formatting the reason again rejects other spellings, such as `7.41 s` for `7.041 s`.
+            Some((reason, _)) if reason.to_string() == text => reason,
+            _ => Reason::Other(text),
+        }
     }
 }
 
@@ -125,7 +136,10 @@ impl Reason {
 
     /// Returns the time that was left on the voter's election timer.
     pub fn timer_left(&self) -> Option<Duration> {
-        if let Reason::IsAt { timer_left, .. } = self { *timer_left } else { None }
+        match self {
+            Reason::IsAt { timer_left, .. } => *timer_left,
+            _ => None,
+        }
     }
 
     /// Returns whether no process is listening at the peer's address.

@@ -14,30 +14,52 @@ const MAX_TRACKED_ERRORS: usize = 64;
 struct ErrorState {
     /// The most recent message.
     text: String,
-    /// When the error was last logged, and how long it is suppressed after that.
-    last_logged: Option<(Duration, Duration)>,
+    /// `None` until the error is first logged.
+    last_logged: Option<Logged>,
     /// The number of occurrences since it was last logged.
     count: u64,
+}
+
+/// When an error was logged, and how long it is suppressed after that. Ordered by time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Logged {
+    at: Duration,
+    interval: Duration,
 }
 
 impl ErrorState {
     /// If the error is due to be logged, starts a new interval and returns the occurrences since it was last logged.
     fn take_if_due(&mut self, now: Duration) -> Option<u64> {
-        let interval = match self.last_logged {
-            _ if self.count == 0 => return None,
-            None => INITIAL_INTERVAL,
-            Some((at, interval)) if now < at + interval => return None,
-            // Reset the backoff after a long quiet period.
-            Some((at, interval)) if now >= at + interval + MAX_INTERVAL => INITIAL_INTERVAL,
-            Some((_, interval)) => (2 * interval).min(MAX_INTERVAL),
-        };
-        self.last_logged = Some((now, interval));
+        if self.count == 0 {
+            return None;
+        }
+
+        let interval = self.next_interval(now)?;
+        self.last_logged = Some(Logged { at: now, interval });
         Some(std::mem::take(&mut self.count))
     }
 
+    /// Returns how long to suppress the error if it is logged at `now`. Returns `None` if it is still suppressed.
+    fn next_interval(&self, now: Duration) -> Option<Duration> {
+        let Some(logged) = self.last_logged else { return Some(INITIAL_INTERVAL) };
+
+        let suppressed_until = logged.at + logged.interval;
+        if now < suppressed_until {
+            return None;
+        }
+
+        // Reset the backoff after a long quiet period.
+        if now >= suppressed_until + MAX_INTERVAL {
+            return Some(INITIAL_INTERVAL);
+        }
+
+        let doubled = 2 * logged.interval;
+        Some(doubled.min(MAX_INTERVAL))
+    }
+
     fn summary(&self, count: u64) -> String {
-        let count = if count == 1 { "once more".to_owned() } else { format!("{count} times") };
-        format!("{} ({count} since this was logged last)", self.text)
+        let how_often = if count == 1 { "once more".to_owned() } else { format!("{count} times") };
+        format!("{} ({how_often} since this was logged last)", self.text)
     }
 }
 
@@ -50,27 +72,39 @@ pub struct ErrorLimiter {
 impl ErrorLimiter {
     /// Records an occurrence of the error `key`. Returns the message to log, or `None` if it is suppressed.
     pub fn report(&mut self, now: Duration, key: &str, text: &str) -> Option<String> {
-        if self.tracked.len() >= MAX_TRACKED_ERRORS && !self.tracked.contains_key(key) {
-            let oldest = self.tracked.iter().min_by_key(|(_, error)| error.last_logged).map(|(key, _)| key.clone());
-            oldest.map(|key| self.tracked.remove(&key));
+        let is_full = self.tracked.len() >= MAX_TRACKED_ERRORS;
+        if is_full && !self.tracked.contains_key(key) {
+            self.evict_least_recently_logged();
         }
+
         let error = self.tracked.entry(key.to_owned()).or_default();
         error.count += 1;
         text.clone_into(&mut error.text);
-        match error.take_if_due(now)? {
-            1 => Some(text.to_owned()),
-            count => Some(format!("{text} ({count} times since this was logged last)")),
+
+        let count = error.take_if_due(now)?;
+        if count == 1 { Some(text.to_owned()) } else { Some(error.summary(count)) }
+    }
+
+    fn evict_least_recently_logged(&mut self) {
+        let oldest = self.tracked.iter().min_by_key(|(_, error)| error.last_logged);
+        if let Some((key, _)) = oldest {
+            let key = key.clone();
+            self.tracked.remove(&key);
         }
     }
 
     /// Returns a summary of each suppressed error whose interval has elapsed.
     pub fn overdue(&mut self, now: Duration) -> impl Iterator<Item = String> {
-        self.tracked.values_mut().filter_map(move |error| error.take_if_due(now).map(|count| error.summary(count)))
+        self.tracked.values_mut().filter_map(move |error| {
+            let count = error.take_if_due(now)?;
+            Some(error.summary(count))
+        })
     }
 
     /// Returns a summary of each suppressed error, without waiting for its interval to elapse.
     pub fn flush(&mut self) -> impl Iterator<Item = String> {
-        self.tracked.values_mut().filter(|error| error.count > 0).map(|error| {
+        let suppressed = self.tracked.values_mut().filter(|error| error.count > 0);
+        suppressed.map(|error| {
             let count = std::mem::take(&mut error.count);
             error.summary(count)
         })

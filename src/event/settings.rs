@@ -15,8 +15,8 @@ impl StartSettings {
     /// Returns the minimum election timeout and the heartbeat interval, or `None` for unrecognized text.
     pub fn times(&self) -> Option<(Duration, Duration)> {
         match self {
-            StartSettings::Known { election_timeout, heartbeat_interval, .. } => {
-                Some((election_timeout.0, *heartbeat_interval))
+            StartSettings::Known { election_timeout: (min_timeout, _), heartbeat_interval, .. } => {
+                Some((*min_timeout, *heartbeat_interval))
             }
             StartSettings::Other(_) => None,
         }
@@ -28,7 +28,8 @@ impl fmt::Display for StartSettings {
         match self {
             StartSettings::Other(text) => f.write_str(text),
             StartSettings::Known { election_timeout: (low, high), heartbeat_interval, pre_vote, faults } => {
-                let (timeout, heartbeat) = (format_durations(&[*low, *high]), format_durations(&[*heartbeat_interval]));
+                let timeout = format_durations(&[*low, *high]);
+                let heartbeat = format_durations(&[*heartbeat_interval]);
                 let pre_vote = if *pre_vote { "" } else { ", pre-vote off" };
                 let faults = if *faults { ", faults on" } else { "" };
                 write!(f, "election timeout {timeout}, heartbeat every {heartbeat}{pre_vote}{faults}")
@@ -37,33 +38,55 @@ impl fmt::Display for StartSettings {
     }
 }
 
-/// Formats durations as `6-10 s`, or as `150-300 ms` unless all are whole seconds.
+/// Formats durations as `6-10 s` if all are whole seconds, and otherwise as `150-300 ms`.
 fn format_durations(durations: &[Duration]) -> String {
-    let in_seconds = durations.iter().all(|time| time.as_millis().is_multiple_of(1000));
-    let (unit, name) = if in_seconds { (1000, "s") } else { (1, "ms") };
-    let numbers: Vec<String> = durations.iter().map(|time| (time.as_millis() / unit).to_string()).collect();
-    format!("{} {name}", numbers.join("-"))
+    let are_whole_seconds = durations.iter().all(|time| time.subsec_millis() == 0);
+    let unit = if are_whole_seconds { "s" } else { "ms" };
+    let millis_per_unit = if are_whole_seconds { 1000 } else { 1 };
+
+    let mut numbers = Vec::new();
+    for time in durations {
+        let number = time.as_millis() / millis_per_unit;
+        numbers.push(number.to_string());
+    }
+    format!("{} {unit}", numbers.join("-"))
 }
 
 impl From<String> for StartSettings {
+    /// Parses the settings. Text that `Display` would not print in exactly this way becomes [`StartSettings::Other`].
     fn from(text: String) -> StartSettings {
-        let settings = parse_settings(&text).filter(|settings| settings.to_string() == text);
-        settings.unwrap_or(StartSettings::Other(text))
+        match parse_settings(&text) {
+            Some(settings) if settings.to_string() == text => settings,
+            _ => StartSettings::Other(text),
+        }
     }
 }
 
 fn parse_settings(text: &str) -> Option<StartSettings> {
-    let mut parts = text.split(", ");
-    let parse_unit = |unit: &str| Some(Duration::from_millis(if unit == "s" { 1000 } else { 1 }));
-    let parse_time = |text: &str, unit: Duration| unit.checked_mul(text.parse().ok()?);
-    let (range, suffix) = parts.next()?.strip_prefix("election timeout ")?.split_once(' ')?;
+    let parts: Vec<&str> = text.split(", ").collect();
+    let [timeout_part, heartbeat_part, flags @ ..] = parts.as_slice() else { return None };
+
+    // `election timeout 6-10 s`
+    let timeout = timeout_part.strip_prefix("election timeout ")?;
+    let (range, unit) = timeout.split_once(' ')?;
     let (low, high) = range.split_once('-')?;
-    let election_timeout = (parse_time(low, parse_unit(suffix)?)?, parse_time(high, parse_unit(suffix)?)?);
-    let (heartbeat, suffix) = parts.next()?.strip_prefix("heartbeat every ")?.split_once(' ')?;
-    let heartbeat_interval = parse_time(heartbeat, parse_unit(suffix)?)?;
-    let rest: Vec<&str> = parts.collect();
-    let (pre_vote, faults) = (!rest.contains(&"pre-vote off"), rest.contains(&"faults on"));
+    let election_timeout = (parse_duration(low, unit)?, parse_duration(high, unit)?);
+
+    // `heartbeat every 2 s`
+    let heartbeat = heartbeat_part.strip_prefix("heartbeat every ")?;
+    let (number, unit) = heartbeat.split_once(' ')?;
+    let heartbeat_interval = parse_duration(number, unit)?;
+
+    let pre_vote = !flags.contains(&"pre-vote off");
+    let faults = flags.contains(&"faults on");
     Some(StartSettings::Known { election_timeout, heartbeat_interval, pre_vote, faults })
+}
+
+/// Parses a number of seconds if `unit` is `s`, and otherwise a number of milliseconds.
+fn parse_duration(number: &str, unit: &str) -> Option<Duration> {
+    let count: u32 = number.parse().ok()?;
+    let one_unit = if unit == "s" { Duration::from_secs(1) } else { Duration::from_millis(1) };
+    one_unit.checked_mul(count)
 }
 
 #[cfg(test)]

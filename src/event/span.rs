@@ -47,17 +47,20 @@ impl EntryText {
         match command {
             // `Names` registers the nodes' disk ids.
             Command::Noop | Command::Names(_) => EntryText::Noop,
+
             Command::Append { text, .. } if text.len() <= MAX_SHOWN_BYTES => EntryText::Text(Arc::clone(text)),
             Command::Append { text, .. } => {
-                EntryText::Long { start: text.chars().take(PREFIX_CHARS).collect(), bytes: text.len() }
+                let start = text.chars().take(PREFIX_CHARS).collect();
+                EntryText::Long { start, bytes: text.len() }
             }
+
             Command::Write { write, .. } if write.bytes() > MAX_SHOWN_BYTES => EntryText::LongWrite {
                 kind: write.kind,
                 key: Arc::clone(&write.key),
                 values: write.values.len(),
                 bytes: write.bytes(),
             },
-            command => EntryText::Words(command.display_text()),
+            Command::Write { .. } | Command::Readmit { .. } => EntryText::Words(command.display_text()),
         }
     }
 }
@@ -71,9 +74,13 @@ impl Span {
     /// Creates the span from `first` to `last`. `checksum` is the running checksum of the replicated log up to `last`.
     /// It is dropped if the span is a single entry that is shown in full.
     pub fn of(first: &Entry, last: &Entry, checksum: u32) -> Span {
-        let (opening, closing) = (EntryText::of(&first.command), EntryText::of(&last.command));
-        let is_exact = first.id == last.id && !matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
-        Span { first: first.id, last: last.id, opening, closing, sum: (!is_exact).then_some(checksum) }
+        let opening = EntryText::of(&first.command);
+        let closing = EntryText::of(&last.command);
+
+        let is_range = first.id != last.id;
+        let is_abbreviated = matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
+        let sum = if is_range || is_abbreviated { Some(checksum) } else { None };
+        Span { first: first.id, last: last.id, opening, closing, sum }
     }
 }
 
@@ -86,9 +93,11 @@ impl TemplateField for (EntryId, EntryId) {
 
     fn parse_from(text: &mut &str) -> Option<(EntryId, EntryId)> {
         let first = EntryId::parse_from(text)?;
-        let last = if consume_literal(text, "..").is_some() { EntryId::parse_from(text)? } else { first };
-        let is_ordered = first == last || (first.index < last.index && first.term <= last.term);
-        is_ordered.then_some((first, last))
+        let is_range = consume_literal(text, "..").is_some();
+        let last = if is_range { EntryId::parse_from(text)? } else { first };
+
+        let is_ascending = first.index < last.index && first.term <= last.term;
+        if first == last || is_ascending { Some((first, last)) } else { None }
     }
 }
 
@@ -112,50 +121,85 @@ impl TemplateField for EntryText {
     }
 
     fn parse_from(text: &mut &str) -> Option<EntryText> {
-        let input = *text;
         if consume_literal(text, "no-op").is_some() {
-            return Some(EntryText::Noop);
-        }
-        if consume_literal(text, "readmit ").is_some() {
-            let _node = NodeId::parse_from(text)?;
-            consume_literal(text, " disk=")?;
-            DiskId::parse_from(text)?;
-        } else if let Some(kind) = consume_one_of(text, &WriteKind::ALL, WriteKind::name) {
-            consume_literal(text, " ")?;
-            let key = consume_string(text)?;
-            if consume_literal(text, "… ").is_some() {
-                parse_template!(text (): values " strings " bytes " bytes");
-                return Some(EntryText::LongWrite { kind, key: Arc::from(key), values, bytes });
-            }
-            while text.starts_with(" \"") {
-                consume_literal(text, " ")?;
-                consume_string(text)?;
-            }
+            Some(EntryText::Noop)
+        } else if text.starts_with("readmit ") {
+            parse_readmit(text)
+        } else if text.starts_with('"') {
+            parse_append(text)
         } else {
-            let start = consume_string(text)?;
-            if consume_literal(text, "… ").is_none() {
-                return Some(EntryText::Text(Arc::from(start)));
-            }
-            parse_template!(text (): bytes " bytes");
-            return Some(EntryText::Long { start: start.into_owned(), bytes });
+            parse_write(text)
         }
-        Some(EntryText::Words(input[..input.len() - text.len()].to_owned()))
     }
 }
 
+/// Parses `readmit node_3 disk=9f3a01c2d4e5f607`.
+fn parse_readmit(text: &mut &str) -> Option<EntryText> {
+    let input = *text;
+    consume_literal(text, "readmit ")?;
+    NodeId::parse_from(text)?;
+    consume_literal(text, " disk=")?;
+    DiskId::parse_from(text)?;
+    Some(consumed_words(input, text))
+}
+
+/// Parses `"SET 5"`, or the abbreviated form `"how it starts"… 65536 bytes`.
+fn parse_append(text: &mut &str) -> Option<EntryText> {
+    let string = consume_string(text)?;
+
+    let is_abbreviated = consume_literal(text, "… ").is_some();
+    if is_abbreviated {
+        parse_template!(text, [bytes " bytes"]);
+        return Some(EntryText::Long { start: string.into_owned(), bytes });
+    }
+    Some(EntryText::Text(Arc::from(string)))
+}
+
+/// Parses `put "a" "cat" "dog"`, or the abbreviated form `put "a"… 3 strings 65536 bytes`.
+fn parse_write(text: &mut &str) -> Option<EntryText> {
+    let input = *text;
+    let kind = consume_one_of(text, &WriteKind::ALL, WriteKind::name)?;
+    consume_literal(text, " ")?;
+    let key = consume_string(text)?;
+
+    let is_abbreviated = consume_literal(text, "… ").is_some();
+    if is_abbreviated {
+        parse_template!(text, [values " strings " bytes " bytes"]);
+        return Some(EntryText::LongWrite { kind, key: Arc::from(key), values, bytes });
+    }
+
+    // Each value is a space and a quoted string.
+    while text.starts_with(" \"") {
+        consume_literal(text, " ")?;
+        consume_string(text)?;
+    }
+    Some(consumed_words(input, text))
+}
+
+/// Returns the part of `input` that a parser has consumed, given the `rest` that it has left.
+fn consumed_words(input: &str, rest: &str) -> EntryText {
+    let consumed_len = input.len() - rest.len();
+    EntryText::Words(input[..consumed_len].to_owned())
+}
+
+/// `2@1 "SET 5"`, or `102@3..165@3 64 entries "first" … "last" sum=1f3c09aa`
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        (self.first, self.last).write_to(f)?;
+        let id_range = (self.first, self.last);
+        id_range.write_to(f)?;
         f.write_str(" ")?;
+
         if self.first != self.last {
+            // Unlike `count`, this cannot overflow, even if `last` comes before `first`.
             let count = self.last.index.saturating_sub(self.first.index).saturating_add(1);
             write!(f, "{count} entries {} … ", self.opening)?;
         }
         write!(f, "{}", self.closing)?;
-        match self.sum {
-            Some(checksum) => write!(f, " sum={checksum:08x}"),
-            None => Ok(()),
+
+        if let Some(checksum) = self.sum {
+            write!(f, " sum={checksum:08x}")?;
         }
+        Ok(())
     }
 }
 
@@ -165,15 +209,23 @@ impl TemplateField for Span {
     }
 
     fn parse_from(text: &mut &str) -> Option<Span> {
-        parse_template!(text (): (first last) " ");
-        let mut opening = None;
-        if first != last {
+        parse_template!(text, [(first last) " "]);
+
+        let opening;
+        let closing;
+        if first == last {
+            closing = EntryText::parse_from(text)?;
+            opening = closing.clone();
+        } else {
             let _count = u64::parse_from(text)?;
-            parse_template!(text (): " entries " text_of_first " … ");
-            opening = Some(text_of_first);
+            consume_literal(text, " entries ")?;
+            opening = EntryText::parse_from(text)?;
+            consume_literal(text, " … ")?;
+            closing = EntryText::parse_from(text)?;
         }
-        let closing = EntryText::parse_from(text)?;
-        let sum = if consume_literal(text, " sum=").is_some() { Some(u32::parse_from(text)?) } else { None };
-        Some(Span { first, last, opening: opening.unwrap_or_else(|| closing.clone()), closing, sum })
+
+        let has_sum = consume_literal(text, " sum=").is_some();
+        let sum = if has_sum { Some(u32::parse_from(text)?) } else { None };
+        Some(Span { first, last, opening, closing, sum })
     }
 }

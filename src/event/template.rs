@@ -4,13 +4,26 @@
 //! Leads { leader, term } = [leader " leads t" term];
 //! ```
 //!
+//! For this row, the formatter writes `node_2 leads t3`, and the parser reads that text back:
+//!
+//! ```text
+//! Formatter                        Parser
+//! leader.write_to(f)?;             let leader = TemplateField::parse_from(text)?;
+//! f.write_str(" leads t")?;        consume_literal(text, " leads t")?;
+//! term.write_to(f)?;               let term = TemplateField::parse_from(text)?;
+//!                                  Some(Reason::Leads { leader, term })
+//! ```
+//!
 //! Each element of a template is one of these:
 //!
 //! - a string literal
-//! - a field, such as `leader`
+//! - a field, such as `leader`. Its type determines its format: see [`TemplateField`].
 //! - a pair of fields that is formatted as a unit, such as `(first last)`
 //! - `[term]`: repeats one of the line's leading columns (node, term or role). The parser checks that the two match.
 //! - `{term}`: prints nothing. The parser copies the field's value from that column.
+//!
+//! A parser takes `text: &mut &str`, the input that is still unread. It *consumes* what it recognizes, by advancing
+//! `text` past it, and returns `None` on a mismatch.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -28,60 +41,79 @@ pub(super) trait TemplateField: Sized {
     fn parse_from(text: &mut &str) -> Option<Self>;
 }
 
-/// Formats the elements of a template. `$columns` holds the line's leading columns, or is `()` if none is needed.
-macro_rules! write_template {
-    ($f:ident $columns:tt: $($element:tt)+) => {
-        $(write_template!(@ $f $columns $element);)+
-    };
-    (@ $f:ident $columns:tt $text:literal) => {
+/// Formats one element of a template. `$columns` holds the line's leading columns, or is `()` if none is needed.
+macro_rules! write_element {
+    ($f:ident, $columns:tt, $text:literal) => {
         $f.write_str($text)?
     };
-    (@ $f:ident $columns:tt [$column:ident]) => {
+    ($f:ident, $columns:tt, [$column:ident]) => {
         $columns.$column.write_to($f)?
     };
-    (@ $f:ident $columns:tt {$column:ident}) => {
-        _ = $column
+    ($f:ident, $columns:tt, {$field:ident}) => {
+        // Prints nothing. The assignment avoids a warning that the field is unused.
+        _ = $field
     };
-    (@ $f:ident $columns:tt ($first:ident $second:ident)) => {
+    ($f:ident, $columns:tt, ($first:ident $second:ident)) => {
         ($first.clone(), $second.clone()).write_to($f)?
     };
-    (@ $f:ident $columns:tt $field:ident) => {
+    ($f:ident, $columns:tt, $field:ident) => {
         $field.write_to($f)?
     };
 }
 
-/// Parses the elements of a template, and binds its fields as variables. Returns `None` from the caller on a mismatch.
-macro_rules! parse_template {
-    ($text:ident $columns:tt: $($element:tt)+) => {
-        $(parse_template!(@ $text $columns $element);)+
-    };
-    (@ $text:ident $columns:tt $expected:literal) => {
+/// Parses one element of a template, and declares a variable for each of its fields. On a mismatch, the calling
+/// function returns `None`. `$columns` is as in `write_element!`.
+macro_rules! parse_element {
+    ($text:ident, $columns:tt, $expected:literal) => {
         consume_literal($text, $expected)?
     };
-    (@ $text:ident $columns:tt [$column:ident]) => {
+    ($text:ident, $columns:tt, [$column:ident]) => {
         consume_value($text, $columns.$column)?
     };
-    (@ $text:ident $columns:tt {$column:ident}) => {
-        let $column = $columns.$column;
+    ($text:ident, $columns:tt, {$field:ident}) => {
+        let $field = $columns.$field;
     };
-    (@ $text:ident $columns:tt ($first:ident $second:ident)) => {
+    ($text:ident, $columns:tt, ($first:ident $second:ident)) => {
         let ($first, $second) = TemplateField::parse_from($text)?;
     };
-    (@ $text:ident $columns:tt $field:ident) => {
+    ($text:ident, $columns:tt, $field:ident) => {
         let $field = TemplateField::parse_from($text)?;
     };
 }
 
-/// Generates `Display` and a parser for an enum. Each row has a variant and its template. An optional last row names a
-/// variant whose only field is printed unchanged, and is never parsed.
+/// Parses a template that refers to no column. For example, `parse_template!(text, [count " of " size])` consumes
+/// `2 of 3`, and declares the variables `count` and `size`.
+macro_rules! parse_template {
+    ($text:ident, [$($element:tt)+]) => {
+        $($crate::event::template::parse_element!($text, (), $element);)+
+    };
+}
+
+/// Generates `Display` and the parser `matching_rows` for an enum. Each row has a variant and its template:
+///
+/// ```text
+/// template_table! { Reason:
+///     Leads { leader, term } = [leader " leads t" term];
+///     Closed {} = ["closed by it"];
+///     _ = Other;
+/// }
+/// ```
+///
+/// The last row is optional. It names a variant whose only field is printed unchanged, and is never parsed.
 macro_rules! template_table {
-    ($type:ident: $($variant:ident {$($fields:tt)*} = [$($element:tt)+];)+ $(_ = $verbatim:ident;)?) => {
+    (
+        $type:ident:
+        $($variant:ident {$($fields:tt)*} = [$($element:tt)+];)+
+        $(_ = $verbatim:ident;)?
+    ) => {
         impl fmt::Display for $type {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                use super::template::write_template;
+                use super::template::write_element;
+
                 match self {
+                    // One arm for each row.
                     $($type::$variant {$($fields)*} => {
-                        write_template!(f (): $($element)+);
+                        $(write_element!(f, (), $element);)+
                     })+
                     $($type::$verbatim(text) => f.write_str(text)?,)?
                 }
@@ -96,13 +128,20 @@ macro_rules! template_table {
             /// Parses the start of `input` with each row in turn. Returns the matches, each with the remaining text.
             fn matching_rows(input: &str) -> impl Iterator<Item = ($type, &str)> {
                 use super::template::{consume_literal, parse_template};
-                const PARSERS: &[fn(&mut &str) -> Option<$type>] = &[$(|text| {
-                    parse_template!(text (): $($element)+);
-                    Some($type::$variant {$($fields)*})
-                }),+];
+
+                // One parser for each row.
+                type Parser = fn(&mut &str) -> Option<$type>;
+                const PARSERS: &[Parser] = &[$(
+                    |text| {
+                        parse_template!(text, [$($element)+]);
+                        Some($type::$variant {$($fields)*})
+                    }
+                ),+];
+
                 PARSERS.iter().filter_map(move |parse| {
                     let mut rest = input;
-                    Some((parse(&mut rest)?, rest))
+                    let value = parse(&mut rest)?;
+                    Some((value, rest))
                 })
             }
         }
@@ -117,13 +156,16 @@ pub(super) fn consume_literal(text: &mut &str, expected: &str) -> Option<()> {
 
 /// Consumes a value, which must equal `expected`.
 pub(super) fn consume_value<T: TemplateField + PartialEq>(text: &mut &str, expected: T) -> Option<()> {
-    (T::parse_from(text)? == expected).then_some(())
+    let value = T::parse_from(text)?;
+    if value == expected { Some(()) } else { None }
 }
 
 /// Consumes a word, a number or an id.
 fn consume_word<'a>(text: &mut &'a str) -> &'a str {
-    let is_word_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'@';
-    let (word, rest) = text.split_at(text.bytes().take_while(|byte| is_word_byte(*byte)).count());
+    let is_word_byte = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'@');
+    let word_len = text.bytes().take_while(is_word_byte).count();
+
+    let (word, rest) = text.split_at(word_len);
     *text = rest;
     word
 }
@@ -135,7 +177,10 @@ pub(super) fn consume_string<'a>(text: &mut &'a str) -> Option<Cow<'a, str>> {
     let rest = tokens.rest();
     let quoted = &text[..text.len() - rest.len()];
     *text = rest;
-    (quoted.is_ascii() || !quoted.contains(is_hidden)).then_some(string)
+
+    // `Tokens` has already rejected the control characters of ASCII.
+    let has_hidden_char = !quoted.is_ascii() && quoted.contains(is_hidden);
+    if has_hidden_char { None } else { Some(string) }
 }
 
 /// Consumes the name of the first candidate that matches, and returns that candidate.
@@ -144,12 +189,18 @@ pub(super) fn consume_one_of<T: Copy>(
     candidates: &[T],
     name: impl Fn(T) -> &'static str,
 ) -> Option<T> {
-    candidates.iter().copied().find(|candidate| consume_literal(text, name(*candidate)).is_some())
+    for &candidate in candidates {
+        if let Some(rest) = text.strip_prefix(name(candidate)) {
+            *text = rest;
+            return Some(candidate);
+        }
+    }
+    None
 }
 
-/// Implements [`TemplateField`] for each type from a format string and a parser.
+/// Implements [`TemplateField`] for several types. Each row is `type: format string, parser;`.
 macro_rules! template_fields {
-    ($($type:ty: $format:literal $parse:expr;)+) => {$(
+    ($($type:ty: $format:literal, $parse:expr;)+) => {$(
         impl TemplateField for $type {
             fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(f, $format, self)
@@ -163,30 +214,34 @@ macro_rules! template_fields {
     )+};
 }
 
-pub(super) use {parse_template, template_fields, template_table, write_template};
+pub(super) use {parse_element, parse_template, template_fields, template_table, write_element};
 
 template_fields! {
-    u64: "{}" |text| number(consume_word(text));
-    usize: "{}" |text| usize::try_from(number(consume_word(text))?).ok();
+    u64: "{}", |text| number(consume_word(text));
+    usize: "{}", |text| u64::parse_from(text)?.try_into().ok();
     // The only `u32` in templates is the checksum of the replicated log.
-    u32: "{:08x}" |text| checksum(consume_word(text));
-    NodeId: "{}" |text| node_id(consume_word(text));
+    u32: "{:08x}", |text| checksum(consume_word(text));
+    NodeId: "{}", |text| node_id(consume_word(text));
     // `parse_entry_id` requires an index and a term of at least 1.
-    EntryId: "{}" |text| parse_entry_id(consume_word(text));
-    DiskId: "{}" |text| hex(consume_word(text), 16).map(DiskId);
-    Role: "{}" |text| consume_one_of(text, &Role::ALL, Role::name);
+    EntryId: "{}", |text| parse_entry_id(consume_word(text));
+    DiskId: "{}", |text| hex(consume_word(text), 16).map(DiskId);
+    Role: "{}", |text| consume_one_of(text, &Role::ALL, Role::name);
 }
 
 /// A number of nodes and the cluster size: `2 of 3`. The parser rejects sizes above [`MAX_CLUSTER_SIZE`], because
 /// callers loop over all nodes, and a huge size would stall them.
 impl TemplateField for (usize, u64) {
     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {}", self.0, self.1)
+        let (count, size) = self;
+        write!(f, "{count} of {size}")
     }
 
     fn parse_from(text: &mut &str) -> Option<(usize, u64)> {
-        parse_template!(text (): count " of " size);
-        (1..=MAX_CLUSTER_SIZE).contains(&size).then_some((count, size))
+        parse_template!(text, [count " of " size]);
+        if !(1..=MAX_CLUSTER_SIZE).contains(&size) {
+            return None;
+        }
+        Some((count, size))
     }
 }
 
@@ -201,7 +256,9 @@ impl TemplateField for Duration {
         consume_literal(text, ".")?;
         let millis = consume_word(text).parse().ok()?;
         consume_literal(text, " s")?;
-        Some(Duration::from_millis(seconds.checked_mul(1000)?.checked_add(millis)?))
+
+        let total_millis = seconds.checked_mul(1000)?.checked_add(millis)?;
+        Some(Duration::from_millis(total_millis))
     }
 }
 
@@ -212,6 +269,8 @@ impl TemplateField for String {
     }
 
     fn parse_from(text: &mut &str) -> Option<String> {
-        unplain(std::mem::take(text)).ok().map(Cow::into_owned)
+        let rest_of_line = std::mem::take(text);
+        let unescaped = unplain(rest_of_line).ok()?;
+        Some(unescaped.into_owned())
     }
 }

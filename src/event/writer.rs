@@ -11,35 +11,66 @@ use crate::types::{Role, Term};
 pub(crate) struct LineWriter {
     use_colors: bool,
     marker: Marker,
-    /// A cache of the previous line's columns: their values (time in ms, term, role, event type), and their text.
-    prefix_cache: (Option<(u128, Term, Role, &'static str)>, String),
+    /// The values in the previous line's columns. `None` before the first line.
+    column_values: Option<ColumnValues>,
+    /// The text of the previous line's columns.
+    column_text: String,
     line: String,
+}
+
+/// The values in the columns that precede a line's text. The node is omitted, because it never changes.
+#[derive(Clone, Copy, PartialEq)]
+struct ColumnValues {
+    millis: u128,
+    term: Term,
+    role: Role,
+    topic: &'static str,
 }
 
 impl LineWriter {
     pub(crate) fn new(use_colors: bool) -> LineWriter {
-        LineWriter { use_colors, marker: Marker::default(), prefix_cache: (None, String::new()), line: String::new() }
+        LineWriter {
+            use_colors,
+            marker: Marker::default(),
+            column_values: None,
+            column_text: String::new(),
+            line: String::new(),
+        }
     }
 
     /// Formats the next line, including its newline.
     pub(crate) fn line(&mut self, event: &Event) -> &str {
-        let LineWriter { use_colors, marker, prefix_cache: (cached_key, columns), line } = self;
-        let key = (event.at.as_millis(), event.term, event.role, event.fact.topic());
+        self.update_columns(event);
+        self.line.clone_from(&self.column_text);
         // Writing to a String cannot fail.
-        if cached_key.replace(key) != Some(key) {
-            columns.clear();
-            let _ = write!(columns, "{}", event.columns());
-        }
-        line.clone_from(columns);
-        let _ = write!(line, "{}", event.text());
-        let mark = marker.next(line);
-        if *use_colors {
-            let uncolored = std::mem::replace(line, String::with_capacity(line.capacity()));
-            paint::push_with_mark(line, event, &uncolored, Some(mark));
+        let _ = write!(self.line, "{}", event.text());
+
+        let mark = self.marker.next(&self.line);
+        if self.use_colors {
+            let mut colored = String::with_capacity(self.line.capacity());
+            paint::push_with_mark(&mut colored, event, &self.line, Some(mark));
+            self.line = colored;
         } else {
-            let _ = writeln!(line, " {mark}");
+            let _ = writeln!(self.line, " {mark}");
         }
-        line
+        &self.line
+    }
+
+    /// Formats the event's columns into `column_text`, unless they are the same as in the previous line.
+    fn update_columns(&mut self, event: &Event) {
+        let values = ColumnValues {
+            millis: event.at.as_millis(),
+            term: event.term,
+            role: event.role,
+            topic: event.fact.topic(),
+        };
+        if self.column_values == Some(values) {
+            return;
+        }
+
+        self.column_values = Some(values);
+        self.column_text.clear();
+        let _ = write!(self.column_text, "{}", event.columns());
     }
 }
 
@@ -47,7 +78,8 @@ impl LineWriter {
 pub(crate) fn without_marks(lines: &[u8]) -> Vec<u8> {
     let mut unmarked = Vec::with_capacity(lines.len());
     for line in lines.split_inclusive(|byte| *byte == b'\n') {
-        unmarked.extend(&line[..line.iter().rposition(|byte| *byte == b' ').unwrap_or(0)]);
+        let last_space = line.iter().rposition(|byte| *byte == b' ').unwrap_or(0);
+        unmarked.extend(&line[..last_space]);
         unmarked.push(b'\n');
     }
     unmarked
