@@ -8,13 +8,14 @@
 use std::fmt::{self, Write};
 use std::str::FromStr;
 
+use super::start::{parse_start, write_start};
 use super::template::{
     TemplateField, consume_literal, consume_one_of, consume_value, parse_element, parse_template, template_fields,
     write_element,
 };
 use crate::event::{Event, EventKind, PeerState, Reason, Source};
 use crate::text::{Strings, TextError, TimeOfDay, hex, shorten};
-use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role, Term};
+use crate::types::{DiskId, EntryId, NodeId, Role, Term};
 
 /// The column widths, in characters. The columns stay aligned up to term 99.
 const TERM_DIGITS: usize = 2;
@@ -38,7 +39,7 @@ struct Columns {
 /// "HEARTBEAT" HeartbeatReceived { from } = ["received from leader " from];
 /// ```
 ///
-/// START has no row, because it has optional parts.
+/// START has no row, because it has optional parts: see start.rs.
 macro_rules! facts {
     ($($topic:literal $variant:ident $fields:tt = [$($element:tt)+];)+) => {
         impl EventKind {
@@ -221,82 +222,6 @@ impl TemplateField for (Reason, Option<DiskId>) {
         let reason = Reason::parse_from(&mut reason_text)?;
         Some((reason, disk))
     }
-}
-
-/// Formats the text of `node`'s START line: the settings, then the contents of the data directory. Absent parts are
-/// omitted. Writes nothing if `fact` is another variant.
-fn write_start(fact: &EventKind, node: NodeId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let EventKind::Start { size, ref settings, new_disk, snapshot, last, sum, disk } = *fact else { return Ok(()) };
-
-    write!(f, "{node} of {size}, ")?;
-    // As a `String`, the settings are escaped like any free text.
-    settings.to_string().write_to(f)?;
-
-    if new_disk {
-        f.write_str(", new disk")?;
-        if let Some(disk) = disk {
-            write!(f, " {disk}")?;
-        }
-    }
-
-    if snapshot.index > 0 {
-        write!(f, ", snapshot through {snapshot}")?;
-    }
-
-    if last.index > 0 {
-        write!(f, ", log through {last} sum={sum:08x}")?;
-    } else if !new_disk {
-        f.write_str(", empty log")?;
-    }
-
-    if !new_disk && let Some(disk) = disk {
-        write!(f, ", disk {disk}")?;
-    }
-    Ok(())
-}
-
-/// Parses the text of `node`'s START line. It does not check the order of the optional parts or their exact spelling,
-/// because `Event::from_str` formats the event again and compares the lines.
-fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
-    consume_value(&mut text, node)?;
-    consume_literal(&mut text, " of ")?;
-    let size = u64::parse_from(&mut text)?;
-    consume_literal(&mut text, ", ")?;
-
-    let mut new_disk = false;
-    let mut disk = None;
-    let mut snapshot = EntryId::ZERO;
-    let mut last = EntryId::ZERO;
-    let mut sum = 0;
-
-    // Parse the optional parts from the end, until only the settings remain.
-    while let Some((before, part)) = text.rsplit_once(", ") {
-        if let Some(rest) = part.strip_prefix("new disk") {
-            new_disk = true;
-            if let Some(mut id) = rest.strip_prefix(' ') {
-                disk = DiskId::parse_from(&mut id);
-            }
-        } else if let Some(mut id) = part.strip_prefix("disk ") {
-            disk = DiskId::parse_from(&mut id);
-        } else if let Some(mut id) = part.strip_prefix("snapshot through ") {
-            snapshot = EntryId::parse_from(&mut id)?;
-        } else if let Some(mut rest) = part.strip_prefix("log through ") {
-            last = EntryId::parse_from(&mut rest)?;
-            consume_literal(&mut rest, " sum=")?;
-            sum = u32::parse_from(&mut rest)?;
-        } else if part != "empty log" {
-            // This part belongs to the settings.
-            break;
-        }
-        text = before;
-    }
-    let settings = String::parse_from(&mut text)?.into();
-
-    let is_valid_size = (1..=MAX_CLUSTER_SIZE).contains(&size);
-    if !is_valid_size || snapshot > last {
-        return None;
-    }
-    Some(EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk })
 }
 
 impl fmt::Display for Event {

@@ -14,6 +14,7 @@
 // text instead: `Client`, `Disk`, `Snapshot`, `Fault` or `Error`, or `Reason::Other` for a change of role or term. If
 // the web page must interpret the text, add its row to `notice.rs`, and its JSON to `client/page/details.rs`.
 
+mod days;
 pub(crate) mod line;
 #[doc(hidden)]
 pub mod mark;
@@ -31,6 +32,7 @@ mod reason;
 pub mod repeats;
 mod settings;
 mod span;
+mod start;
 mod template;
 pub(crate) mod writer;
 
