@@ -8,3 +8,11 @@ pub fn join_with_and(items: &[impl ToString]) -> String {
         all => all.concat(),
     }
 }
+
+/// Joins alternatives for an error message: `heal, pause or crash`.
+pub fn one_of(words: &[&str]) -> String {
+    match words {
+        [words @ .., last] if !words.is_empty() => format!("{} or {last}", words.join(", ")),
+        _ => words.concat(),
+    }
+}

@@ -14,6 +14,7 @@ mod line;
 mod list;
 mod lock;
 mod nearest;
+mod numbers;
 mod quote;
 pub mod random;
 #[cfg(test)]
@@ -31,8 +32,10 @@ pub(crate) use line::line_codec;
 pub use line::{Field, FieldCodec};
 #[doc(hidden)]
 pub use list::join_with_and;
+pub use list::one_of;
 pub use lock::unpoisoned;
 pub use nearest::nearest;
+pub use numbers::{MAX_NUMBER, hex, number, push_hex, push_number};
 pub use quote::{
     Strings, cut, is_hidden, is_plainly_quoted, plain, push_plain, push_quoted, push_quoted_plainly, quote, quoted_len,
     shorten, unplain, unquote,
@@ -40,7 +43,7 @@ pub use quote::{
 pub use search::find;
 pub(crate) use str_enum::str_enum;
 pub use time::{TimeOfDay, format_duration};
-pub use token::{MAX_NUMBER, Tokens, hex, number, one_of, push_hex, push_number};
+pub use token::Tokens;
 pub use value::Word;
 pub(crate) use value::impl_word;
 
