@@ -1,107 +1,92 @@
 //! CRC-32 as in IEEE 802.3 (Ethernet), gzip and PNG: polynomial 0x04C11DB7, reflected, with initial value and final XOR
 //! of all ones. It detects all burst errors of up to 32 bits, but does not protect against tampering.
 //!
-//! Eight bytes are processed per step, using eight tables ("slicing-by-8": M. Kounavis and F. Berry, "A Systematic
-//! Approach to Building High Performance Software-based CRC Generators", ISCC 2005). Each step depends on the previous
-//! one, so long inputs are split into four independent lanes ("interleaving": M. Adler in crc32c.c, 2013, and M.
-//! Kadatch and B. Jenkins, "Everything we know about CRC but afraid to forget", 2010).
+//! The basic algorithm keeps a 32-bit *state*, and advances it over each byte with one table lookup. Two techniques
+//! make it faster. Both work because the CRC is *linear*: the contribution of each part of the input can be computed
+//! separately, and the contributions can then be combined with XOR.
+//!
+//! - A *block* of eight bytes is processed per step, using eight tables ("slicing-by-8": M. Kounavis and F. Berry, "A
+//!   Systematic Approach to Building High Performance Software-based CRC Generators", ISCC 2005).
+//! - Each step depends on the previous one. Long inputs are therefore split into *groups* of four consecutive *lanes*,
+//!   which the CPU can process in parallel ("interleaving": M. Adler in crc32c.c, 2013, and M. Kadatch and B. Jenkins,
+//!   "Everything we know about CRC but afraid to forget", 2010).
 //!
 //! Measured on 64 KiB: 2.5 GB/s with one lane, 8 GB/s with four.
 
 /// 0x04C11DB7 with its bits reversed.
 const POLYNOMIAL: u32 = 0xedb8_8320;
-const LANES: usize = 4;
-/// The number of eight-byte blocks that each lane processes before the lanes are combined.
+
+const BYTES_PER_BLOCK: usize = 8;
 const BLOCKS_PER_LANE: usize = 32;
+const LANES_PER_GROUP: usize = 4;
 
-/// `TABLES[k][b]` is the contribution to the CRC of byte `b` followed by `k` zero bytes.
-static TABLES: [[u32; 256]; 8] = build_tables();
-/// `SHIFT[k][b]` is the CRC state `b << (8 * k)`, advanced over one lane of zero bytes.
-static SHIFT: [[u32; 256]; 4] = build_shift_tables();
+type Block = [u8; BYTES_PER_BLOCK];
+type Lane = [Block; BLOCKS_PER_LANE];
+/// One entry for each value of a byte.
+type Table = [u32; 256];
 
-const fn build_tables() -> [[u32; 256]; 8] {
-    let mut tables = [[0; 256]; 8];
-    let mut byte = 0;
-    while byte < 256 {
-        let mut crc = byte as u32;
-        let mut bit = 0;
-        while bit < 8 {
-            crc = if crc & 1 == 1 { (crc >> 1) ^ POLYNOMIAL } else { crc >> 1 };
-            bit += 1;
-        }
-        tables[0][byte] = crc;
-        byte += 1;
-    }
-    let mut table = 1;
-    while table < 8 {
-        let mut byte = 0;
-        while byte < 256 {
-            let previous: u32 = tables[table - 1][byte];
-            tables[table][byte] = (previous >> 8) ^ tables[0][(previous & 0xff) as usize];
-            byte += 1;
-        }
-        table += 1;
-    }
-    tables
-}
-
-/// Builds [`SHIFT`]. Without the initial and final XOR, the CRC is linear. The entry for a byte is therefore the XOR of
-/// the entries for its set bits.
-const fn build_shift_tables() -> [[u32; 256]; 4] {
-    let byte_table = build_tables()[0];
-    let mut shift = [[0; 256]; 4];
-    let mut bit = 0;
-    while bit < 32 {
-        let mut crc: u32 = 1 << bit;
-        let mut zero_bytes = 0;
-        while zero_bytes < 8 * BLOCKS_PER_LANE {
-            crc = (crc >> 8) ^ byte_table[(crc & 0xff) as usize];
-            zero_bytes += 1;
-        }
-        // Fill in all byte values whose highest set bit is this one.
-        let (table, high_bit) = (bit / 8, 1 << (bit % 8));
-        let mut low_bits = 0;
-        while low_bits < high_bit {
-            shift[table][high_bit + low_bits] = shift[table][low_bits] ^ crc;
-            low_bits += 1;
-        }
-        bit += 1;
-    }
-    shift
-}
+/// `TABLES[k][b]` is the contribution to the state of byte `b` followed by `k` zero bytes.
+static TABLES: [Table; BYTES_PER_BLOCK] = build_tables();
+/// `SHIFT[k][b]` is the result of advancing a state over one lane of zero bytes, if byte `k` of that state is `b` and
+/// its other bytes are zero.
+static SHIFT: [Table; 4] = build_shift_tables();
 
 /// Returns the CRC-32 of `bytes`, continuing from the checksum of the preceding bytes (initially 0).
 /// `crc32(crc32(0, a), b)` is the checksum of `a` followed by `b`.
 pub fn crc32(initial: u32, bytes: &[u8]) -> u32 {
-    let mut crc = !initial;
-    let (blocks, rest) = bytes.as_chunks::<8>();
-    let (groups, _) = blocks.as_chunks::<BLOCKS_PER_LANE>().0.as_chunks::<LANES>();
+    // Split the input into whole groups, then the blocks that fill no group, then the bytes that fill no block.
+    let (blocks, last_bytes) = bytes.as_chunks::<BYTES_PER_BLOCK>();
+    let (lanes, _) = blocks.as_chunks::<BLOCKS_PER_LANE>();
+    let (groups, _) = lanes.as_chunks::<LANES_PER_GROUP>();
+    let blocks_in_groups = groups.len() * LANES_PER_GROUP * BLOCKS_PER_LANE;
+    let last_blocks = &blocks[blocks_in_groups..];
+
+    let mut state = !initial;
     for group in groups {
-        // The lanes are unrolled by hand. In a build with several codegen units, an iterator over them is not inlined,
-        // and costs one call per block.
-        let [first, second, third, fourth] = group;
-        let [mut a, mut b, mut c, mut d] = [crc, 0, 0, 0];
-        for at in 0..BLOCKS_PER_LANE {
-            a = update_block(a, first[at]);
-            b = update_block(b, second[at]);
-            c = update_block(c, third[at]);
-            d = update_block(d, fourth[at]);
-        }
-        crc = shift_lane(shift_lane(shift_lane(a) ^ b) ^ c) ^ d;
+        state = update_group(state, group);
     }
-    for block in &blocks[groups.len() * LANES * BLOCKS_PER_LANE..] {
-        crc = update_block(crc, *block);
+    for block in last_blocks {
+        state = update_block(state, *block);
     }
-    for byte in rest {
-        crc = (crc >> 8) ^ TABLES[0][((crc ^ u32::from(*byte)) & 0xff) as usize];
+    for byte in last_bytes {
+        state = update_byte(state, *byte, &TABLES[0]);
     }
-    !crc
+    !state
 }
 
-/// Advances the CRC over eight bytes.
+/// Advances the state over four lanes.
 #[inline(always)]
-fn update_block(crc: u32, [a, b, c, d, e, f, g, h]: [u8; 8]) -> u32 {
-    let [a, b, c, d] = (crc ^ u32::from_le_bytes([a, b, c, d])).to_le_bytes();
+fn update_group(state: u32, lanes: &[Lane; LANES_PER_GROUP]) -> u32 {
+    // Each lane has its own state. Only the first lane continues from the preceding input.
+    let mut first = state;
+    let mut second = 0;
+    let mut third = 0;
+    let mut fourth = 0;
+
+    // The lanes are unrolled by hand. In a build with several codegen units, an iterator over them is not inlined, and
+    // costs one call per block.
+    let [first_lane, second_lane, third_lane, fourth_lane] = lanes;
+    for at in 0..BLOCKS_PER_LANE {
+        first = update_block(first, first_lane[at]);
+        second = update_block(second, second_lane[at]);
+        third = update_block(third, third_lane[at]);
+        fourth = update_block(fourth, fourth_lane[at]);
+    }
+
+    // To append a lane, advance over as many zero bytes, and then add the lane's own contribution.
+    let after_second = shift_lane(first) ^ second;
+    let after_third = shift_lane(after_second) ^ third;
+    shift_lane(after_third) ^ fourth
+}
+
+/// Advances the state over eight bytes.
+#[inline(always)]
+fn update_block(state: u32, [a, b, c, d, e, f, g, h]: Block) -> u32 {
+    // The old state enters the result by being XORed into the first four bytes.
+    let first_half = state ^ u32::from_le_bytes([a, b, c, d]);
+    let [a, b, c, d] = first_half.to_le_bytes();
+
+    // A byte that is followed by `k` more bytes of the block uses table `k`.
     TABLES[7][a as usize]
         ^ TABLES[6][b as usize]
         ^ TABLES[5][c as usize]
@@ -112,11 +97,91 @@ fn update_block(crc: u32, [a, b, c, d, e, f, g, h]: [u8; 8]) -> u32 {
         ^ TABLES[0][h as usize]
 }
 
-/// Advances the CRC over one lane of zero bytes.
+/// Advances the state over one byte. `byte_table` is `TABLES[0]`. It is a parameter because this function also serves
+/// to build the tables.
+#[inline(always)]
+const fn update_byte(state: u32, byte: u8, byte_table: &Table) -> u32 {
+    let low_byte = state as u8;
+    (state >> 8) ^ byte_table[(low_byte ^ byte) as usize]
+}
+
+/// Advances the state over one lane of zero bytes.
 #[inline]
-fn shift_lane(crc: u32) -> u32 {
-    let [a, b, c, d] = crc.to_le_bytes();
+fn shift_lane(state: u32) -> u32 {
+    let [a, b, c, d] = state.to_le_bytes();
     SHIFT[0][a as usize] ^ SHIFT[1][b as usize] ^ SHIFT[2][c as usize] ^ SHIFT[3][d as usize]
+}
+
+// The functions below run at compile time. They use `while`, because a `const fn` cannot use `for`.
+
+/// Builds `TABLES[0]` from the definition of the CRC: a division by the polynomial, one bit at a time.
+const fn build_byte_table() -> Table {
+    let mut table = [0; 256];
+    let mut byte = 0;
+    while byte < 256 {
+        let mut state = byte as u32;
+        let mut bit = 0;
+        while bit < 8 {
+            let is_low_bit_set = state & 1 == 1;
+            state >>= 1;
+            if is_low_bit_set {
+                state ^= POLYNOMIAL;
+            }
+            bit += 1;
+        }
+
+        table[byte] = state;
+        byte += 1;
+    }
+    table
+}
+
+/// Builds [`TABLES`]. Each table is the previous one, advanced over one more zero byte.
+const fn build_tables() -> [Table; BYTES_PER_BLOCK] {
+    let mut tables = [[0; 256]; BYTES_PER_BLOCK];
+    tables[0] = build_byte_table();
+
+    let mut k = 1;
+    while k < BYTES_PER_BLOCK {
+        let mut byte = 0;
+        while byte < 256 {
+            let previous = tables[k - 1][byte];
+            tables[k][byte] = update_byte(previous, 0, &tables[0]);
+            byte += 1;
+        }
+        k += 1;
+    }
+    tables
+}
+
+/// Builds [`SHIFT`]. Only the 32 states with a single set bit are advanced over the zero bytes. Because the CRC is
+/// linear, the entry for any other byte is the XOR of the entries for its set bits.
+const fn build_shift_tables() -> [Table; 4] {
+    let byte_table = build_byte_table();
+    let mut tables = [[0; 256]; 4];
+
+    let mut bit = 0;
+    while bit < 32 {
+        // Advance the state in which only this bit is set.
+        let mut state = 1 << bit;
+        let mut zero_bytes = 0;
+        while zero_bytes < BYTES_PER_BLOCK * BLOCKS_PER_LANE {
+            state = update_byte(state, 0, &byte_table);
+            zero_bytes += 1;
+        }
+
+        // Fill in the bytes whose highest set bit is this one. The entries for all smaller bytes are already known.
+        let table = &mut tables[bit / 8];
+        let high_bit = 1 << (bit % 8);
+        let mut low_bits = 0;
+        while low_bits < high_bit {
+            table[high_bit + low_bits] = state ^ table[low_bits];
+            low_bits += 1;
+        }
+
+        bit += 1;
+    }
+    tables
 }
 
 #[cfg(test)]

@@ -16,29 +16,57 @@ pub struct Fields<'a> {
 
 impl<'a> Fields<'a> {
     pub fn new(tokens: &'a Tokens<'a>) -> Fields<'a> {
-        Fields { rest: tokens.clone().rest(), tokens }
+        Fields { rest: tokens.peek_rest(), tokens }
     }
 
     /// Returns the value of the first field with this name. `name` includes the `=`.
     fn value(&self, name: &str) -> Option<&'a str> {
-        let (mut in_quotes, mut escaped) = (false, false);
-        let mut words = self.rest.split(|c| {
-            in_quotes ^= c == '"' && !escaped;
-            escaped = c == '\\' && !escaped;
-            c == ' ' && !in_quotes
-        });
-        words.find_map(|word| word.strip_prefix(name))
+        let mut rest = self.rest;
+        loop {
+            let (field, after_field) = rest.split_at(first_field_len(rest));
+            if let Some(value) = field.strip_prefix(name) {
+                return Some(value);
+            }
+
+            // At the end of the line, there is no space and no further field.
+            rest = after_field.strip_prefix(' ')?;
+        }
     }
 
     /// Parses an optional field, such as one that older versions do not send. Returns `None` if it is absent.
     pub fn find<T: Word>(&self, name: &str) -> Result<Option<T>, TextError> {
         let Some(value) = self.value(name) else { return Ok(None) };
-        // `T::LIKE` describes the expected format.
-        T::read(value).map(Some).ok_or_else(|| self.tokens.expected(name, T::LIKE, value))
+        match T::read(value) {
+            Some(parsed) => Ok(Some(parsed)),
+            // `T::LIKE` describes the expected format.
+            None => Err(self.tokens.expected(name, T::LIKE, value)),
+        }
     }
 
     /// Parses a required field. Use this only for fields that every released version sends.
     pub fn read<T: Word>(&self, name: &str) -> Result<T, TextError> {
-        self.find(name)?.ok_or_else(|| self.tokens.error(format_args!("expected {name}, found nothing")))
+        let value = self.find(name)?;
+        value.ok_or_else(|| self.tokens.error(format_args!("expected {name}, found nothing")))
     }
+}
+
+/// Returns the number of bytes before the first space that is not inside a quoted string.
+fn first_field_len(text: &str) -> usize {
+    let mut in_quotes = false;
+    let mut is_escaped = false;
+
+    for (at, c) in text.char_indices() {
+        if c == ' ' && !in_quotes {
+            return at;
+        }
+
+        if is_escaped {
+            is_escaped = false;
+        } else if c == '\\' {
+            is_escaped = true;
+        } else if c == '"' {
+            in_quotes = !in_quotes;
+        }
+    }
+    text.len()
 }

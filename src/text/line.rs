@@ -31,10 +31,13 @@ impl<T: Word> Field for T {
     }
 
     fn take_field(tokens: &mut Tokens, name: &str) -> Result<T, TextError> {
-        match tokens.unordered_fields() {
-            Some(fields) if !name.is_empty() => Fields::new(&fields).read(name),
-            _ => tokens.field(name),
+        // A field without a label can only be found by its position.
+        let has_label = !name.is_empty();
+        if has_label && let Some(unordered) = tokens.unordered_fields() {
+            return Fields::new(&unordered).read(name);
         }
+
+        tokens.field(name)
     }
 }
 
@@ -48,8 +51,16 @@ pub struct FieldCodec<T> {
 
 /// Generates the encoder and the parser of an enum from a table. If two rows start with the same word, the one with
 /// more keywords must come first. A variant may have several rows, distinguished by field patterns or an `if` guard.
+///
+/// In the body of the macro, `$( … )+` repeats for each row, and `$( … )*` for each field of that row.
 macro_rules! line_codec {
-    ($type:ident: $($keywords:literal $variant:ident $fields:tt $(if $guard:tt)? = [$($label:tt $field:ident)*];)+) => {
+    (
+        $type:ident:
+        $(
+            // One row. `$contents`, such as `{ node, past }`, serves both to match the variant and to construct it.
+            $keywords:literal $variant:ident $contents:tt $(if $guard:tt)? = [$($label:tt $field:ident)*];
+        )+
+    ) => {
         #[allow(unused, reason = "not every table needs all of this")]
         impl $type {
             /// The keywords of each row.
@@ -57,8 +68,8 @@ macro_rules! line_codec {
 
             /// Returns the words that a line may start with.
             pub fn kinds() -> Vec<&'static str> {
-                let kinds = $type::ROWS.iter().filter_map(|keywords| keywords.split(' ').next());
-                let mut kinds: Vec<&str> = kinds.filter(|kind| !kind.is_empty()).collect();
+                let first_words = $type::ROWS.iter().filter_map(|keywords| keywords.split(' ').next());
+                let mut kinds: Vec<&str> = first_words.filter(|word| !word.is_empty()).collect();
                 kinds.dedup();
                 kinds
             }
@@ -66,48 +77,68 @@ macro_rules! line_codec {
             /// Returns the keywords that start this value's line.
             fn keywords(&self) -> &'static str {
                 match self {
-                    $($type::$variant $fields $(if $guard)? => $keywords,)+
+                    $($type::$variant $contents $(if $guard)? => $keywords,)+
                 }
             }
 
             /// Appends the fields that follow the keywords.
             fn push_fields(&self, out: &mut String) {
                 match self {
-                    $($type::$variant $fields $(if $guard)? => {
-                        $(line_codec!(@push $label $field out);)*
-                    })+
+                    $(
+                        $type::$variant $contents $(if $guard)? => {
+                            $(line_codec!(@push $label $field out);)*
+                        }
+                    )+
                 }
             }
 
-            /// Parses the rest of a line whose first word, `word`, is already consumed. The caller checks for trailing
-            /// input.
-            fn take_fields(word: &str, tokens: &mut Tokens) -> Result<$type, TextError> {
-                // If no row matches, report the error of the row that parsed the most input. The sender most likely
-                // meant that row.
-                let (mut min_rest, mut best_error) = (usize::MAX, None);
-                $(if let Some(mut line) = tokens.after_words(word, $keywords) {
-                    let mut parse = || {
-                        $(let $field = line_codec!(@take $label line)?;)*
-                        Ok($type::$variant $fields)
-                    };
-                    let (result, rest_len) = (parse(), line.clone().rest().len());
-                    match result {
-                        Ok(value) if rest_len <= min_rest => {
-                            *tokens = line;
-                            return Ok(value);
+            /// Parses the rest of a line whose first word is already consumed. The caller checks for trailing input.
+            fn take_fields(first_word: &str, tokens: &mut Tokens) -> Result<$type, TextError> {
+                // The error of the failed row that left the least input unparsed. The sender most likely meant that
+                // row.
+                let mut best_error = None;
+                let mut least_unparsed = usize::MAX;
+
+                // Try each row whose keywords start the line, each on its own copy of `tokens`.
+                $(
+                    if let Some(mut cursor) = tokens.after_words(first_word, $keywords) {
+                        // In a closure, `?` ends only the attempt with this row.
+                        let mut parse_row = || {
+                            $(let $field = line_codec!(@take $label cursor)?;)*
+                            Ok($type::$variant $contents)
+                        };
+                        let result = parse_row();
+                        let unparsed = cursor.peek_rest().len();
+
+                        match result {
+                            Ok(value) if unparsed <= least_unparsed => {
+                                *tokens = cursor;
+                                return Ok(value);
+                            }
+                            Err(error) if unparsed < least_unparsed => {
+                                best_error = Some(error);
+                                least_unparsed = unparsed;
+                            }
+                            // The error of an earlier row fits the line better.
+                            _ => {}
                         }
-                        Err(error) if rest_len < min_rest => (min_rest, best_error) = (rest_len, Some(error)),
-                        _ => {}
                     }
-                })+
-                Err(best_error.unwrap_or_else(|| tokens.unknown(&$type::kinds(), word)))
+                )+
+
+                match best_error {
+                    Some(error) => Err(error),
+                    None => Err(tokens.unknown(&$type::kinds(), first_word)),
+                }
             }
         }
     };
+
+    // Internal rules that encode (`@push`) or parse (`@take`) one field. If its label is a string, they use the `Field`
+    // trait. Otherwise the label names a `FieldCodec`.
     (@push $name:literal $field:ident $out:ident) => { Field::push_field($field, $name, $out) };
-    (@push $form:ident $field:ident $out:ident) => { ($form.push)($field, $out) };
-    (@take $name:literal $line:ident) => { Field::take_field(&mut $line, $name) };
-    (@take $form:ident $line:ident) => { ($form.take)(&mut $line) };
+    (@push $codec:ident $field:ident $out:ident) => { ($codec.push)($field, $out) };
+    (@take $name:literal $tokens:ident) => { Field::take_field(&mut $tokens, $name) };
+    (@take $codec:ident $tokens:ident) => { ($codec.take)(&mut $tokens) };
 }
 
 pub(crate) use line_codec;

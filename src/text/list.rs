@@ -3,16 +3,20 @@
 /// Joins the items as `a`, `a and b`, or `a, b and c`.
 #[doc(hidden)]
 pub fn join_with_and(items: &[impl ToString]) -> String {
-    match &items.iter().map(ToString::to_string).collect::<Vec<_>>()[..] {
-        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
-        all => all.concat(),
-    }
+    join(items, "and")
 }
 
 /// Joins alternatives for an error message: `heal, pause or crash`.
 pub fn one_of(words: &[&str]) -> String {
-    match words {
-        [words @ .., last] if !words.is_empty() => format!("{} or {last}", words.join(", ")),
-        _ => words.concat(),
+    join(words, "or")
+}
+
+/// Puts `conjunction` before the last item, and commas between the others.
+fn join(items: &[impl ToString], conjunction: &str) -> String {
+    let words: Vec<String> = items.iter().map(ToString::to_string).collect();
+    match words.as_slice() {
+        [] => String::new(),
+        [only] => only.clone(),
+        [others @ .., last] => format!("{} {conjunction} {last}", others.join(", ")),
     }
 }

@@ -2,32 +2,57 @@
 
 /// Returns the candidate that is most similar to `word`, or `None` if none is close enough.
 pub fn nearest<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    // A candidate is close enough if it needs at most one edit per three letters, or if it starts with `word`.
-    let max_distance = word.len().div_ceil(3);
-    let similar = candidates
-        .filter(|name| (word.len() >= 2 && name.starts_with(word)) || edit_distance(word, name) <= max_distance);
-    similar.min_by_key(|name| edit_distance(word, name))
+    let close_candidates = candidates.filter(|candidate| is_close(word, candidate));
+    close_candidates.min_by_key(|candidate| edit_distance(word, candidate))
 }
 
-/// Returns the number of substitutions, insertions, deletions and adjacent swaps that turn `a` into `b`.
-fn edit_distance(a: &str, b: &str) -> usize {
+/// Returns whether `candidate` starts with `word`, or differs from it by at most one edit per three letters.
+fn is_close(word: &str, candidate: &str) -> bool {
+    let is_abbreviation = word.len() >= 2 && candidate.starts_with(word);
+    let max_distance = word.len().div_ceil(3);
+    is_abbreviation || edit_distance(word, candidate) <= max_distance
+}
+
+/// Returns the number of substitutions, insertions, deletions and adjacent swaps that turn `from` into `to`, or
+/// `usize::MAX` if one of them is too long to compare.
+fn edit_distance(from: &str, to: &str) -> usize {
     const MAX_LEN: usize = 40;
-    let (a, b) = (a.as_bytes(), b.as_bytes());
-    if a.len().max(b.len()) > MAX_LEN {
+    if from.len() > MAX_LEN || to.len() > MAX_LEN {
         return usize::MAX;
     }
-    let mut rows = vec![(0..=b.len()).collect::<Vec<usize>>()];
-    for i in 1..=a.len() {
-        let mut row = vec![i];
-        for j in 1..=b.len() {
-            let substitution = rows[i - 1][j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            let mut best = substitution.min(rows[i - 1][j] + 1).min(row[j - 1] + 1);
-            if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                best = best.min(rows[i - 2][j - 2] + 1);
+
+    let from = from.as_bytes();
+    let to = to.as_bytes();
+
+    // `distance[i][j]` is the number of edits that turn the first `i` bytes of `from` into the first `j` bytes of `to`.
+    let mut distance = vec![vec![0; to.len() + 1]; from.len() + 1];
+    for i in 0..=from.len() {
+        for j in 0..=to.len() {
+            if i == 0 || j == 0 {
+                // One prefix is empty, so each byte of the other costs one edit.
+                distance[i][j] = i.max(j);
+                continue;
             }
-            row.push(best);
+
+            // Take the cheapest way to deal with the last byte of each prefix.
+            let substitution_cost = if from[i - 1] == to[j - 1] { 0 } else { 1 };
+            let by_substitution = distance[i - 1][j - 1] + substitution_cost;
+            let by_deletion = distance[i - 1][j] + 1;
+            let by_insertion = distance[i][j - 1] + 1;
+            let mut best = by_substitution.min(by_deletion).min(by_insertion);
+
+            if ends_with_swapped_pair(&from[..i], &to[..j]) {
+                let by_swap = distance[i - 2][j - 2] + 1;
+                best = best.min(by_swap);
+            }
+            distance[i][j] = best;
         }
-        rows.push(row);
     }
-    rows[a.len()][b.len()]
+    distance[from.len()][to.len()]
+}
+
+/// Returns whether `a` and `b` end with the same two bytes in opposite order.
+fn ends_with_swapped_pair(a: &[u8], b: &[u8]) -> bool {
+    let [.., second_last, last] = *a else { return false };
+    b.ends_with(&[last, second_last])
 }

@@ -1,63 +1,96 @@
 //! Decimal and hexadecimal numbers. The parsers accept only the spelling that the encoders produce.
 
-use super::value::{Word, impl_word};
+use super::value::Word;
 
 /// The largest number in any format, and thus the largest term, index and sequence number: 2^53 - 1. Every JSON parser
 /// represents it exactly. No real cluster counts this high, and adding to it is far from overflowing a `u64`.
 pub const MAX_NUMBER: u64 = (1 << 53) - 1;
 
+/// The number of decimal digits in [`MAX_NUMBER`].
+const MAX_NUMBER_DIGITS: usize = 16;
+/// The number of decimal digits in `u64::MAX`.
+const MAX_U64_DIGITS: usize = 20;
+
 /// Parses a decimal number up to [`MAX_NUMBER`]. Rejects signs and leading zeros.
 pub fn number(text: &str) -> Option<u64> {
-    let bytes = text.as_bytes();
-    if bytes.is_empty() || bytes.len() > 16 || (bytes[0] == b'0' && bytes.len() > 1) {
+    if text.is_empty() || text.len() > MAX_NUMBER_DIGITS {
         return None;
     }
+
+    let has_leading_zero = text.len() > 1 && text.starts_with('0');
+    if has_leading_zero {
+        return None;
+    }
+
     let mut number = 0;
-    for byte in bytes {
+    for byte in text.as_bytes() {
         if !byte.is_ascii_digit() {
             return None;
         }
-        // 16 digits cannot overflow.
+        // This cannot overflow, because the number of digits is limited.
         number = number * 10 + u64::from(byte - b'0');
     }
-    (number <= MAX_NUMBER).then_some(number)
+
+    if number <= MAX_NUMBER { Some(number) } else { None }
 }
 
 /// Appends a number in decimal. Accepts any `u64`, although [`number`] parses only up to [`MAX_NUMBER`].
 pub fn push_number(out: &mut String, mut number: u64) {
-    let mut digits = [0; 20];
-    let mut start = digits.len();
+    // Division yields the last digit first, so fill the buffer from its end.
+    let mut buffer = [0; MAX_U64_DIGITS];
+    let mut start = buffer.len();
     loop {
         start -= 1;
-        digits[start] = b'0' + (number % 10) as u8;
+        buffer[start] = b'0' + (number % 10) as u8;
         number /= 10;
         if number == 0 {
             break;
         }
     }
-    out.extend(digits[start..].iter().map(|digit| char::from(*digit)));
+
+    let digits = &buffer[start..];
+    out.extend(digits.iter().map(|digit| char::from(*digit)));
 }
 
-impl_word! {
-    u64: "a whole number from 0 to 9007199254740991 without leading zeros",
-        |out, value| push_number(out, *value), number;
-    bool: "yes or no", |out, value| out.push_str(if *value { "yes" } else { "no" }),
-        |word| if word == "yes" { Some(true) } else { (word == "no").then_some(false) };
+impl Word for u64 {
+    const LIKE: &'static str = "a whole number from 0 to 9007199254740991 without leading zeros";
+
+    fn push_value(&self, out: &mut String) {
+        push_number(out, *self);
+    }
+
+    fn read(word: &str) -> Option<u64> {
+        number(word)
+    }
 }
 
-// The description of `u64` above spells out this number.
+// Checks at compile time that `LIKE` above spells out the right number.
 const _: () = assert!(MAX_NUMBER == 9_007_199_254_740_991);
 
 /// Parses exactly `digits` lowercase hexadecimal digits. `digits` must be at most 16.
 pub fn hex(text: &str, digits: usize) -> Option<u64> {
-    let is_valid = text.len() == digits && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    if is_valid { u64::from_str_radix(text, 16).ok() } else { None }
+    if text.len() != digits {
+        return None;
+    }
+
+    // `from_str_radix` alone would also accept upper case and a sign.
+    let is_lowercase_hex = text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    if !is_lowercase_hex {
+        return None;
+    }
+
+    u64::from_str_radix(text, 16).ok()
 }
 
 /// Appends a number as `digits` hexadecimal digits with leading zeros.
 pub fn push_hex(out: &mut String, number: u64, digits: u32) {
+    const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
+
+    // Each digit stands for four bits. The highest four come first.
     for place in (0..digits).rev() {
-        out.push(char::from(b"0123456789abcdef"[(number >> (4 * place)) as usize & 0xf]));
+        let four_bits = (number >> (4 * place)) & 0xf;
+        let digit = HEX_DIGITS[four_bits as usize];
+        out.push(char::from(digit));
     }
 }
 

@@ -13,9 +13,11 @@ pub struct Random {
     state: [u64; 4],
 }
 
-/// Advances a SplitMix64 state, and returns the next number.
+/// Advances a SplitMix64 state, and returns the next number. The constants are those of the published algorithm.
 fn split_mix(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+
+    // Scramble a copy of the state, so that each of its bits affects all bits of the result.
     let mut z = *state;
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -25,7 +27,11 @@ fn split_mix(state: &mut u64) -> u64 {
 impl Random {
     /// Creates a deterministic generator: equal seeds produce equal sequences.
     pub fn from_seed(mut seed: u64) -> Random {
-        Random { state: std::array::from_fn(|_| split_mix(&mut seed)) }
+        let mut state = [0; 4];
+        for word in &mut state {
+            *word = split_mix(&mut seed);
+        }
+        Random { state }
     }
 
     /// Creates a generator seeded by the operating system. The only source of entropy in std is the random key of its
@@ -40,9 +46,12 @@ impl Random {
         Random::from_seed(hasher.finish())
     }
 
+    /// Returns 64 random bits. This is one step of xoshiro256**, with the names and constants of its authors.
     pub fn next_u64(&mut self) -> u64 {
         let s = &mut self.state;
         let result = s[1].wrapping_mul(5).rotate_left(7).wrapping_mul(9);
+
+        // Advance the state with the operations that give the algorithm its name: XOR, shift, rotate.
         let t = s[1] << 17;
         s[2] ^= s[0];
         s[3] ^= s[1];
@@ -50,27 +59,38 @@ impl Random {
         s[0] ^= s[3];
         s[2] ^= t;
         s[3] = s[3].rotate_left(45);
+
         result
     }
 
     /// Returns a uniformly distributed number in `0..n`, or 0 if `n` is 0.
+    ///
+    /// The method is from D. Lemire, "Fast Random Integer Generation in an Interval", 2019.
     pub fn below(&mut self, n: u64) -> u64 {
-        // Multiply a random 64-bit number by `n`, and return the high 64 bits. A few values of the low 64 bits would
-        // bias the result, so draw again for those (D. Lemire, "Fast Random Integer Generation in an Interval", 2019).
-        let mut product = u128::from(self.next_u64()) * u128::from(n);
-        if (product as u64) < n {
-            let threshold = n.wrapping_neg() % n;
-            while (product as u64) < threshold {
-                product = u128::from(self.next_u64()) * u128::from(n);
+        loop {
+            // The product is less than `n * 2^64`, so its high half is less than `n`.
+            let product = u128::from(self.next_u64()) * u128::from(n);
+            let high_half = (product >> 64) as u64;
+            let low_half = product as u64;
+
+            // The 2^64 possible draws do not divide evenly among `n` results. The surplus draws are those whose low
+            // half is less than `2^64 % n`, which equals `n.wrapping_neg() % n`. The first comparison only avoids that
+            // division: it is slow, and impossible if `n` is 0.
+            let is_surplus = low_half < n && low_half < n.wrapping_neg() % n;
+            if !is_surplus {
+                return high_half;
             }
         }
-        (product >> 64) as u64
     }
 
     /// Returns a duration in `min..=max` with nanosecond resolution, or `min` if `max <= min`.
     pub fn duration(&mut self, min: Duration, max: Duration) -> Duration {
-        let width = u64::try_from(max.saturating_sub(min).as_nanos()).unwrap_or(u64::MAX);
-        min + Duration::from_nanos(self.below(width.saturating_add(1)))
+        let width = max.saturating_sub(min);
+        let width_nanos = u64::try_from(width.as_nanos()).unwrap_or(u64::MAX);
+
+        // Add 1, so that `max` itself is a possible result.
+        let offset_nanos = self.below(width_nanos.saturating_add(1));
+        min + Duration::from_nanos(offset_nanos)
     }
 
     /// Returns true with probability `1 / n`, and never if `n` is 0.

@@ -8,13 +8,14 @@ const SCAN_WIDTH: usize = 32;
 /// Returns the index of the first occurrence of `needle`.
 pub fn find(bytes: &[u8], needle: u8) -> Option<usize> {
     let at = first_match(bytes, |byte| u8::from(byte == needle));
-    (at < bytes.len()).then_some(at)
+    if at < bytes.len() { Some(at) } else { None }
 }
 
 /// Returns the index of the first byte for which `predicate` is nonzero, or the length if there is none. The predicate
 /// returns a number to avoid branches.
 pub(super) fn first_match(bytes: &[u8], predicate: impl Fn(u8) -> u8) -> usize {
-    let (chunks, _) = bytes.as_chunks::<SCAN_WIDTH>();
+    // This loop tests every byte of the chunk, even after a match. Without an early exit it has no branch, so the
+    // compiler can test many bytes with one instruction.
     let has_no_match = |chunk: &&[u8; SCAN_WIDTH]| {
         let mut any_match = 0;
         for byte in *chunk {
@@ -22,7 +23,14 @@ pub(super) fn first_match(bytes: &[u8], predicate: impl Fn(u8) -> u8) -> usize {
         }
         any_match == 0
     };
+
+    // Skip whole chunks up to the first one with a match.
+    let (chunks, _) = bytes.as_chunks::<SCAN_WIDTH>();
     let skipped_chunks = chunks.iter().take_while(has_no_match).count();
-    let rest = &bytes[skipped_chunks * SCAN_WIDTH..];
-    skipped_chunks * SCAN_WIDTH + rest.iter().position(|byte| predicate(*byte) != 0).unwrap_or(rest.len())
+    let skipped_len = skipped_chunks * SCAN_WIDTH;
+
+    // Continue byte by byte, either in that chunk or in the bytes after the last whole chunk.
+    let rest = &bytes[skipped_len..];
+    let index_in_rest = rest.iter().position(|byte| predicate(*byte) != 0);
+    skipped_len + index_in_rest.unwrap_or(rest.len())
 }

@@ -1,6 +1,24 @@
 /// Defines an enum with one string per variant, and generates `ALL`, `name` and `Display` for it.
+///
+/// ```text
+/// str_enum! {
+///     /// When to colour the log output.
+///     Color:
+///     /// Only on a terminal.
+///     Auto "auto",
+///     Never "never",
+/// }
+/// ```
 macro_rules! str_enum {
-    ($(#[$enum_attr:meta])* $type:ident: $($(#[$variant_attr:meta])* $variant:ident $name:literal,)+) => {
+    (
+        // The attributes include doc comments.
+        $(#[$enum_attr:meta])*
+        $type:ident:
+        $(
+            $(#[$variant_attr:meta])*
+            $variant:ident $name:literal,
+        )+
+    ) => {
         $(#[$enum_attr])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum $type {
@@ -8,6 +26,7 @@ macro_rules! str_enum {
         }
 
         impl $type {
+            // A macro cannot count its rows directly, so the length is taken from an array of the names.
             pub const ALL: [$type; [$($name),+].len()] = [$($type::$variant),+];
 
             pub fn name(self) -> &'static str {

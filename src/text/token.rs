@@ -16,6 +16,7 @@ use super::value::Word;
 #[derive(Clone, Debug)]
 pub struct Tokens<'a> {
     context: &'a str,
+    /// The input that is not consumed yet. After the first token, it starts with the separating space.
     rest: &'a str,
     /// True until the first token is consumed. That token has no leading space.
     at_start: bool,
@@ -36,7 +37,8 @@ impl<'a> Tokens<'a> {
     /// Returns a cursor over the fields that may be in any order. Returns `None` if [`Tokens::allow_any_field_order`]
     /// has not been called.
     pub fn unordered_fields(&self) -> Option<Tokens<'a>> {
-        self.unordered_fields.map(|rest| Tokens { rest, ..self.clone() })
+        let fields = self.unordered_fields?;
+        Some(Tokens { rest: fields, ..self.clone() })
     }
 
     /// Sets the context that prefixes error messages. It is usually the message type, such as `append-entries`.
@@ -50,25 +52,29 @@ impl<'a> Tokens<'a> {
     /// and the token after it may be exactly what `message` asks for.
     pub fn error(&self, message: impl Display) -> TextError {
         let message = if self.is_at_extra_space() {
-            format!(
-                "extra space in {}; use one space between fields, and none before or after them",
-                shorten(self.rest)
-            )
+            let rest = shorten(self.rest);
+            format!("extra space in {rest}; use one space between fields, and none before or after them")
         } else {
             message.to_string()
         };
-        let context = self.context;
-        TextError(if context.is_empty() { message } else { format!("{context}: {message}") })
+
+        if self.context.is_empty() {
+            return TextError(message);
+        }
+        TextError(format!("{}: {message}", self.context))
     }
 
     fn is_at_extra_space(&self) -> bool {
-        self.rest == " " || self.begins(" ")
+        let is_trailing_space = self.rest == " ";
+        is_trailing_space || self.begins(" ")
     }
 
     /// Creates an "expected …, found …" error for the token called `name`.
     pub fn expected(&self, name: &str, expected: impl Display, found: &str) -> TextError {
-        let name = if name.is_empty() { name.to_owned() } else { format!("{name} ") };
-        self.error(format_args!("{name}expected {expected}, found {}", shorten(found)))
+        if name.is_empty() {
+            return self.wanted(expected, found);
+        }
+        self.error(format_args!("{name} expected {expected}, found {}", shorten(found)))
     }
 
     /// Creates an "expected …, found …" error like [`Tokens::expected`], but without a token name.
@@ -76,10 +82,10 @@ impl<'a> Tokens<'a> {
         self.error(format_args!("expected {expected}, found {}", shorten(found)))
     }
 
-    /// Creates the error for a token that should be a quoted string. An error shows the token in quotes, so this one
-    /// states that they are missing.
+    /// Creates the error for a token that should be a quoted string. Every error puts quotes around the token that it
+    /// found, so this one must state that the input had none.
     pub(crate) fn expected_string(&self, name: &str) -> TextError {
-        let found = self.peek_or_rest();
+        let found = self.peek_for_error();
         if found.is_empty() {
             return self.expected(name, "a quoted string", found);
         }
@@ -92,8 +98,11 @@ impl<'a> Tokens<'a> {
     /// Creates an error for an unknown keyword `word`. The message lists the valid `keywords`.
     pub fn unknown(&self, keywords: &[&str], word: &str) -> TextError {
         // Omit the context if it is the unknown word itself.
-        let context = if self.context == word { "" } else { self.context };
-        Tokens { context, ..self.clone() }.wanted(one_of(keywords), word)
+        let mut cursor = self.clone();
+        if cursor.context == word {
+            cursor.context = "";
+        }
+        cursor.wanted(one_of(keywords), word)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -101,68 +110,110 @@ impl<'a> Tokens<'a> {
     }
 
     /// Returns the rest of the line after the separating space, or `None` if that space is missing.
-    fn remaining(&self) -> Option<&'a str> {
+    fn after_separator(&self) -> Option<&'a str> {
         if self.at_start { Some(self.rest) } else { self.rest.strip_prefix(' ') }
     }
 
     /// Returns the next word without consuming it, or an empty string at the end of the line.
     pub fn peek(&self) -> &'a str {
-        let rest = self.remaining().unwrap_or("");
-        &rest[..word_len(rest)]
+        let rest = self.after_separator().unwrap_or("");
+        let word_len = find(rest.as_bytes(), b' ').unwrap_or(rest.len());
+        &rest[..word_len]
+    }
+
+    /// Returns the rest of the line, including its leading space, without consuming it.
+    pub(crate) fn peek_rest(&self) -> &'a str {
+        self.rest
+    }
+
+    /// Returns the text that an error reports as found: the next word or, if there is none, the rest of the line.
+    fn peek_for_error(&self) -> &'a str {
+        let word = self.peek();
+        if word.is_empty() { self.rest } else { word }
     }
 
     /// Returns whether the next token starts with `prefix`. Does not scan the whole token, which may be a long string.
     pub fn begins(&self, prefix: &str) -> bool {
-        self.remaining().is_some_and(|rest| rest.starts_with(prefix))
+        self.after_separator().is_some_and(|rest| rest.starts_with(prefix))
+    }
+
+    /// Consumes the separating space and `word`, which must be what [`Tokens::peek`] returns.
+    fn skip_word(&mut self, word: &str) {
+        let rest = self.after_separator().unwrap_or("");
+        self.rest = &rest[word.len()..];
+        self.at_start = false;
     }
 
     /// Consumes a non-empty word, up to the next space or the end of the line. `name` describes it in errors.
     pub fn word(&mut self, name: &str) -> Result<&'a str, TextError> {
-        let rest = self.remaining().unwrap_or("");
-        let len = word_len(rest);
-        if len == 0 {
+        let word = self.peek();
+        if word.is_empty() {
             return Err(self.wanted(name, self.rest));
         }
-        self.at_start = false;
-        self.rest = &rest[len..];
-        Ok(&rest[..len])
+
+        self.skip_word(word);
+        Ok(word)
     }
 
     /// Consumes the next word, which must equal `word`.
     pub fn literal(&mut self, word: &str) -> Result<(), TextError> {
         let found = self.word(word)?;
-        if found == word { Ok(()) } else { Err(self.expected("the line", format_args!("\"{word}\""), found)) }
+        if found != word {
+            return Err(self.expected("the line", format_args!("\"{word}\""), found));
+        }
+        Ok(())
     }
 
     /// Consumes and returns the keyword that identifies the kind of line. If there is no word, returns the rest of the
     /// line instead, so that the caller can quote it in an error.
     pub fn take_kind(&mut self) -> &'a str {
-        let rest = self.rest;
-        self.word("").unwrap_or(rest)
+        let kind = self.peek();
+        if kind.is_empty() {
+            return self.rest;
+        }
+
+        self.skip_word(kind);
+        kind
     }
 
     /// Returns a cursor positioned after the space-separated `keywords`, or `None` if the line does not start with
     /// them. The caller has already consumed the line's first word, and passes it as `first`.
     pub fn after_words(&self, first: &str, keywords: &str) -> Option<Tokens<'a>> {
-        let rest = keywords.strip_prefix(first)?;
+        let after_first = keywords.strip_prefix(first)?;
         let mut cursor = self.clone();
-        let is_match = rest.is_empty() || (rest.starts_with(' ') && rest[1..].split(' ').all(|word| cursor.take(word)));
-        is_match.then_some(cursor)
+        if after_first.is_empty() {
+            return Some(cursor);
+        }
+
+        // Without a space here, `first` is only a prefix of the first keyword.
+        let other_keywords = after_first.strip_prefix(' ')?;
+        for keyword in other_keywords.split(' ') {
+            let is_present = cursor.take(keyword);
+            if !is_present {
+                return None;
+            }
+        }
+        Some(cursor)
     }
 
     /// Consumes the next word if it equals `word`, and returns whether it did.
     pub fn take(&mut self, word: &str) -> bool {
-        self.peek() == word && self.literal(word).is_ok()
+        if word.is_empty() || self.peek() != word {
+            return false;
+        }
+
+        self.skip_word(word);
+        true
     }
 
     /// Consumes and parses `name=value`. `name` includes the `=`. Errors describe the expected format with `T::LIKE`.
     pub fn field<T: Word>(&mut self, name: &str) -> Result<T, TextError> {
-        let Some(value) = self.peek().strip_prefix(name) else {
-            return Err(self.error(format_args!("expected {name}, found {}", shorten(self.peek_or_rest()))));
+        let word = self.peek();
+        let Some(value) = word.strip_prefix(name) else {
+            return Err(self.wanted(name, self.peek_for_error()));
         };
-        let rest = self.remaining().unwrap_or("");
-        self.at_start = false;
-        self.rest = &rest[name.len() + value.len()..];
+
+        self.skip_word(word);
         T::read(value).ok_or_else(|| self.expected(name, T::LIKE, value))
     }
 
@@ -172,13 +223,12 @@ impl<'a> Tokens<'a> {
             return Ok(None);
         }
         if !self.begins(name) {
-            return Err(self.wanted(format_args!("{name} or the end of the line"), self.peek_or_rest()));
+            let found = self.peek_for_error();
+            return Err(self.wanted(format_args!("{name} or the end of the line"), found));
         }
-        self.field(name).map(Some)
-    }
 
-    fn peek_or_rest(&self) -> &'a str {
-        if self.peek().is_empty() { self.rest } else { self.peek() }
+        let value = self.field(name)?;
+        Ok(Some(value))
     }
 
     /// Consumes a word and parses it as a `T`. `name` describes it in errors.
@@ -199,13 +249,14 @@ impl<'a> Tokens<'a> {
 
     /// Consumes a quoted string, which may be empty.
     pub fn string(&mut self, name: &str) -> Result<Cow<'a, str>, TextError> {
-        let rest = match self.remaining() {
-            Some(rest) if rest.starts_with('"') => rest,
-            _ => return Err(self.expected_string(name)),
-        };
-        let (text, rest) = split_quoted(rest).map_err(|error| self.error(format_args!("{name}: {error}")))?;
+        let input = self.after_separator().unwrap_or("");
+        if !input.starts_with('"') {
+            return Err(self.expected_string(name));
+        }
+
+        let (text, after_string) = split_quoted(input).map_err(|error| self.error(format_args!("{name}: {error}")))?;
+        self.rest = after_string;
         self.at_start = false;
-        self.rest = rest;
         Ok(text)
     }
 
@@ -219,12 +270,8 @@ impl<'a> Tokens<'a> {
         if self.rest.is_empty() {
             return Ok(());
         }
-        Err(self.error(format_args!("expected the end of the line, found {}", shorten(self.rest))))
+        Err(self.wanted("the end of the line", self.rest))
     }
-}
-
-fn word_len(text: &str) -> usize {
-    find(text.as_bytes(), b' ').unwrap_or(text.len())
 }
 
 #[cfg(test)]

@@ -1,7 +1,16 @@
 //! Converts UTF-16 input to UTF-8. Windows PowerShell writes UTF-16 when output is redirected to a file with `>`.
+//!
+//! UTF-16 consists of two-byte *code units*. A character is either one code unit, or a *surrogate pair*: a high
+//! surrogate followed by a low surrogate.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read};
+use std::ops::Range;
+
+/// The code units that start a surrogate pair.
+const HIGH_SURROGATES: Range<u16> = 0xd800..0xdc00;
+/// A byte that never occurs in valid UTF-8.
+const INVALID_BYTE: u8 = 0xff;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ByteOrder {
@@ -18,14 +27,27 @@ impl ByteOrder {
             _ => None,
         }
     }
+
+    fn code_unit(self, bytes: [u8; 2]) -> u16 {
+        match self {
+            ByteOrder::Little => u16::from_le_bytes(bytes),
+            ByteOrder::Big => u16::from_be_bytes(bytes),
+        }
+    }
 }
 
 /// Returns a reader that yields `input` in UTF-8. It converts only if `input` starts with a UTF-16 byte order mark. I/O
 /// errors are passed on.
 pub fn in_utf8<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
     let mut input = BufReader::new(input);
-    match input.fill_buf().ok().and_then(ByteOrder::of) {
-        Some(order) => Box::new(BufReader::new(Utf8::new(input, order))),
+
+    // Look at the first bytes without consuming them.
+    let head = input.fill_buf().unwrap_or_default();
+    match ByteOrder::of(head) {
+        Some(order) => {
+            let converted = Utf8::new(input, order);
+            Box::new(BufReader::new(converted))
+        }
         None => Box::new(input),
     }
 }
@@ -41,29 +63,35 @@ pub struct Utf8<R> {
     output: VecDeque<u8>,
 }
 
-/// A byte that never occurs in valid UTF-8.
-const INVALID_BYTE: u8 = 0xff;
-
 impl<R: BufRead> Utf8<R> {
     pub fn new(input: R, order: ByteOrder) -> Utf8<R> {
         Utf8 { input, order, undecoded: Vec::new(), output: VecDeque::new() }
     }
 
+    /// Converts as much of `undecoded` as possible, and appends it to `output`.
     fn decode(&mut self, at_eof: bool) {
-        let code_unit = |pair: &[u8]| match self.order {
-            ByteOrder::Little => u16::from_le_bytes([pair[0], pair[1]]),
-            ByteOrder::Big => u16::from_be_bytes([pair[0], pair[1]]),
-        };
-        let mut units: Vec<u16> = self.undecoded.chunks_exact(2).map(code_unit).collect();
-        // Keep a trailing high surrogate until its low surrogate arrives.
-        units.pop_if(|last| !at_eof && (0xd800..0xdc00).contains(last));
+        let (byte_pairs, _) = self.undecoded.as_chunks::<2>();
+        let mut units: Vec<u16> = byte_pairs.iter().map(|pair| self.order.code_unit(*pair)).collect();
+
+        // Leave a trailing high surrogate in `undecoded` until its low surrogate arrives.
+        let ends_inside_pair = units.last().is_some_and(|unit| HIGH_SURROGATES.contains(unit));
+        if ends_inside_pair && !at_eof {
+            units.pop();
+        }
         self.undecoded.drain(..2 * units.len());
-        for char in char::decode_utf16(units) {
-            match char {
-                Ok(char) => self.output.extend(char.encode_utf8(&mut [0; 4]).bytes()),
+
+        for decoded in char::decode_utf16(units) {
+            match decoded {
+                Ok(c) => {
+                    let mut buffer = [0; 4];
+                    let utf8 = c.encode_utf8(&mut buffer);
+                    self.output.extend(utf8.bytes());
+                }
                 Err(_) => self.output.push_back(INVALID_BYTE),
             }
         }
+
+        // The input may end with half of a code unit.
         if at_eof && !self.undecoded.is_empty() {
             self.undecoded.clear();
             self.output.push_back(INVALID_BYTE);
@@ -73,15 +101,18 @@ impl<R: BufRead> Utf8<R> {
 
 impl<R: BufRead> Read for Utf8<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        // Returning 0 bytes would signal the end of the input, so keep reading until a character is complete.
         let mut at_eof = false;
         while self.output.is_empty() && !at_eof {
             let bytes = self.input.fill_buf()?;
             let count = bytes.len();
             self.undecoded.extend_from_slice(bytes);
             self.input.consume(count);
+
             at_eof = count == 0;
             self.decode(at_eof);
         }
+
         self.output.read(out)
     }
 }

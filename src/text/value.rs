@@ -10,13 +10,37 @@ pub trait Word: Sized {
     fn read(word: &str) -> Option<Self>;
 }
 
-/// Implements [`Word`] for each type from a description of its format, an encoder, and a parser.
+impl Word for bool {
+    const LIKE: &'static str = "yes or no";
+
+    fn push_value(&self, out: &mut String) {
+        let word = if *self { "yes" } else { "no" };
+        out.push_str(word);
+    }
+
+    fn read(word: &str) -> Option<bool> {
+        match word {
+            "yes" => Some(true),
+            "no" => Some(false),
+            _ => None,
+        }
+    }
+}
+
+/// Implements [`Word`] from a table. Each row has a type, a description of its format, an encoder, and a parser:
+///
+/// ```text
+/// impl_word! {
+///     Percent: "a percentage", |out, percent| push_number(out, percent.0), |word| number(word).map(Percent);
+/// }
+/// ```
 macro_rules! impl_word {
     ($($type:ty: $description:literal, $push:expr, $parse:expr;)+) => {$(
         impl Word for $type {
             const LIKE: &'static str = $description;
 
             fn push_value(&self, out: &mut String) {
+                // The type annotation lets a row omit the types of its closure's parameters.
                 let push: fn(&mut String, &$type) = $push;
                 push(out, self);
             }
