@@ -10,9 +10,10 @@ pub mod cluster;
 pub mod flags;
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::iter::Peekable;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::slice;
 use std::time::Duration;
 
 use crate::event::{StartSettings, paint};
@@ -103,50 +104,97 @@ struct Setting {
     variable: &'static str,
     /// The placeholder for the value, in `--help` and in errors.
     placeholder: &'static str,
+    /// The value if the setting is unset. If there is no fixed default, this is only a description for `--help`.
     default: &'static str,
     help: &'static str,
 }
 
-impl Setting {
-    const fn new(
-        flag: &'static str,
-        variable: &'static str,
-        placeholder: &'static str,
-        default: &'static str,
-    ) -> Setting {
-        Setting { flag, variable, placeholder, default, help: "" }
-    }
-
-    const fn help(self, help: &'static str) -> Setting {
-        Setting { help, ..self }
-    }
-}
-
 const SETTINGS: [Setting; 12] = [
-    Setting::new("--id", "NODE_ID", "N", "required").help("Number of this node; `node 1` is short for `node --id 1`"),
-    Setting::new("--cluster-size", "CLUSTER_SIZE", "N", "3")
-        .help("Number of nodes, 1 to 9 and preferably odd, at node_1:1234 … node_N:1234"),
-    Setting::new("--peers", "PEERS", "1=HOST:PORT,2=HOST:PORT,…", "from --cluster-size")
-        .help("Addresses of all nodes, including this one"),
-    Setting::new("--listen", "LISTEN", "HOST:PORT", "0.0.0.0:<port from --peers>")
-        .help("Listen address for other nodes and for clients"),
-    Setting::new("--data-dir", "DATA_DIR", "DIRECTORY", "data/node_<id>")
-        .help("Directory for the term, the vote and the log; created if needed"),
-    Setting::new("--election-timeout-ms", "ELECTION_TIMEOUT_MS", "LOW-HIGH", "6000-10000")
-        .help("Start an election after this time without a leader; random in the range"),
-    Setting::new("--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "MS", "2000")
-        .help("How often a leader sends heartbeats; must be less than half of LOW"),
-    Setting::new("--pre-vote", "PRE_VOTE", "on|off", "on")
-        .help("Before starting an election, ask whether the node could win it"),
-    Setting::new("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "BYTES", "4194304").help(
-        "Take a snapshot when the log is larger than BYTES, and more than twice\n      the size of the last snapshot",
-    ),
-    Setting::new("--faults", "FAULTS", "on|off", "off")
-        .help("Allow any client to inject faults; see `client fault --help`"),
-    Setting::new("--color", "COLOR", "auto|always|never", "auto")
-        .help("Colour the log output; auto means on a terminal. NO_COLOR overrides COLOR"),
-    Setting::new("--marks", "MARKS", "on|off", "on")
-        .help("End each line with a checksum such as #17zena, for `client verify`"),
+    Setting {
+        flag: "--id",
+        variable: "NODE_ID",
+        placeholder: "N",
+        default: "required",
+        help: "Number of this node; `node 1` is short for `node --id 1`",
+    },
+    Setting {
+        flag: "--cluster-size",
+        variable: "CLUSTER_SIZE",
+        placeholder: "N",
+        default: "3",
+        help: "Number of nodes, 1 to 9 and preferably odd, at node_1:1234 … node_N:1234",
+    },
+    Setting {
+        flag: "--peers",
+        variable: "PEERS",
+        placeholder: "1=HOST:PORT,2=HOST:PORT,…",
+        default: "from --cluster-size",
+        help: "Addresses of all nodes, including this one",
+    },
+    Setting {
+        flag: "--listen",
+        variable: "LISTEN",
+        placeholder: "HOST:PORT",
+        default: "0.0.0.0:<port from --peers>",
+        help: "Listen address for other nodes and for clients",
+    },
+    Setting {
+        flag: "--data-dir",
+        variable: "DATA_DIR",
+        placeholder: "DIRECTORY",
+        default: "data/node_<id>",
+        help: "Directory for the term, the vote and the log; created if needed",
+    },
+    Setting {
+        flag: "--election-timeout-ms",
+        variable: "ELECTION_TIMEOUT_MS",
+        placeholder: "LOW-HIGH",
+        default: "6000-10000",
+        help: "Start an election after this time without a leader; random in the range",
+    },
+    Setting {
+        flag: "--heartbeat-interval-ms",
+        variable: "HEARTBEAT_INTERVAL_MS",
+        placeholder: "MS",
+        default: "2000",
+        help: "How often a leader sends heartbeats; must be less than half of LOW",
+    },
+    Setting {
+        flag: "--pre-vote",
+        variable: "PRE_VOTE",
+        placeholder: "on|off",
+        default: "on",
+        help: "Before starting an election, ask whether the node could win it",
+    },
+    Setting {
+        flag: "--snapshot-log-bytes",
+        variable: "SNAPSHOT_LOG_BYTES",
+        placeholder: "BYTES",
+        default: "4194304",
+        help: "Take a snapshot when the log is larger than BYTES, and more than twice\n      \
+               the size of the last snapshot",
+    },
+    Setting {
+        flag: "--faults",
+        variable: "FAULTS",
+        placeholder: "on|off",
+        default: "off",
+        help: "Allow any client to inject faults; see `client fault --help`",
+    },
+    Setting {
+        flag: "--color",
+        variable: "COLOR",
+        placeholder: "auto|always|never",
+        default: "auto",
+        help: "Colour the log output; auto means on a terminal. NO_COLOR overrides COLOR",
+    },
+    Setting {
+        flag: "--marks",
+        variable: "MARKS",
+        placeholder: "on|off",
+        default: "on",
+        help: "End each line with a checksum such as #17zena, for `client verify`",
+    },
 ];
 
 /// Returns the names of the environment variables that hold a node's settings.
@@ -163,7 +211,8 @@ const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 /// An error is a one-line message. The caller prints it, and exits with code 2.
 #[doc(hidden)]
 pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Result<CliAction, String> {
-    read_all(args, environment).map(|(action, _)| action)
+    let (action, _) = read_all(args, environment)?;
+    Ok(action)
 }
 
 /// Like [`read`], but also returns the [`ExtraSettings`].
@@ -171,88 +220,236 @@ pub(crate) fn read_all(
     args: &[String],
     environment: impl Fn(&str) -> Option<String>,
 ) -> Result<(CliAction, ExtraSettings), String> {
-    let print = |text| Ok((CliAction::Print(text), ExtraSettings::default()));
-    let mut raw_values = BTreeMap::new();
+    let mut values = RawValues::default();
     let mut stop_with_stdin = false;
-    let mut rest = args.iter().peekable();
-    while let Some(arg) = rest.next() {
-        let is_first = rest.len() + 1 == args.len();
+    let mut args = args.iter().peekable();
+
+    // `node 1` is short for `node --id 1`.
+    let id = args.next_if(|first| !first.starts_with('-') && *first != "help");
+    if let Some(id) = id {
+        values.add_flag("--id", id.clone())?;
+    }
+
+    while let Some(arg) = args.next() {
         match arg.as_str() {
-            "--help" | "-h" | "help" => return print(help()),
-            "--version" | "-V" => return print(format!("node (raft-lab) {}\n", env!("CARGO_PKG_VERSION"))),
+            "--help" | "-h" | "help" => return Ok((CliAction::Print(help()), ExtraSettings::default())),
+            "--version" | "-V" => {
+                let version = format!("node (raft-lab) {}\n", env!("CARGO_PKG_VERSION"));
+                return Ok((CliAction::Print(version), ExtraSettings::default()));
+            }
             STOP_WITH_STDIN => stop_with_stdin = true,
-            word if is_first && !word.starts_with('-') => {
-                raw_values.insert("--id", RawValue { name: "--id", value: word.to_string() });
-            }
-            other => {
-                let flag_specs = SETTINGS.iter().map(|setting| (setting.flag, Some(setting.placeholder)));
-                let next_value = || rest.next_if(|value| !value.starts_with("--")).cloned();
-                let (name, value) = flags::read(flag_specs, other, next_value, unknown_argument_error)?;
-                // The shell splits an unquoted list at its spaces.
-                if name == "--peers"
-                    && let Some(next) = rest.next_if(|next| next.contains(':') && !next.starts_with('-'))
-                {
-                    let got = quote_input(&format!("{value} {next}"));
-                    return Err(format!("--peers: expected {LIST_SYNTAX}, got {got}"));
-                }
-                if raw_values.insert(name, RawValue { name, value }).is_some() {
-                    return Err(format!("{name} is given twice"));
-                }
+            _ => {
+                let (flag, value) = read_flag(arg, &mut args)?;
+                values.add_flag(flag, value)?;
             }
         }
     }
-    for Setting { flag, variable, .. } in &SETTINGS {
-        if let Entry::Vacant(entry) = raw_values.entry(flag)
-            && let Some(value) = environment(variable).filter(|value| !value.is_empty())
-        {
-            entry.insert(RawValue { name: variable, value });
+
+    values.add_variables(&environment);
+    values.check_lengths_and_characters()?;
+
+    let no_color = paint::is_color_disabled(environment);
+    let settings = validate(&values, no_color, stop_with_stdin)?;
+    let extra_settings = ExtraSettings { marks: values.parse("--marks", parse_on_off)? };
+    Ok((CliAction::Run(Box::new(settings)), extra_settings))
+}
+
+/// Parses `arg` as the flag of a setting, and returns the flag and its value. Unless `arg` has the form `--flag=value`,
+/// the value is taken from `later_args`.
+fn read_flag(arg: &str, later_args: &mut Peekable<slice::Iter<String>>) -> Result<(&'static str, String), String> {
+    let known_flags = SETTINGS.iter().map(|setting| (setting.flag, Some(setting.placeholder)));
+    let take_value = || later_args.next_if(|next| !next.starts_with("--")).cloned();
+    let (flag, value) = flags::read(known_flags, arg, take_value, unknown_argument_error)?;
+
+    // The shell splits an unquoted list at its spaces, so the next argument may be another part of the list.
+    if flag == "--peers"
+        && let Some(next) = later_args.peek()
+    {
+        let looks_like_address = next.contains(':') && !next.starts_with('-');
+        if looks_like_address {
+            let list = format!("{value} {next}");
+            return Err(format!("--peers: expected {LIST_SYNTAX}, got {}", quote_input(&list)));
         }
     }
-    for RawValue { name, value } in raw_values.values() {
-        if value.len() > MAX_VALUE_BYTES || value.contains(char::is_control) {
-            let got = quote_input(value);
-            return Err(format!(
-                "{name}: expected at most {MAX_VALUE_BYTES} bytes without control characters, got {got}"
-            ));
-        }
-    }
-    let values = RawValues(raw_values);
-    let settings = validate(&values, paint::is_color_disabled(environment), stop_with_stdin)?;
-    Ok((CliAction::Run(Box::new(settings)), ExtraSettings { marks: values.parse("--marks", parse_on_off)? }))
+
+    Ok((flag, value))
 }
 
 fn unknown_argument_error(name: &str) -> String {
-    let flags: Vec<&str> = SETTINGS.iter().map(|setting| setting.flag).collect();
     let kind = if name.starts_with('-') { "flag" } else { "word" };
-    format!("unknown {kind} {}; expected one of {}, --help, --version", quote_input(name), flags.join(", "))
+    let known_flags = SETTINGS.map(|setting| setting.flag).join(", ");
+    format!("unknown {kind} {}; expected one of {known_flags}, --help, --version", quote_input(name))
 }
 
-/// The unparsed value of a setting, and the name of the flag or variable that supplied it.
+/// The unparsed value of a setting.
 struct RawValue {
-    name: &'static str,
+    /// The name of the flag or variable that supplied the value.
+    source: &'static str,
     value: String,
 }
 
-/// The explicitly set values, keyed by flag.
-struct RawValues(BTreeMap<&'static str, RawValue>);
+/// The values that are set explicitly. A setting is identified by its flag, even if a variable supplied its value.
+#[derive(Default)]
+struct RawValues {
+    by_flag: BTreeMap<&'static str, RawValue>,
+}
 
 impl RawValues {
-    /// Parses a setting, or returns `None` if it is unset. Errors are prefixed with the setting's name.
-    fn parse_optional<T>(&self, flag: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
-        let Some(RawValue { name, value }) = self.0.get(flag) else { return Ok(None) };
-        parse(value).map(Some).map_err(|error| format!("{name}: {error}"))
+    /// Records a value from the command line.
+    fn add_flag(&mut self, flag: &'static str, value: String) -> Result<(), String> {
+        if self.is_set(flag) {
+            return Err(format!("{flag} is given twice"));
+        }
+
+        self.by_flag.insert(flag, RawValue { source: flag, value });
+        Ok(())
     }
 
-    /// Parses a setting, or its default from the table if it is unset.
-    fn parse<T>(&self, flag: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
-        let default = || SETTINGS.iter().find(|setting| setting.flag == flag).map_or("", |setting| setting.default);
-        self.parse_optional(flag, &parse)?.map_or_else(|| parse(default()), Ok)
+    /// Records the values from the environment, for the settings that the command line has not set.
+    fn add_variables(&mut self, environment: impl Fn(&str) -> Option<String>) {
+        for setting in &SETTINGS {
+            if self.is_set(setting.flag) {
+                continue;
+            }
+
+            let value = environment(setting.variable).unwrap_or_default();
+            if !value.is_empty() {
+                self.by_flag.insert(setting.flag, RawValue { source: setting.variable, value });
+            }
+        }
+    }
+
+    fn check_lengths_and_characters(&self) -> Result<(), String> {
+        for RawValue { source, value } in self.by_flag.values() {
+            if value.len() > MAX_VALUE_BYTES || value.contains(char::is_control) {
+                let got = quote_input(value);
+                return Err(format!(
+                    "{source}: expected at most {MAX_VALUE_BYTES} bytes without control characters, got {got}"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn is_set(&self, flag: &str) -> bool {
+        self.by_flag.contains_key(flag)
     }
 
     /// Returns the name of the flag or variable that supplied the setting, or `flag` if it is unset.
-    fn name(&self, flag: &'static str) -> &'static str {
-        self.0.get(flag).map_or(flag, |raw| raw.name)
+    fn source(&self, flag: &'static str) -> &'static str {
+        match self.by_flag.get(flag) {
+            Some(raw) => raw.source,
+            None => flag,
+        }
     }
+
+    /// Parses a setting, or returns `None` if it is unset. An error starts with the name of the flag or variable.
+    fn parse_optional<T>(&self, flag: &str, parser: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
+        let Some(RawValue { source, value }) = self.by_flag.get(flag) else { return Ok(None) };
+        match parser(value) {
+            Ok(parsed) => Ok(Some(parsed)),
+            Err(error) => Err(format!("{source}: {error}")),
+        }
+    }
+
+    /// Parses a setting, or its default from the table if it is unset.
+    fn parse<T>(&self, flag: &str, parser: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
+        if let Some(parsed) = self.parse_optional(flag, &parser)? {
+            return Ok(parsed);
+        }
+
+        let setting = SETTINGS.iter().find(|setting| setting.flag == flag);
+        let default = setting.map_or("", |setting| setting.default);
+        parser(default)
+    }
+}
+
+/// Parses each value, and checks that the values fit together.
+fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result<Settings, String> {
+    let cluster = resolve_cluster(values)?;
+    let id = resolve_id(values, cluster.size())?;
+
+    let listen = values.parse_optional("--listen", parse_address)?;
+    let listen = listen.unwrap_or_else(|| default_listen_address(&cluster, id));
+
+    let data_dir = values.parse_optional("--data-dir", parse_directory)?;
+    let data_dir = data_dir.unwrap_or_else(|| PathBuf::from(format!("data/{id}")));
+
+    let (min_timeout_ms, max_timeout_ms) = values.parse("--election-timeout-ms", parse_election_timeout)?;
+    let heartbeat_ms = resolve_heartbeat_ms(values, min_timeout_ms)?;
+
+    let pre_vote = values.parse("--pre-vote", parse_on_off)?;
+    let snapshot_log_bytes =
+        values.parse("--snapshot-log-bytes", |value| whole_number(value, SNAPSHOT_LOG_LIMITS_BYTES, "bytes"))?;
+    let color = resolve_color(values, no_color)?;
+    let faults = values.parse("--faults", parse_on_off)?;
+
+    Ok(Settings {
+        id,
+        cluster,
+        listen,
+        data_dir,
+        election_timeout: (Duration::from_millis(min_timeout_ms), Duration::from_millis(max_timeout_ms)),
+        heartbeat_interval: Duration::from_millis(heartbeat_ms),
+        pre_vote,
+        snapshot_log_bytes,
+        color,
+        faults,
+        stop_with_stdin,
+    })
+}
+
+/// Takes the members from `--peers`, or else from `--cluster-size`. If both are set, they must agree on the size.
+fn resolve_cluster(values: &RawValues) -> Result<Cluster, String> {
+    let from_size = values.parse("--cluster-size", Cluster::parse_size)?;
+    let from_peers = values.parse_optional("--peers", Cluster::parse_numbered)?;
+    let Some(from_peers) = from_peers else { return Ok(from_size) };
+
+    let expected = from_size.size();
+    let got = from_peers.size();
+    if values.is_set("--cluster-size") && got != expected {
+        let peers_source = values.source("--peers");
+        let size_source = values.source("--cluster-size");
+        return Err(format!(
+            "{peers_source}: expected {expected} members to match {size_source}, got {got}; set only one of the two"
+        ));
+    }
+    Ok(from_peers)
+}
+
+/// Returns the node's own id, which has no default.
+fn resolve_id(values: &RawValues, cluster_size: u64) -> Result<NodeId, String> {
+    let expected = format!("expected a number from 1 to {cluster_size} (the cluster size)");
+    let parse_id = |value: &str| match number(value) {
+        Some(id) if (1..=cluster_size).contains(&id) => Ok(NodeId(id)),
+        _ => Err(format!("{expected}, got {}", quote_input(value))),
+    };
+
+    let id = values.parse_optional("--id", parse_id)?;
+    id.ok_or_else(|| format!("--id (or NODE_ID) is required: {expected}, for example `node 1`"))
+}
+
+/// Returns the node's own port on all IPv4 addresses, or on all IPv6 addresses if its own address is IPv6.
+fn default_listen_address(cluster: &Cluster, id: NodeId) -> String {
+    let is_ipv6 = cluster.address(id).is_some_and(|address| address.starts_with('['));
+    let wildcard = if is_ipv6 { "[::]" } else { "0.0.0.0" };
+    format!("{wildcard}:{}", cluster.port(id))
+}
+
+/// Returns the heartbeat interval, which must be less than half of the minimum election timeout.
+fn resolve_heartbeat_ms(values: &RawValues, min_timeout_ms: u64) -> Result<u64, String> {
+    let heartbeat_ms =
+        values.parse("--heartbeat-interval-ms", |value| whole_number(value, HEARTBEAT_LIMITS_MS, "milliseconds"))?;
+
+    if heartbeat_ms * 2 >= min_timeout_ms {
+        let heartbeat_source = values.source("--heartbeat-interval-ms");
+        let timeout_source = values.source("--election-timeout-ms");
+        return Err(format!(
+            "{heartbeat_source}: {heartbeat_ms} ms is too long; it must be less than half of the minimum election \
+             timeout ({min_timeout_ms} ms, from {timeout_source}). Otherwise one lost heartbeat could start an election"
+        ));
+    }
+    Ok(heartbeat_ms)
 }
 
 /// Resolves the colour setting. `no_color` is true if the environment has `NO_COLOR` or `TERM=dumb`. These override the
@@ -260,78 +457,44 @@ impl RawValues {
 /// them in turn.
 fn resolve_color(values: &RawValues, no_color: bool) -> Result<Color, String> {
     let color = values.parse("--color", Color::read)?;
-    let is_forced = color == Color::Always && values.name("--color") == "--color";
-    Ok(if no_color && !is_forced { Color::Never } else { color })
-}
 
-fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result<Settings, String> {
-    let cluster = parse_cluster(values)?;
-    let size = cluster.size();
-    let expected = format!("expected a number from 1 to {size} (the cluster size)");
-    let id = values.parse_optional("--id", |value| match number(value) {
-        Some(id) if (1..=size).contains(&id) => Ok(NodeId(id)),
-        _ => Err(format!("{expected}, got {}", quote_input(value))),
-    })?;
-    let id = id.ok_or_else(|| format!("--id (or NODE_ID) is required: {expected}, for example `node 1`"))?;
-    // A node whose own address is IPv6 listens on all IPv6 addresses.
-    let wildcard = if cluster.address(id).is_some_and(|address| address.starts_with('[')) { "[::]" } else { "0.0.0.0" };
-    let port = cluster.port(id);
-    let listen = values.parse_optional("--listen", |value| check_address(value).map(|()| value.to_string()))?;
-    let data_dir = values.parse_optional("--data-dir", |value| match value {
-        "" => Err("expected a directory, got \"\"".to_string()),
-        _ => Ok(PathBuf::from(value)),
-    })?;
-    let (low, high) = values.parse("--election-timeout-ms", parse_election_timeout)?;
-    let heartbeat =
-        values.parse("--heartbeat-interval-ms", |value| whole_number(value, HEARTBEAT_LIMITS_MS, "milliseconds"))?;
-    if heartbeat * 2 >= low {
-        return Err(format!(
-            "{}: {heartbeat} ms is too long; it must be less than half of the minimum election timeout ({low} ms, from \
-             {}). Otherwise one lost heartbeat could start an election",
-            values.name("--heartbeat-interval-ms"),
-            values.name("--election-timeout-ms")
-        ));
+    let is_forced_by_flag = color == Color::Always && values.source("--color") == "--color";
+    if no_color && !is_forced_by_flag {
+        return Ok(Color::Never);
     }
-    Ok(Settings {
-        id,
-        cluster,
-        listen: listen.unwrap_or(format!("{wildcard}:{port}")),
-        data_dir: data_dir.unwrap_or(format!("data/{id}").into()),
-        election_timeout: (Duration::from_millis(low), Duration::from_millis(high)),
-        heartbeat_interval: Duration::from_millis(heartbeat),
-        pre_vote: values.parse("--pre-vote", parse_on_off)?,
-        snapshot_log_bytes: values
-            .parse("--snapshot-log-bytes", |value| whole_number(value, SNAPSHOT_LOG_LIMITS_BYTES, "bytes"))?,
-        color: resolve_color(values, no_color)?,
-        faults: values.parse("--faults", parse_on_off)?,
-        stop_with_stdin,
-    })
+    Ok(color)
 }
 
-fn parse_cluster(values: &RawValues) -> Result<Cluster, String> {
-    let default_cluster = values.parse("--cluster-size", Cluster::parse_size)?;
-    let size = default_cluster.size();
-    let cluster = values.parse_optional("--peers", Cluster::parse_numbered)?.unwrap_or(default_cluster);
-    if values.0.contains_key("--cluster-size") && cluster.size() != size {
-        return Err(format!(
-            "{}: expected {size} members to match {}, got {}; set only one of the two",
-            values.name("--peers"),
-            values.name("--cluster-size"),
-            cluster.size()
-        ));
+fn parse_address(value: &str) -> Result<String, String> {
+    check_address(value)?;
+    Ok(value.to_string())
+}
+
+fn parse_directory(value: &str) -> Result<PathBuf, String> {
+    if value.is_empty() {
+        return Err("expected a directory, got \"\"".to_string());
     }
-    Ok(cluster)
+    Ok(PathBuf::from(value))
 }
 
+/// Parses `LOW-HIGH`, and returns both bounds in milliseconds.
 fn parse_election_timeout(value: &str) -> Result<(u64, u64), String> {
-    let limits = ELECTION_TIMEOUT_LIMITS_MS;
-    let parse_bound = |text: &str| number(text).filter(|number| limits.contains(number));
-    let bounds = value.split_once('-').and_then(|(low, high)| Some((parse_bound(low)?, parse_bound(high)?)));
+    let (min, max) = ELECTION_TIMEOUT_LIMITS_MS.into_inner();
+    let error =
+        || format!("expected LOW-HIGH in milliseconds, {min} <= LOW < HIGH <= {max}, got {}", quote_input(value));
+
+    let (low_text, high_text) = value.split_once('-').ok_or_else(error)?;
+    let low = number(low_text).ok_or_else(error)?;
+    let high = number(high_text).ok_or_else(error)?;
+    if low < min || high > max {
+        return Err(error());
+    }
+
     // With equal bounds, nodes would time out together, and split votes could repeat indefinitely (§5.2).
-    bounds.filter(|(low, high)| low < high).ok_or_else(|| {
-        let (min, max) = (limits.start(), limits.end());
-        format!("expected LOW-HIGH in milliseconds, {min} <= LOW < HIGH <= {max}, got {}", quote_input(value))
-    })
+    if low >= high {
+        return Err(error());
+    }
+    Ok((low, high))
 }
 
 #[doc(hidden)]
@@ -346,9 +509,13 @@ pub fn parse_on_off(value: &str) -> Result<bool, String> {
 /// Parses an integer within `limits`. `unit` names its unit in the error message.
 #[doc(hidden)]
 pub fn whole_number(value: &str, limits: RangeInclusive<u64>, unit: &str) -> Result<u64, String> {
-    number(value).filter(|number| limits.contains(number)).ok_or_else(|| {
-        format!("expected {unit} from {} to {}, got {}", limits.start(), limits.end(), quote_input(value))
-    })
+    match number(value) {
+        Some(parsed) if limits.contains(&parsed) => Ok(parsed),
+        _ => {
+            let (min, max) = limits.into_inner();
+            Err(format!("expected {unit} from {min} to {max}, got {}", quote_input(value)))
+        }
+    }
 }
 
 impl Settings {
@@ -363,13 +530,16 @@ impl Settings {
     }
 }
 
+/// Formats the lines of one setting in `--help`.
+fn setting_help(setting: &Setting) -> String {
+    let Setting { flag, placeholder, variable, default, help } = setting;
+    let default_note = if *default == "required" { "required".to_string() } else { format!("default {default}") };
+    format!("  {flag} {placeholder}  [{variable}, {default_note}]\n      {help}\n")
+}
+
+/// Returns the text for `--help`.
 fn help() -> String {
-    let format_setting = |setting: &Setting| {
-        let Setting { flag, placeholder, variable, default, help } = setting;
-        let default = if *default == "required" { "required".to_string() } else { format!("default {default}") };
-        format!("  {flag} {placeholder}  [{variable}, {default}]\n      {help}\n")
-    };
-    let settings: String = SETTINGS.iter().map(format_setting).collect();
+    let settings: String = SETTINGS.iter().map(setting_help).collect();
     format!(
         "Run one node of a raft-lab cluster.
 
