@@ -1,15 +1,16 @@
 //! The settings of a node. Each has a flag and, except for `--stop-with-stdin`, an environment variable. The flag takes
 //! precedence.
 //!
-//! The `SETTINGS` table drives parsing, validation and `--help`. To add a setting, add a row to the table and a field
-//! to `ExtraSettings`, set that field in `read_all`, and add it to "Settings" in client/docs/cluster.md. Each error is
-//! one line that states the flag or variable, the given value, and the allowed values.
+//! The `SETTINGS` table in `table.rs` drives parsing, validation and `--help`. To add a setting, add a row to the table
+//! and a field to `ExtraSettings`, set that field in `read_all`, and add it to "Settings" in client/docs/cluster.md.
+//! Each error is one line that states the flag or variable, the given value, and the allowed values.
 
 pub mod cluster;
 #[doc(hidden)]
 pub mod flags;
+mod raw;
+mod table;
 
-use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -18,8 +19,15 @@ use std::time::Duration;
 
 use crate::event::{StartSettings, paint};
 use crate::settings::cluster::{Cluster, LIST_SYNTAX, check_address, quote_input};
+use crate::settings::raw::RawValues;
+use crate::settings::table::{SETTINGS, STOP_WITH_STDIN, help};
 use crate::text::{number, str_enum};
 use crate::types::NodeId;
+
+#[doc(hidden)]
+pub use raw::MAX_VALUE_BYTES;
+#[doc(hidden)]
+pub use table::variables;
 
 /// The allowed election timeouts, in milliseconds. Below the minimum, ordinary scheduling delays would cause timeouts.
 /// Values above the maximum have no practical use.
@@ -30,9 +38,6 @@ pub const HEARTBEAT_LIMITS_MS: RangeInclusive<u64> = 10..=300_000;
 /// The allowed values for the log size that triggers a snapshot, in bytes.
 #[doc(hidden)]
 pub const SNAPSHOT_LOG_LIMITS_BYTES: RangeInclusive<u64> = 256..=1024 * 1024 * 1024;
-/// The maximum length of a setting's value, in bytes.
-#[doc(hidden)]
-pub const MAX_VALUE_BYTES: usize = 4096;
 
 str_enum! {
     /// When to colour the log output.
@@ -97,113 +102,6 @@ pub enum CliAction {
     /// Print this text and exit with code 0 (`--help`, `--version`).
     Print(String),
 }
-
-/// One row of the `SETTINGS` table.
-struct Setting {
-    flag: &'static str,
-    variable: &'static str,
-    /// The placeholder for the value, in `--help` and in errors.
-    placeholder: &'static str,
-    /// The value if the setting is unset. If there is no fixed default, this is only a description for `--help`.
-    default: &'static str,
-    help: &'static str,
-}
-
-const SETTINGS: [Setting; 12] = [
-    Setting {
-        flag: "--id",
-        variable: "NODE_ID",
-        placeholder: "N",
-        default: "required",
-        help: "Number of this node; `node 1` is short for `node --id 1`",
-    },
-    Setting {
-        flag: "--cluster-size",
-        variable: "CLUSTER_SIZE",
-        placeholder: "N",
-        default: "3",
-        help: "Number of nodes, 1 to 9 and preferably odd, at node_1:1234 … node_N:1234",
-    },
-    Setting {
-        flag: "--peers",
-        variable: "PEERS",
-        placeholder: "1=HOST:PORT,2=HOST:PORT,…",
-        default: "from --cluster-size",
-        help: "Addresses of all nodes, including this one",
-    },
-    Setting {
-        flag: "--listen",
-        variable: "LISTEN",
-        placeholder: "HOST:PORT",
-        default: "0.0.0.0:<port from --peers>",
-        help: "Listen address for other nodes and for clients",
-    },
-    Setting {
-        flag: "--data-dir",
-        variable: "DATA_DIR",
-        placeholder: "DIRECTORY",
-        default: "data/node_<id>",
-        help: "Directory for the term, the vote and the log; created if needed",
-    },
-    Setting {
-        flag: "--election-timeout-ms",
-        variable: "ELECTION_TIMEOUT_MS",
-        placeholder: "LOW-HIGH",
-        default: "6000-10000",
-        help: "Start an election after this time without a leader; random in the range",
-    },
-    Setting {
-        flag: "--heartbeat-interval-ms",
-        variable: "HEARTBEAT_INTERVAL_MS",
-        placeholder: "MS",
-        default: "2000",
-        help: "How often a leader sends heartbeats; must be less than half of LOW",
-    },
-    Setting {
-        flag: "--pre-vote",
-        variable: "PRE_VOTE",
-        placeholder: "on|off",
-        default: "on",
-        help: "Before starting an election, ask whether the node could win it",
-    },
-    Setting {
-        flag: "--snapshot-log-bytes",
-        variable: "SNAPSHOT_LOG_BYTES",
-        placeholder: "BYTES",
-        default: "4194304",
-        help: "Take a snapshot when the log is larger than BYTES, and more than twice\n      \
-               the size of the last snapshot",
-    },
-    Setting {
-        flag: "--faults",
-        variable: "FAULTS",
-        placeholder: "on|off",
-        default: "off",
-        help: "Allow any client to inject faults; see `client fault --help`",
-    },
-    Setting {
-        flag: "--color",
-        variable: "COLOR",
-        placeholder: "auto|always|never",
-        default: "auto",
-        help: "Colour the log output; auto means on a terminal. NO_COLOR overrides COLOR",
-    },
-    Setting {
-        flag: "--marks",
-        variable: "MARKS",
-        placeholder: "on|off",
-        default: "on",
-        help: "End each line with a checksum such as #17zena, for `client verify`",
-    },
-];
-
-/// Returns the names of the environment variables that hold a node's settings.
-#[doc(hidden)]
-pub fn variables() -> impl Iterator<Item = &'static str> {
-    SETTINGS.iter().map(|setting| setting.variable)
-}
-
-const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 
 /// Parses the command line (without the program name) and the environment. An empty variable counts as unset, because
 /// Compose passes missing variables as empty.
@@ -279,89 +177,6 @@ fn unknown_argument_error(name: &str) -> String {
     let kind = if name.starts_with('-') { "flag" } else { "word" };
     let known_flags = SETTINGS.map(|setting| setting.flag).join(", ");
     format!("unknown {kind} {}; expected one of {known_flags}, --help, --version", quote_input(name))
-}
-
-/// The unparsed value of a setting.
-struct RawValue {
-    /// The name of the flag or variable that supplied the value.
-    source: &'static str,
-    value: String,
-}
-
-/// The values that are set explicitly. A setting is identified by its flag, even if a variable supplied its value.
-#[derive(Default)]
-struct RawValues {
-    by_flag: BTreeMap<&'static str, RawValue>,
-}
-
-impl RawValues {
-    /// Records a value from the command line.
-    fn add_flag(&mut self, flag: &'static str, value: String) -> Result<(), String> {
-        if self.is_set(flag) {
-            return Err(format!("{flag} is given twice"));
-        }
-
-        self.by_flag.insert(flag, RawValue { source: flag, value });
-        Ok(())
-    }
-
-    /// Records the values from the environment, for the settings that the command line has not set.
-    fn add_variables(&mut self, environment: impl Fn(&str) -> Option<String>) {
-        for setting in &SETTINGS {
-            if self.is_set(setting.flag) {
-                continue;
-            }
-
-            let value = environment(setting.variable).unwrap_or_default();
-            if !value.is_empty() {
-                self.by_flag.insert(setting.flag, RawValue { source: setting.variable, value });
-            }
-        }
-    }
-
-    fn check_lengths_and_characters(&self) -> Result<(), String> {
-        for RawValue { source, value } in self.by_flag.values() {
-            if value.len() > MAX_VALUE_BYTES || value.contains(char::is_control) {
-                let got = quote_input(value);
-                return Err(format!(
-                    "{source}: expected at most {MAX_VALUE_BYTES} bytes without control characters, got {got}"
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    fn is_set(&self, flag: &str) -> bool {
-        self.by_flag.contains_key(flag)
-    }
-
-    /// Returns the name of the flag or variable that supplied the setting, or `flag` if it is unset.
-    fn source(&self, flag: &'static str) -> &'static str {
-        match self.by_flag.get(flag) {
-            Some(raw) => raw.source,
-            None => flag,
-        }
-    }
-
-    /// Parses a setting, or returns `None` if it is unset. An error starts with the name of the flag or variable.
-    fn parse_optional<T>(&self, flag: &str, parser: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
-        let Some(RawValue { source, value }) = self.by_flag.get(flag) else { return Ok(None) };
-        match parser(value) {
-            Ok(parsed) => Ok(Some(parsed)),
-            Err(error) => Err(format!("{source}: {error}")),
-        }
-    }
-
-    /// Parses a setting, or its default from the table if it is unset.
-    fn parse<T>(&self, flag: &str, parser: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
-        if let Some(parsed) = self.parse_optional(flag, &parser)? {
-            return Ok(parsed);
-        }
-
-        let setting = SETTINGS.iter().find(|setting| setting.flag == flag);
-        let default = setting.map_or("", |setting| setting.default);
-        parser(default)
-    }
 }
 
 /// Parses each value, and checks that the values fit together.
@@ -528,39 +343,6 @@ impl Settings {
             faults: self.faults,
         }
     }
-}
-
-/// Formats the lines of one setting in `--help`.
-fn setting_help(setting: &Setting) -> String {
-    let Setting { flag, placeholder, variable, default, help } = setting;
-    let default_note = if *default == "required" { "required".to_string() } else { format!("default {default}") };
-    format!("  {flag} {placeholder}  [{variable}, {default_note}]\n      {help}\n")
-}
-
-/// Returns the text for `--help`.
-fn help() -> String {
-    let settings: String = SETTINGS.iter().map(setting_help).collect();
-    format!(
-        "Run one node of a raft-lab cluster.
-
-Usage: client node N [OPTIONS]
-       node N [OPTIONS], if the program `node` is installed
-
-Options (each overrides the environment variable in brackets):
-{settings}  {STOP_WITH_STDIN}
-      Exit when standard input is closed
-  -V, --version
-      Print the version
-
-Example: three nodes on one machine, each in its own terminal. `client cluster`
-does the same in one command.
-  client node 1 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
-  client node 2 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
-  client node 3 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
-
-Exit codes: 1 fatal error, 2 invalid setting.
-"
-    )
 }
 
 // The name in earlier releases.

@@ -99,6 +99,8 @@ fn help_fits_a_terminal() {
 #[test]
 #[cfg(feature = "client")]
 fn manual_lists_each_setting_with_its_option_and_default() {
+    use std::collections::BTreeMap;
+
     let mut expected: BTreeMap<&str, (&str, String)> =
         SETTINGS.iter().map(|setting| (setting.variable, (setting.flag, setting.default.to_owned()))).collect();
     let compose_variables = include_str!("../../docker-compose.yml").split("${").skip(1);
