@@ -86,7 +86,9 @@ impl Budget {
 
     /// Reserves `bytes`. Returns false if not enough are available.
     pub fn take(&self, bytes: usize) -> bool {
-        self.available.try_update(Ordering::AcqRel, Ordering::Acquire, |free| free.checked_sub(bytes)).is_ok()
+        // The update fails, and changes nothing, if `checked_sub` returns `None`.
+        let update = self.available.try_update(Ordering::AcqRel, Ordering::Acquire, |free| free.checked_sub(bytes));
+        update.is_ok()
     }
 
     /// Releases `bytes` reserved by [`Budget::take`].
@@ -94,10 +96,12 @@ impl Budget {
         self.available.fetch_add(bytes, Ordering::AcqRel);
     }
 
+    /// Returns a spare long buffer, or allocates one if there is none.
     fn take_long_buffer(&self) -> Vec<u8> {
         self.spare().pop().unwrap_or_else(|| vec![0; LONG_BUFFER_BYTES])
     }
 
+    /// Keeps `buffer` for reuse if it is a long buffer, unless there are enough spare ones.
     fn recycle(&self, buffer: Vec<u8>) {
         let mut spare = self.spare();
         if buffer.len() == LONG_BUFFER_BYTES && spare.len() < MAX_SPARE_BUFFERS {
@@ -121,9 +125,11 @@ pub struct LineReader<R> {
     /// The number of bytes currently reserved from the budget.
     reserved: usize,
     buffer: Vec<u8>,
-    /// `buffer[start..end]` holds the unconsumed input, and `buffer[start..searched]` is known to contain no `\n`.
+    /// The start of the unconsumed input, which is `buffer[start..end]`.
     start: usize,
+    /// Where the search for `\n` continues. `buffer[start..searched]` is known to contain none.
     searched: usize,
+    /// The end of the unconsumed input. The next read fills `buffer[end..]`.
     end: usize,
 }
 
@@ -143,8 +149,10 @@ impl<R: Read> LineReader<R> {
 
     /// Marks the stream as a peer's: lines may be up to [`MAX_LINE_BYTES`], and no longer use the budget.
     pub fn use_peer_limits(&mut self) {
+        // The reader keeps its buffer, so only the reserved bytes go back to the budget.
         self.release_buffer(Vec::new());
-        (self.max_len, self.budget) = (MAX_LINE_BYTES, None);
+        self.budget = None;
+        self.max_len = MAX_LINE_BYTES;
     }
 
     pub fn stream(&mut self) -> &mut R {
@@ -159,13 +167,15 @@ impl<R: Read> LineReader<R> {
     /// Reads once from the stream, unless a complete line is already buffered. Returns true if a line is complete, the
     /// line is too long, or the stream has ended.
     pub fn advance(&mut self) -> Result<bool, LineError> {
-        if self.has_line() || self.end - self.start >= self.max_len {
+        let is_too_long = self.end - self.start >= self.max_len;
+        if self.has_line() || is_too_long {
             return Ok(true);
         }
-        if !self.prepare_buffer() {
-            return Err(LineError::NoRoom);
-        }
-        Ok(self.fill().map_err(LineError::Io)? == 0 || self.has_line())
+
+        self.prepare_buffer()?;
+        let count = self.fill().map_err(LineError::Io)?;
+        let has_ended = count == 0;
+        Ok(has_ended || self.has_line())
     }
 
     /// Returns the buffered input, starting at the next line.
@@ -175,27 +185,43 @@ impl<R: Read> LineReader<R> {
 
     /// Returns the next line, blocking until it is complete. Any error other than `Io` makes the stream unusable.
     pub fn read(&mut self) -> Result<Line<'_>, LineError> {
-        while !self.advance()? {}
+        let mut is_done = false;
+        while !is_done {
+            is_done = self.advance()?;
+        }
+
         let Some(newline) = self.find_newline() else {
-            return match self.end - self.start {
+            // Without a newline, `advance` is done only if the stream has ended or the line is too long.
+            return match self.buffered().len() {
                 0 => Ok(Line::End),
                 length if length >= self.max_len => Err(LineError::TooLong(self.max_len)),
                 _ => Err(LineError::Cut),
             };
         };
-        let line = self.start..newline;
-        (self.start, self.searched) = (newline + 1, newline + 1);
+
+        // Consume the line and its `\n`.
+        let line = &self.buffer[self.start..newline];
+        self.start = newline + 1;
+        self.searched = self.start;
+
         if line.len() >= self.max_len {
             return Err(LineError::TooLong(self.max_len));
         }
-        let line = &self.buffer[line];
-        validate(line.strip_suffix(b"\r").unwrap_or(line)).map(Line::Complete)
+        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let text = validate(line)?;
+        Ok(Line::Complete(text))
     }
 
+    /// Returns the position in the buffer of the next `\n`. Continues where the previous search stopped.
     fn find_newline(&mut self) -> Option<usize> {
-        let found = find(&self.buffer[self.searched..self.end], b'\n');
-        self.searched = found.map_or(self.end, |at| self.searched + at);
-        found.map(|_| self.searched)
+        let unsearched = &self.buffer[self.searched..self.end];
+        let Some(offset) = find(unsearched, b'\n') else {
+            self.searched = self.end;
+            return None;
+        };
+
+        self.searched += offset;
+        Some(self.searched)
     }
 
     /// Reads once into the buffer. Returns the number of bytes read, or 0 at the end of the stream.
@@ -212,45 +238,66 @@ impl<R: Read> LineReader<R> {
         }
     }
 
-    /// Compacts and resizes the buffer before a read. Returns false if it must grow, but the budget is exhausted.
-    fn prepare_buffer(&mut self) -> bool {
-        // A full buffer indicates a busy connection or a long line.
-        let is_full = self.end == self.buffer.len();
+    /// Compacts and resizes the buffer before a read. Fails if it must grow, but the budget is exhausted.
+    fn prepare_buffer(&mut self) -> Result<(), LineError> {
+        let size = self.buffer.len();
+        let was_full = self.end == size;
+        self.move_input_to_front();
+
+        // Between lines, a large buffer shrinks. A reader with a budget releases its long buffer for other readers.
+        let is_between_lines = self.end == 0;
+        let idle_size = if self.budget.is_some() { INITIAL_BUFFER_BYTES } else { BUSY_BUFFER_BYTES };
+        if is_between_lines && size > idle_size {
+            let long_buffer = std::mem::replace(&mut self.buffer, vec![0; idle_size]);
+            self.release_buffer(long_buffer);
+            return Ok(());
+        }
+
+        // If the buffer is still full, it is too small for the current line.
+        if self.end == size {
+            return self.grow();
+        }
+
+        // If it was full, the connection is busy. A larger buffer saves reads, but the reader can do without one.
+        if was_full && size < BUSY_BUFFER_BYTES {
+            let _ = self.grow();
+        }
+        Ok(())
+    }
+
+    /// Discards the consumed input, by moving the rest to the start of the buffer.
+    fn move_input_to_front(&mut self) {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
             self.searched -= self.start;
             self.end -= self.start;
             self.start = 0;
         }
-        let size = self.buffer.len();
-        // Between lines, a reader with a budget releases its long buffer for other readers.
-        let idle_size = if self.budget.is_some() { INITIAL_BUFFER_BYTES } else { BUSY_BUFFER_BYTES };
-        if self.end == 0 && size > idle_size {
-            let long_buffer = std::mem::replace(&mut self.buffer, vec![0; idle_size]);
-            self.release_buffer(long_buffer);
-        } else if is_full && (self.end == size || size < BUSY_BUFFER_BYTES) {
-            return self.grow() || self.end < size;
-        }
-        true
     }
 
-    /// Enlarges the buffer. Returns false if the budget is exhausted.
-    fn grow(&mut self) -> bool {
+    /// Enlarges the buffer. Fails if the budget is exhausted.
+    fn grow(&mut self) -> Result<(), LineError> {
         let size = self.buffer.len();
         let Some(budget) = &self.budget else {
-            self.buffer.resize((size * 2).max(INITIAL_BUFFER_BYTES), 0);
-            return true;
+            let new_size = (size * 2).max(INITIAL_BUFFER_BYTES);
+            self.buffer.resize(new_size, 0);
+            return Ok(());
         };
+
+        // The sizes are 4, 32 and 128 KiB. From there on, they double.
         let new_size = match size {
             0 => INITIAL_BUFFER_BYTES,
             1..LONG_BUFFER_BYTES => (size * 8).min(LONG_BUFFER_BYTES),
             _ => size * 2,
         };
+
+        // The first `INITIAL_BUFFER_BYTES` do not count against the budget.
         let extra_bytes = new_size - size.max(INITIAL_BUFFER_BYTES);
         if !budget.take(extra_bytes) {
-            return false;
+            return Err(LineError::NoRoom);
         }
         self.reserved += extra_bytes;
+
         if new_size == LONG_BUFFER_BYTES {
             let mut long_buffer = budget.take_long_buffer();
             long_buffer[..self.end].copy_from_slice(&self.buffer[..self.end]);
@@ -258,7 +305,7 @@ impl<R: Read> LineReader<R> {
         } else {
             self.buffer.resize(new_size, 0);
         }
-        true
+        Ok(())
     }
 }
 
@@ -267,7 +314,8 @@ impl<R> LineReader<R> {
     fn release_buffer(&mut self, buffer: Vec<u8>) {
         if let Some(budget) = &self.budget {
             budget.recycle(buffer);
-            budget.give_back(std::mem::take(&mut self.reserved));
+            budget.give_back(self.reserved);
+            self.reserved = 0;
         }
     }
 }
@@ -281,13 +329,21 @@ impl<R> Drop for LineReader<R> {
 
 /// Checks that a line is UTF-8 without control characters.
 fn validate(line: &[u8]) -> Result<&str, LineError> {
-    // Check with `fold` first: it has no early exit, so the compiler can vectorize it. `position` runs only on a match.
-    if line.iter().fold(false, |found, byte| found | (*byte < 0x20) | (*byte == 0x7f))
-        && let Some(at) = line.iter().position(u8::is_ascii_control)
-    {
+    if let Some(at) = find_control_character(line) {
         return Err(LineError::Control { byte: line[at], at });
     }
     str::from_utf8(line).map_err(|error| LineError::NotUtf8 { at: error.valid_up_to() })
+}
+
+/// Returns the offset of the first control character: a byte below 0x20, or 0x7f (DEL).
+fn find_control_character(line: &[u8]) -> Option<usize> {
+    // Almost no line has one, so check that first. With `fold` and `|`, there is no early exit, so the compiler can
+    // vectorize the check.
+    let has_control = line.iter().fold(false, |found, &byte| found | (byte < 0x20) | (byte == 0x7f));
+    if !has_control {
+        return None;
+    }
+    line.iter().position(u8::is_ascii_control)
 }
 
 #[cfg(test)]

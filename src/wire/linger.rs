@@ -14,6 +14,7 @@ const LINGER_BYTES: usize = 4 * 1024 * 1024;
 /// connection, and the client could lose the last response.
 pub fn linger(mut stream: &TcpStream) {
     let _ = stream.shutdown(Shutdown::Write);
+
     let deadline = Instant::now() + LINGER_TIMEOUT;
     let mut buffer = [0; 4096];
     let mut bytes_left = LINGER_BYTES;
@@ -22,6 +23,7 @@ pub fn linger(mut stream: &TcpStream) {
         if timeout.is_zero() {
             return;
         }
+
         socket::set_read_timeout(stream, Some(timeout));
         match stream.read(&mut buffer) {
             Ok(0) | Err(_) => return,

@@ -13,6 +13,8 @@ use crate::text::unpoisoned;
 /// [`Slots::wait_for_slot`] evicts only connections that have been idle for at least this long. On a busy machine, a
 /// connection may appear idle only because its thread has not read the next request yet.
 const MIN_IDLE: Duration = Duration::from_secs(1);
+/// How often [`Slots::wait_for_slot`] looks for a connection to evict. Nothing wakes it when a connection becomes idle.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A fixed-size pool of connection slots.
 #[derive(Debug)]
@@ -43,11 +45,19 @@ struct Connection {
 /// The state of a connection. It changes twice per request, so each connection has its own lock for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Activity {
-    /// Waiting for the client. Holds a sequence number (lowest is idle longest) and the time at which it became idle.
-    Idle(u64, Instant),
+    /// Waiting for the client. The connection with the lowest `seq` has been idle longest.
+    Idle { seq: u64, since: Instant },
+    /// Handling a request.
     Busy,
     /// Evicted in favor of another connection.
     Closed,
+}
+
+/// A connection that may be evicted. Its activity stays locked, so that it cannot become busy before it is closed.
+struct Candidate<'a> {
+    id: u64,
+    idle_seq: u64,
+    activity: MutexGuard<'a, Activity>,
 }
 
 /// The slot of one connection. Dropping it frees the slot.
@@ -69,7 +79,8 @@ impl Slots {
     /// Acquires a slot for a connection, which counts as idle until [`Slot::mark_busy`] is called. Returns `None` if
     /// all slots are in use and no connection is idle.
     pub fn take(self: &Arc<Slots>, stream: &Arc<TcpStream>) -> Option<Slot> {
-        self.acquire(&mut self.lock(), stream, Duration::ZERO)
+        let mut state = self.lock();
+        self.acquire(&mut state, stream, Duration::ZERO)
     }
 
     /// Like [`Slots::take`], but waits for a slot, and never evicts a connection that has only just become idle. This
@@ -81,26 +92,38 @@ impl Slots {
             if let Some(slot) = self.acquire(&mut state, stream, MIN_IDLE) {
                 return Some(slot);
             }
+
             let remaining = timeout.saturating_sub(state.last_acquired.elapsed());
             if remaining.is_zero() {
                 return None;
             }
-            let wait_result = self.slot_freed.wait_timeout(state, remaining.min(MIN_IDLE / 20));
-            state = unpoisoned(wait_result).0;
+
+            // Waiting releases the lock, and returns it afterwards.
+            let wait_result = self.slot_freed.wait_timeout(state, remaining.min(POLL_INTERVAL));
+            (state, _) = unpoisoned(wait_result);
         }
     }
 
     /// Acquires a slot. If none is free, evicts the longest-idle connection, provided it has been idle for `min_idle`.
     fn acquire(self: &Arc<Slots>, state: &mut Occupancy, stream: &Arc<TcpStream>, min_idle: Duration) -> Option<Slot> {
-        if state.connections.len() >= self.capacity && !state.close_longest_idle(min_idle) {
-            return None;
+        if state.connections.len() >= self.capacity {
+            let has_evicted = state.close_longest_idle(min_idle);
+            if !has_evicted {
+                return None;
+            }
         }
+
         let id = self.next_seq();
-        state.last_acquired = Instant::now();
-        let activity = Arc::new(Mutex::new(Activity::Idle(id, state.last_acquired)));
-        let unanswered = Arc::<AtomicUsize>::default();
-        let conn = Connection { stream: stream.clone(), activity: activity.clone(), unanswered: unanswered.clone() };
-        state.connections.insert(id, conn);
+        let now = Instant::now();
+        state.last_acquired = now;
+
+        // The pool and the slot share these two values.
+        let activity = Arc::new(Mutex::new(Activity::Idle { seq: id, since: now }));
+        let unanswered = Arc::new(AtomicUsize::new(0));
+
+        let connection =
+            Connection { stream: stream.clone(), activity: activity.clone(), unanswered: unanswered.clone() };
+        state.connections.insert(id, connection);
         Some(Slot { slots: self.clone(), id, activity, unanswered })
     }
 
@@ -116,7 +139,10 @@ impl Slots {
     /// Closes every connection that holds a slot.
     #[cfg(not(unix))]
     pub(crate) fn close_all(&self) {
-        self.lock().connections.values().for_each(|connection| _ = connection.stream.shutdown(Shutdown::Both));
+        let state = self.lock();
+        for connection in state.connections.values() {
+            let _ = connection.stream.shutdown(Shutdown::Both);
+        }
     }
 
     /// Returns the total number of slots.
@@ -137,28 +163,42 @@ impl Slots {
 impl Occupancy {
     /// Closes the longest-idle connection. Returns false if none has been idle for at least `min_idle`.
     fn close_longest_idle(&mut self, min_idle: Duration) -> bool {
-        // The best candidate so far stays locked, so that it cannot become busy before it is closed.
-        let candidates = self.connections.iter().filter_map(|(id, connection)| {
-            let activity = unpoisoned(connection.activity.lock());
-            let Activity::Idle(seq, since) = *activity else { return None };
-            let evictable = connection.unanswered.load(Ordering::Acquire) == 0 && since.elapsed() >= min_idle;
-            evictable.then_some((seq, *id, activity))
-        });
-        let oldest_id = candidates.min_by_key(|(seq, ..)| *seq).map(|(_, id, mut activity)| {
-            *activity = Activity::Closed;
-            id
-        });
-        let Some(evicted) = oldest_id.and_then(|id| self.connections.remove(&id)) else { return false };
+        let Some(Candidate { id, mut activity, .. }) = self.find_longest_idle(min_idle) else { return false };
+        *activity = Activity::Closed;
+        drop(activity);
+
+        let Some(evicted) = self.connections.remove(&id) else { return false };
         // The connection's thread will read EOF and exit. On Windows, it does so only once the client has closed too.
         let _ = evicted.stream.shutdown(Shutdown::Both);
         true
+    }
+
+    /// Returns the longest-idle connection among those that have been idle for `min_idle` and owe no response.
+    fn find_longest_idle(&self, min_idle: Duration) -> Option<Candidate<'_>> {
+        let mut best: Option<Candidate> = None;
+        for (&id, connection) in &self.connections {
+            let activity = unpoisoned(connection.activity.lock());
+            let Activity::Idle { seq, since } = *activity else { continue };
+
+            let owes_response = connection.unanswered.load(Ordering::Acquire) > 0;
+            if owes_response || since.elapsed() < min_idle {
+                continue;
+            }
+
+            let is_best_so_far = best.as_ref().is_none_or(|best| seq < best.idle_seq);
+            if is_best_so_far {
+                best = Some(Candidate { id, idle_seq: seq, activity });
+            }
+        }
+        best
     }
 }
 
 impl Slot {
     /// Marks the connection as waiting for its client, which allows it to be evicted.
     pub fn mark_idle(&self) {
-        self.set(Activity::Idle(self.slots.next_seq(), Instant::now()));
+        let seq = self.slots.next_seq();
+        self.set(Activity::Idle { seq, since: Instant::now() });
     }
 
     /// Marks the connection as handling a request. Returns false if it has already been evicted and closed.
@@ -170,10 +210,12 @@ impl Slot {
     /// Sets the state, unless the connection has been evicted. Returns true on success.
     fn set(&self, next: Activity) -> bool {
         let mut activity = unpoisoned(self.activity.lock());
-        if *activity != Activity::Closed {
-            *activity = next;
+        if *activity == Activity::Closed {
+            return false;
         }
-        *activity == next
+
+        *activity = next;
+        true
     }
 }
 

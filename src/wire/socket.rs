@@ -20,7 +20,7 @@ const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 /// In a build with debug assertions, tests set `RAFT_LAB_WINDOWS_SOCKETS` to run the code for Windows on Linux.
 pub fn is_timeout_fatal() -> bool {
     static IS_IMITATED: LazyLock<bool> = LazyLock::new(|| env::var_os("RAFT_LAB_WINDOWS_SOCKETS").is_some());
-    cfg!(windows) || cfg!(debug_assertions) && *IS_IMITATED
+    cfg!(windows) || (cfg!(debug_assertions) && *IS_IMITATED)
 }
 
 /// Sends small writes at once, instead of waiting for more data.
@@ -29,9 +29,11 @@ pub fn set_nodelay(stream: &TcpStream) {
 }
 
 pub fn set_read_timeout(stream: &TcpStream, timeout: Option<Duration>) {
-    let _ = stream.set_read_timeout(timeout.map(|timeout| timeout.max(MIN_TIMEOUT)));
+    let timeout = timeout.map(|timeout| timeout.max(MIN_TIMEOUT));
+    let _ = stream.set_read_timeout(timeout);
 }
 
 pub fn set_write_timeout(stream: &TcpStream, timeout: Duration) {
-    let _ = stream.set_write_timeout(Some(timeout.max(MIN_TIMEOUT)));
+    let timeout = timeout.max(MIN_TIMEOUT);
+    let _ = stream.set_write_timeout(Some(timeout));
 }

@@ -5,36 +5,56 @@
 use std::str::Split;
 use std::time::Duration;
 
-use crate::text::{Field, FieldCodec, Fields, Word, impl_word, number};
+use crate::text::{Field, FieldCodec, Fields, TextError, Word, number};
 use crate::types::field::node_id;
 use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
-/// Generates `NodeStatus` and its wire format from a list of fields. Each has a name on the wire, a name in the struct,
-/// and a type, which determines the format of the value. The fields after `later:` were added after the first release,
-/// and are therefore optional.
+/// Generates `NodeStatus` and its wire format from a list of fields. Each has a label on the wire, a name in the
+/// struct, and a type, which determines the format of the value. The fields after `later:` were added after the first
+/// release, and are therefore optional.
+///
+/// For example, `status! { "term=" term: Term, later: "queue=" queue: u64, }` expands to:
+///
+/// ```text
+/// pub struct NodeStatus { pub term: Term, pub queue: Option<u64> }
+///
+/// fn push_status(status: &NodeStatus, out: &mut String) {
+///     status.term.push_field("term=", out);
+///     if let Some(value) = &status.queue {
+///         value.push_field("queue=", out);
+///     }
+/// }
+///
+/// fn read_status(fields: &Fields) -> Result<NodeStatus, TextError> {
+///     let term = fields.read("term=")?;
+///     let queue = fields.find("queue=")?;
+///     Ok(NodeStatus { term, queue })
+/// }
+/// ```
 macro_rules! status {
     (
-        $($(#[$doc:meta])* $name:literal $field:ident: $type:ty,)+
-        later: $($(#[$opt_doc:meta])* $opt_name:literal $opt_field:ident: $opt_type:ty,)+
+        $($(#[$doc:meta])* $label:literal $field:ident: $type:ty,)+
+        later: $($(#[$later_doc:meta])* $later_label:literal $later_field:ident: $later_type:ty,)+
     ) => {
         /// The state of a node.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct NodeStatus {
             $($(#[$doc])* pub $field: $type,)+
-            $($(#[$opt_doc])* pub $opt_field: Option<$opt_type>,)+
+            $($(#[$later_doc])* pub $later_field: Option<$later_type>,)+
         }
 
-        /// The encoder (`push`) and the parser (`take`) of the fields.
-        pub(super) const STATUS: FieldCodec<Box<NodeStatus>> = FieldCodec {
-            push: |status, out| {
-                $(status.$field.push_field($name, out);)+
-                $(status.$opt_field.iter().for_each(|value| value.push_field($opt_name, out));)+
-            },
-            take: |tokens| {
-                let fields = Fields::new(tokens);
-                Ok(Box::new(NodeStatus { $($field: fields.read($name)?,)+ $($opt_field: fields.find($opt_name)?,)+ }))
-            },
-        };
+        fn push_status(status: &NodeStatus, out: &mut String) {
+            $(status.$field.push_field($label, out);)+
+            $(if let Some(value) = &status.$later_field {
+                value.push_field($later_label, out);
+            })+
+        }
+
+        fn read_status(fields: &Fields) -> Result<NodeStatus, TextError> {
+            $(let $field = fields.read($label)?;)+
+            $(let $later_field = fields.find($later_label)?;)+
+            Ok(NodeStatus { $($field,)+ $($later_field,)+ })
+        }
     };
 }
 
@@ -73,6 +93,7 @@ status! {
     "syncs=" syncs: u64,
     /// The number of messages sent to peers since startup.
     "sent=" sent: u64,
+
     // The first released version does not send the following fields.
     later:
     /// The nodes that this node does not trust, for example because they have lost their data. Each has a reason: the
@@ -88,6 +109,15 @@ status! {
     /// The peak number of messages and requests in the Raft loop's input queue, over at least the last second.
     "queue=" queue: u64,
 }
+
+/// The encoder (`push`) and the parser (`take`) of all fields.
+pub(super) const STATUS: FieldCodec<Box<NodeStatus>> = FieldCodec {
+    push: |status, out| push_status(status, out),
+    take: |tokens| {
+        let status = read_status(&Fields::new(tokens))?;
+        Ok(Box::new(status))
+    },
+};
 
 /// The reason that a node reports for itself in `untrusted=` while it waits for a committed entry that it has lost.
 pub(crate) const MISSING_ENTRY: &str = "missing-entry";
@@ -112,58 +142,139 @@ impl NodeStatus {
     }
 
     fn distrusts_itself_for(&self, expected: &str) -> bool {
-        self.untrusted.iter().flatten().any(|(node, reason)| *node == self.node && reason == expected)
+        let Some(untrusted) = &self.untrusted else { return false };
+        untrusted.iter().any(|(node, reason)| *node == self.node && reason == expected)
     }
 }
 
-// The formats of the field values, each one word on the wire. Each row has a type, a description of its format for
-// error messages, an encoder, and a parser.
-impl_word! {
-    Vec<(NodeId, bool)>: "node_2:up,node_3:down or none",
-        |out, peers| push_list(out, peers, |(node, up)| format!("{node}:{}", if *up { "up" } else { "down" })),
-        |word| parse_list(word, |node, parts| Some((node, parts.next()? == "up")));
-    Vec<(NodeId, Index, Index)>: "node_2:NEXT:MATCH,… or none",
-        |out, progress| push_list(out, progress, |(node, next, matched)| format!("{node}:{next}:{matched}")),
-        |word| parse_list(word, |node, parts| Some((node, number(parts.next()?)?, number(parts.next()?)?)));
-    Vec<(NodeId, String)>: "node_3:other-disk,… or none",
-        |out, untrusted| push_list(out, untrusted, |(node, reason)| format!("{node}:{reason}")),
-        |word| parse_list(word, |node, parts| Some((node, parts.next()?.to_owned())));
-    Duration: "seconds like 12.3",
-        |out, time| out.push_str(&format!("{}.{}", time.as_secs(), time.subsec_millis() / 100)),
-        |word| parse_seconds(word, 1);
-    // The time since an event.
-    Option<Duration>: "seconds like 0.012, or never",
-        |out, time| {
-            let text = time.map(|time| format!("{}.{:03}", time.as_secs(), time.subsec_millis()));
-            out.push_str(text.as_deref().unwrap_or("never"));
-        },
-        |word| if word == "never" { Some(None) } else { parse_seconds(word, 3).map(Some) };
+/// The value of `peers=`.
+impl Word for Vec<(NodeId, bool)> {
+    const LIKE: &'static str = "node_2:up,node_3:down or none";
+
+    fn push_value(&self, out: &mut String) {
+        push_list(out, self, |(node, is_up)| {
+            let state = if *is_up { "up" } else { "down" };
+            format!("{node}:{state}")
+        });
+    }
+
+    fn read(word: &str) -> Option<Self> {
+        parse_list(word, |node, parts| {
+            let state = parts.next()?;
+            Some((node, state == "up"))
+        })
+    }
+}
+
+/// The value of `progress=`.
+impl Word for Vec<(NodeId, Index, Index)> {
+    const LIKE: &'static str = "node_2:NEXT:MATCH,… or none";
+
+    fn push_value(&self, out: &mut String) {
+        push_list(out, self, |(node, next_index, match_index)| format!("{node}:{next_index}:{match_index}"));
+    }
+
+    fn read(word: &str) -> Option<Self> {
+        parse_list(word, |node, parts| {
+            let next_index = number(parts.next()?)?;
+            let match_index = number(parts.next()?)?;
+            Some((node, next_index, match_index))
+        })
+    }
+}
+
+/// The value of `untrusted=`.
+impl Word for Vec<(NodeId, String)> {
+    const LIKE: &'static str = "node_3:other-disk,… or none";
+
+    fn push_value(&self, out: &mut String) {
+        push_list(out, self, |(node, reason)| format!("{node}:{reason}"));
+    }
+
+    fn read(word: &str) -> Option<Self> {
+        parse_list(word, |node, parts| {
+            let reason = parts.next()?;
+            Some((node, reason.to_owned()))
+        })
+    }
+}
+
+/// A duration to a tenth of a second, as in `uptime=`.
+impl Word for Duration {
+    const LIKE: &'static str = "seconds like 12.3";
+
+    fn push_value(&self, out: &mut String) {
+        let tenths = self.subsec_millis() / 100;
+        out.push_str(&format!("{}.{tenths}", self.as_secs()));
+    }
+
+    fn read(word: &str) -> Option<Self> {
+        parse_seconds(word, 1)
+    }
+}
+
+/// The time since an event, to a millisecond, as in `heard=`.
+impl Word for Option<Duration> {
+    const LIKE: &'static str = "seconds like 0.012, or never";
+
+    fn push_value(&self, out: &mut String) {
+        match self {
+            Some(time) => out.push_str(&format!("{}.{:03}", time.as_secs(), time.subsec_millis())),
+            None => out.push_str("never"),
+        }
+    }
+
+    fn read(word: &str) -> Option<Self> {
+        // The outer `Some` means that the word is valid.
+        if word == "never" {
+            return Some(None);
+        }
+        let time = parse_seconds(word, 3)?;
+        Some(Some(time))
+    }
 }
 
 /// Appends a comma-separated list, or `none` if it is empty.
 fn push_list<T>(out: &mut String, items: &[T], format_item: impl Fn(&T) -> String) {
-    let items: Vec<String> = items.iter().map(format_item).collect();
-    out.push_str(&if items.is_empty() { "none".to_owned() } else { items.join(",") });
-}
-
-/// Parses a list written by [`push_list`]. `parse_rest` parses the colon-separated parts after each node id. It may
-/// ignore trailing parts, which a newer version may add.
-fn parse_list<T>(word: &str, parse_rest: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> Option<Vec<T>> {
-    let parse_item = |item: &str| {
-        let mut parts = item.split(':');
-        parse_rest(node_id(parts.next()?)?, &mut parts)
-    };
-    match word {
-        "none" => Some(Vec::new()),
-        _ if word.split(',').count() > MAX_CLUSTER_SIZE as usize => None,
-        _ => word.split(',').map(parse_item).collect(),
+    if items.is_empty() {
+        out.push_str("none");
+        return;
     }
+
+    let texts: Vec<String> = items.iter().map(format_item).collect();
+    out.push_str(&texts.join(","));
 }
 
-/// Parses a number of seconds with exactly `digits` decimal places.
-fn parse_seconds(text: &str, digits: usize) -> Option<Duration> {
-    let (seconds, fraction) = text.split_once('.')?;
-    let is_valid = fraction.len() == digits && fraction.bytes().all(|byte| byte.is_ascii_digit());
-    let millis = format!("{fraction:0<3}").parse().ok().filter(|_| is_valid)?;
-    Some(Duration::from_secs(number(seconds)?) + Duration::from_millis(millis))
+/// Parses a list written by [`push_list`]. Each item is a node id and more parts, separated by colons. `parse_item`
+/// gets the node and the other parts. It may ignore trailing parts, which a newer version may add.
+fn parse_list<T>(word: &str, parse_item: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> Option<Vec<T>> {
+    if word == "none" {
+        return Some(Vec::new());
+    }
+    if word.split(',').count() > MAX_CLUSTER_SIZE as usize {
+        return None;
+    }
+
+    let mut items = Vec::new();
+    for text in word.split(',') {
+        let mut parts = text.split(':');
+        let node = node_id(parts.next()?)?;
+        let item = parse_item(node, &mut parts)?;
+        items.push(item);
+    }
+    Some(items)
+}
+
+/// Parses a number of seconds with exactly `decimal_places` digits after the point, at most 3.
+fn parse_seconds(text: &str, decimal_places: usize) -> Option<Duration> {
+    let (whole, fraction) = text.split_once('.')?;
+    let is_valid = fraction.len() == decimal_places && fraction.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_valid {
+        return None;
+    }
+
+    let seconds = number(whole)?;
+    // Pad the fraction with zeros to three digits: `.3` is 300 ms.
+    let millis = format!("{fraction:0<3}").parse().ok()?;
+    Some(Duration::from_secs(seconds) + Duration::from_millis(millis))
 }

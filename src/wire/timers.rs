@@ -10,11 +10,14 @@ use crate::text::number;
 pub const REQUEST: &str = "timers";
 const RESPONSE_PREFIX: &str = "timers election-timeout-ms=";
 
-pub(crate) fn response((low, high): (Duration, Duration)) -> String {
-    format!("{RESPONSE_PREFIX}{}-{}\n", low.as_millis(), high.as_millis())
+/// Returns the response line for the minimum and maximum election timeout.
+pub(crate) fn response((min, max): (Duration, Duration)) -> String {
+    format!("{RESPONSE_PREFIX}{}-{}\n", min.as_millis(), max.as_millis())
 }
 
 /// Parses a `timers` response, and returns the minimum election timeout.
 pub fn election_timeout(response: &str) -> Option<Duration> {
-    number(response.strip_prefix(RESPONSE_PREFIX)?.split_once('-')?.0).map(Duration::from_millis)
+    let range = response.strip_prefix(RESPONSE_PREFIX)?;
+    let (min, _max) = range.split_once('-')?;
+    number(min).map(Duration::from_millis)
 }
