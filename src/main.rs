@@ -6,6 +6,11 @@ use std::process::ExitCode;
 use raft_lab::program;
 
 fn main() -> ExitCode {
-    // As PID 1 of a container, run the node in a child process, so that Ctrl-C works. Otherwise run it directly.
-    program::as_child_of_process_1().unwrap_or_else(|| program::main(env::args_os().skip(1)))
+    // As PID 1 of a container, run the node in a child process, so that Ctrl-C works.
+    if let Some(exit_code) = program::as_child_of_process_1() {
+        return exit_code;
+    }
+
+    let arguments = env::args_os().skip(1);
+    program::main(arguments)
 }
