@@ -13,7 +13,8 @@
 use std::borrow::Borrow;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use super::{Head, HttpError, reject};
+use super::error::reject;
+use super::{Head, HttpError};
 use crate::text::shorten;
 
 /// Checks the Host and Origin headers. `names` are the server's host names besides localhost, and `help` is the hint in

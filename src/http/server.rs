@@ -9,14 +9,18 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::reader::{ByteSource, ReadError, RequestReader};
+use super::{HttpError, MAX_CONNECTIONS, RESPONSE_TIMEOUT, Service};
 use crate::wire::linger::linger;
 use crate::wire::slots::{Slot, Slots};
 use crate::wire::socket;
 
-use super::{
-    ACCEPT_RETRY_DELAY, ByteSource, HttpError, MAX_CONNECTIONS, RESPONSE_TIMEOUT, ReadError, RequestReader,
-    SLOT_TIMEOUT, STACK_SIZE, Service,
-};
+/// How long a new connection waits at [`MAX_CONNECTIONS`]. The timer restarts whenever another one gets a slot.
+const SLOT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The delay after a failed accept, for example when the process is out of file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The stack size of a connection's thread, in bytes.
+const STACK_SIZE: usize = 512 * 1024;
 
 /// Runs the accept loop forever, with one thread per connection. All listeners share `slots`.
 pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 'static>, slots: &Arc<Slots>) {

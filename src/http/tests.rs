@@ -1,14 +1,16 @@
 //! Tests of the HTTP server: parsing, error statuses, and connection handling.
 
+use super::reader::{ByteSource, MAX_CHUNK_OVERHEAD, ReadError, RequestReader};
 use super::server::serve;
 use super::*;
 use crate::text::random::Random;
 use crate::text::round_trip_tests::corrupt;
 use crate::wire::slots::Slots;
-use std::io::Write;
-use std::net::TcpListener;
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
+use std::time::{Duration, Instant};
 
 /// A byte source that yields at most `chunk_len` bytes per read.
 struct ChunkedSource<'a> {

@@ -1,0 +1,16 @@
+//! The error with which the server rejects a request.
+
+/// A rejected request: the response status, and the reason (`why`).
+#[derive(Debug, PartialEq, Eq)]
+pub struct HttpError {
+    pub status: u16,
+    pub why: String,
+}
+
+pub(super) fn reject<T, E: From<HttpError>>(status: u16, reason: impl Into<String>) -> Result<T, E> {
+    Err(HttpError { status, why: reason.into() }.into())
+}
+
+pub(super) fn bad_request<T, E: From<HttpError>>(reason: impl Into<String>) -> Result<T, E> {
+    reject(400, reason)
+}

@@ -1,0 +1,211 @@
+//! Reads requests from a connection. It finds the end of each head and body, and enforces the size and time limits.
+
+use std::io::{self, Read};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use super::error::{HttpError, bad_request, reject};
+use super::head::{Framing, Head, parse_field, parse_head};
+use super::limits::{BODY_TIMEOUT, HEAD_TIMEOUT, IDLE_TIMEOUT, MAX_BODY, MAX_HEAD, MAX_REQUEST_LINE};
+use crate::wire::socket;
+
+/// The maximum length of a chunk-size line or trailer, in bytes.
+const MAX_CHUNK_LINE: usize = 256;
+/// The maximum total length of the chunk-size lines and trailers in one body.
+pub(super) const MAX_CHUNK_OVERHEAD: usize = 64 * 1024;
+
+/// The error kinds of a read timeout, which differ between platforms.
+const TIMEOUT_KINDS: [io::ErrorKind; 2] = [io::ErrorKind::WouldBlock, io::ErrorKind::TimedOut];
+const BODY_TIMEOUT_ERROR: &str = "timed out reading the request body";
+const LINE_ENDING_ERROR: &str = "a line must end with CR LF, found only one of them";
+
+/// The input of a [`RequestReader`]: a socket, or a byte slice in tests.
+pub(super) trait ByteSource {
+    /// Reads some bytes, blocking no later than `deadline`. Returns 0 at the end of the stream.
+    fn read_with_deadline(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize>;
+}
+
+impl ByteSource for &TcpStream {
+    fn read_with_deadline(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize> {
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        // After the deadline, this still reads the bytes that have already arrived.
+        socket::set_read_timeout(self, Some(remaining));
+        self.read(buffer)
+    }
+}
+
+/// The reason why no request could be read.
+pub(super) enum ReadError {
+    /// The client disconnected or was idle for too long, so no response is sent.
+    Closed,
+    /// The request is invalid or timed out, and gets an error response.
+    Rejected(HttpError),
+}
+
+impl From<HttpError> for ReadError {
+    fn from(error: HttpError) -> ReadError {
+        ReadError::Rejected(error)
+    }
+}
+
+/// Reads requests from a [`ByteSource`].
+pub(super) struct RequestReader<S> {
+    pub(super) source: S,
+    /// Unconsumed input. Unless a body is being read, it holds at most one head or chunk-size line, and the extra bytes
+    /// of the last read.
+    pub(super) bytes: Vec<u8>,
+}
+
+impl<S: ByteSource> RequestReader<S> {
+    /// Creates a reader. `bytes` is the input that has already been read from `source`.
+    pub(super) fn new(source: S, bytes: Vec<u8>) -> RequestReader<S> {
+        RequestReader { source, bytes }
+    }
+
+    /// Reads once into the buffer. If the deadline passes, fails with a 408 and `timeout_message`.
+    pub(super) fn fill(&mut self, deadline: Instant, timeout_message: &str) -> Result<(), ReadError> {
+        let mut buffer = [0; 8 * 1024];
+        match self.source.read_with_deadline(&mut buffer, deadline) {
+            Ok(0) => Err(ReadError::Closed),
+            // A read after the deadline still returns pending bytes. Accept them only for a short grace period, or a
+            // client could keep a request open by sending one byte at a time.
+            Ok(count) if Instant::now() < deadline + Duration::from_millis(100) => {
+                self.bytes.extend_from_slice(&buffer[..count]);
+                Ok(())
+            }
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(()),
+            Err(error) if !TIMEOUT_KINDS.contains(&error.kind()) => Err(ReadError::Closed),
+            _ => reject(408, timeout_message),
+        }
+    }
+
+    /// Waits for the first byte of a request.
+    pub(super) fn wait_for_request(&mut self) -> Result<(), ReadError> {
+        let deadline = Instant::now() + IDLE_TIMEOUT;
+        // Ignore empty lines before a request (RFC 9112 §2.2).
+        while self.bytes.is_empty() || self.bytes == b"\r" || self.bytes.starts_with(b"\r\n") {
+            if self.bytes.starts_with(b"\r\n") {
+                self.bytes.drain(..2);
+            } else {
+                self.fill(deadline, "").map_err(|_| ReadError::Closed)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the next request, and reads its head.
+    pub(super) fn read_head(&mut self) -> Result<Head, ReadError> {
+        self.wait_for_request()?;
+        let deadline = Instant::now() + HEAD_TIMEOUT;
+        let mut scanned = 0;
+        loop {
+            let buffered = &self.bytes[..self.bytes.len().min(MAX_HEAD)];
+            if let Some(end) = find_head_end(buffered, scanned)? {
+                return Ok(parse_head(&self.split_front(end))?);
+            }
+            scanned = buffered.len();
+            if scanned > MAX_REQUEST_LINE && !buffered[..=MAX_REQUEST_LINE].contains(&b'\r') {
+                return reject(414, format!("expected a request line of at most {MAX_REQUEST_LINE} bytes, got more"));
+            }
+            if scanned == MAX_HEAD {
+                return reject(431, format!("expected at most {MAX_HEAD} bytes of header fields, got more"));
+            }
+            self.fill(deadline, "timed out reading the request headers")?;
+        }
+    }
+
+    pub(super) fn read_body(&mut self, framing: Framing) -> Result<Vec<u8>, ReadError> {
+        let deadline = Instant::now() + BODY_TIMEOUT;
+        match framing {
+            Framing::Length(length) => self.read_exact(length, deadline),
+            Framing::Chunked => self.read_chunked(deadline),
+        }
+    }
+
+    fn read_exact(&mut self, length: usize, deadline: Instant) -> Result<Vec<u8>, ReadError> {
+        while self.bytes.len() < length {
+            self.fill(deadline, BODY_TIMEOUT_ERROR)?;
+        }
+        Ok(self.split_front(length))
+    }
+
+    /// Removes and returns the first `length` bytes. The result takes over the buffer's allocation, so that a
+    /// connection does not keep a large buffer after a large body.
+    fn split_front(&mut self, length: usize) -> Vec<u8> {
+        let rest = self.bytes.split_off(length);
+        std::mem::replace(&mut self.bytes, rest)
+    }
+
+    /// Reads a chunked body (RFC 9112 §7.1), ignoring extensions and trailers.
+    fn read_chunked(&mut self, deadline: Instant) -> Result<Vec<u8>, ReadError> {
+        let mut body = Vec::new();
+        let mut overhead = 0;
+        loop {
+            let line = self.read_chunk_line(deadline, &mut overhead)?;
+            let size = parse_chunk_size(&line)?;
+            if size == 0 {
+                break;
+            }
+            if size > MAX_BODY - body.len() {
+                return reject(413, format!("expected a body of at most {MAX_BODY} bytes"));
+            }
+            body.append(&mut self.read_exact(size, deadline)?);
+            if self.read_exact(2, deadline)? != b"\r\n" {
+                return bad_request("the length of a chunk differs from its declared size");
+            }
+        }
+        loop {
+            let line = self.read_chunk_line(deadline, &mut overhead)?;
+            if line.is_empty() {
+                return Ok(body);
+            }
+            parse_field(&line)?;
+        }
+    }
+
+    /// Reads a chunk-size line or trailer, without its CR LF, and adds its length to `overhead`.
+    fn read_chunk_line(&mut self, deadline: Instant, overhead: &mut usize) -> Result<Vec<u8>, ReadError> {
+        loop {
+            let end = self.bytes.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
+            let end = end.unwrap_or(self.bytes.len());
+            if end > MAX_CHUNK_LINE || *overhead > MAX_CHUNK_OVERHEAD {
+                return bad_request("too much data between chunks");
+            }
+            if self.bytes[end..].starts_with(b"\r\n") {
+                *overhead += end + 2;
+                let line = self.bytes[..end].to_vec();
+                self.bytes.drain(..end + 2);
+                return Ok(line);
+            }
+            if !matches!(self.bytes[end..], [] | [b'\r']) {
+                return bad_request(LINE_ENDING_ERROR);
+            }
+            self.fill(deadline, BODY_TIMEOUT_ERROR)?;
+        }
+    }
+}
+
+/// Parses a chunk-size line, such as `1f3` or `1f3;name=value`.
+fn parse_chunk_size(line: &[u8]) -> Result<usize, HttpError> {
+    let digits = line.split(|byte| *byte == b';').next().unwrap_or_default();
+    let is_printable = line.iter().all(|byte| byte.is_ascii_graphic() || matches!(byte, b' ' | b'\t'));
+    let size = std::str::from_utf8(digits).ok().filter(|_| digits.iter().all(u8::is_ascii_hexdigit));
+    match size.and_then(|digits| usize::from_str_radix(digits, 16).ok()) {
+        Some(size) if is_printable && digits.len() <= 8 => Ok(size),
+        _ => bad_request("expected the size of a chunk in up to 8 hexadecimal digits"),
+    }
+}
+
+/// Returns the offset after the empty line that ends the head, if any. The first `scanned` bytes are already checked.
+fn find_head_end(bytes: &[u8], scanned: usize) -> Result<Option<usize>, HttpError> {
+    for at in scanned.saturating_sub(1)..bytes.len() {
+        let bare_cr = bytes[at] == b'\r' && bytes.get(at + 1).is_some_and(|next| *next != b'\n');
+        let bare_lf = bytes[at] == b'\n' && !bytes[..at].ends_with(b"\r");
+        if bare_cr || bare_lf {
+            return bad_request(LINE_ENDING_ERROR);
+        } else if bytes[..=at].ends_with(b"\r\n\r\n") {
+            return Ok(Some(at + 1));
+        }
+    }
+    Ok(None)
+}

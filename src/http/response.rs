@@ -1,0 +1,65 @@
+//! An HTTP response, and its encoding.
+
+use std::io;
+
+use super::date;
+
+pub struct Response {
+    pub status: u16,
+    /// The headers, as names and values.
+    pub fields: Vec<(&'static str, String)>,
+    pub body: String,
+    /// If set, streams the body from the connection's thread. The connection closes afterward.
+    pub stream: Option<Stream>,
+}
+
+/// Produces a streamed body by calling the given write function for each chunk, until it is done or a write fails.
+pub type Stream = Box<dyn FnOnce(&mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> + Send>;
+
+impl Response {
+    pub fn new(status: u16, body: String) -> Response {
+        Response { status, fields: Vec::new(), body, stream: None }
+    }
+
+    /// Creates a 200 response with a streamed body.
+    pub fn streaming(stream: Stream) -> Response {
+        Response { stream: Some(stream), ..Response::new(200, String::new()) }
+    }
+
+    /// Adds a header.
+    pub fn with(mut self, name: &'static str, value: impl ToString) -> Response {
+        self.fields.push((name, value.to_string()));
+        self
+    }
+
+    /// Serializes the response. `without_body` is for HEAD requests, and `close` adds `Connection: close`.
+    pub(super) fn encode(&self, without_body: bool, close: bool) -> Vec<u8> {
+        let mut head = format!("HTTP/1.1 {}\r\nDate: {}\r\n", status_text(self.status), date::now());
+        for (name, value) in &self.fields {
+            // Replace line breaks and other unprintable characters with spaces, to prevent header injection.
+            let value: String = value.chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect();
+            head.push_str(&format!("{name}: {value}\r\n"));
+        }
+        if self.status != 204 && self.stream.is_none() {
+            head.push_str(&format!("Content-Length: {}\r\n", self.body.len()));
+        }
+        head.push_str(if close { "Connection: close\r\n\r\n" } else { "\r\n" });
+        let mut bytes = head.into_bytes();
+        if !without_body && self.status != 204 {
+            bytes.extend_from_slice(self.body.as_bytes());
+        }
+        bytes
+    }
+}
+
+const STATUS_TEXTS: &str = "200 OK,204 No Content,400 Bad Request,403 Forbidden,404 Not Found,405 Method Not Allowed,\
+    408 Request Timeout,409 Conflict,411 Length Required,413 Content Too Large,414 URI Too Long,\
+    415 Unsupported Media Type,417 Expectation Failed,421 Misdirected Request,431 Request Header Fields Too Large,\
+    500 Internal Server Error,501 Not Implemented,503 Service Unavailable,505 HTTP Version Not Supported,\
+    507 Insufficient Storage";
+
+/// Returns a status code with its reason phrase, such as `404 Not Found`.
+fn status_text(status: u16) -> String {
+    let number = status.to_string();
+    STATUS_TEXTS.split(',').find(|reason| reason.starts_with(&number)).map_or(number, str::to_string)
+}

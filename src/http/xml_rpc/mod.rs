@@ -1,0 +1,99 @@
+//! Encodes and decodes XML-RPC calls and responses (xmlrpc.com/spec.md), compatibly with Python's `xmlrpc`.
+//!
+//! The parser accepts more than the encoder writes: extension types, and any character in a string. It preserves
+//! strings exactly, whereas an XML library would convert `\r\n` to `\n` and reject `\u{1}`.
+//!
+//! This file has the two messages. `value.rs` has the values in them, and `reader.rs` parses the XML.
+
+mod reader;
+mod value;
+
+use std::fmt;
+
+use crate::text::plain;
+use reader::XmlReader;
+pub use value::Value;
+use value::{escape, join_with_commas};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct MethodCall {
+    pub method: String,
+    pub params: Vec<Value>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum MethodResponse {
+    Value(Value),
+    /// An error message. Python raises it as `xmlrpc.client.Fault`.
+    Fault(String),
+}
+
+impl MethodCall {
+    /// Parses a call. The error describes what was expected.
+    pub fn read(body: &[u8]) -> Result<MethodCall, String> {
+        let mut reader = XmlReader::new(body)?;
+        reader.expect("methodCall")?;
+        reader.expect("methodName")?;
+        let method = reader.text()?.trim().to_string();
+        reader.expect("/methodName")?;
+        let params = reader.params()?;
+        reader.expect_last("/methodCall")?;
+        Ok(MethodCall { method, params })
+    }
+
+    pub fn encode(&self) -> String {
+        let (method, params) = (escape(&self.method), encode_params(&self.params));
+        format!("<?xml version=\"1.0\"?>\n<methodCall><methodName>{method}</methodName>{params}</methodCall>\n")
+    }
+}
+
+/// Formats the call like `request_vote(5, 2)`.
+impl fmt::Display for MethodCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // `plain` escapes the name without quoting it.
+        write!(f, "{}({})", plain(&self.method), join_with_commas(&self.params, Value::to_string))
+    }
+}
+
+impl MethodResponse {
+    /// Parses a response. The error describes what was expected.
+    pub fn read(body: &[u8]) -> Result<MethodResponse, String> {
+        let mut reader = XmlReader::new(body)?;
+        reader.expect("methodResponse")?;
+        let response = if reader.consume("fault") {
+            let Value::Struct(members) = reader.value(0)? else { return Err("expected a struct in <fault>".into()) };
+            reader.expect("/fault")?;
+            let reason = members.into_iter().find(|(name, _)| name == "faultString");
+            MethodResponse::Fault(match reason.ok_or("expected a faultString in <fault>")?.1 {
+                Value::Text(reason) => reason,
+                reason => reason.to_string(),
+            })
+        } else {
+            let mut params = reader.params()?;
+            let value = params.pop().filter(|_| params.is_empty());
+            MethodResponse::Value(value.ok_or("expected one value in an answer")?)
+        };
+        reader.expect_last("/methodResponse")?;
+        Ok(response)
+    }
+
+    pub fn encode(&self) -> String {
+        let content = match self {
+            MethodResponse::Value(value) => encode_params(std::slice::from_ref(value)),
+            MethodResponse::Fault(reason) => {
+                let members = [("faultCode", Value::Int(1)), ("faultString", Value::Text(reason.clone()))];
+                let members = members.map(|(name, value)| (name.to_string(), value));
+                format!("<fault>{}</fault>", Value::Struct(members.into()).encode())
+            }
+        };
+        format!("<?xml version=\"1.0\"?>\n<methodResponse>{content}</methodResponse>\n")
+    }
+}
+
+fn encode_params(params: &[Value]) -> String {
+    let params: String = params.iter().map(|value| format!("<param>{}</param>", value.encode())).collect();
+    format!("<params>{params}</params>")
+}
+
+#[cfg(test)]
+mod tests;
