@@ -31,6 +31,14 @@ pub struct ListPage {
     pub changed: EntryId,
 }
 
+impl ListPage {
+    /// Creates a page whose `values` start at the one-based position `from`.
+    fn new(values: Vec<Arc<str>>, from: u64, total: usize, changed: EntryId) -> ListPage {
+        let next = from + values.len() as u64;
+        ListPage { values, next, total: total as u64, changed }
+    }
+}
+
 /// A page of keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeysPage {
@@ -48,69 +56,87 @@ impl Store {
     /// included even if it exceeds the limits, so that the reader always makes progress.
     pub fn strings_from(&self, from: Index, max_count: usize, max_bytes: usize) -> LogPage {
         let start = self.strings.position_of(from);
-        let texts = self.strings.iter_from(start).map(|(_, text)| text);
-        let mut end = start + count_fitting(texts, max_count, max_bytes);
-        // Move `end` back to the start of its entry. If the page is then empty, include that whole entry instead.
-        if let Some((next, _)) = self.strings.iter_from(end).next() {
-            end = self.strings.position_of(next.index);
-            if end == start {
-                end = self.strings.position_of(next.index + 1);
-            }
-        }
-        let next = match self.strings.iter_from(end).next() {
-            Some((id, _)) => id.index,
+        let count = count_fitting(self.strings.texts_from(start), max_count, max_bytes);
+        let end = self.align_page_end(start, start + count);
+        let strings = self.strings.iter_from(start).take(end - start).cloned().collect();
+
+        let next = match self.strings.index_at(end) {
+            Some(index) => index,
             // If `from` is past the end, do not send the client back to an earlier index.
             None => from.max(self.last_applied + 1),
         };
-        LogPage { strings: self.strings.iter_from(start).take(end - start).cloned().collect(), next }
+        LogPage { strings, next }
+    }
+
+    /// Moves the end of the page `start..end` of the string log, so that the page does not split an entry.
+    fn align_page_end(&self, start: usize, end: usize) -> usize {
+        let Some(index) = self.strings.index_at(end) else { return end };
+
+        let entry_start = self.strings.position_of(index);
+        if entry_start == start {
+            // The page would be empty without this entry, so include all of it.
+            self.strings.position_of(index + 1)
+        } else {
+            entry_start
+        }
     }
 
     /// Returns a page of the list of `key`, starting at the one-based position `from`, or `None` if the key does not
     /// exist. The page has at most `max_count` strings and `max_bytes` encoded bytes, but the first string is always
     /// included.
     pub fn get(&self, key: &str, from: u64, max_count: usize, max_bytes: usize) -> Option<ListPage> {
-        let skip = usize::try_from(from.saturating_sub(1)).unwrap_or(usize::MAX);
-        let (values, total, changed): (Vec<Arc<str>>, _, _) = if key == LOG_KEY {
+        let from = from.max(1);
+        let start = usize::try_from(from - 1).unwrap_or(usize::MAX);
+
+        if key == LOG_KEY {
             let (changed, _) = self.strings.last()?;
-            let texts = || self.strings.iter_from(skip).map(|(_, text)| text);
-            let count = count_fitting(texts(), max_count, max_bytes);
-            (texts().take(count).cloned().collect(), self.strings.len(), *changed)
+            let count = count_fitting(self.strings.texts_from(start), max_count, max_bytes);
+            let values = self.strings.texts_from(start).take(count).cloned().collect();
+            Some(ListPage::new(values, from, self.strings.len(), *changed))
         } else {
             let list = self.lists.get(key)?;
-            let rest = list.values.get(skip..).unwrap_or(&[]);
+            let rest = list.values.get(start..).unwrap_or(&[]);
             let count = count_fitting(rest.iter(), max_count, max_bytes);
-            (rest[..count].to_vec(), list.values.len(), list.changed)
-        };
-        let next = from.max(1) + values.len() as u64;
-        Some(ListPage { values, next, total: total as u64, changed })
+            let values = rest[..count].to_vec();
+            Some(ListPage::new(values, from, list.values.len(), list.changed))
+        }
     }
 
     /// Returns up to `max_count` keys in byte order, starting at `from` or at the first key. A `max_count` of 0 is
     /// treated as 1.
     pub fn keys(&self, from: Option<&str>, max_count: usize) -> KeysPage {
         let from = from.unwrap_or("");
-        let log_key =
-            (LOG_KEY >= from && !self.strings.is_empty()).then(|| (Arc::from(LOG_KEY), self.strings.len() as u64));
-        let lists_from = |from: &str| {
-            let lists = self.lists.range::<str, _>((Bound::Included(from), Bound::Unbounded));
-            lists.map(|(key, list)| (key.clone(), list.values.len() as u64))
-        };
-        let before_log_key = lists_from(from).take_while(|(key, _)| &**key < LOG_KEY);
-        let mut rest = before_log_key.chain(log_key).chain(lists_from(from.max(LOG_KEY)));
-        let keys = rest.by_ref().take(max_count.max(1)).collect();
-        KeysPage { keys, next: rest.next().map(|(key, _)| key) }
+
+        // `LOG_KEY` is not in `lists`, so it is inserted between the smaller and the greater keys.
+        let smaller_keys = self.list_keys_from(from).take_while(|(key, _)| key.as_ref() < LOG_KEY);
+        let greater_keys = self.list_keys_from(from.max(LOG_KEY));
+        let includes_log = from <= LOG_KEY && !self.strings.is_empty();
+        let log_key = if includes_log { Some((Arc::from(LOG_KEY), self.strings.len() as u64)) } else { None };
+        let mut all_keys = smaller_keys.chain(log_key).chain(greater_keys);
+
+        let keys = all_keys.by_ref().take(max_count.max(1)).collect();
+        let next = all_keys.next().map(|(key, _)| key);
+        KeysPage { keys, next }
+    }
+
+    /// Iterates over the keys of `lists`, starting at `from`. Each comes with the length of its list.
+    fn list_keys_from(&self, from: &str) -> impl Iterator<Item = (Arc<str>, u64)> {
+        let bounds = (Bound::Included(from), Bound::Unbounded);
+        let lists = self.lists.range::<str, _>(bounds);
+        lists.map(|(key, list)| (key.clone(), list.values.len() as u64))
     }
 }
 
 /// Returns how many of `strings` fit on one page. The first string always fits.
 fn count_fitting<'a>(strings: impl Iterator<Item = &'a Arc<str>>, max_count: usize, max_bytes: usize) -> usize {
+    let mut count = 0;
     let mut bytes = 0;
-    strings
-        .take(max_count.max(1))
-        .take_while(|text| {
-            let is_first = bytes == 0;
-            bytes += quoted_len(text);
-            is_first || bytes <= max_bytes
-        })
-        .count()
+    for text in strings.take(max_count.max(1)) {
+        bytes += quoted_len(text);
+        if count > 0 && bytes > max_bytes {
+            break;
+        }
+        count += 1;
+    }
+    count
 }

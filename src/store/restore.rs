@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use super::limits::{MAX_LIST_BYTES, MAX_LIST_VALUES, MAX_SESSIONS, SESSION_ANSWERS};
-use super::{List, SessionState, Store, memory_size};
+use super::{List, SessionState, Store, can_precede, memory_size};
 use crate::types::{
     ClientId, ClusterId, Disk, EntryId, Index, LOG_KEY, MAX_CLUSTER_SIZE, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES,
     NodeId, VALUE_BYTES,
@@ -23,8 +23,10 @@ pub struct Restore {
     /// The last entry that the snapshot covers.
     last: EntryId,
     store: Store,
-    /// The number and total length of the strings that the most recent entry added to the string log.
-    entry_totals: (usize, usize),
+    /// The number of strings that the most recent entry added to the string log.
+    entry_string_count: usize,
+    /// The total length of those strings.
+    entry_bytes: usize,
 }
 
 impl Restore {
@@ -34,9 +36,10 @@ impl Restore {
         if evicted_through > last.index {
             return Err(format!("sessions used at {evicted_through} are evicted, but the last entry is {last}"));
         }
+
         let mut store = Store { last_applied: last.index, ..Store::default() };
         store.sessions.evicted_through = evicted_through;
-        Ok(Restore { last, store, entry_totals: (0, 0) })
+        Ok(Restore { last, store, entry_string_count: 0, entry_bytes: 0 })
     }
 
     /// Sets the cluster id.
@@ -50,10 +53,14 @@ impl Restore {
         if disk.since != EntryId::ZERO {
             self.check_covered(disk.since)?;
         }
-        let is_ascending = self.store.identity.disks.keys().next_back().is_none_or(|previous| *previous < node);
-        if !is_ascending || !(1..=MAX_CLUSTER_SIZE).contains(&node.0) {
+
+        let previous_node = self.store.identity.disks.keys().next_back();
+        let is_out_of_order = previous_node.is_some_and(|previous| *previous >= node);
+        let is_valid_node = (1..=MAX_CLUSTER_SIZE).contains(&node.0);
+        if is_out_of_order || !is_valid_node {
             return Err(format!("{node} is out of order"));
         }
+
         self.store.identity.disks.insert(node, disk);
         Ok(())
     }
@@ -61,15 +68,23 @@ impl Restore {
     /// Adds the next string of the string log.
     pub fn string(&mut self, id: EntryId, text: Arc<str>) -> Result<(), String> {
         self.check_covered(id)?;
+
         let previous = self.store.strings.last().map_or(EntryId::ZERO, |(id, _)| *id);
-        if id != previous && !can_precede(previous, id) {
-            return Err(format!("a string of {id} after one of {previous}"));
+        let starts_new_entry = id != previous;
+        if starts_new_entry {
+            if !can_precede(previous, id) {
+                return Err(format!("a string of {id} after one of {previous}"));
+            }
+            self.entry_string_count = 0;
+            self.entry_bytes = 0;
         }
-        let (count, bytes) = if id == previous { self.entry_totals } else { (0, 0) };
-        self.entry_totals = (count + 1, bytes + text.len());
-        if self.entry_totals.0 > MAX_VALUES || self.entry_totals.1 > MAX_TEXT_BYTES {
+
+        self.entry_string_count += 1;
+        self.entry_bytes += text.len();
+        if self.entry_string_count > MAX_VALUES || self.entry_bytes > MAX_TEXT_BYTES {
             return Err(format!("entry {id} has more than {MAX_VALUES} strings or {MAX_TEXT_BYTES} bytes"));
         }
+
         self.store.strings.push(id, text);
         Ok(())
     }
@@ -77,32 +92,39 @@ impl Restore {
     /// Adds the next key, with an empty list.
     pub fn key(&mut self, key: Arc<str>, changed: EntryId) -> Result<(), String> {
         self.check_covered(changed)?;
+
         if key.is_empty() || key.len() > MAX_KEY_BYTES {
             return Err(format!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len()));
         }
         if &*key == LOG_KEY {
             return Err(format!("the key {LOG_KEY:?} is reserved for the log"));
         }
-        if self.store.lists.keys().next_back().is_some_and(|previous| *previous >= key) {
+
+        let previous_key = self.store.lists.keys().next_back();
+        if previous_key.is_some_and(|previous| *previous >= key) {
             return Err(format!("the key {key:?} is out of order"));
         }
+
         self.store.memory_bytes += memory_size(&key, 0, 0);
-        self.store.lists.insert(key, Arc::new(List { values: Vec::new(), bytes: 0, changed }));
+        let empty_list = List { values: Vec::new(), bytes: 0, changed };
+        self.store.lists.insert(key, Arc::new(empty_list));
         Ok(())
     }
 
     /// Appends a string to the list of the most recently added key.
     pub fn value(&mut self, text: Arc<str>) -> Result<(), String> {
-        let Some(mut last) = self.store.lists.last_entry() else {
+        let Some(mut last_list) = self.store.lists.last_entry() else {
             return Err("a string before the first key".to_owned());
         };
-        let list = Arc::make_mut(last.get_mut());
+        let list = Arc::make_mut(last_list.get_mut());
+
         // `VALUE_BYTES` is the fixed overhead per string.
         self.store.memory_bytes += VALUE_BYTES + text.len();
         list.bytes += text.len();
         list.values.push(text);
+
         if list.values.len() > MAX_LIST_VALUES || list.bytes > MAX_LIST_BYTES {
-            let key = last.key();
+            let key = last_list.key();
             return Err(format!(
                 "the list of {key:?} has more than {MAX_LIST_VALUES} strings or {MAX_LIST_BYTES} bytes"
             ));
@@ -113,42 +135,40 @@ impl Restore {
     /// Adds the next session.
     pub fn session(&mut self, client: ClientId, state: SessionState) -> Result<(), String> {
         let sessions = &mut self.store.sessions;
-        if sessions.states.keys().next_back().is_some_and(|previous| *previous >= client) {
+        let previous_client = sessions.states.keys().next_back();
+        if previous_client.is_some_and(|previous| *previous >= client) {
             return Err(format!("session {client} is out of order"));
         }
         if sessions.states.len() == MAX_SESSIONS {
             return Err(format!("more than {MAX_SESSIONS} sessions"));
         }
-        let expected = usize::try_from(state.last_seq).unwrap_or(usize::MAX).min(SESSION_ANSWERS);
-        if expected == 0 || state.answers.len() != expected {
-            let (actual, last_seq) = (state.answers.len(), state.last_seq);
+
+        let last_answer = check_answers(client, &state, self.last)?;
+
+        let last_used = state.last_used;
+        let is_in_range = (last_answer.index..=self.last.index).contains(&last_used);
+        let should_be_evicted = last_used <= sessions.evicted_through;
+        if !is_in_range || should_be_evicted {
             return Err(format!(
-                "session {client} has {actual} answers, through number {last_seq} there are {expected}"
+                "session {client} was used last at {last_used}, after {last_answer}, and is not evicted"
             ));
         }
-        // `born` is an index that was committed before the session was created, so it precedes all its entries.
-        let mut previous = EntryId { index: client.born, term: 0 };
-        for id in &state.answers {
-            if !can_precede(previous, *id) || !is_in_log(*id, self.last) {
-                return Err(format!("session {client} has the answer {id} after {previous}"));
-            }
-            previous = *id;
-        }
-        let last_used = state.last_used;
-        if last_used < previous.index || last_used > self.last.index || last_used <= sessions.evicted_through {
-            return Err(format!("session {client} was used last at {last_used}, after {previous}, and is not evicted"));
-        }
-        if let Some(other) = sessions.by_last_used.insert(last_used, client) {
+
+        // An entry has at most one session, so no two sessions can have the same `last_used`.
+        let replaced = sessions.by_last_used.insert(last_used, client);
+        if let Some(other) = replaced {
             return Err(format!("sessions {other} and {client} were both used last at {last_used}"));
         }
+
         sessions.states.insert(client, state);
         Ok(())
     }
 
     /// Returns the store. Fails if sessions were evicted although the session table is not full.
     pub fn finish(self) -> Result<Store, String> {
-        let (count, evicted) = (self.store.session_states().len(), self.store.evicted_through());
-        if evicted > 0 && count != MAX_SESSIONS {
+        let count = self.store.session_states().len();
+        let has_evicted_sessions = self.store.evicted_through() > 0;
+        if has_evicted_sessions && count != MAX_SESSIONS {
             return Err(format!("sessions are evicted beyond {MAX_SESSIONS}, but there are {count}"));
         }
         Ok(self.store)
@@ -156,16 +176,40 @@ impl Restore {
 
     /// Fails if `id` cannot be an entry that the snapshot covers.
     fn check_covered(&self, id: EntryId) -> Result<(), String> {
-        if is_in_log(id, self.last) { Ok(()) } else { Err(format!("{id} in a snapshot through {}", self.last)) }
+        if !is_in_log(id, self.last) {
+            return Err(format!("{id} in a snapshot through {}", self.last));
+        }
+        Ok(())
     }
+}
+
+/// Checks the number and the order of a session's answers, in a snapshot through `last`. Returns the last answer.
+fn check_answers(client: ClientId, state: &SessionState, last: EntryId) -> Result<EntryId, String> {
+    // Each request has an answer, until the cache is full. A session exists only after its first request.
+    let last_seq = state.last_seq;
+    let expected = last_seq.min(SESSION_ANSWERS as u64);
+    let actual = state.answers.len() as u64;
+    if expected == 0 || actual != expected {
+        return Err(format!("session {client} has {actual} answers, through number {last_seq} there are {expected}"));
+    }
+
+    // `born` is an index that was committed before the session was created, so it precedes all its entries.
+    let mut previous = EntryId { index: client.born, term: 0 };
+    for &id in &state.answers {
+        if !can_precede(previous, id) || !is_in_log(id, last) {
+            return Err(format!("session {client} has the answer {id} after {previous}"));
+        }
+        previous = id;
+    }
+    Ok(previous)
 }
 
 /// Returns whether `id` can be an entry of a log that ends with `last`.
 fn is_in_log(id: EntryId, last: EntryId) -> bool {
-    id == last || (id.index > 0 && id.term > 0 && can_precede(id, last))
-}
+    if id == last {
+        return true;
+    }
 
-/// Returns whether `later` can come after `earlier` in the same log.
-fn can_precede(earlier: EntryId, later: EntryId) -> bool {
-    earlier.index < later.index && earlier.term <= later.term
+    let is_real_entry = id.index > 0 && id.term > 0;
+    is_real_entry && can_precede(id, last)
 }

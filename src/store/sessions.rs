@@ -40,6 +40,46 @@ pub struct SessionState {
     pub last_used: Index,
 }
 
+impl SessionState {
+    /// Returns the result for a retry of request `seq`, which must be at most `last_seq`.
+    fn result_of_retry(&self, seq: u64) -> Applied {
+        // The last answer belongs to `last_seq`, so count back from the end.
+        let age = usize::try_from(self.last_seq - seq).unwrap_or(usize::MAX);
+        match self.answers.iter().rev().nth(age) {
+            Some(&id) if self.full.contains(&id.index) => Applied::Full { id },
+            Some(&id) => Applied::Repeated(id),
+            // The request was handled earlier, but its result is no longer cached.
+            None => Applied::Forgotten,
+        }
+    }
+
+    /// Caches the result of entry `id`. If the cache is full, it replaces the oldest result.
+    fn cache_result(&mut self, id: EntryId, result: Applied) {
+        if self.answers.len() == SESSION_ANSWERS {
+            self.forget_oldest_result();
+        }
+
+        self.answers.push_back(id);
+        if matches!(result, Applied::Full { .. }) {
+            self.full.insert(id.index);
+        }
+    }
+
+    fn forget_oldest_result(&mut self) {
+        let Some(oldest) = self.answers.pop_front() else { return };
+        self.full.remove(&oldest.index);
+    }
+}
+
+/// What the store must do with a request.
+pub(super) enum Decision {
+    /// Apply it, because it is the next request of its session.
+    Apply,
+    /// Do not apply it, and give the client this result.
+    Skip(Applied),
+}
+
+/// All sessions that have not been evicted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sessions {
     pub(super) states: BTreeMap<ClientId, SessionState>,
@@ -51,21 +91,11 @@ pub(super) struct Sessions {
 }
 
 impl Sessions {
-    /// Checks the sequence number of the request in entry `id`, and marks its session as used. Returns `None` if the
-    /// request should be applied, and otherwise the result for the client.
-    pub(super) fn check(&mut self, id: EntryId, session: Session) -> Option<Applied> {
+    /// Checks the sequence number of the request in entry `id`, and marks its session as used.
+    pub(super) fn check(&mut self, id: EntryId, session: Session) -> Decision {
         let Session { client, seq } = session;
-        let Some(state) = self.states.get_mut(&client) else {
-            // `born` must precede all entries of its session. Otherwise the session id is forged, or comes from another
-            // cluster.
-            return if client.born < self.evicted_through || client.born >= id.index {
-                Some(Applied::Expired)
-            } else if seq != 1 {
-                Some(Applied::Gap { expected: 1 })
-            } else {
-                None
-            };
-        };
+        let Some(state) = self.states.get_mut(&client) else { return self.check_unknown(id, session) };
+
         // Retries and out-of-order requests also count as use, because they show that the client is alive.
         self.by_last_used.remove(&state.last_used);
         state.last_used = id.index;
@@ -73,23 +103,34 @@ impl Sessions {
 
         let expected = state.last_seq + 1;
         if seq == expected {
-            return None;
-        }
-        if seq == 0 || seq > expected {
-            return Some(Applied::Gap { expected });
-        }
-        let age = usize::try_from(state.last_seq - seq).unwrap_or(usize::MAX);
-        match state.answers.iter().rev().nth(age) {
-            Some(&id) if state.full.contains(&id.index) => Some(Applied::Full { id }),
-            Some(&id) => Some(Applied::Repeated(id)),
-            // The request was handled earlier, but its result is no longer cached.
-            None => Some(Applied::Forgotten),
+            Decision::Apply
+        } else if seq == 0 || seq > expected {
+            Decision::Skip(Applied::Gap { expected })
+        } else {
+            Decision::Skip(state.result_of_retry(seq))
         }
     }
 
-    /// Records that entry `id` handled the session's next request, and whether it hit a size limit. Evicts the least
-    /// recently used session if there are too many.
-    pub(super) fn record(&mut self, id: EntryId, session: Session, is_full: bool) {
+    /// Checks a request whose session is not in `states`. Only the first request of a new session is applied.
+    fn check_unknown(&self, id: EntryId, session: Session) -> Decision {
+        let born = session.client.born;
+        let may_be_evicted = born < self.evicted_through;
+        // `born` must precede all entries of its session. Otherwise the session id is forged, or comes from another
+        // cluster.
+        let is_impossible = born >= id.index;
+
+        if may_be_evicted || is_impossible {
+            Decision::Skip(Applied::Expired)
+        } else if session.seq == 1 {
+            Decision::Apply
+        } else {
+            Decision::Skip(Applied::Gap { expected: 1 })
+        }
+    }
+
+    /// Records that entry `id` handled the session's next request, with `result`. Evicts the least recently used
+    /// session if there are too many.
+    pub(super) fn record(&mut self, id: EntryId, session: Session, result: Applied) {
         let state = self.states.entry(session.client).or_insert_with(|| SessionState {
             last_seq: 0,
             answers: VecDeque::new(),
@@ -97,21 +138,17 @@ impl Sessions {
             last_used: id.index,
         });
         state.last_seq = session.seq;
-        if state.answers.len() == SESSION_ANSWERS
-            && let Some(oldest) = state.answers.pop_front()
-        {
-            state.full.remove(&oldest.index);
-        }
-        state.answers.push_back(id);
-        if is_full {
-            state.full.insert(id.index);
-        }
+        state.cache_result(id, result);
         self.by_last_used.insert(id.index, session.client);
-        if self.states.len() > MAX_SESSIONS
-            && let Some((last_used, client)) = self.by_last_used.pop_first()
-        {
-            self.states.remove(&client);
-            self.evicted_through = self.evicted_through.max(last_used);
+
+        if self.states.len() > MAX_SESSIONS {
+            self.evict_least_recently_used();
         }
+    }
+
+    fn evict_least_recently_used(&mut self) {
+        let Some((last_used, client)) = self.by_last_used.pop_first() else { return };
+        self.states.remove(&client);
+        self.evicted_through = self.evicted_through.max(last_used);
     }
 }

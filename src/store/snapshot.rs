@@ -53,10 +53,16 @@ const VERSION: &str = "2";
 /// Output is buffered until it reaches this size.
 const WRITE_BYTES: usize = 64 * 1024;
 
-// Every line must fit in `MAX_LINE_BYTES`. Escaping expands a byte to at most six. A session has up to
-// `SESSION_ANSWERS` cached results, each of at most 39 bytes: ` full=` and an id with two 16-digit numbers.
-const _: () = assert!(6 * (MAX_TEXT_BYTES + MAX_KEY_BYTES) + 256 <= MAX_LINE_BYTES);
-const _: () = assert!(SESSION_ANSWERS * 39 + 256 <= MAX_LINE_BYTES);
+/// Escaping expands a byte to at most this many.
+const MAX_ESCAPED_BYTES: usize = 6;
+/// The maximum length of a session's cached result: ` full=` and an id with two 16-digit numbers.
+const MAX_ANSWER_BYTES: usize = 39;
+/// Enough room for the other words and numbers of a line.
+const LINE_OVERHEAD_BYTES: usize = 256;
+
+// Every line must fit in `MAX_LINE_BYTES`.
+const _: () = assert!(MAX_ESCAPED_BYTES * (MAX_TEXT_BYTES + MAX_KEY_BYTES) + LINE_OVERHEAD_BYTES <= MAX_LINE_BYTES);
+const _: () = assert!(SESSION_ANSWERS * MAX_ANSWER_BYTES + LINE_OVERHEAD_BYTES <= MAX_LINE_BYTES);
 
 /// An error in reading a snapshot.
 #[derive(Debug)]
@@ -82,43 +88,76 @@ impl std::error::Error for SnapshotError {}
 /// that entry. Does not sync.
 pub fn write(store: &Store, last: EntryId, sum: u32, out: &mut impl Write) -> io::Result<SnapshotMeta> {
     assert_eq!(store.last_applied(), last.index, "the store is not the one through {last}");
+
     let mut writer = SnapshotWriter { out, buffer: String::new(), lines: 0, bytes: 0, crc: 0 };
-    let Identity { cluster, disks } = store.identity();
+    write_header(&mut writer, store, last, sum)?;
+    write_items(&mut writer, store)?;
+    writer.finish()?;
+
+    Ok(SnapshotMeta { last, sum, bytes: writer.bytes, crc: writer.crc })
+}
+
+fn write_header(writer: &mut SnapshotWriter<impl Write>, store: &Store, last: EntryId, sum: u32) -> io::Result<()> {
+    let evicted = store.evicted_through();
+    let clusters = if store.identity().cluster.is_some() { 1 } else { 0 };
+    let disks = store.identity().disks.len();
+    let strings = store.strings().len();
+    let keys = store.lists().len();
+    let sessions = store.session_states().len();
+
     writer.write_line(format_args!(
-        "snapshot {VERSION} last={last} sum={sum:08x} evicted={} clusters={} disks={} strings={} keys={} sessions={}",
-        store.evicted_through(),
-        u64::from(cluster.is_some()),
-        disks.len(),
-        store.strings().len(),
-        store.lists().len(),
-        store.session_states().len()
-    ))?;
-    cluster.iter().try_for_each(|cluster| writer.write_line(format_args!("cluster={cluster}")))?;
+        "snapshot {VERSION} last={last} sum={sum:08x} evicted={evicted} clusters={clusters} disks={disks} \
+         strings={strings} keys={keys} sessions={sessions}"
+    ))
+}
+
+/// Writes all lines between the header and the last line.
+fn write_items(writer: &mut SnapshotWriter<impl Write>, store: &Store) -> io::Result<()> {
+    let Identity { cluster, disks } = store.identity();
+    if let Some(cluster) = cluster {
+        writer.write_line(format_args!("cluster={cluster}"))?;
+    }
     for (node, Disk { id, since }) in disks {
         writer.write_line(format_args!("disk {node} disk={id} since={since}"))?;
     }
+
     for (id, text) in store.strings().iter() {
         writer.buffer.push_str("string ");
         push_id(&mut writer.buffer, *id);
         writer.end_line_quoted(text)?;
     }
+
     for (key, list) in store.lists() {
-        let (key, changed, values) = (quote(key), list.changed(), list.values().len());
-        writer.write_line(format_args!("key {key} changed={changed} values={values}"))?;
+        let quoted_key = quote(key);
+        let changed = list.changed();
+        let value_count = list.values().len();
+        writer.write_line(format_args!("key {quoted_key} changed={changed} values={value_count}"))?;
+
         for value in list.values() {
             writer.buffer.push_str("value");
             writer.end_line_quoted(value)?;
         }
     }
+
     for (client, state) in store.session_states() {
-        let format_id = |id: &EntryId| format!(" {}{id}", if state.full.contains(&id.index) { "full=" } else { "" });
-        let (last, used, answers) = (state.last_seq, state.last_used, state.answers.iter().map(format_id));
-        writer.write_line(format_args!("session {client} last={last} used={used}{}", answers.collect::<String>()))?;
+        let SessionState { last_seq, last_used, .. } = state;
+        let answers = format_answers(state);
+        writer.write_line(format_args!("session {client} last={last_seq} used={last_used}{answers}"))?;
     }
-    let (bytes, crc) = writer.finish()?;
-    Ok(SnapshotMeta { last, sum, bytes, crc })
+    Ok(())
 }
 
+/// Formats the cached results of a session, each with a leading space.
+fn format_answers(state: &SessionState) -> String {
+    let mut text = String::new();
+    for id in &state.answers {
+        let prefix = if state.full.contains(&id.index) { "full=" } else { "" };
+        text.push_str(&format!(" {prefix}{id}"));
+    }
+    text
+}
+
+/// Buffers the lines of a snapshot, and keeps their count and checksum.
 struct SnapshotWriter<'a, W> {
     out: &'a mut W,
     /// Buffered output, which may end in a partial line.
@@ -146,7 +185,11 @@ impl<W: Write> SnapshotWriter<'_, W> {
     fn end_line(&mut self) -> io::Result<()> {
         self.buffer.push('\n');
         self.lines += 1;
-        if self.buffer.len() < WRITE_BYTES { Ok(()) } else { self.flush() }
+
+        if self.buffer.len() >= WRITE_BYTES {
+            self.flush()?;
+        }
+        Ok(())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -157,68 +200,84 @@ impl<W: Write> SnapshotWriter<'_, W> {
         Ok(())
     }
 
-    /// Writes the last line, and returns the length and CRC-32 of the whole snapshot.
-    fn finish(mut self) -> io::Result<(u64, u32)> {
+    /// Writes the last line, and flushes the output.
+    fn finish(&mut self) -> io::Result<()> {
+        // The last line has the CRC-32 of all other lines, and only a flush updates `crc`.
         self.flush()?;
-        let (lines, crc) = (self.lines + 1, self.crc);
+
+        let lines = self.lines + 1;
+        let crc = self.crc;
         self.write_line(format_args!("end lines={lines} crc={crc:08x}"))?;
+
         self.flush()?;
-        self.out.flush()?;
-        Ok((self.bytes, self.crc))
+        self.out.flush()
     }
 }
 
 /// Reads a snapshot up to the end of the input. Rejects anything that [`write()`] cannot have produced.
 pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, Store), SnapshotError> {
     let mut reader = SnapshotReader { input, line: Vec::new(), lines: 0, bytes: 0, crc: 0, crc_before_line: 0 };
-    let header = reader.item(read_header)?;
-    let mut restore = reader.with_line_number(Restore::new(header.last, header.evicted))?;
-    if header.clusters > 1 {
-        return reader.with_line_number(Err("a store is of one cluster".to_owned()));
-    }
-    for _ in 0..header.clusters {
-        restore.cluster(reader.item(|tokens| tokens.field("cluster="))?);
-    }
-    for _ in 0..header.disks {
-        let (node, disk) = reader.item(read_disk)?;
-        reader.with_line_number(restore.disk(node, disk))?;
-    }
-    for _ in 0..header.strings {
-        let (id, text) = reader.item(read_string)?;
-        reader.with_line_number(restore.string(id, text))?;
-    }
-    for _ in 0..header.keys {
-        let (key, changed, value_count) = reader.item(read_key_line)?;
-        reader.with_line_number(restore.key(key, changed))?;
-        for _ in 0..value_count {
-            let value = reader.item(|tokens| {
-                tokens.literal("value")?;
-                read_text(tokens)
-            })?;
-            reader.with_line_number(restore.value(value))?;
-        }
-    }
-    for _ in 0..header.sessions {
-        let (client, state) = reader.item(read_session)?;
-        reader.with_line_number(restore.session(client, state))?;
-    }
-    let store = reader.with_line_number(restore.finish())?;
-    let (lines, crc) = reader.item(|tokens| {
-        tokens.literal("end")?;
-        Ok((tokens.field("lines=")?, tokens.field("crc=")?))
-    })?;
-    if (lines, crc) != (reader.lines, reader.crc_before_line) {
-        let (line_count, checksum) = (reader.lines, reader.crc_before_line);
-        return reader.with_line_number(Err(format!("expected {line_count} lines and the CRC-32 {checksum:08x}")));
+    let header = reader.parse_line(read_header)?;
+    let store = read_items(&mut reader, &header)?;
+
+    let end = reader.parse_line(read_end_line)?;
+    let expected_lines = reader.lines;
+    let expected_crc = reader.crc_before_line;
+    if end.lines != expected_lines || end.crc != expected_crc {
+        return Err(reader.error(format!("expected {expected_lines} lines and the CRC-32 {expected_crc:08x}")));
     }
     reader.expect_eof()?;
-    let Header { last, sum, .. } = header;
-    Ok((SnapshotMeta { last, sum, bytes: reader.bytes, crc: reader.crc }, store))
+
+    let meta = SnapshotMeta { last: header.last, sum: header.sum, bytes: reader.bytes, crc: reader.crc };
+    Ok((meta, store))
 }
 
+/// Reads the items that `header` announces, and builds a store from them.
+fn read_items(reader: &mut SnapshotReader<impl BufRead>, header: &Header) -> Result<Store, SnapshotError> {
+    let mut restore = Restore::new(header.last, header.evicted).map_err(|why| reader.error(why))?;
+
+    if header.clusters > 1 {
+        return Err(reader.error("a store is of one cluster"));
+    }
+    if header.clusters == 1 {
+        let cluster = reader.parse_line(|tokens| tokens.field("cluster="))?;
+        restore.cluster(cluster);
+    }
+
+    for _ in 0..header.disks {
+        let (node, disk) = reader.parse_line(read_disk_line)?;
+        restore.disk(node, disk).map_err(|why| reader.error(why))?;
+    }
+
+    for _ in 0..header.strings {
+        let (id, text) = reader.parse_line(read_string_line)?;
+        restore.string(id, text).map_err(|why| reader.error(why))?;
+    }
+
+    for _ in 0..header.keys {
+        let KeyLine { key, changed, value_count } = reader.parse_line(read_key_line)?;
+        restore.key(key, changed).map_err(|why| reader.error(why))?;
+
+        for _ in 0..value_count {
+            let value = reader.parse_line(read_value_line)?;
+            restore.value(value).map_err(|why| reader.error(why))?;
+        }
+    }
+
+    for _ in 0..header.sessions {
+        let (client, state) = reader.parse_line(read_session_line)?;
+        restore.session(client, state).map_err(|why| reader.error(why))?;
+    }
+
+    restore.finish().map_err(|why| reader.error(why))
+}
+
+/// Reads the lines of a snapshot, and keeps their count and checksum.
 struct SnapshotReader<'a, R> {
     input: &'a mut R,
+    /// The current line, without the newline.
     line: Vec<u8>,
+    /// The number of lines so far, including the current one.
     lines: u64,
     /// The length and CRC-32 of the input read so far.
     bytes: u64,
@@ -229,39 +288,48 @@ struct SnapshotReader<'a, R> {
 
 impl<R: BufRead> SnapshotReader<'_, R> {
     /// Reads the next line and parses it with `parse`, which must consume all of it.
-    fn item<T>(&mut self, parse: impl FnOnce(&mut Tokens) -> Result<T, TextError>) -> Result<T, SnapshotError> {
+    fn parse_line<T>(&mut self, parse: impl FnOnce(&mut Tokens) -> Result<T, TextError>) -> Result<T, SnapshotError> {
         self.next_line()?;
-        let text = str::from_utf8(&self.line).map_err(|error| format!("byte {} is not UTF-8", error.valid_up_to()));
-        self.with_line_number(text.and_then(|text| {
-            let mut tokens = Tokens::new(text);
-            let item = parse(&mut tokens).and_then(|item| tokens.end().map(|()| item));
-            item.map_err(|error| error.0)
-        }))
+        let text = match str::from_utf8(&self.line) {
+            Ok(text) => text,
+            Err(error) => return Err(self.error(format!("byte {} is not UTF-8", error.valid_up_to()))),
+        };
+
+        let mut tokens = Tokens::new(text);
+        let item = parse(&mut tokens).map_err(|TextError(why)| self.error(why))?;
+        tokens.end().map_err(|TextError(why)| self.error(why))?;
+        Ok(item)
     }
 
-    /// Reads the next line into `self.line`, without the newline.
+    /// Reads the next line into `self.line`.
     fn next_line(&mut self) -> Result<(), SnapshotError> {
         self.line.clear();
         self.lines += 1;
-        let read_bytes = self.input.by_ref().take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut self.line);
-        self.bytes += read_bytes.map_err(SnapshotError::Io)? as u64;
-        (self.crc_before_line, self.crc) = (self.crc, crc32(self.crc, &self.line));
-        match self.line.pop_if(|byte| *byte == b'\n') {
-            Some(_) => Ok(()),
-            None if self.line.len() >= MAX_LINE_BYTES => {
-                self.with_line_number(Err(format!("the line is longer than {MAX_LINE_BYTES} bytes")))
-            }
-            None => self.with_line_number(Err("unexpected end of the file".to_owned())),
+
+        let mut limited_input = self.input.by_ref().take(MAX_LINE_BYTES as u64);
+        let length = limited_input.read_until(b'\n', &mut self.line).map_err(SnapshotError::Io)?;
+        self.bytes += length as u64;
+        self.crc_before_line = self.crc;
+        self.crc = crc32(self.crc, &self.line);
+
+        if self.line.ends_with(b"\n") {
+            self.line.pop();
+            Ok(())
+        } else if length >= MAX_LINE_BYTES {
+            Err(self.error(format!("the line is longer than {MAX_LINE_BYTES} bytes")))
+        } else {
+            Err(self.error("unexpected end of the file"))
         }
     }
 
-    /// Adds the current line number to an error.
-    fn with_line_number<T>(&self, result: Result<T, String>) -> Result<T, SnapshotError> {
-        result.map_err(|why| SnapshotError::Wrong { line: self.lines, why })
+    /// Creates an error about the current line.
+    fn error(&self, why: impl Into<String>) -> SnapshotError {
+        SnapshotError::Wrong { line: self.lines, why: why.into() }
     }
 
     fn expect_eof(&mut self) -> Result<(), SnapshotError> {
-        if self.input.fill_buf().map_err(SnapshotError::Io)?.is_empty() {
+        let rest = self.input.fill_buf().map_err(SnapshotError::Io)?;
+        if rest.is_empty() {
             return Ok(());
         }
         Err(SnapshotError::Wrong { line: self.lines + 1, why: "unexpected data after the last line".to_owned() })
@@ -284,6 +352,7 @@ struct Header {
 
 fn read_header(tokens: &mut Tokens) -> Result<Header, TextError> {
     tokens.literal("snapshot")?;
+
     let version = tokens.word("the version")?;
     if version != VERSION {
         // `disk/format.rs` upgrades local files, so a snapshot of another version must come from the leader.
@@ -293,6 +362,7 @@ fn read_header(tokens: &mut Tokens) -> Result<Header, TextError> {
         };
         return Err(tokens.error(format_args!("expected format {VERSION}, got {version}; {help}")));
     }
+
     Ok(Header {
         last: tokens.field("last=")?,
         sum: tokens.field("sum=")?,
@@ -305,16 +375,40 @@ fn read_header(tokens: &mut Tokens) -> Result<Header, TextError> {
     })
 }
 
-fn read_disk(tokens: &mut Tokens) -> Result<(NodeId, Disk), TextError> {
+fn read_disk_line(tokens: &mut Tokens) -> Result<(NodeId, Disk), TextError> {
     tokens.literal("disk")?;
     let node = tokens.value("the node")?;
-    Ok((node, Disk { id: tokens.field("disk=")?, since: tokens.field("since=")? }))
+    let id = tokens.field("disk=")?;
+    let since = tokens.field("since=")?;
+    Ok((node, Disk { id, since }))
 }
 
-fn read_string(tokens: &mut Tokens) -> Result<(EntryId, Arc<str>), TextError> {
+fn read_string_line(tokens: &mut Tokens) -> Result<(EntryId, Arc<str>), TextError> {
     tokens.literal("string")?;
     // A "real" id has an index and a term of at least 1.
-    Ok((read_real_id(tokens)?, read_text(tokens)?))
+    let id = read_real_id(tokens)?;
+    let text = read_text(tokens)?;
+    Ok((id, text))
+}
+
+struct KeyLine {
+    key: Arc<str>,
+    changed: EntryId,
+    /// The number of `value` lines that follow.
+    value_count: u64,
+}
+
+fn read_key_line(tokens: &mut Tokens) -> Result<KeyLine, TextError> {
+    tokens.literal("key")?;
+    let key = read_key(tokens)?;
+    let changed = tokens.field("changed=")?;
+    let value_count = tokens.field("values=")?;
+    Ok(KeyLine { key, changed, value_count })
+}
+
+fn read_value_line(tokens: &mut Tokens) -> Result<Arc<str>, TextError> {
+    tokens.literal("value")?;
+    read_text(tokens)
 }
 
 fn read_text(tokens: &mut Tokens) -> Result<Arc<str>, TextError> {
@@ -326,26 +420,41 @@ fn read_text(tokens: &mut Tokens) -> Result<Arc<str>, TextError> {
     Ok(Arc::from(&*text))
 }
 
-fn read_key_line(tokens: &mut Tokens) -> Result<(Arc<str>, EntryId, u64), TextError> {
-    tokens.literal("key")?;
-    Ok((read_key(tokens)?, tokens.field("changed=")?, tokens.field("values=")?))
-}
-
-fn read_session(tokens: &mut Tokens) -> Result<(ClientId, SessionState), TextError> {
+fn read_session_line(tokens: &mut Tokens) -> Result<(ClientId, SessionState), TextError> {
     tokens.literal("session")?;
     let client = tokens.value("the session")?;
-    let (last_seq, last_used) = (tokens.field("last=")?, tokens.field("used=")?);
-    let (mut answers, mut rejected) = (VecDeque::new(), BTreeSet::new());
+    let last_seq = tokens.field("last=")?;
+    let last_used = tokens.field("used=")?;
+
+    let mut answers = VecDeque::new();
+    let mut full = BTreeSet::new();
     while !tokens.is_empty() {
         let word = tokens.word("an answer")?;
-        let id = parse_entry_id(word.strip_prefix("full=").unwrap_or(word));
-        let id = id.ok_or_else(|| tokens.expected("an answer", "INDEX@TERM or full=INDEX@TERM", word))?;
-        if word.starts_with("full=") {
-            rejected.insert(id.index);
-        }
+        let id_text = word.strip_prefix("full=").unwrap_or(word);
+        let Some(id) = parse_entry_id(id_text) else {
+            return Err(tokens.expected("an answer", "INDEX@TERM or full=INDEX@TERM", word));
+        };
+
         answers.push_back(id);
+        if word.starts_with("full=") {
+            full.insert(id.index);
+        }
     }
-    Ok((client, SessionState { last_seq, answers, full: rejected, last_used }))
+
+    Ok((client, SessionState { last_seq, answers, full, last_used }))
+}
+
+/// The last line of a snapshot.
+struct EndLine {
+    lines: u64,
+    crc: u32,
+}
+
+fn read_end_line(tokens: &mut Tokens) -> Result<EndLine, TextError> {
+    tokens.literal("end")?;
+    let lines = tokens.field("lines=")?;
+    let crc = tokens.field("crc=")?;
+    Ok(EndLine { lines, crc })
 }
 
 #[cfg(test)]

@@ -18,20 +18,25 @@ type Item = (EntryId, Arc<str>);
 pub struct LogStrings {
     /// Every chunk but the last is full, and none is empty.
     chunks: Vec<Arc<Vec<Item>>>,
+    /// The total length of the strings.
     bytes: u64,
 }
 
 impl LogStrings {
     pub(super) fn push(&mut self, id: EntryId, text: Arc<str>) {
         self.bytes += text.len() as u64;
-        match self.chunks.last_mut().filter(|chunk| chunk.len() < CHUNK_LEN) {
-            Some(chunk) => Arc::make_mut(chunk).push((id, text)),
-            None => self.chunks.push(Arc::new(vec![(id, text)])),
+
+        let item = (id, text);
+        match self.chunks.last_mut() {
+            // `make_mut` copies the chunk if a clone shares it.
+            Some(chunk) if chunk.len() < CHUNK_LEN => Arc::make_mut(chunk).push(item),
+            _ => self.chunks.push(Arc::new(vec![item])),
         }
     }
 
     pub fn len(&self) -> usize {
-        self.chunks.last().map_or(0, |last| (self.chunks.len() - 1) * CHUNK_LEN + last.len())
+        let Some((last_chunk, full_chunks)) = self.chunks.split_last() else { return 0 };
+        full_chunks.len() * CHUNK_LEN + last_chunk.len()
     }
 
     /// Returns the total length of the strings in bytes.
@@ -49,8 +54,16 @@ impl LogStrings {
 
     /// Iterates over the strings, starting at the zero-based `position`.
     pub fn iter_from(&self, position: usize) -> impl Iterator<Item = &Item> {
-        let chunks = self.chunks.get(position / CHUNK_LEN..).unwrap_or_default();
-        chunks.iter().flat_map(|chunk| chunk.iter()).skip(position % CHUNK_LEN)
+        let first_chunk = position / CHUNK_LEN;
+        let offset_in_chunk = position % CHUNK_LEN;
+
+        let chunks = self.chunks.get(first_chunk..).unwrap_or_default();
+        chunks.iter().flat_map(|chunk| chunk.iter()).skip(offset_in_chunk)
+    }
+
+    /// Like [`Self::iter_from`], but without the entry ids.
+    pub(super) fn texts_from(&self, position: usize) -> impl Iterator<Item = &Arc<str>> {
+        self.iter_from(position).map(|(_, text)| text)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Item> {
@@ -60,16 +73,29 @@ impl LogStrings {
     /// Returns whether `earlier` is a prefix of this list. Compares only the last `CHUNK_LEN` strings of `earlier`.
     /// That is enough, because each string carries its entry id, and Raft logs that have diverged never match again.
     pub(super) fn starts_with(&self, earlier: &LogStrings) -> bool {
-        let start = earlier.len().saturating_sub(CHUNK_LEN);
-        self.iter_from(start).take(earlier.len() - start).eq(earlier.iter_from(start))
+        let count = earlier.len().min(CHUNK_LEN);
+        let start = earlier.len() - count;
+
+        let own_strings = self.iter_from(start).take(count);
+        own_strings.eq(earlier.iter_from(start))
+    }
+
+    /// Returns the index of the entry that added the string at `position`.
+    pub(super) fn index_at(&self, position: usize) -> Option<Index> {
+        let (id, _) = self.iter_from(position).next()?;
+        Some(id.index)
     }
 
     /// Returns the position of the first string whose entry index is at least `index`, or the length if there is none.
     pub fn position_of(&self, index: Index) -> usize {
         let is_before = |(id, _): &Item| id.index < index;
-        let i = self.chunks.partition_point(|chunk| chunk.last().is_some_and(is_before));
-        let position = self.chunks.get(i).map(|chunk| i * CHUNK_LEN + chunk.partition_point(is_before));
-        position.unwrap_or(self.len())
+
+        // Two binary searches: first for the chunk, and then within it.
+        let chunks_before = self.chunks.partition_point(|chunk| chunk.last().is_some_and(is_before));
+        let Some(chunk) = self.chunks.get(chunks_before) else { return self.len() };
+        let offset_in_chunk = chunk.partition_point(is_before);
+
+        chunks_before * CHUNK_LEN + offset_in_chunk
     }
 }
 
