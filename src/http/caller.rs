@@ -17,6 +17,9 @@ use super::error::reject;
 use super::{Head, HttpError};
 use crate::text::shorten;
 
+/// The length of the highest port number, 65535.
+const MAX_PORT_DIGITS: usize = 5;
+
 /// Checks the Host and Origin headers. `names` are the server's host names besides localhost, and `help` is the hint in
 /// the error for an unknown host.
 pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), HttpError> {
@@ -24,46 +27,76 @@ pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), 
         let host = shorten(&head.host);
         return reject(421, format!("unknown host name {host} in the Host header; help: {help}"));
     }
-    // Behind a TLS proxy, the page's origin starts with https, but has the same host and port.
-    let allowed = ["http", "https"].map(|scheme| format!("{scheme}://{}", head.host));
-    match head.header_values("origin").find(|origin| !allowed.iter().any(|url| url.eq_ignore_ascii_case(origin))) {
-        None => Ok(()),
-        Some(origin) => reject(
-            403,
-            format!(
-                "requests from Origin {} are not allowed, expected {}; help: a proxy must forward the Host header",
-                shorten(origin),
-                allowed[0]
-            ),
-        ),
-    }
+
+    check_origin(head)
 }
 
+/// Returns true if Host is an IP address, localhost or one of `names`, with an optional port.
 fn has_allowed_host(head: &Head, names: &[impl Borrow<str>]) -> bool {
+    // Host is optional in HTTP/1.0 (`head.old`), which no browser uses.
+    if head.old && head.host.is_empty() {
+        return true;
+    }
+
     let (name, port) = match head.host.rsplit_once(':') {
         // The colons in `[::1]` do not separate a port.
         Some((name, port)) if !port.ends_with(']') => (name, port),
         _ => (head.host.as_str(), ""),
     };
-    let v6 = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
-    let is_address = v6.map_or(name.parse::<Ipv4Addr>().is_ok(), |name| name.parse::<Ipv6Addr>().is_ok());
-    let is_known = || names.iter().map(Borrow::borrow).chain(["localhost"]).any(|host| host.eq_ignore_ascii_case(name));
-    // Host is optional in HTTP/1.0 (`head.old`), which no browser uses.
-    (head.old && head.host.is_empty())
-        || (port.len() <= 5 && port.bytes().all(|byte| byte.is_ascii_digit()) && (is_address || is_known()))
+    let is_valid_port = port.len() <= MAX_PORT_DIGITS && port.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_valid_port {
+        return false;
+    }
+
+    if is_ip_address(name) || name.eq_ignore_ascii_case("localhost") {
+        return true;
+    }
+    names.iter().any(|known| name.eq_ignore_ascii_case(known.borrow()))
+}
+
+/// Returns true for an IPv4 address, or an IPv6 address in brackets.
+fn is_ip_address(name: &str) -> bool {
+    let in_brackets = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    match in_brackets {
+        Some(address) => address.parse::<Ipv6Addr>().is_ok(),
+        None => name.parse::<Ipv4Addr>().is_ok(),
+    }
+}
+
+/// Rejects a request with an Origin other than this server.
+fn check_origin(head: &Head) -> Result<(), HttpError> {
+    let http_origin = format!("http://{}", head.host);
+    // Behind a TLS proxy, the page's origin starts with https, but has the same host and port.
+    let https_origin = format!("https://{}", head.host);
+
+    for origin in head.header_values("origin") {
+        let is_this_server = origin.eq_ignore_ascii_case(&http_origin) || origin.eq_ignore_ascii_case(&https_origin);
+        if !is_this_server {
+            let reason = format!(
+                "requests from Origin {} are not allowed, expected {http_origin}; help: a proxy must forward the Host \
+                 header",
+                shorten(origin)
+            );
+            return reject(403, reason);
+        }
+    }
+    Ok(())
 }
 
 /// Rejects a request whose media type is not `expected`.
 pub fn check_content_type(head: &Head, expected: &str) -> Result<(), HttpError> {
-    let header = head.single_header("content-type")?;
-    let media_type = header.map(|header| header.split(';').next().unwrap_or_default().trim());
-    match media_type {
-        Some(media_type) if media_type.eq_ignore_ascii_case(expected) => Ok(()),
-        _ => {
-            let got = header.map_or("none".to_string(), shorten);
-            reject(415, format!("Content-Type: expected {expected}, got {got} (curl -H 'Content-Type: {expected}')"))
-        }
-    }
+    let got = match head.single_header("content-type")? {
+        Some(header) if media_type(header).eq_ignore_ascii_case(expected) => return Ok(()),
+        Some(header) => shorten(header),
+        None => "none".to_string(),
+    };
+    reject(415, format!("Content-Type: expected {expected}, got {got} (curl -H 'Content-Type: {expected}')"))
+}
+
+/// Returns a Content-Type without its parameters: `text/xml` for `text/xml; charset=utf-8`.
+fn media_type(content_type: &str) -> &str {
+    let before_parameters = content_type.split(';').next().unwrap_or_default();
+    before_parameters.trim()
 }
 
 #[cfg(test)]

@@ -2,30 +2,53 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
+
+/// The days of the week, starting with that of 1 January 1970.
+const WEEKDAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
+const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+
 /// Returns the current time in the form `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110 §5.6.7).
 pub fn now() -> String {
-    format_date(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()))
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    format_date(since_epoch.as_secs())
 }
 
 /// Formats a Unix timestamp.
 fn format_date(seconds: u64) -> String {
-    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let weekday = DAYS[(seconds / 86_400 % 7) as usize];
-    let leap_days = |y: u64| u64::from(y.is_multiple_of(4) && (!y.is_multiple_of(100) || y.is_multiple_of(400)));
-    let (mut year, mut day) = (1970, seconds / 86_400);
-    while day >= 365 + leap_days(year) {
-        day -= 365 + leap_days(year);
+    let days_since_epoch = seconds / SECONDS_PER_DAY;
+    let weekday = WEEKDAYS[(days_since_epoch % 7) as usize];
+
+    // Subtract whole years, and then whole months.
+    let mut days_left = days_since_epoch;
+    let mut year = 1970;
+    while days_left >= days_in_year(year) {
+        days_left -= days_in_year(year);
         year += 1;
     }
-    let month_lengths = [31, 28 + leap_days(year), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    let mut month = 0;
-    while day >= month_lengths[month] {
-        day -= month_lengths[month];
-        month += 1;
+
+    let february = if is_leap_year(year) { 29 } else { 28 };
+    let month_lengths = [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
+    let mut month_index = 0;
+    while days_left >= month_lengths[month_index] {
+        days_left -= month_lengths[month_index];
+        month_index += 1;
     }
-    let clock = format!("{:02}:{:02}:{:02}", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
-    format!("{weekday}, {:02} {} {year} {clock} GMT", day + 1, MONTHS[month])
+
+    let month = MONTHS[month_index];
+    let day = days_left + 1;
+    let hour = seconds / 3600 % 24;
+    let minute = seconds / 60 % 60;
+    let second = seconds % 60;
+    format!("{weekday}, {day:02} {month} {year} {hour:02}:{minute:02}:{second:02} GMT")
+}
+
+fn days_in_year(year: u64) -> u64 {
+    if is_leap_year(year) { 366 } else { 365 }
+}
+
+fn is_leap_year(year: u64) -> bool {
+    if year.is_multiple_of(100) { year.is_multiple_of(400) } else { year.is_multiple_of(4) }
 }
 
 #[cfg(test)]

@@ -7,8 +7,10 @@ pub struct HttpError {
     pub why: String,
 }
 
+/// Returns an `Err` with an [`HttpError`], converted to the error type of the caller.
 pub(super) fn reject<T, E: From<HttpError>>(status: u16, reason: impl Into<String>) -> Result<T, E> {
-    Err(HttpError { status, why: reason.into() }.into())
+    let error = HttpError { status, why: reason.into() };
+    Err(E::from(error))
 }
 
 pub(super) fn bad_request<T, E: From<HttpError>>(reason: impl Into<String>) -> Result<T, E> {

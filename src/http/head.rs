@@ -7,6 +7,8 @@ use crate::text::shorten;
 /// The recognized methods (RFC 9110, RFC 5789). A resource may reject them with a 405; any other method gets a 501.
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH"];
 
+const REQUEST_LINE_ERROR: &str = "expected a request line like GET /keys HTTP/1.1";
+
 /// A parsed request head: the request line and the headers.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Head {
@@ -42,19 +44,22 @@ impl Head {
     pub fn single_header<'a>(&'a self, name: &'a str) -> Result<Option<&'a str>, HttpError> {
         let mut values = self.header_values(name);
         let first = values.next();
-        match values.next() {
-            None => Ok(first),
-            Some(_) => bad_request(format!("duplicate header {name}")),
+        let second = values.next();
+        if second.is_some() {
+            return bad_request(format!("duplicate header {name}"));
         }
+        Ok(first)
     }
 
     /// Returns true if the header's comma-separated list contains `token`.
     fn has_token(&self, name: &str, token: &str) -> bool {
-        self.header_values(name).flat_map(|value| value.split(',')).any(|part| part.trim().eq_ignore_ascii_case(token))
+        let mut parts = self.header_values(name).flat_map(|value| value.split(','));
+        parts.any(|part| part.trim().eq_ignore_ascii_case(token))
     }
 
     pub(super) fn wants_close(&self) -> bool {
-        self.has_token("connection", "close") || (self.old && !self.wants_keep_alive())
+        let closes_by_default = self.old && !self.wants_keep_alive();
+        closes_by_default || self.has_token("connection", "close")
     }
 
     /// Returns true if an HTTP/1.0 client requests keep-alive, which the response must then confirm.
@@ -71,23 +76,22 @@ impl Head {
     }
 }
 
-/// Returns true if `text` is a token: letters, digits and ``!#$%&'*+-.^_`|~`` (RFC 9110 §5.6.2).
-fn is_token(text: &[u8]) -> bool {
-    !text.is_empty() && text.iter().all(|b| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(b))
-}
-
 /// Returns true if `bytes` starts with a complete HTTP request line.
 pub fn begins(bytes: &[u8]) -> bool {
-    let line = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    let version = line.rsplit(|byte| *byte == b' ').next().unwrap_or_default();
-    line.len() < bytes.len() && version.starts_with(b"HTTP/") && version.ends_with(b"\r")
+    let Some(line_end) = bytes.iter().position(|byte| *byte == b'\n') else { return false };
+    let line = &bytes[..line_end];
+
+    let last_word = line.rsplit(|byte| *byte == b' ').next().unwrap_or_default();
+    last_word.starts_with(b"HTTP/") && last_word.ends_with(b"\r")
 }
 
 /// Parses a complete request head: lines that end with CR LF, followed by an empty line.
 pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
     let mut lines = bytes.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-    // `old` is true for HTTP/1.0.
-    let (method, target, old) = parse_request_line(lines.next().unwrap_or_default())?;
+
+    let first_line = lines.next().unwrap_or_default();
+    let RequestLine { method, target, version } = parse_request_line(first_line)?;
+
     let mut fields = Vec::new();
     for line in lines.take_while(|line| !line.is_empty()) {
         if fields.len() == MAX_FIELDS {
@@ -95,112 +99,201 @@ pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
         }
         fields.push(parse_field(line)?);
     }
-    let (path, framing) = (target, Framing::Length(0));
-    let mut head =
-        Head { method, path, query: None, host: String::new(), old, expects_continue: false, fields, framing };
+
+    let mut head = Head {
+        method,
+        old: version == Version::Http10,
+        fields,
+        // The steps below fill in the rest.
+        framing: Framing::Length(0),
+        host: String::new(),
+        expects_continue: false,
+        path: String::new(),
+        query: None,
+    };
     head.framing = body_framing(&head)?;
-    head.host = match head.single_header("host")? {
-        Some(host) => host.to_string(),
-        None if head.old => String::new(),
-        None => return bad_request("missing Host header"),
-    };
-    head.expects_continue = match head.single_header("expect")? {
-        None => false,
-        Some(value) if value.eq_ignore_ascii_case("100-continue") => !old,
-        Some(_) => return reject(417, "Expect: expected 100-continue"),
-    };
-    resolve_target(&mut head)?;
+    head.host = host_header(&head)?;
+    head.expects_continue = expects_continue(&head)?;
+    resolve_target(&mut head, &target)?;
     Ok(head)
 }
 
-/// Returns the method, the target, and whether the version is HTTP/1.0.
-fn parse_request_line(line: &[u8]) -> Result<(String, String, bool), HttpError> {
-    const EXPECTED: &str = "expected a request line like GET /keys HTTP/1.1";
+/// The first line of a request, such as `GET /keys HTTP/1.1`.
+struct RequestLine {
+    method: String,
+    target: String,
+    version: Version,
+}
+
+#[derive(PartialEq, Eq)]
+enum Version {
+    Http10,
+    /// HTTP/1.1, or a higher minor version.
+    Http11,
+}
+
+fn parse_request_line(line: &[u8]) -> Result<RequestLine, HttpError> {
     if line.len() > MAX_REQUEST_LINE {
         return reject(414, format!("expected a request line of at most {MAX_REQUEST_LINE} bytes, got more"));
     }
+
     let parts: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
-    let [method, target, version] = parts[..] else { return bad_request(EXPECTED) };
+    let [method, target, version] = parts[..] else { return bad_request(REQUEST_LINE_ERROR) };
+
     if !target.is_ascii() {
         return bad_request("the URL has a non-ASCII character; percent-encode it, like %C3%A9 for é");
     }
-    if !is_token(method) || target.is_empty() || !target.iter().all(u8::is_ascii_graphic) {
-        return bad_request(EXPECTED);
+    let is_valid_target = !target.is_empty() && target.iter().all(u8::is_ascii_graphic);
+    if !is_token(method) || !is_valid_target {
+        return bad_request(REQUEST_LINE_ERROR);
     }
-    let is_http_10 = match version {
-        b"HTTP/1.0" => true,
-        [b'H', b'T', b'T', b'P', b'/', b'1', b'.', b'1'..=b'9'] => false,
-        [b'H', b'T', b'T', b'P', b'/', b'0'..=b'9', b'.', b'0'..=b'9'] => {
-            return reject(505, format!("expected HTTP/1.1, got {}", String::from_utf8_lossy(version)));
-        }
-        _ => return bad_request(EXPECTED),
-    };
-    let [method, target] = [method, target].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+
+    let version = parse_version(version)?;
+    let method = String::from_utf8_lossy(method).into_owned();
+    let target = String::from_utf8_lossy(target).into_owned();
     if !METHODS.contains(&method.as_str()) {
         return reject(501, format!("expected GET, HEAD or POST, got {}", shorten(&method)));
     }
-    Ok((method, target, is_http_10))
+
+    Ok(RequestLine { method, target, version })
 }
 
-/// Parses a header line, `name: value`.
+fn parse_version(version: &[u8]) -> Result<Version, HttpError> {
+    let Some(&[major, b'.', minor]) = version.strip_prefix(b"HTTP/") else { return bad_request(REQUEST_LINE_ERROR) };
+    if !major.is_ascii_digit() || !minor.is_ascii_digit() {
+        return bad_request(REQUEST_LINE_ERROR);
+    }
+
+    match (major, minor) {
+        (b'1', b'0') => Ok(Version::Http10),
+        (b'1', _) => Ok(Version::Http11),
+        _ => reject(505, format!("expected HTTP/1.1, got {}", String::from_utf8_lossy(version))),
+    }
+}
+
+/// Parses a header line, `name: value`. Returns the lowercase name and the trimmed value.
 pub(super) fn parse_field(line: &[u8]) -> Result<(String, String), HttpError> {
-    if matches!(line.first(), Some(b' ' | b'\t')) {
+    // A folded header is one that continues on an indented line.
+    if line.starts_with(b" ") || line.starts_with(b"\t") {
         return bad_request("folded header lines are not supported");
     }
+
     let Some(colon) = line.iter().position(|byte| *byte == b':') else {
         return bad_request("expected a header like Name: value, found no colon");
     };
-    let (name, value) = (&line[..colon], &line[colon + 1..]);
+    let name = &line[..colon];
+    let value = &line[colon + 1..];
+
     if !is_token(name) {
         return bad_request("expected a header name of letters, digits and -, directly followed by a colon");
     }
     if value.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t') {
         return bad_request("control character in a header");
     }
+
     // Non-ASCII bytes are opaque (RFC 9110 §5.5), so a lossy conversion is fine.
-    let (name, value) = (String::from_utf8_lossy(name), String::from_utf8_lossy(value));
-    Ok((name.to_ascii_lowercase(), value.trim_matches([' ', '\t']).to_string()))
+    let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+    let value = String::from_utf8_lossy(value).trim_matches([' ', '\t']).to_string();
+    Ok((name, value))
+}
+
+/// Returns true if `text` is a token, the syntax of methods and header names (RFC 9110 §5.6.2).
+fn is_token(text: &[u8]) -> bool {
+    const PUNCTUATION: &[u8] = b"!#$%&'*+-.^_`|~";
+    !text.is_empty() && text.iter().all(|byte| byte.is_ascii_alphanumeric() || PUNCTUATION.contains(byte))
 }
 
 /// Determines how the body is delimited. Rejects ambiguous framing, which would allow request smuggling.
 fn body_framing(head: &Head) -> Result<Framing, HttpError> {
-    let length = head.single_header("content-length")?;
-    match (head.single_header("transfer-encoding")?, length) {
-        (Some(_), Some(_)) => bad_request("expected Content-Length or Transfer-Encoding, got both"),
-        (Some(_), None) if head.old => bad_request("expected no Transfer-Encoding in HTTP/1.0"),
-        (Some(coding), None) if coding.eq_ignore_ascii_case("chunked") => Ok(Framing::Chunked),
-        (Some(coding), None) => reject(501, format!("Transfer-Encoding: expected chunked, got {}", shorten(coding))),
-        (None, Some(length)) => {
-            let is_decimal = !length.is_empty() && length.bytes().all(|byte| byte.is_ascii_digit());
-            match length.parse() {
-                _ if !is_decimal => bad_request("Content-Length: expected decimal digits"),
-                Ok(length) if length <= MAX_BODY => Ok(Framing::Length(length)),
-                _ => reject(413, format!("expected a body of at most {MAX_BODY} bytes")),
-            }
+    let content_length = head.single_header("content-length")?;
+    let transfer_encoding = head.single_header("transfer-encoding")?;
+
+    if let Some(coding) = transfer_encoding {
+        if content_length.is_some() {
+            return bad_request("expected Content-Length or Transfer-Encoding, got both");
         }
-        (None, None) if head.method == "POST" => reject(411, "a POST needs a body and a Content-Length header"),
-        (None, None) => Ok(Framing::Length(0)),
+        if head.old {
+            return bad_request("expected no Transfer-Encoding in HTTP/1.0");
+        }
+        if !coding.eq_ignore_ascii_case("chunked") {
+            return reject(501, format!("Transfer-Encoding: expected chunked, got {}", shorten(coding)));
+        }
+        return Ok(Framing::Chunked);
+    }
+
+    match content_length {
+        Some(text) => parse_content_length(text).map(Framing::Length),
+        None if head.method == "POST" => reject(411, "a POST needs a body and a Content-Length header"),
+        None => Ok(Framing::Length(0)),
     }
 }
 
-/// Splits the request target into path and query. An absolute target also sets the host (RFC 9112 §3.2).
-fn resolve_target(head: &mut Head) -> Result<(), HttpError> {
-    let target = std::mem::take(&mut head.path);
-    let scheme = "http://";
-    let uri = if target.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme)) {
-        let rest = &target[scheme.len()..];
-        let end = rest.find(['/', '?']).unwrap_or(rest.len());
-        head.host = rest[..end].to_string();
-        if rest[end..].starts_with('/') { rest[end..].to_string() } else { format!("/{}", &rest[end..]) }
-    } else if target.starts_with('/') || (target == "*" && head.method == "OPTIONS") {
+fn parse_content_length(text: &str) -> Result<usize, HttpError> {
+    let is_decimal = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_decimal {
+        return bad_request("Content-Length: expected decimal digits");
+    }
+
+    match text.parse() {
+        Ok(length) if length <= MAX_BODY => Ok(length),
+        // Digits fail to parse only if the number is too large.
+        _ => reject(413, format!("expected a body of at most {MAX_BODY} bytes")),
+    }
+}
+
+/// Returns the value of the Host header, which only HTTP/1.0 may omit.
+fn host_header(head: &Head) -> Result<String, HttpError> {
+    match head.single_header("host")? {
+        Some(host) => Ok(host.to_string()),
+        None if head.old => Ok(String::new()),
+        None => bad_request("missing Host header"),
+    }
+}
+
+/// Returns true if the client waits for `100 Continue`. Rejects any other expectation.
+fn expects_continue(head: &Head) -> Result<bool, HttpError> {
+    let Some(expectation) = head.single_header("expect")? else { return Ok(false) };
+    if !expectation.eq_ignore_ascii_case("100-continue") {
+        return reject(417, "Expect: expected 100-continue");
+    }
+
+    // HTTP/1.0 has no `100 Continue`, so the header is ignored there.
+    Ok(!head.old)
+}
+
+/// Sets the path and query of `head` from the request target. An absolute target, such as `http://host/keys`, also sets
+/// the host (RFC 9112 §3.2).
+fn resolve_target(head: &mut Head, target: &str) -> Result<(), HttpError> {
+    let is_server_wide_options = head.method == "OPTIONS" && target == "*";
+
+    let path_and_query = if let Some(after_scheme) = strip_http_scheme(target) {
+        let host_end = after_scheme.find(['/', '?']).unwrap_or(after_scheme.len());
+        let (host, after_host) = after_scheme.split_at(host_end);
+        head.host = host.to_string();
+        after_host
+    } else if target.starts_with('/') || is_server_wide_options {
         target
     } else {
         return bad_request("expected a target like /keys/a");
     };
-    if uri.contains('#') {
+
+    if path_and_query.contains('#') {
         return bad_request("expected a target without #");
     }
-    let (path, query) = uri.split_once('?').map_or((&*uri, None), |(path, query)| (path, Some(query)));
-    (head.path, head.query) = (path.to_string(), query.map(str::to_string));
+
+    let (path, query) = match path_and_query.split_once('?') {
+        Some((path, query)) => (path, Some(query)),
+        None => (path_and_query, None),
+    };
+    // An absolute target may omit the path.
+    head.path = if path.is_empty() { "/".to_string() } else { path.to_string() };
+    head.query = query.map(str::to_string);
     Ok(())
+}
+
+/// Returns the rest of `target` if it starts with `http://`, in upper or lower case.
+fn strip_http_scheme(target: &str) -> Option<&str> {
+    const SCHEME: &str = "http://";
+    let (start, rest) = target.split_at_checked(SCHEME.len())?;
+    if start.eq_ignore_ascii_case(SCHEME) { Some(rest) } else { None }
 }

@@ -13,9 +13,15 @@ use crate::wire::socket;
 const MAX_CHUNK_LINE: usize = 256;
 /// The maximum total length of the chunk-size lines and trailers in one body.
 pub(super) const MAX_CHUNK_OVERHEAD: usize = 64 * 1024;
+/// The maximum number of hexadecimal digits in the size of a chunk.
+const MAX_CHUNK_SIZE_DIGITS: usize = 8;
+/// The maximum number of bytes in one read.
+pub(super) const READ_BYTES: usize = 8 * 1024;
+/// How long after a deadline the result of a read is still accepted.
+const GRACE_PERIOD: Duration = Duration::from_millis(100);
 
-/// The error kinds of a read timeout, which differ between platforms.
-const TIMEOUT_KINDS: [io::ErrorKind; 2] = [io::ErrorKind::WouldBlock, io::ErrorKind::TimedOut];
+const CRLF: &[u8] = b"\r\n";
+
 const BODY_TIMEOUT_ERROR: &str = "timed out reading the request body";
 const LINE_ENDING_ERROR: &str = "a line must end with CR LF, found only one of them";
 
@@ -64,50 +70,63 @@ impl<S: ByteSource> RequestReader<S> {
 
     /// Reads once into the buffer. If the deadline passes, fails with a 408 and `timeout_message`.
     pub(super) fn fill(&mut self, deadline: Instant, timeout_message: &str) -> Result<(), ReadError> {
-        let mut buffer = [0; 8 * 1024];
-        match self.source.read_with_deadline(&mut buffer, deadline) {
-            Ok(0) => Err(ReadError::Closed),
-            // A read after the deadline still returns pending bytes. Accept them only for a short grace period, or a
-            // client could keep a request open by sending one byte at a time.
-            Ok(count) if Instant::now() < deadline + Duration::from_millis(100) => {
-                self.bytes.extend_from_slice(&buffer[..count]);
-                Ok(())
-            }
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(()),
-            Err(error) if !TIMEOUT_KINDS.contains(&error.kind()) => Err(ReadError::Closed),
-            _ => reject(408, timeout_message),
+        let mut buffer = [0; READ_BYTES];
+        let count = match self.source.read_with_deadline(&mut buffer, deadline) {
+            Ok(0) => return Err(ReadError::Closed),
+            Ok(count) => count,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
+            Err(error) if is_timeout(&error) => return reject(408, timeout_message),
+            Err(_) => return Err(ReadError::Closed),
+        };
+
+        // A read after the deadline still returns pending bytes. Accept them only for a short grace period, or a client
+        // could keep a request open by sending one byte at a time.
+        if Instant::now() >= deadline + GRACE_PERIOD {
+            return reject(408, timeout_message);
         }
+
+        self.bytes.extend_from_slice(&buffer[..count]);
+        Ok(())
     }
 
     /// Waits for the first byte of a request.
     pub(super) fn wait_for_request(&mut self) -> Result<(), ReadError> {
         let deadline = Instant::now() + IDLE_TIMEOUT;
-        // Ignore empty lines before a request (RFC 9112 §2.2).
-        while self.bytes.is_empty() || self.bytes == b"\r" || self.bytes.starts_with(b"\r\n") {
-            if self.bytes.starts_with(b"\r\n") {
-                self.bytes.drain(..2);
-            } else {
+        loop {
+            if self.bytes.starts_with(CRLF) {
+                // Ignore empty lines before a request (RFC 9112 §2.2).
+                self.bytes.drain(..CRLF.len());
+            } else if needs_more_for_crlf(&self.bytes) {
+                // An idle connection is closed without a response, so the timeout needs no message.
                 self.fill(deadline, "").map_err(|_| ReadError::Closed)?;
+            } else {
+                return Ok(());
             }
         }
-        Ok(())
     }
 
     /// Waits for the next request, and reads its head.
     pub(super) fn read_head(&mut self) -> Result<Head, ReadError> {
         self.wait_for_request()?;
+
         let deadline = Instant::now() + HEAD_TIMEOUT;
         let mut scanned = 0;
         loop {
-            let buffered = &self.bytes[..self.bytes.len().min(MAX_HEAD)];
+            let length = self.bytes.len().min(MAX_HEAD);
+            let buffered = &self.bytes[..length];
             if let Some(end) = find_head_end(buffered, scanned)? {
-                return Ok(parse_head(&self.split_front(end))?);
+                let head_bytes = self.split_front(end);
+                let head = parse_head(&head_bytes)?;
+                return Ok(head);
             }
-            scanned = buffered.len();
-            if scanned > MAX_REQUEST_LINE && !buffered[..=MAX_REQUEST_LINE].contains(&b'\r') {
+            scanned = length;
+
+            // The head is incomplete. Read more, unless it is already too long.
+            let is_first_line_too_long = length > MAX_REQUEST_LINE && !buffered[..=MAX_REQUEST_LINE].contains(&b'\r');
+            if is_first_line_too_long {
                 return reject(414, format!("expected a request line of at most {MAX_REQUEST_LINE} bytes, got more"));
             }
-            if scanned == MAX_HEAD {
+            if length == MAX_HEAD {
                 return reject(431, format!("expected at most {MAX_HEAD} bytes of header fields, got more"));
             }
             self.fill(deadline, "timed out reading the request headers")?;
@@ -140,70 +159,103 @@ impl<S: ByteSource> RequestReader<S> {
     fn read_chunked(&mut self, deadline: Instant) -> Result<Vec<u8>, ReadError> {
         let mut body = Vec::new();
         let mut overhead = 0;
+
+        // Each chunk is a line with its size, then the data, then CR LF. The size 0 ends the chunks.
         loop {
-            let line = self.read_chunk_line(deadline, &mut overhead)?;
-            let size = parse_chunk_size(&line)?;
+            let size_line = self.read_chunk_line(deadline, &mut overhead)?;
+            let size = parse_chunk_size(&size_line)?;
             if size == 0 {
                 break;
             }
             if size > MAX_BODY - body.len() {
                 return reject(413, format!("expected a body of at most {MAX_BODY} bytes"));
             }
-            body.append(&mut self.read_exact(size, deadline)?);
-            if self.read_exact(2, deadline)? != b"\r\n" {
+
+            let data = self.read_exact(size, deadline)?;
+            body.extend(data);
+
+            let chunk_end = self.read_exact(CRLF.len(), deadline)?;
+            if chunk_end != CRLF {
                 return bad_request("the length of a chunk differs from its declared size");
             }
         }
+
+        // Trailers follow, up to an empty line. They have the syntax of headers, and are only validated.
         loop {
-            let line = self.read_chunk_line(deadline, &mut overhead)?;
-            if line.is_empty() {
+            let trailer = self.read_chunk_line(deadline, &mut overhead)?;
+            if trailer.is_empty() {
                 return Ok(body);
             }
-            parse_field(&line)?;
+            parse_field(&trailer)?;
         }
     }
 
     /// Reads a chunk-size line or trailer, without its CR LF, and adds its length to `overhead`.
     fn read_chunk_line(&mut self, deadline: Instant, overhead: &mut usize) -> Result<Vec<u8>, ReadError> {
         loop {
-            let end = self.bytes.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
-            let end = end.unwrap_or(self.bytes.len());
-            if end > MAX_CHUNK_LINE || *overhead > MAX_CHUNK_OVERHEAD {
+            let line_break = self.bytes.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
+            let line_length = line_break.unwrap_or(self.bytes.len());
+            if line_length > MAX_CHUNK_LINE || *overhead > MAX_CHUNK_OVERHEAD {
                 return bad_request("too much data between chunks");
             }
-            if self.bytes[end..].starts_with(b"\r\n") {
-                *overhead += end + 2;
-                let line = self.bytes[..end].to_vec();
-                self.bytes.drain(..end + 2);
+
+            let (line, after_line) = self.bytes.split_at(line_length);
+            if after_line.starts_with(CRLF) {
+                let line = line.to_vec();
+                let consumed = line_length + CRLF.len();
+                self.bytes.drain(..consumed);
+                *overhead += consumed;
                 return Ok(line);
-            }
-            if !matches!(self.bytes[end..], [] | [b'\r']) {
+            } else if needs_more_for_crlf(after_line) {
+                self.fill(deadline, BODY_TIMEOUT_ERROR)?;
+            } else {
                 return bad_request(LINE_ENDING_ERROR);
             }
-            self.fill(deadline, BODY_TIMEOUT_ERROR)?;
         }
     }
 }
 
+/// Returns true for a read timeout, whose error kind differs between platforms.
+fn is_timeout(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
+}
+
+/// Returns true if `bytes` is too short to tell whether it starts with CR LF.
+fn needs_more_for_crlf(bytes: &[u8]) -> bool {
+    bytes.is_empty() || bytes == b"\r"
+}
+
 /// Parses a chunk-size line, such as `1f3` or `1f3;name=value`.
 fn parse_chunk_size(line: &[u8]) -> Result<usize, HttpError> {
-    let digits = line.split(|byte| *byte == b';').next().unwrap_or_default();
+    const EXPECTED: &str = "expected the size of a chunk in up to 8 hexadecimal digits";
+
     let is_printable = line.iter().all(|byte| byte.is_ascii_graphic() || matches!(byte, b' ' | b'\t'));
-    let size = std::str::from_utf8(digits).ok().filter(|_| digits.iter().all(u8::is_ascii_hexdigit));
-    match size.and_then(|digits| usize::from_str_radix(digits, 16).ok()) {
-        Some(size) if is_printable && digits.len() <= 8 => Ok(size),
-        _ => bad_request("expected the size of a chunk in up to 8 hexadecimal digits"),
+    let digits = line.split(|byte| *byte == b';').next().unwrap_or_default();
+    let has_valid_digits = digits.len() <= MAX_CHUNK_SIZE_DIGITS && digits.iter().all(u8::is_ascii_hexdigit);
+    if !is_printable || !has_valid_digits {
+        return bad_request(EXPECTED);
+    }
+
+    let digits = String::from_utf8_lossy(digits);
+    match usize::from_str_radix(&digits, 16) {
+        Ok(size) => Ok(size),
+        Err(_) => bad_request(EXPECTED),
     }
 }
 
 /// Returns the offset after the empty line that ends the head, if any. The first `scanned` bytes are already checked.
 fn find_head_end(bytes: &[u8], scanned: usize) -> Result<Option<usize>, HttpError> {
-    for at in scanned.saturating_sub(1)..bytes.len() {
-        let bare_cr = bytes[at] == b'\r' && bytes.get(at + 1).is_some_and(|next| *next != b'\n');
-        let bare_lf = bytes[at] == b'\n' && !bytes[..at].ends_with(b"\r");
-        if bare_cr || bare_lf {
+    // Check the last scanned byte again. If it is a CR, the byte after it had not arrived yet.
+    let start = scanned.saturating_sub(1);
+
+    for at in start..bytes.len() {
+        let is_bare_cr = bytes[at] == b'\r' && bytes.get(at + 1).is_some_and(|next| *next != b'\n');
+        let is_bare_lf = bytes[at] == b'\n' && !bytes[..at].ends_with(b"\r");
+        if is_bare_cr || is_bare_lf {
             return bad_request(LINE_ENDING_ERROR);
-        } else if bytes[..=at].ends_with(b"\r\n\r\n") {
+        }
+
+        if bytes[..=at].ends_with(b"\r\n\r\n") {
             return Ok(Some(at + 1));
         }
     }

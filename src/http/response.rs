@@ -4,6 +4,9 @@ use std::io;
 
 use super::date;
 
+/// The status of a response that has neither a body nor a Content-Length.
+const NO_CONTENT: u16 = 204;
+
 pub struct Response {
     pub status: u16,
     /// The headers, as names and values.
@@ -15,6 +18,13 @@ pub struct Response {
 
 /// Produces a streamed body by calling the given write function for each chunk, until it is done or a write fails.
 pub type Stream = Box<dyn FnOnce(&mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> + Send>;
+
+/// What happens to the connection after a response.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Connection {
+    KeepOpen,
+    Close,
+}
 
 impl Response {
     pub fn new(status: u16, body: String) -> Response {
@@ -32,34 +42,65 @@ impl Response {
         self
     }
 
-    /// Serializes the response. `without_body` is for HEAD requests, and `close` adds `Connection: close`.
-    pub(super) fn encode(&self, without_body: bool, close: bool) -> Vec<u8> {
+    /// Serializes the response with its `body`.
+    pub(super) fn encode(&self, connection: Connection) -> Vec<u8> {
+        let mut bytes = self.encode_head(connection);
+        if self.status != NO_CONTENT {
+            bytes.extend_from_slice(self.body.as_bytes());
+        }
+        bytes
+    }
+
+    /// Serializes the status line, the headers, and the empty line after them.
+    pub(super) fn encode_head(&self, connection: Connection) -> Vec<u8> {
         let mut head = format!("HTTP/1.1 {}\r\nDate: {}\r\n", status_text(self.status), date::now());
+
         for (name, value) in &self.fields {
             // Replace line breaks and other unprintable characters with spaces, to prevent header injection.
             let value: String = value.chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect();
             head.push_str(&format!("{name}: {value}\r\n"));
         }
-        if self.status != 204 && self.stream.is_none() {
+
+        if self.status != NO_CONTENT && self.stream.is_none() {
             head.push_str(&format!("Content-Length: {}\r\n", self.body.len()));
         }
-        head.push_str(if close { "Connection: close\r\n\r\n" } else { "\r\n" });
-        let mut bytes = head.into_bytes();
-        if !without_body && self.status != 204 {
-            bytes.extend_from_slice(self.body.as_bytes());
+        if connection == Connection::Close {
+            head.push_str("Connection: close\r\n");
         }
-        bytes
+
+        head.push_str("\r\n");
+        head.into_bytes()
     }
 }
 
-const STATUS_TEXTS: &str = "200 OK,204 No Content,400 Bad Request,403 Forbidden,404 Not Found,405 Method Not Allowed,\
-    408 Request Timeout,409 Conflict,411 Length Required,413 Content Too Large,414 URI Too Long,\
-    415 Unsupported Media Type,417 Expectation Failed,421 Misdirected Request,431 Request Header Fields Too Large,\
-    500 Internal Server Error,501 Not Implemented,503 Service Unavailable,505 HTTP Version Not Supported,\
-    507 Insufficient Storage";
+const STATUS_TEXTS: &[&str] = &[
+    "200 OK",
+    "204 No Content",
+    "400 Bad Request",
+    "403 Forbidden",
+    "404 Not Found",
+    "405 Method Not Allowed",
+    "408 Request Timeout",
+    "409 Conflict",
+    "411 Length Required",
+    "413 Content Too Large",
+    "414 URI Too Long",
+    "415 Unsupported Media Type",
+    "417 Expectation Failed",
+    "421 Misdirected Request",
+    "431 Request Header Fields Too Large",
+    "500 Internal Server Error",
+    "501 Not Implemented",
+    "503 Service Unavailable",
+    "505 HTTP Version Not Supported",
+    "507 Insufficient Storage",
+];
 
-/// Returns a status code with its reason phrase, such as `404 Not Found`.
+/// Returns a status code with its reason phrase, such as `404 Not Found`. An unknown code has no phrase.
 fn status_text(status: u16) -> String {
-    let number = status.to_string();
-    STATUS_TEXTS.split(',').find(|reason| reason.starts_with(&number)).map_or(number, str::to_string)
+    let code = status.to_string();
+    match STATUS_TEXTS.iter().find(|text| text.starts_with(&code)) {
+        Some(text) => text.to_string(),
+        None => code,
+    }
 }

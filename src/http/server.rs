@@ -9,8 +9,9 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::reader::{ByteSource, ReadError, RequestReader};
-use super::{HttpError, MAX_CONNECTIONS, RESPONSE_TIMEOUT, Service};
+use super::reader::{ByteSource, READ_BYTES, ReadError, RequestReader};
+use super::response::Connection;
+use super::{Head, HttpError, MAX_CONNECTIONS, RESPONSE_TIMEOUT, Response, Service};
 use crate::wire::linger::linger;
 use crate::wire::slots::{Slot, Slots};
 use crate::wire::socket;
@@ -21,6 +22,10 @@ const SLOT_TIMEOUT: Duration = Duration::from_secs(2);
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The stack size of a connection's thread, in bytes.
 const STACK_SIZE: usize = 512 * 1024;
+/// The time limit for writing a 503, during which the listener accepts no connection.
+const UNAVAILABLE_TIMEOUT: Duration = Duration::from_millis(10);
+/// The maximum number of bytes in one write to a socket.
+const WRITE_BYTES: usize = 64 * 1024;
 
 /// Runs the accept loop forever, with one thread per connection. All listeners share `slots`.
 pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 'static>, slots: &Arc<Slots>) {
@@ -30,18 +35,23 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
             continue;
         };
         let stream = Arc::new(stream);
+
         let Some(slot) = slots.wait_for_slot(&stream, SLOT_TIMEOUT) else {
             let reason = format!("too many active connections (limit {MAX_CONNECTIONS}); try again later");
-            let _ = reject_unavailable(&stream, &**service, reason);
+            let _ = reject_unavailable(&stream, service.as_ref(), reason);
             continue;
         };
-        let (thread_stream, thread_service) = (stream.clone(), service.clone());
-        let thread = thread::Builder::new().name("http".to_string()).stack_size(STACK_SIZE);
+
+        let thread_stream = stream.clone();
+        let thread_service = service.clone();
+        let builder = thread::Builder::new().name("http".to_string()).stack_size(STACK_SIZE);
         // The thread returns the I/O error that ended the connection, if any. Nobody joins it, so that is ignored.
-        if let Err(error) = thread.spawn(move || talk(&thread_stream, Vec::new(), &*thread_service, &slot)) {
+        let spawned = builder.spawn(move || talk(&thread_stream, Vec::new(), thread_service.as_ref(), &slot));
+
+        if let Err(error) = spawned {
             let reason =
                 format!("cannot start a thread: {error}; help: raise the thread limit, or close some connections");
-            let _ = reject_unavailable(&stream, &**service, reason);
+            let _ = reject_unavailable(&stream, service.as_ref(), reason);
         }
     }
 }
@@ -49,71 +59,115 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
 /// Rejects a connection with a 503. This can run on the listener's thread, because a short write to a new socket does
 /// not block.
 fn reject_unavailable(mut stream: &TcpStream, service: &impl Service, reason: String) -> io::Result<()> {
+    let error = HttpError { status: 503, why: reason };
     // `refuse` only builds the error response.
-    let response = service.refuse(&HttpError { status: 503, why: reason }).with("Retry-After", 1);
-    write_with_timeout(stream, &response.encode(false, true), Duration::from_millis(10))?;
+    let response = service.refuse(&error).with("Retry-After", 1);
+    write_with_timeout(stream, &response.encode(Connection::Close), UNAVAILABLE_TIMEOUT)?;
     stream.shutdown(Shutdown::Write)?;
+
     // Discard the request if it has arrived. Closing with unread input would reset the connection and lose the 503.
-    stream.read_with_deadline(&mut [0; 8 * 1024], Instant::now()).map(drop)
+    let mut discarded = [0; READ_BYTES];
+    stream.read_with_deadline(&mut discarded, Instant::now())?;
+    Ok(())
 }
 
 /// Serves requests on a connection until it closes. `buffered` is the input that has already been read from it.
 pub fn talk(stream: &TcpStream, buffered: Vec<u8>, service: &impl Service, slot: &Slot) -> io::Result<()> {
     socket::set_nodelay(stream);
     let mut input = RequestReader::new(stream, buffered);
+
     loop {
         match serve_next(&mut input, service, slot) {
-            Ok(true) => {}
-            Ok(false) => break,
+            Ok(Connection::KeepOpen) => {}
+            Ok(Connection::Close) => break,
             Err(ReadError::Closed) => return Ok(()),
             Err(ReadError::Rejected(error)) => {
-                write_with_timeout(stream, &service.refuse(&error).encode(false, true), RESPONSE_TIMEOUT)?;
+                let response = service.refuse(&error);
+                write_with_timeout(stream, &response.encode(Connection::Close), RESPONSE_TIMEOUT)?;
                 break;
             }
         }
     }
+
+    // Closing with unread input would reset the connection and lose the last response.
     linger(stream);
     Ok(())
 }
 
-/// Reads one request and writes its response. Returns false if the connection must be closed.
-fn serve_next(input: &mut RequestReader<&TcpStream>, service: &impl Service, slot: &Slot) -> Result<bool, ReadError> {
+/// Reads one request and writes its response.
+fn serve_next(
+    input: &mut RequestReader<&TcpStream>,
+    service: &impl Service,
+    slot: &Slot,
+) -> Result<Connection, ReadError> {
+    let head = wait_for_head(input, slot)?;
+    let has_body = head.max_body_len() > 0;
+
+    let admission = service.admit(&head);
+    // The body of a rejected request stays unread, so the connection cannot be used for another request.
+    let leaves_body_unread = admission.is_err() && has_body;
+
+    let response = match admission {
+        Ok(guard) => {
+            let is_body_outstanding = has_body && input.bytes.is_empty();
+            if head.expects_continue && is_body_outstanding {
+                // The client waits for this line before it sends the body (RFC 9110 §10.1.1).
+                let line = b"HTTP/1.1 100 Continue\r\n\r\n";
+                write_with_timeout(input.source, line, RESPONSE_TIMEOUT).map_err(|_| ReadError::Closed)?;
+            }
+
+            let body = input.read_body(head.framing)?;
+            service.answer(&head, body, guard)
+        }
+        Err(refusal) => refusal,
+    };
+
+    // A streamed body has no Content-Length, so only closing the connection can end it.
+    let is_streamed = response.stream.is_some();
+    let must_close = head.wants_close() || leaves_body_unread || is_streamed;
+    let connection = if must_close { Connection::Close } else { Connection::KeepOpen };
+
+    write_response(input.source, &head, response, connection).map_err(|_| ReadError::Closed)?;
+    Ok(connection)
+}
+
+/// Waits for the next request, and reads its head. Until its first byte arrives, the connection may be evicted.
+fn wait_for_head(input: &mut RequestReader<&TcpStream>, slot: &Slot) -> Result<Head, ReadError> {
     if input.bytes.is_empty() {
         slot.mark_idle();
     }
     input.wait_for_request()?;
-    if !slot.mark_busy() {
+
+    let still_has_slot = slot.mark_busy();
+    if !still_has_slot {
         return Err(ReadError::Closed);
     }
-    let head = input.read_head()?;
-    let disconnected = |_| ReadError::Closed;
-    let (admission, has_body) = (service.admit(&head), head.max_body_len() > 0);
-    // The body of a rejected request stays unread, so the connection cannot be used for another request.
-    let mut close = head.wants_close() || (admission.is_err() && has_body);
-    let mut response = match admission {
-        Err(response) => response,
-        Ok(guard) => {
-            // The client waits for this line before it sends the body (RFC 9110 §10.1.1).
-            if head.expects_continue && has_body && input.bytes.is_empty() {
-                write_with_timeout(input.source, b"HTTP/1.1 100 Continue\r\n\r\n", RESPONSE_TIMEOUT)
-                    .map_err(disconnected)?;
-            }
-            service.answer(&head, input.read_body(head.framing)?, guard)
-        }
-    };
-    close |= response.stream.is_some();
-    if head.wants_keep_alive() && !close {
+
+    input.read_head()
+}
+
+fn write_response(
+    stream: &TcpStream,
+    request: &Head,
+    mut response: Response,
+    connection: Connection,
+) -> io::Result<()> {
+    if connection == Connection::KeepOpen && request.wants_keep_alive() {
         response = response.with("Connection", "keep-alive");
     }
-    let bytes = response.encode(head.method == "HEAD", close);
-    let write_body = response.stream.take().filter(|_| head.method != "HEAD");
+
+    let omits_body = request.method == "HEAD";
+    let bytes = if omits_body { response.encode_head(connection) } else { response.encode(connection) };
+    let stream_body = if omits_body { None } else { response.stream.take() };
     // Avoid keeping two copies of a large body while a slow client reads it.
     drop(response);
-    write_with_timeout(input.source, &bytes, RESPONSE_TIMEOUT).map_err(disconnected)?;
-    if let Some(write_body) = write_body {
-        write_body(&mut |chunk| write_with_timeout(input.source, chunk, RESPONSE_TIMEOUT)).map_err(disconnected)?;
+
+    write_with_timeout(stream, &bytes, RESPONSE_TIMEOUT)?;
+    if let Some(stream_body) = stream_body {
+        let mut write_chunk = |chunk: &[u8]| write_with_timeout(stream, chunk, RESPONSE_TIMEOUT);
+        stream_body(&mut write_chunk)?;
     }
-    Ok(!close)
+    Ok(())
 }
 
 /// Writes all of `bytes` within `timeout`. The deadline covers all writes, so a slow client cannot block the thread
@@ -121,13 +175,16 @@ fn serve_next(input: &mut RequestReader<&TcpStream>, service: &impl Service, slo
 fn write_with_timeout(mut stream: &TcpStream, bytes: &[u8], timeout: Duration) -> io::Result<()> {
     let deadline = Instant::now() + timeout;
     let mut rest = bytes;
+
     while !rest.is_empty() {
         let remaining = deadline.saturating_duration_since(Instant::now());
         if remaining.is_zero() {
             return Err(io::ErrorKind::TimedOut.into());
         }
         socket::set_write_timeout(stream, remaining);
-        match stream.write(&rest[..rest.len().min(64 * 1024)]) {
+
+        let length = rest.len().min(WRITE_BYTES);
+        match stream.write(&rest[..length]) {
             Ok(count) => rest = &rest[count..],
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => return Err(error),

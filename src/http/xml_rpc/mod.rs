@@ -15,12 +15,14 @@ use reader::XmlReader;
 pub use value::Value;
 use value::{escape, join_with_commas};
 
+/// A request to call a method.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MethodCall {
     pub method: String,
     pub params: Vec<Value>,
 }
 
+/// The result of a [`MethodCall`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum MethodResponse {
     Value(Value),
@@ -33,16 +35,19 @@ impl MethodCall {
     pub fn read(body: &[u8]) -> Result<MethodCall, String> {
         let mut reader = XmlReader::new(body)?;
         reader.expect("methodCall")?;
+
         reader.expect("methodName")?;
         let method = reader.text()?.trim().to_string();
         reader.expect("/methodName")?;
+
         let params = reader.params()?;
         reader.expect_last("/methodCall")?;
         Ok(MethodCall { method, params })
     }
 
     pub fn encode(&self) -> String {
-        let (method, params) = (escape(&self.method), encode_params(&self.params));
+        let method = escape(&self.method);
+        let params = encode_params(&self.params);
         format!("<?xml version=\"1.0\"?>\n<methodCall><methodName>{method}</methodName>{params}</methodCall>\n")
     }
 }
@@ -51,7 +56,9 @@ impl MethodCall {
 impl fmt::Display for MethodCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // `plain` escapes the name without quoting it.
-        write!(f, "{}({})", plain(&self.method), join_with_commas(&self.params, Value::to_string))
+        let method = plain(&self.method);
+        let params = join_with_commas(&self.params, Value::to_string);
+        write!(f, "{method}({params})")
     }
 }
 
@@ -60,19 +67,18 @@ impl MethodResponse {
     pub fn read(body: &[u8]) -> Result<MethodResponse, String> {
         let mut reader = XmlReader::new(body)?;
         reader.expect("methodResponse")?;
+
         let response = if reader.consume("fault") {
-            let Value::Struct(members) = reader.value(0)? else { return Err("expected a struct in <fault>".into()) };
-            reader.expect("/fault")?;
-            let reason = members.into_iter().find(|(name, _)| name == "faultString");
-            MethodResponse::Fault(match reason.ok_or("expected a faultString in <fault>")?.1 {
-                Value::Text(reason) => reason,
-                reason => reason.to_string(),
-            })
+            let reason = read_fault(&mut reader)?;
+            MethodResponse::Fault(reason)
         } else {
             let mut params = reader.params()?;
-            let value = params.pop().filter(|_| params.is_empty());
-            MethodResponse::Value(value.ok_or("expected one value in an answer")?)
+            if params.len() != 1 {
+                return Err("expected one value in an answer".into());
+            }
+            MethodResponse::Value(params.remove(0))
         };
+
         reader.expect_last("/methodResponse")?;
         Ok(response)
     }
@@ -80,14 +86,30 @@ impl MethodResponse {
     pub fn encode(&self) -> String {
         let content = match self {
             MethodResponse::Value(value) => encode_params(std::slice::from_ref(value)),
-            MethodResponse::Fault(reason) => {
-                let members = [("faultCode", Value::Int(1)), ("faultString", Value::Text(reason.clone()))];
-                let members = members.map(|(name, value)| (name.to_string(), value));
-                format!("<fault>{}</fault>", Value::Struct(members.into()).encode())
-            }
+            MethodResponse::Fault(reason) => encode_fault(reason),
         };
         format!("<?xml version=\"1.0\"?>\n<methodResponse>{content}</methodResponse>\n")
     }
+}
+
+/// Reads the rest of a `<fault>` element, and returns its error message.
+fn read_fault(reader: &mut XmlReader) -> Result<String, String> {
+    let Value::Struct(members) = reader.value(0)? else { return Err("expected a struct in <fault>".into()) };
+    reader.expect("/fault")?;
+
+    let fault_string = members.into_iter().find(|(name, _)| name == "faultString");
+    match fault_string {
+        Some((_, Value::Text(reason))) => Ok(reason),
+        Some((_, other_value)) => Ok(other_value.to_string()),
+        None => Err("expected a faultString in <fault>".into()),
+    }
+}
+
+fn encode_fault(reason: &str) -> String {
+    let code = ("faultCode".to_string(), Value::Int(1));
+    let message = ("faultString".to_string(), Value::Text(reason.to_string()));
+    let fault = Value::Struct(vec![code, message]);
+    format!("<fault>{}</fault>", fault.encode())
 }
 
 fn encode_params(params: &[Value]) -> String {

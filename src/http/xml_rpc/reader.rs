@@ -9,7 +9,9 @@ pub(super) const MAX_DEPTH: usize = 16;
 /// message could expand to several times its size.
 pub(super) const MAX_VALUES: usize = 10_000;
 
+/// Reads a message from front to back. A tag is named without its angle brackets, such as `value` or `/value`.
 pub(super) struct XmlReader<'a> {
+    /// The input that is not consumed yet.
     rest: &'a str,
     /// The tag's name if the last consumed tag was self-closing. `<name/>` is treated as `<name></name>`, so the next
     /// tag to consume is the implied `</name>`.
@@ -21,59 +23,90 @@ pub(super) struct XmlReader<'a> {
 impl<'a> XmlReader<'a> {
     /// Creates a reader positioned after the optional `<?xml …?>` declaration.
     pub(super) fn new(body: &'a [u8]) -> Result<XmlReader<'a>, String> {
-        let text = str::from_utf8(body);
-        let text = text.map_err(|error| format!("byte {} of the message is not UTF-8", error.valid_up_to()))?;
-        let split = text.strip_prefix("<?xml").and_then(|rest| rest.split_once("?>"));
-        let (declaration, rest) = split.unwrap_or(("", text));
-        let encoding = declaration.to_ascii_lowercase();
+        let text = match str::from_utf8(body) {
+            Ok(text) => text,
+            Err(error) => return Err(format!("byte {} of the message is not UTF-8", error.valid_up_to())),
+        };
+        let (declaration, rest) = split_enclosed(text, "<?xml", "?>").unwrap_or(("", text));
+
+        let lowercase = declaration.to_ascii_lowercase();
+        let declares_other_encoding = lowercase.contains("encoding") && !lowercase.contains("utf-8");
         // Pure ASCII is accepted with any declared encoding, since it is the same in all likely ones.
-        if encoding.contains("encoding") && !encoding.contains("utf-8") && !text.is_ascii() {
+        if declares_other_encoding && !text.is_ascii() {
             return Err(format!("expected UTF-8, got {}", shorten(declaration.trim())));
         }
+
         Ok(XmlReader { rest, self_closing: None, value_count: 0 })
     }
 
-    /// Consumes the next tag if its name satisfies `predicate`. Returns the name, such as `value` or `/value`.
-    fn consume_if(&mut self, predicate: impl Fn(&str) -> bool) -> Option<&'a str> {
+    fn skip_whitespace_and_comments(&mut self) {
         self.rest = self.rest.trim_start();
-        while let Some((_, rest)) = self.rest.strip_prefix("<!--").and_then(|rest| rest.split_once("-->")) {
-            self.rest = rest.trim_start();
+        while let Some((_, after_comment)) = split_enclosed(self.rest, "<!--", "-->") {
+            self.rest = after_comment.trim_start();
         }
-        let (tag, rest) = self.rest.strip_prefix('<')?.split_once('>')?;
-        let self_closing = tag.strip_suffix('/');
-        let name = self_closing.unwrap_or(tag).split_whitespace().next().filter(|name| predicate(name))?;
-        (self.rest, self.self_closing) = (rest, self_closing.and(Some(name)));
+    }
+
+    /// Consumes the next tag if its name satisfies `predicate`, and returns the name.
+    fn consume_if(&mut self, predicate: impl Fn(&str) -> bool) -> Option<&'a str> {
+        self.skip_whitespace_and_comments();
+
+        let (tag, after_tag) = self.rest.strip_prefix('<')?.split_once('>')?;
+        let name_and_attributes = tag.strip_suffix('/').unwrap_or(tag);
+        let name = name_and_attributes.split_whitespace().next()?;
+        if !predicate(name) {
+            return None;
+        }
+
+        self.rest = after_tag;
+        self.self_closing = if tag.ends_with('/') { Some(name) } else { None };
         Some(name)
     }
 
     /// Consumes the next tag if its name is `tag`. Returns true if it did.
     pub(super) fn consume(&mut self, tag: &str) -> bool {
-        match self.self_closing {
-            Some(name) if tag.strip_prefix('/') == Some(name) => self.self_closing.take().is_some(),
-            Some(_) => false,
-            None => self.consume_if(|next| next == tag).is_some(),
+        if let Some(name) = self.self_closing {
+            // The next tag is the implied `</name>`.
+            let is_match = tag.strip_prefix('/') == Some(name);
+            if is_match {
+                self.self_closing = None;
+            }
+            return is_match;
         }
+
+        self.consume_if(|next| next == tag).is_some()
     }
 
+    /// Consumes the next tag, which must have the name `tag`.
     pub(super) fn expect(&mut self, tag: &str) -> Result<(), String> {
+        if self.consume(tag) {
+            return Ok(());
+        }
+
         // `shorten` returns a quoted excerpt, or the word "nothing" at the end of the input.
-        if self.consume(tag) { Ok(()) } else { Err(format!("expected <{tag}>, got {}", shorten(self.rest.trim()))) }
+        let got = shorten(self.rest.trim());
+        Err(format!("expected <{tag}>, got {got}"))
     }
 
     /// Like `expect`, but also checks that the message ends after the tag.
     pub(super) fn expect_last(&mut self, tag: &str) -> Result<(), String> {
         self.expect(tag)?;
-        if self.rest.trim().is_empty() { Ok(()) } else { Err(format!("expected nothing after <{tag}>")) }
+        if !self.rest.trim().is_empty() {
+            return Err(format!("expected nothing after <{tag}>"));
+        }
+        Ok(())
     }
 
+    /// Parses a `<params>` element.
     pub(super) fn params(&mut self) -> Result<Vec<Value>, String> {
         // A call without parameters may omit the element.
         let has_params = self.consume("params");
+
         let mut params = Vec::new();
         while self.consume("param") {
             params.push(self.value(0)?);
             self.expect("/param")?;
         }
+
         if has_params {
             self.expect("/params")?;
         }
@@ -86,26 +119,38 @@ impl<'a> XmlReader<'a> {
         if self.value_count > MAX_VALUES {
             return Err(format!("expected at most {MAX_VALUES} values, got more"));
         }
+
+        // A value without the tag of a type is a string.
         self.expect("value")?;
         let text = self.text()?;
         if self.consume("/value") {
             return Ok(Value::Text(text));
         }
-        let kind = self.consume_if(|tag| !tag.starts_with('/') && text.trim().is_empty());
-        let kind = kind.ok_or_else(|| format!("expected </value>, got {}", shorten(self.rest)))?;
+
+        // Otherwise the opening tag of a type must follow, with only whitespace before it.
+        let type_tag = if text.trim().is_empty() { self.consume_if(|tag| !tag.starts_with('/')) } else { None };
+        let Some(kind) = type_tag else {
+            return Err(format!("expected </value>, got {}", shorten(self.rest)));
+        };
+
         let value = match kind {
             "array" | "struct" if depth == MAX_DEPTH => {
                 return Err(format!("expected at most {MAX_DEPTH} nested arrays and structs"));
             }
             "array" => Value::List(self.items(depth + 1)?),
             "struct" => Value::Struct(self.members(depth + 1)?),
-            _ => parse_scalar(kind, self.text()?)?,
+            _ => {
+                let content = self.text()?;
+                parse_scalar(kind, content)?
+            }
         };
+
         self.expect(&format!("/{kind}"))?;
         self.expect("/value")?;
         Ok(value)
     }
 
+    /// Parses the content of an `<array>`.
     fn items(&mut self, depth: usize) -> Result<Vec<Value>, String> {
         let mut items = Vec::new();
         self.expect("data")?;
@@ -115,13 +160,16 @@ impl<'a> XmlReader<'a> {
         Ok(items)
     }
 
+    /// Parses the content of a `<struct>`.
     fn members(&mut self, depth: usize) -> Result<Vec<(String, Value)>, String> {
         let mut members = Vec::new();
         while self.consume("member") {
             self.expect("name")?;
             let name = self.text()?;
             self.expect("/name")?;
-            members.push((name, self.value(depth)?));
+
+            let value = self.value(depth)?;
+            members.push((name, value));
             self.expect("/member")?;
         }
         Ok(members)
@@ -130,56 +178,93 @@ impl<'a> XmlReader<'a> {
     /// Reads the text up to the next tag. Resolves references such as `&amp;` and CDATA sections, and skips comments.
     pub(super) fn text(&mut self) -> Result<String, String> {
         let mut text = String::new();
-        while self.self_closing.is_none() {
-            let (chars, rest) = self.rest.split_at(self.rest.find(['<', '&']).ok_or("unexpected end of the message")?);
-            text.push_str(chars);
-            self.rest = rest;
-            if let Some(section) = rest.strip_prefix("<![CDATA[") {
-                let (inside, rest) = section.split_once("]]>").ok_or("unterminated CDATA section")?;
-                text.push_str(inside);
-                self.rest = rest;
-            } else if let Some(comment) = rest.strip_prefix("<!--") {
-                self.rest = comment.split_once("-->").ok_or("unterminated comment")?.1;
-            } else if let Some(name) = rest.strip_prefix('&') {
-                let (name, after) = name.split_once(';').unwrap_or((name, ""));
-                let invalid_reference = || format!("expected a reference like &amp; or &#38;, got {}", shorten(rest));
-                text.push(resolve_reference(name).ok_or_else(invalid_reference)?);
-                self.rest = after;
+        if self.self_closing.is_some() {
+            // An element like `<string/>` is empty.
+            return Ok(text);
+        }
+
+        loop {
+            let markup_start = self.rest.find(['<', '&']).ok_or("unexpected end of the message")?;
+            let (plain_text, markup) = self.rest.split_at(markup_start);
+            text.push_str(plain_text);
+            self.rest = markup;
+
+            if let Some(section) = markup.strip_prefix("<![CDATA[") {
+                let (content, after_section) = section.split_once("]]>").ok_or("unterminated CDATA section")?;
+                text.push_str(content);
+                self.rest = after_section;
+            } else if let Some(comment) = markup.strip_prefix("<!--") {
+                let (_, after_comment) = comment.split_once("-->").ok_or("unterminated comment")?;
+                self.rest = after_comment;
+            } else if let Some(reference) = markup.strip_prefix('&') {
+                let (name, after_reference) = reference.split_once(';').unwrap_or((reference, ""));
+                let Some(c) = resolve_reference(name) else {
+                    return Err(format!("expected a reference like &amp; or &#38;, got {}", shorten(markup)));
+                };
+                text.push(c);
+                self.rest = after_reference;
             } else {
-                break;
+                // Any other markup is a tag.
+                return Ok(text);
             }
         }
-        Ok(text)
     }
 }
 
-/// Parses a scalar value. Apache's library prefixes its extension types with `ex:`.
+/// If `text` starts with `open`, returns the parts before and after the next `close`, without the two delimiters.
+fn split_enclosed<'a>(text: &'a str, open: &str, close: &str) -> Option<(&'a str, &'a str)> {
+    let after_open = text.strip_prefix(open)?;
+    after_open.split_once(close)
+}
+
+/// Parses `text` as a scalar value of type `kind`.
 fn parse_scalar(kind: &str, text: String) -> Result<Value, String> {
+    // Apache's library prefixes its extension types with `ex:`.
+    let unprefixed_kind = kind.strip_prefix("ex:").unwrap_or(kind);
     let word = text.trim();
-    let value = match kind.strip_prefix("ex:").unwrap_or(kind) {
-        "string" => return Ok(Value::Text(text)),
-        "base64" | "dateTime.iso8601" => return Ok(Value::Other(text)),
-        "nil" => word.is_empty().then_some(Value::Nil),
-        "boolean" => ["0", "1"].contains(&word).then_some(Value::Bool(word == "1")),
-        "int" | "i1" | "i2" | "i4" | "i8" | "biginteger" => word.parse().ok().map(Value::Int),
-        "double" | "float" | "bigdecimal" => word.parse().ok().map(Value::Double),
-        _ => return Err(format!("expected a type like int or string, got {}", shorten(kind))),
-    };
-    value.ok_or_else(|| format!("expected a value of type {kind}, got {}", shorten(word)))
+    let invalid_value = || format!("expected a value of type {kind}, got {}", shorten(word));
+
+    match unprefixed_kind {
+        "string" => Ok(Value::Text(text)),
+        "base64" | "dateTime.iso8601" => Ok(Value::Other(text)),
+
+        "nil" if word.is_empty() => Ok(Value::Nil),
+        "boolean" if word == "0" => Ok(Value::Bool(false)),
+        "boolean" if word == "1" => Ok(Value::Bool(true)),
+        "nil" | "boolean" => Err(invalid_value()),
+
+        "int" | "i1" | "i2" | "i4" | "i8" | "biginteger" => word.parse().map(Value::Int).map_err(|_| invalid_value()),
+        "double" | "float" | "bigdecimal" => word.parse().map(Value::Double).map_err(|_| invalid_value()),
+
+        _ => Err(format!("expected a type like int or string, got {}", shorten(kind))),
+    }
 }
 
 /// Resolves a reference such as `&lt;`, `&#60;` or `&#x3c;`, given without its `&` and `;`.
 fn resolve_reference(name: &str) -> Option<char> {
-    let (digits, radix) = match name {
-        "lt" => return Some('<'),
-        "gt" => return Some('>'),
-        "amp" => return Some('&'),
-        "quot" => return Some('"'),
-        "apos" => return Some('\''),
-        _ => {
-            name.strip_prefix("#x").map(|digits| (digits, 16)).or(name.strip_prefix('#').map(|digits| (digits, 10)))?
-        }
-    };
-    let number = digits.chars().all(|digit| digit.is_digit(radix)).then(|| u32::from_str_radix(digits, radix));
-    char::from_u32(number?.ok()?)
+    if let Some(digits) = name.strip_prefix("#x") {
+        return parse_char_code(digits, 16);
+    }
+    if let Some(digits) = name.strip_prefix('#') {
+        return parse_char_code(digits, 10);
+    }
+
+    match name {
+        "lt" => Some('<'),
+        "gt" => Some('>'),
+        "amp" => Some('&'),
+        "quot" => Some('"'),
+        "apos" => Some('\''),
+        _ => None,
+    }
+}
+
+fn parse_char_code(digits: &str, radix: u32) -> Option<char> {
+    // `from_str_radix` alone would also accept a leading `+`.
+    if !digits.chars().all(|digit| digit.is_digit(radix)) {
+        return None;
+    }
+
+    let code = u32::from_str_radix(digits, radix).ok()?;
+    char::from_u32(code)
 }

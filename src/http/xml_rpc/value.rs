@@ -32,10 +32,12 @@ impl Value {
         }
     }
 
+    /// Encodes the value as a `<value>` element.
     pub(super) fn encode(&self) -> String {
         let element = match self {
             Value::Nil => "<nil/>".to_string(),
             Value::Bool(flag) => format!("<boolean>{}</boolean>", u8::from(*flag)),
+            // The standard `int` has 32 bits, and `i8` is an extension with 8 bytes.
             Value::Int(number) if i32::try_from(*number).is_ok() => format!("<int>{number}</int>"),
             Value::Int(number) => format!("<i8>{number}</i8>"),
             Value::Double(_) => format!("<double>{self}</double>"),
@@ -45,14 +47,16 @@ impl Value {
                 format!("<array><data>{items}</data></array>")
             }
             Value::Struct(members) => {
-                let member = |(name, value): &(String, Value)| {
-                    format!("<member><name>{}</name>{}</member>", escape(name), value.encode())
-                };
-                format!("<struct>{}</struct>", members.iter().map(member).collect::<String>())
+                let members: String = members.iter().map(|(name, value)| encode_member(name, value)).collect();
+                format!("<struct>{members}</struct>")
             }
         };
         format!("<value>{element}</value>")
     }
+}
+
+fn encode_member(name: &str, value: &Value) -> String {
+    format!("<member><name>{}</name>{}</member>", escape(name), value.encode())
 }
 
 /// Escapes text for XML. `\r` is escaped, because parsers would convert it to `\n`. Characters that XML 1.0 forbids
@@ -77,40 +81,67 @@ impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Value::Nil => f.write_str("None"),
-            Value::Bool(flag) => f.write_str(if *flag { "True" } else { "False" }),
+            Value::Bool(true) => f.write_str("True"),
+            Value::Bool(false) => f.write_str("False"),
             Value::Int(number) => write!(f, "{number}"),
-            Value::Double(number) => match format!("{number:?}").split_once('e') {
-                // Python writes 1e+22 and 1e-05.
-                Some((digits, power)) => write!(f, "{digits}e{:+03}", power.parse::<i32>().unwrap_or_default()),
-                None => f.write_str(&format!("{number:?}").to_lowercase()),
-            },
-            Value::Text(text) | Value::Other(text) => f.write_str(&repr(text)),
-            Value::List(items) => write!(f, "[{}]", join_with_commas(items, Value::to_string)),
+            Value::Double(number) => f.write_str(&python_float(*number)),
+            Value::Text(text) | Value::Other(text) => f.write_str(&python_string(text)),
+            Value::List(items) => {
+                let items = join_with_commas(items, Value::to_string);
+                write!(f, "[{items}]")
+            }
             Value::Struct(members) => {
-                write!(f, "{{{}}}", join_with_commas(members, |(name, value)| format!("{}: {value}", repr(name))))
+                let members = join_with_commas(members, |(name, value)| format!("{}: {value}", python_string(name)));
+                write!(f, "{{{members}}}")
             }
         }
     }
 }
 
 pub(super) fn join_with_commas<T>(items: &[T], format_item: impl Fn(&T) -> String) -> String {
-    items.iter().map(format_item).collect::<Vec<_>>().join(", ")
+    let texts: Vec<String> = items.iter().map(format_item).collect();
+    texts.join(", ")
+}
+
+/// Formats a number like Python.
+fn python_float(number: f64) -> String {
+    let rust_text = format!("{number:?}");
+    match rust_text.split_once('e') {
+        // Python's exponent has a sign and at least two digits: 1e+22 and 1e-05.
+        Some((digits, exponent)) => {
+            let exponent: i32 = exponent.parse().unwrap_or_default();
+            format!("{digits}e{exponent:+03}")
+        }
+        // Python writes `nan` for Rust's `NaN`.
+        None => rust_text.to_lowercase(),
+    }
 }
 
 /// Quotes a string like Python: in single quotes unless double quotes avoid an escape, with unprintable characters
 /// escaped.
-fn repr(text: &str) -> String {
-    let quote = if text.contains('\'') && !text.contains('"') { '"' } else { '\'' };
+fn python_string(text: &str) -> String {
+    let double_quotes_avoid_escape = text.contains('\'') && !text.contains('"');
+    let quote = if double_quotes_avoid_escape { '"' } else { '\'' };
+
     let mut quoted = String::from(quote);
     for c in text.chars() {
-        let needs_escape = is_hidden(c) || (c.is_whitespace() && c != ' ');
-        match u32::from(c) {
-            _ if c == quote || "\\\n\r\t".contains(c) => quoted.extend(c.escape_default()),
-            code @ ..0x100 if needs_escape => quoted.push_str(&format!("\\x{code:02x}")),
-            code if needs_escape => quoted.push_str(&format!("\\u{code:04x}")),
-            _ => quoted.push(c),
+        let has_short_escape = c == quote || matches!(c, '\\' | '\n' | '\r' | '\t');
+        let is_unprintable = is_hidden(c) || (c.is_whitespace() && c != ' ');
+
+        if has_short_escape {
+            quoted.extend(c.escape_default());
+        } else if is_unprintable {
+            quoted.push_str(&python_hex_escape(c));
+        } else {
+            quoted.push(c);
         }
     }
     quoted.push(quote);
     quoted
+}
+
+/// Escapes a character by its code, such as `\x01` or `\u2028`.
+fn python_hex_escape(c: char) -> String {
+    let code = u32::from(c);
+    if code <= 0xff { format!("\\x{code:02x}") } else { format!("\\u{code:04x}") }
 }
