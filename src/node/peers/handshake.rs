@@ -1,4 +1,4 @@
-//! Opens a connection to a peer and performs the handshake, or describes why that failed.
+//! Opens a connection to a peer and performs the handshake, or describes why a connection failed.
 //!
 //! In the handshake, both nodes send a *hello*: a line with their node ID, cluster ID and disk ID. The disk ID
 //! identifies a node's data directory.
@@ -149,8 +149,17 @@ pub fn describe_answer(line: &str) -> String {
     }
 }
 
+/// Maps an I/O error to the reason for a lost connection.
+pub fn disconnect_reason(error: &io::Error) -> Reason {
+    match error.kind() {
+        ErrorKind::ConnectionReset | ErrorKind::ConnectionAborted => Reason::Reset,
+        ErrorKind::BrokenPipe => Reason::Closed,
+        _ => describe_error(error).into(),
+    }
+}
+
 /// Formats an error for the log output, without the OS error number.
-pub fn describe_error(error: &io::Error) -> String {
+fn describe_error(error: &io::Error) -> String {
     let text = error.to_string();
     match text.split_once(" (os error") {
         Some((message, _)) => message.to_lowercase(),

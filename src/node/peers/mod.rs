@@ -6,6 +6,7 @@ mod duplicates;
 pub mod faults;
 mod handshake;
 pub mod link;
+mod send_loop;
 pub mod sender;
 #[cfg(test)]
 mod tests;

@@ -1,0 +1,251 @@
+//! Writes the items of a peer's outbox to one connection, until that connection ends. This runs on the sender thread.
+//!
+//! The loop also reads snapshot chunks, and applies injected faults that drop, delay or hold messages. A held message
+//! stays queued until a client releases or drops it. While the loop is idle, the raft loop writes short messages
+//! directly to save a wake-up (see `link`).
+
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use super::delayed::DelayQueue;
+use super::faults::LinkFaults;
+use super::handshake::disconnect_reason;
+use super::link::{Link, MIN_CONNECTION_AGE, OutboxItem};
+use crate::disk::SnapshotFile;
+use crate::event::Reason;
+use crate::node::gate::PauseGate;
+use crate::node::inbox::{Inbox, Incoming};
+use crate::node::limits::{MESSAGE_TIMEOUT, PEER_WRITE_TIMEOUT, SEND_BATCH_BYTES};
+use crate::node::sockets::write_with_retry;
+use crate::text::random::Random;
+use crate::types::DiskId;
+use crate::types::message::{Body, Message, SendChunk};
+use crate::wire::MAX_LINE_BYTES;
+
+/// The state for one connection. What outlives the connection is borrowed from the `Sender`.
+pub(super) struct SendLoop<'a> {
+    pub link: &'a Link,
+    pub inbox: &'a Inbox,
+    pub gate: &'a PauseGate,
+    pub random: &'a mut Random,
+    pub delayed: &'a mut DelayQueue,
+    /// The loop gives up on the connection if the peer stays silent this long after a request.
+    pub reply_timeout: Duration,
+
+    pub stream: &'a TcpStream,
+    /// The disk ID in the peer's hello.
+    pub peer_disk: DiskId,
+    pub connected_at: Instant,
+    /// Encoded messages that have not been written yet.
+    pub batch: String,
+}
+
+impl SendLoop<'_> {
+    /// Sends queued messages. Returns `Ok` when the peer closes the connection, or an error if this node abandons it.
+    pub fn run(mut self) -> Result<(), Reason> {
+        let mut items = Vec::new();
+        self.link.stop_reply_timer();
+
+        loop {
+            // While a fault holds the requests (and perhaps the replies), silence is expected and must not time out.
+            if self.link.faults().is_held_but_not_cut() {
+                self.link.stop_reply_timer();
+            }
+
+            let deadline = self.next_deadline();
+            self.link.outbox.take_all(&mut items, Some(deadline));
+            self.gate.wait_if_paused();
+            self.check_reply_timeout()?;
+
+            let faults = self.link.faults();
+            for item in items.drain(..) {
+                if self.ends_this_connection(&item) {
+                    return Ok(());
+                }
+                self.handle_item(item, faults)?;
+                if self.batch.len() >= SEND_BATCH_BYTES {
+                    self.flush()?;
+                }
+            }
+
+            // While a fault cuts the link, the reply timeout closes the connection, so start the timer even if no
+            // request is in flight. A message received just before the cut may reset the timer, but then the next
+            // iteration starts it again.
+            if faults.is_cut() {
+                self.link.start_reply_timer();
+            }
+
+            while let Some(message) = self.delayed.pop_due(Instant::now(), faults.effective_delay()) {
+                self.release(message, faults);
+            }
+            self.flush()?;
+        }
+    }
+
+    /// Returns when the reply timeout expires or the next delayed message is due, whichever comes first.
+    fn next_deadline(&self) -> Instant {
+        let now = Instant::now();
+        let time_left_for_reply = self.reply_timeout.saturating_sub(self.link.reply_timer_elapsed());
+        let reply_deadline = now + time_left_for_reply;
+
+        let delay = self.link.faults().effective_delay();
+        match self.delayed.next_due(delay) {
+            Some(message_due) => message_due.min(reply_deadline),
+            None => reply_deadline,
+        }
+    }
+
+    fn check_reply_timeout(&self) -> Result<(), Reason> {
+        let unanswered_for = self.link.reply_timer_elapsed();
+        if unanswered_for >= self.reply_timeout {
+            let reason = format!("no answer for {:.1} s", unanswered_for.as_secs_f64());
+            return Err(reason.into());
+        }
+        Ok(())
+    }
+
+    /// Returns whether `item` reports that the peer has closed this connection, and not an earlier one.
+    fn ends_this_connection(&self, item: &OutboxItem) -> bool {
+        let OutboxItem::Closed(closed_stream) = item else { return false };
+        std::ptr::eq(closed_stream.as_ref(), self.stream)
+    }
+
+    /// Returns an error if this node abandons the connection.
+    fn handle_item(&mut self, item: OutboxItem, faults: LinkFaults) -> Result<(), Reason> {
+        match item {
+            OutboxItem::Message(..) | OutboxItem::Chunk(..) => self.send(item, faults),
+            OutboxItem::Bytes(bytes) => {
+                self.flush()?;
+                self.write(&bytes)?;
+            }
+
+            // The watcher of an earlier connection has ended late.
+            OutboxItem::Closed(_) => {}
+            OutboxItem::PeerSaidHello => {
+                // The peer has reconnected and may have restarted, so reconnect too. Do not reconnect while a fault
+                // holds messages: the peer then reconnects only because this node is silent, and the held messages
+                // would be lost.
+                let is_old_enough = self.connected_at.elapsed() > MIN_CONNECTION_AGE;
+                if is_old_enough && !faults.is_held_but_not_cut() {
+                    return Err(Reason::ConnectedAgain);
+                }
+            }
+
+            OutboxItem::FaultsChanged => {
+                // Any fault change other than a cut resets the reply timer.
+                if !faults.is_cut() {
+                    self.link.stop_reply_timer();
+                }
+            }
+            OutboxItem::HoldAction(action) => {
+                let released = self.delayed.apply(action);
+                for message in released {
+                    self.release(message, faults);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a message to the batch, unless a fault drops or delays it.
+    fn send(&mut self, message: OutboxItem, faults: LinkFaults) {
+        if self.should_drop_message(faults) {
+            // As in a real network, a lost request looks like a request that the peer has not answered.
+            if message.expects_reply() {
+                self.link.start_reply_timer();
+            }
+            return;
+        }
+
+        let has_delay = !faults.effective_delay().is_zero();
+        let would_overtake = !self.delayed.is_empty();
+        if has_delay || would_overtake {
+            self.delayed.push(Instant::now(), message);
+        } else {
+            self.add_to_batch(message);
+        }
+    }
+
+    /// Decides whether a fault drops the next message. With a `loss` fault, this is a random choice.
+    fn should_drop_message(&mut self, faults: LinkFaults) -> bool {
+        if faults.outbound_cut {
+            return true;
+        }
+        let loss_percent = u64::from(faults.loss);
+        loss_percent > 0 && self.random.below(100) < loss_percent
+    }
+
+    /// Adds a message that was delayed or held to the batch. A cut drops these messages too.
+    fn release(&mut self, message: OutboxItem, faults: LinkFaults) {
+        if !faults.outbound_cut {
+            self.add_to_batch(message);
+        }
+    }
+
+    fn add_to_batch(&mut self, item: OutboxItem) {
+        match item {
+            OutboxItem::Message(message, request_disk) => {
+                self.link.encode_into(&mut self.batch, &message, request_disk, self.peer_disk);
+            }
+            OutboxItem::Chunk(file, chunk) => self.add_chunk_to_batch(&file, chunk),
+
+            // These are not messages, and are never delayed.
+            OutboxItem::Bytes(_) | OutboxItem::Closed(_) | OutboxItem::PeerSaidHello => {}
+            OutboxItem::FaultsChanged | OutboxItem::HoldAction(_) => {}
+        }
+    }
+
+    /// Reads a snapshot chunk and encodes it as a message. If the read fails, nothing is sent and the peer requests the
+    /// chunk again.
+    fn add_chunk_to_batch(&mut self, file: &SnapshotFile, chunk: SendChunk) {
+        let SendChunk { term, meta, offset, bytes, .. } = chunk;
+        let Ok(data) = file.chunk(offset, bytes) else {
+            // The file is corrupt, or the requested offset is not on a character boundary.
+            self.inbox.push(Incoming::SnapshotUnreadable(meta));
+            return;
+        };
+
+        let body = Body::InstallSnapshot { meta, offset, data: data.into() };
+        let message = Message { term, body };
+        self.link.encode_into(&mut self.batch, &message, None, self.peer_disk);
+    }
+
+    /// Writes and clears the batch.
+    fn flush(&mut self) -> Result<(), Reason> {
+        self.write(self.batch.as_bytes())?;
+
+        self.batch.clear();
+        // Release the memory of a large batch.
+        self.batch.shrink_to(MAX_LINE_BYTES);
+        Ok(())
+    }
+
+    /// Writes all of `bytes`.
+    fn write(&self, bytes: &[u8]) -> Result<(), Reason> {
+        let started = Instant::now();
+        let result = write_with_retry(self.stream, bytes, |stalled_for| self.should_retry_write(stalled_for));
+        if let Err(error) = result {
+            let has_reconnected = self.link.has_connected_since(started);
+            let reason = if has_reconnected { Reason::ConnectedAgain } else { disconnect_reason(&error) };
+            return Err(reason);
+        }
+
+        self.link.record_written(bytes.len());
+        Ok(())
+    }
+
+    /// A long message on a slow link can stall the socket, so a stall of up to [`MESSAGE_TIMEOUT`] is tolerated while
+    /// messages keep arriving from the peer.
+    fn should_retry_write(&self, stalled_for: Duration) -> bool {
+        if stalled_for.is_zero() {
+            return true;
+        }
+        if stalled_for >= MESSAGE_TIMEOUT || self.link.silent_for() >= PEER_WRITE_TIMEOUT {
+            return false;
+        }
+
+        // A peer that has reconnected during the stall may have restarted, and would then never read this connection.
+        let stalled_since = Instant::now() - stalled_for;
+        !self.link.has_connected_since(stalled_since)
+    }
+}
