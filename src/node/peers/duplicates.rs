@@ -14,6 +14,7 @@ const STABLE_AGE: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub struct DuplicatePeers {
+    /// The number of consecutive replacements of a connection that was young and still open.
     replacements: u32,
 }
 
@@ -21,17 +22,41 @@ impl DuplicatePeers {
     /// Records that the connection `old`, opened `age` ago, is being replaced. Returns whether the recent replacements
     /// indicate a second process.
     pub fn detect(&mut self, old: &TcpStream, age: Duration) -> bool {
-        // A single process closes its connection before it opens the next, so check whether `old` is still open. Making
-        // `old` non-blocking also affects the thread that reads it. That is harmless, because the caller closes `old`
-        // next.
-        let peeked = old.set_nonblocking(true).and_then(|()| old.peek(&mut [0]));
-        match peeked {
-            Err(error) if error.kind() == ErrorKind::WouldBlock && age < STABLE_AGE => self.replacements += 1,
-            // Unread data hides whether the connection is still open, so leave the count unchanged.
-            Ok(1..) if age < STABLE_AGE => {}
-            _ => self.replacements = 0,
+        // A single process closes its connection before it opens the next, so check whether `old` is still open.
+        let state = connection_state(old);
+        if state == ConnectionState::Closed || age >= STABLE_AGE {
+            self.replacements = 0;
+        } else if state == ConnectionState::Open {
+            self.replacements += 1;
         }
+
         self.replacements >= REPLACEMENT_THRESHOLD
+    }
+}
+
+#[derive(PartialEq)]
+enum ConnectionState {
+    Open,
+    Closed,
+    /// Unread data hides whether the other end has closed the connection.
+    Unknown,
+}
+
+/// Finds out whether the other end has closed `stream`, without waiting and without consuming data.
+///
+/// This makes `stream` non-blocking, also for the thread that reads it. That is harmless for a replaced connection,
+/// which is closed next.
+fn connection_state(stream: &TcpStream) -> ConnectionState {
+    if stream.set_nonblocking(true).is_err() {
+        return ConnectionState::Closed;
+    }
+
+    let mut one_byte = [0];
+    match stream.peek(&mut one_byte) {
+        Ok(0) => ConnectionState::Closed,
+        Ok(_) => ConnectionState::Unknown,
+        Err(error) if error.kind() == ErrorKind::WouldBlock => ConnectionState::Open,
+        Err(_) => ConnectionState::Closed,
     }
 }
 

@@ -51,28 +51,37 @@ impl ConnectError {
         ConnectError { reason: reason.into(), answer: None }
     }
 
+    /// Creates the error for a failure to connect to `address`, or to send the hello.
+    fn from_io(error: &io::Error, address: SocketAddr) -> ConnectError {
+        if error.kind() == ErrorKind::ConnectionRefused {
+            let at = Address(address.to_string());
+            return ConnectError::unanswered(Reason::Refused { at });
+        }
+
+        let reason = format!("{address}: {}", describe_error(error));
+        ConnectError::unanswered(reason)
+    }
+
     /// Creates the error for a wrong answer. The ERROR line has `reason`, followed by `advice`.
     fn answered(kind: AnswerKind, reason: String, advice: &str) -> ConnectError {
         let text = format!("{reason}{advice}");
-        ConnectError { reason: reason.into(), answer: Some(WrongAnswer { kind, text }) }
+        let answer = WrongAnswer { kind, text };
+        ConnectError { reason: reason.into(), answer: Some(answer) }
+    }
+
+    /// Returns the error code if the peer has answered with an `error` line.
+    pub fn rejection_code(&self) -> Option<ErrorCode> {
+        let answer = self.answer.as_ref()?;
+        match answer.kind {
+            AnswerKind::Rejection(code) => Some(code),
+            _ => None,
+        }
     }
 }
 
 /// Connects to `address`, and checks that `peer` answers there.
 pub fn connect(address: SocketAddr, peer: NodeId, own_hello: &Hello) -> Result<Outbound, ConnectError> {
-    let timeout = if address.ip().is_loopback() { LOOPBACK_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT };
-    let io_error = |error: io::Error| match error.kind() {
-        ErrorKind::ConnectionRefused => ConnectError::unanswered(Reason::Refused { at: Address(address.to_string()) }),
-        _ => ConnectError::unanswered(format!("{address}: {}", describe_error(&error))),
-    };
-
-    let stream = TcpStream::connect_timeout(&address, timeout).map_err(io_error)?;
-    socket::set_nodelay(&stream);
-    socket::set_write_timeout(&stream, LOOP_WRITE_TIMEOUT);
-    socket::set_read_timeout(&stream, Some(HELLO_TIMEOUT));
-
-    let line = hello_line(own_hello);
-    write_with_retry(&stream, line.as_bytes(), |stalled_for| stalled_for < HELLO_TIMEOUT).map_err(io_error)?;
+    let stream = connect_and_send_hello(address, own_hello).map_err(|error| ConnectError::from_io(&error, address))?;
     let answer = read_answer(&stream, address)?;
     let hello = parse_answer(&answer, address)?;
 
@@ -82,47 +91,72 @@ pub fn connect(address: SocketAddr, peer: NodeId, own_hello: &Hello) -> Result<O
         let advice = "; help: start all nodes with the same --peers, and each with the --id of its address";
         return Err(ConnectError::answered(kind, reason, advice));
     }
-    if let Some(error) = hello.cluster_mismatch(own_hello) {
-        return Err(ConnectError::answered(AnswerKind::OtherCluster, format!("{address}: {error}"), ""));
+    if let Some(mismatch) = hello.cluster_mismatch(own_hello) {
+        let reason = format!("{address}: {mismatch}");
+        return Err(ConnectError::answered(AnswerKind::OtherCluster, reason, ""));
     }
 
     socket::set_read_timeout(&stream, None);
     Ok(Outbound { stream: Arc::new(stream), hello, address, since: Instant::now() })
 }
 
+fn connect_and_send_hello(address: SocketAddr, own_hello: &Hello) -> io::Result<TcpStream> {
+    let timeout = if address.ip().is_loopback() { LOOPBACK_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT };
+    let stream = TcpStream::connect_timeout(&address, timeout)?;
+
+    socket::set_nodelay(&stream);
+    socket::set_write_timeout(&stream, LOOP_WRITE_TIMEOUT);
+    socket::set_read_timeout(&stream, Some(HELLO_TIMEOUT));
+
+    let line = hello_line(own_hello);
+    write_with_retry(&stream, line.as_bytes(), |stalled_for| stalled_for < HELLO_TIMEOUT)?;
+    Ok(stream)
+}
+
 /// Reads the line that answers this node's hello.
 fn read_answer(stream: &TcpStream, address: SocketAddr) -> Result<String, ConnectError> {
-    let closed = || ConnectError::unanswered(format!("{address}: closed before its hello"));
-
     let mut reader = LineReader::new(stream);
     match reader.read() {
         Ok(Line::Complete(line)) => Ok(line.to_owned()),
+
         Err(LineError::Io(error)) if is_transient(&error) => {
             let reason = format!("{address}: no hello within {} s", HELLO_TIMEOUT.as_secs());
             if reader.buffered().is_empty() {
                 return Err(ConnectError::unanswered(reason));
             }
+
             let advice = format!(", only the start of a line: {UNFINISHED_LINE_CAUSES}");
             Err(ConnectError::answered(AnswerKind::UnfinishedLine, reason, &advice))
         }
+
         // A killed peer may leave a partial line (`Cut`), which is no answer.
-        Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => Err(closed()),
+        Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => {
+            let reason = format!("{address}: closed before its hello");
+            Err(ConnectError::unanswered(reason))
+        }
+
         Err(error) => {
             let reason = format!("{address}: answered with an invalid line");
-            Err(ConnectError::answered(AnswerKind::InvalidHello, reason, &invalid_hello_advice(&error)))
+            let advice = invalid_hello_advice(&error);
+            Err(ConnectError::answered(AnswerKind::InvalidHello, reason, &advice))
         }
     }
 }
 
 fn parse_answer(line: &str, address: SocketAddr) -> Result<Hello, ConnectError> {
-    decode_hello(line).map_err(|error| {
-        let reason = format!("{address}: answered {}", describe_answer(line));
-        match error_code(line) {
-            // The peer's own text has the advice.
-            Some(code) => ConnectError::answered(AnswerKind::Rejection(code), reason, ""),
-            None => ConnectError::answered(AnswerKind::InvalidHello, reason, &invalid_hello_advice(&error)),
-        }
-    })
+    let decode_error = match decode_hello(line) {
+        Ok(hello) => return Ok(hello),
+        Err(error) => error,
+    };
+
+    let reason = format!("{address}: answered {}", describe_answer(line));
+    if let Some(code) = error_code(line) {
+        // The peer's own text has the advice.
+        return Err(ConnectError::answered(AnswerKind::Rejection(code), reason, ""));
+    }
+
+    let advice = invalid_hello_advice(&decode_error);
+    Err(ConnectError::answered(AnswerKind::InvalidHello, reason, &advice))
 }
 
 fn invalid_hello_advice(error: &dyn std::error::Error) -> String {
