@@ -19,27 +19,38 @@ const MIN_DOWNTIME: Duration = Duration::from_millis(if cfg!(unix) { 0 } else { 
 /// sleeps for that long before it starts the node.
 pub fn crash(node: &Shared, restart_after: Option<Duration>) -> ! {
     let Some(delay) = restart_after else { exit(KILLED_EXIT_CODE) };
+
+    // The new process gets the same arguments as this one.
     let mut program = (node.restart_command)();
-    program.args(std::env::args_os().skip(1)).env(RESTART_DELAY_VAR, delay.as_millis().to_string());
-    // `exec` keeps the PID, and closes all files and sockets except the standard streams.
+    program.args(std::env::args_os().skip(1));
+    program.env(RESTART_DELAY_VAR, delay.as_millis().to_string());
+
+    // `exec` keeps the PID, and closes all files and sockets except the standard streams. It returns only on failure.
     #[cfg(unix)]
     let error = std::os::unix::process::CommandExt::exec(&mut program);
+
     // Windows has no `exec`. A child inherits the standard streams, and outlives this process.
     #[cfg(not(unix))]
     let Err(error) = program.spawn() else {
         // It may also inherit the accepted sockets, which would then stay open.
-        node.links.values().for_each(|link| link.close_inbound());
+        for link in node.links.values() {
+            link.close_inbound();
+        }
         node.client_slots.close_all();
         exit(KILLED_EXIT_CODE)
     };
-    fatal(&format!("cannot restart: {}: {error}", program.get_program().display()))
+
+    let path = program.get_program().display();
+    fatal(&format!("cannot restart: {path}: {error}"))
 }
 
 /// Sleeps for the requested downtime if this process was restarted by a crash fault, and returns that time.
 pub fn sleep_if_restarted() -> Option<Duration> {
-    let millis = std::env::var(RESTART_DELAY_VAR).ok()?.parse().ok()?;
+    let value = std::env::var(RESTART_DELAY_VAR).ok()?;
+    let millis = value.parse().ok()?;
+
     // `MAX_ABSENCE` is the longest downtime that a fault may request.
-    let delay = Duration::from_millis(millis).min(MAX_ABSENCE).max(MIN_DOWNTIME);
+    let delay = Duration::from_millis(millis).clamp(MIN_DOWNTIME, MAX_ABSENCE);
     thread::sleep(delay);
     Some(delay)
 }
