@@ -28,6 +28,9 @@ use crate::wire::client::NodeStatus;
 use snapshots::Job;
 use timers::TimerThreads;
 
+/// After a burst, the loop's buffer for inbox items shrinks back to this capacity, to release the memory.
+const KEPT_ITEM_CAPACITY: usize = 1024;
+
 pub struct Os {
     node: Arc<Shared>,
     timers: TimerThreads,
@@ -54,7 +57,8 @@ impl Os {
     }
 
     fn replace_snapshot(&mut self, file: Arc<SnapshotFile>) {
-        if let Some(old_file) = self.snapshot.replace(file) {
+        let old_file = self.snapshot.replace(file);
+        if let Some(old_file) = old_file {
             self.free(old_file);
         }
     }
@@ -62,9 +66,10 @@ impl Os {
 
 impl Io for Os {
     fn receive(&mut self, items: &mut Vec<Incoming>, deadline: Option<Duration>) {
-        // Release the memory of an earlier burst.
-        items.shrink_to(1024);
-        self.node.inbox.take_all(items, deadline.map(|deadline| self.node.clock.instant(deadline)));
+        items.shrink_to(KEPT_ITEM_CAPACITY);
+
+        let wake_at = deadline.map(|time| self.node.clock.instant(time));
+        self.node.inbox.take_all(items, wake_at);
     }
 
     fn metrics(&self) -> Metrics {
@@ -106,8 +111,11 @@ impl Network for Os {
         if let Some(id) = hello.cluster {
             self.node.cluster_id.get_or_init(|| id);
         }
-        for link in self.node.links.values().filter(|link| link.hello() != hello) {
-            link.resend_hello(hello);
+
+        for link in self.node.links.values() {
+            if link.hello() != hello {
+                link.resend_hello(hello);
+            }
         }
     }
 
@@ -121,10 +129,13 @@ impl Replies for Os {
 
     fn reply(&mut self, to: ReplyTo, reply: Reply) {
         match to {
-            // An error only means that the connection's thread has stopped waiting.
-            ReplyTo::Thread(sender) => drop(sender.send(reply)),
+            ReplyTo::Thread(sender) => {
+                // An error only means that the connection's thread has stopped waiting.
+                let _ = sender.send(reply);
+            }
             ReplyTo::Writer(request_number, writer) => {
-                if writer.push(request_number, reply) {
+                let needs_flush = writer.push(request_number, reply);
+                if needs_flush {
                     self.unflushed.push(writer);
                 }
             }
@@ -133,14 +144,18 @@ impl Replies for Os {
 
     fn flush_replies(&mut self) -> usize {
         write_all(&self.unflushed);
-        self.unflushed.drain(..).len()
+
+        let connection_count = self.unflushed.len();
+        self.unflushed.clear();
+        connection_count
     }
 
     fn set_sync_status(&mut self, status: Option<NodeStatus>) {
         let mut sync = unpoisoned(self.node.current_sync.lock());
-        match status {
-            Some(status) => sync.begin(self.now(), status),
-            None => _ = sync.end(self.now()),
+        if let Some(status) = status {
+            sync.begin(self.now(), status);
+        } else {
+            sync.end(self.now());
         }
     }
 }
@@ -161,8 +176,9 @@ impl Disk for Os {
     }
 
     fn rotate(&mut self, opening: &[Record]) -> Result<(), DiskError> {
-        // The result is a job that would write a snapshot.
-        self.wal.rotate(opening, Store::new()).map(drop)
+        // The WAL also returns a job that would write a snapshot. That job is not run, so an empty store will do.
+        self.wal.rotate(opening, Store::new())?;
+        Ok(())
     }
 
     fn save_commit(&mut self, end: LogEnd) -> Result<(), DiskError> {
@@ -174,8 +190,12 @@ impl Disk for Os {
     }
 
     fn log_size(&self) -> LogSize {
-        let (log_bytes, entries) = (self.wal.log_bytes(), self.wal.entries());
-        LogSize { log_bytes, grown_bytes: self.wal.grown_bytes(), active_bytes: self.wal.active_bytes(), entries }
+        LogSize {
+            log_bytes: self.wal.log_bytes(),
+            grown_bytes: self.wal.grown_bytes(),
+            active_bytes: self.wal.active_bytes(),
+            entries: self.wal.entries(),
+        }
     }
 }
 
@@ -184,7 +204,9 @@ impl Snapshots for Os {
     type Received = ReceivedSnapshot;
 
     fn start_snapshot(&mut self, opening: &[Record], store: Store) -> Result<(), DiskError> {
-        self.wal.rotate(opening, store).map(|job| self.jobs.force_push(Job::Write(job)))
+        let job = self.wal.rotate(opening, store)?;
+        self.jobs.force_push(Job::Write(job));
+        Ok(())
     }
 
     fn publish(&mut self, snapshot: WrittenSnapshot) -> Result<Option<SnapshotMeta>, DiskError> {
@@ -208,16 +230,18 @@ impl Snapshots for Os {
     }
 
     fn send_chunk(&mut self, chunk: SendChunk) {
-        if let (Some(link), Some(file)) = (self.node.links.get(&chunk.to), &self.snapshot) {
-            link.send_chunk(file.clone(), chunk);
-        }
+        let Some(link) = self.node.links.get(&chunk.to) else { return };
+        let Some(file) = &self.snapshot else { return };
+        link.send_chunk(file.clone(), chunk);
     }
 
     fn store_chunk(&mut self, chunk: StoreChunk) {
         let meta = chunk.meta;
-        if !self.jobs.try_push(Job::Store(chunk)) {
+        let is_queued = self.jobs.try_push(Job::Store(chunk));
+        if !is_queued {
             let why = "too many chunks are waiting for the disk".to_string();
-            self.node.inbox.force_push(Incoming::Input(Input::SnapshotBroken { meta, why }));
+            let input = Input::SnapshotBroken { meta, why };
+            self.node.inbox.force_push(Incoming::Input(input));
         }
     }
 
@@ -231,7 +255,7 @@ impl Snapshots for Os {
         Ok(store)
     }
 
-    /// Drops the value on this thread if the job queue is full.
+    /// Lets the snapshot thread drop the value. If the job queue is full, drops it on this thread.
     fn free(&mut self, value: impl Send + 'static) {
         self.jobs.try_push(Job::Drop(Box::new(value)));
     }

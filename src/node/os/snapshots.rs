@@ -33,27 +33,41 @@ impl Job {
 
 /// Starts the thread `snapshots`, and returns its job queue. `chunk_writer` writes a leader's chunks to disk. The
 /// thread sends its results to `inbox`.
-pub fn start(mut chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
+pub fn start(chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
     let jobs = Arc::new(Queue::new(MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES, Job::weight));
-    let worker_jobs = jobs.clone();
-    let work = move || {
-        let mut batch = Vec::new();
-        while worker_jobs.take_all(&mut batch, None) {
-            for job in batch.drain(..) {
-                match job {
-                    Job::Write(writer) => inbox.push(SnapshotResult::Written(writer.write_temp_file()).into()),
-                    Job::Verify(file) => inbox.push(SnapshotResult::Verified(file.verify()).into()),
-                    Job::Store(chunk) => inbox.push(store(&mut chunk_writer, &chunk)),
-                    Job::Drop(value) => drop(value),
-                }
-            }
-        }
-    };
-    threads::spawn("snapshots", LARGE_STACK, work)?;
+
+    let thread_jobs = jobs.clone();
+    threads::spawn("snapshots", LARGE_STACK, move || run_jobs(&thread_jobs, chunk_writer, &inbox))?;
     Ok(jobs)
 }
 
-fn store(chunk_writer: &mut Receiver, chunk: &StoreChunk) -> Incoming {
+fn run_jobs(jobs: &Queue<Job>, mut chunk_writer: Receiver, inbox: &Inbox) {
+    let mut batch = Vec::new();
+    loop {
+        jobs.take_all(&mut batch, None);
+
+        for job in batch.drain(..) {
+            match job {
+                Job::Write(writer) => {
+                    let result = writer.write_temp_file();
+                    inbox.push(SnapshotResult::Written(result).into());
+                }
+                Job::Verify(file) => {
+                    let result = file.verify();
+                    inbox.push(SnapshotResult::Verified(result).into());
+                }
+                Job::Store(chunk) => {
+                    let outcome = store_chunk(&mut chunk_writer, &chunk);
+                    inbox.push(outcome);
+                }
+                Job::Drop(value) => drop(value),
+            }
+        }
+    }
+}
+
+/// Writes a chunk to disk, and returns the item that tells the raft loop the outcome.
+fn store_chunk(chunk_writer: &mut Receiver, chunk: &StoreChunk) -> Incoming {
     let meta = chunk.meta;
     match chunk_writer.store(chunk) {
         Ok(Received::Through(through)) => Incoming::Input(Input::ChunkStored { meta, through }),

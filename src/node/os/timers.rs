@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use crate::node::gate::PauseGate;
 use crate::node::inbox::{Inbox, Incoming};
 use crate::node::limits::{FILE_CHECK_INTERVAL, SMALL_STACK};
-use crate::node::threads::spawn;
+use crate::node::threads;
 use crate::raft::ready::{HeartbeatTimer, Input};
 
 /// Sends a timer thread its next deadline, or `None` to stop it.
@@ -18,7 +18,7 @@ type TimerHandle = Sender<Option<Instant>>;
 
 /// The loop's handle to the timer threads.
 pub struct TimerThreads {
-    interval: Duration,
+    heartbeat_interval: Duration,
     heartbeat: TimerHandle,
     election: TimerHandle,
     /// Dropping a handle ends its thread.
@@ -28,25 +28,34 @@ pub struct TimerThreads {
 impl TimerThreads {
     /// Starts the threads `election-timer`, `heartbeat` and `file-check`. They block on `pause_gate` while an injected
     /// fault pauses the node.
-    pub fn start(interval: Duration, inbox: &Inbox, pause_gate: &PauseGate) -> Result<TimerThreads, String> {
-        let spawn_timer = |name, interval, notification: fn() -> Incoming| {
-            let (handle, deadlines) = channel();
-            let (inbox, pause_gate) = (inbox.clone(), pause_gate.clone());
-            let on_tick = move || {
-                pause_gate.wait_if_paused();
-                inbox.push(notification());
-            };
-            spawn(name, SMALL_STACK, move || run_timer(&deadlines, interval, on_tick)).map(|_| handle)
+    pub fn start(heartbeat_interval: Duration, inbox: &Inbox, pause_gate: &PauseGate) -> Result<TimerThreads, String> {
+        let election_timer =
+            Timer { name: "election-timer", interval: None, make_item: || Incoming::ElectionTimerWakeup };
+        let election = election_timer.spawn(inbox.clone(), pause_gate.clone())?;
+
+        let heartbeat_timer = Timer {
+            name: "heartbeat",
+            interval: Some(heartbeat_interval),
+            make_item: || Incoming::Input(Input::HeartbeatDue),
         };
-        let election = spawn_timer("election-timer", None, || Incoming::ElectionTimerWakeup)?;
-        let heartbeat = spawn_timer("heartbeat", Some(interval), || Incoming::Input(Input::HeartbeatDue))?;
-        let file_check = spawn_timer("file-check", Some(FILE_CHECK_INTERVAL), || Incoming::FileCheckDue)?;
-        let _ = file_check.send(Some(Instant::now() + FILE_CHECK_INTERVAL));
-        Ok(TimerThreads { interval, heartbeat, election, _file_check: file_check })
+        let heartbeat = heartbeat_timer.spawn(inbox.clone(), pause_gate.clone())?;
+
+        let file_check_timer =
+            Timer { name: "file-check", interval: Some(FILE_CHECK_INTERVAL), make_item: || Incoming::FileCheckDue };
+        let file_check = file_check_timer.spawn(inbox.clone(), pause_gate.clone())?;
+
+        // The raft loop sets the deadlines of the other two timers. This one starts at once.
+        let first_check = Instant::now() + FILE_CHECK_INTERVAL;
+        let _ = file_check.send(Some(first_check));
+
+        Ok(TimerThreads { heartbeat_interval, heartbeat, election, _file_check: file_check })
     }
 
     pub fn set_heartbeat(&self, timer: HeartbeatTimer) {
-        let first_tick = (timer == HeartbeatTimer::Start).then(|| Instant::now() + self.interval);
+        let first_tick = match timer {
+            HeartbeatTimer::Start => Some(Instant::now() + self.heartbeat_interval),
+            HeartbeatTimer::Stop => None,
+        };
         // The thread runs until the process exits, so this cannot fail.
         let _ = self.heartbeat.send(first_tick);
     }
@@ -56,22 +65,44 @@ impl TimerThreads {
     }
 }
 
-/// Runs a timer thread. Calls `on_tick` at the most recently received deadline, and then after every `interval`, if
-/// there is one.
-fn run_timer(deadlines: &Receiver<Option<Instant>>, interval: Option<Duration>, on_tick: impl Fn()) {
-    let mut next: Option<Instant> = None;
-    loop {
-        let received = match next {
-            None => deadlines.recv().map_err(|_| RecvTimeoutError::Disconnected),
-            Some(deadline) => deadlines.recv_timeout(deadline.saturating_duration_since(Instant::now())),
-        };
-        match received {
-            Ok(deadline) => next = deadline,
-            Err(RecvTimeoutError::Timeout) => {
-                on_tick();
-                next = next.zip(interval).map(|(last, interval)| next_tick(last, interval, Instant::now()));
+/// A timer that ticks at the most recently received deadline.
+struct Timer {
+    /// The name of its thread.
+    name: &'static str,
+    /// The time between further ticks, or `None` if the timer ticks only once per deadline.
+    interval: Option<Duration>,
+    /// Creates the item that a tick adds to the inbox.
+    make_item: fn() -> Incoming,
+}
+
+impl Timer {
+    /// Starts the timer's thread. The timer is stopped until it receives a deadline.
+    fn spawn(self, inbox: Inbox, pause_gate: PauseGate) -> Result<TimerHandle, String> {
+        let (handle, deadlines) = channel();
+        threads::spawn(self.name, SMALL_STACK, move || self.run(&deadlines, &inbox, &pause_gate))?;
+        Ok(handle)
+    }
+
+    fn run(self, deadlines: &Receiver<Option<Instant>>, inbox: &Inbox, pause_gate: &PauseGate) {
+        let mut deadline: Option<Instant> = None;
+        loop {
+            let Some(due) = deadline else {
+                // The timer is stopped, so wait without a timeout.
+                let Ok(new_deadline) = deadlines.recv() else { return };
+                deadline = new_deadline;
+                continue;
+            };
+
+            let time_left = due.saturating_duration_since(Instant::now());
+            match deadlines.recv_timeout(time_left) {
+                Ok(new_deadline) => deadline = new_deadline,
+                Err(RecvTimeoutError::Timeout) => {
+                    pause_gate.wait_if_paused();
+                    inbox.push((self.make_item)());
+                    deadline = self.interval.map(|interval| next_tick(due, interval, Instant::now()));
+                }
+                Err(RecvTimeoutError::Disconnected) => return,
             }
-            Err(RecvTimeoutError::Disconnected) => return,
         }
     }
 }
