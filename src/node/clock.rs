@@ -2,6 +2,9 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+/// The largest difference from the system time that [`Clock::sync_with_system`] leaves alone.
+const MAX_SKEW: Duration = Duration::from_secs(1);
+
 /// A monotonic clock that reports the time since the Unix epoch. It starts at the system time, but ignores later
 /// changes of the system clock. Such a change must neither trigger nor delay an election.
 #[derive(Clone, Copy, Debug)]
@@ -30,12 +33,15 @@ impl Clock {
         self.started + time.saturating_sub(self.start_time)
     }
 
-    /// Adopts the system time if it differs by more than a second, as after a clock change or a suspend. Use this only
-    /// for the timestamps of log lines.
+    /// Adopts the system time if it differs by more than [`MAX_SKEW`], as after a clock change or a suspend. Use this
+    /// only for the timestamps of log lines.
     pub fn sync_with_system(&mut self) {
-        let start_time = system_time().saturating_sub(self.started.elapsed());
-        if start_time.abs_diff(self.start_time) > Duration::from_secs(1) {
-            self.start_time = start_time;
+        // With this start time, `now` would return the system time.
+        let synced_start_time = system_time().saturating_sub(self.uptime());
+
+        let skew = synced_start_time.abs_diff(self.start_time);
+        if skew > MAX_SKEW {
+            self.start_time = synced_start_time;
         }
     }
 

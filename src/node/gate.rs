@@ -8,17 +8,20 @@ use std::time::Duration;
 ///
 /// A pause holds the write lock, so a thread that takes the read lock blocks until the pause is over.
 #[derive(Clone, Default)]
-pub struct PauseGate(Arc<RwLock<()>>);
+pub struct PauseGate {
+    lock: Arc<RwLock<()>>,
+}
 
 impl PauseGate {
     /// Blocks while the node is paused.
     pub fn wait_if_paused(&self) {
-        drop(self.0.read());
+        let guard = self.lock.read();
+        drop(guard);
     }
 
     /// Pauses the node, including the calling thread, for `duration`.
     pub fn pause(&self, duration: Duration) {
-        let _guard = self.0.write();
+        let _guard = self.lock.write();
         thread::sleep(duration);
     }
 }
@@ -34,7 +37,7 @@ mod tests {
         gate.wait_if_paused();
         let (other, started) = (gate.clone(), Instant::now());
         let pauser = thread::spawn(move || other.pause(Duration::from_millis(50)));
-        while gate.0.try_read().is_ok() && !pauser.is_finished() {
+        while gate.lock.try_read().is_ok() && !pauser.is_finished() {
             thread::yield_now();
         }
         gate.wait_if_paused();

@@ -22,6 +22,7 @@ pub struct Queue<T> {
 
 struct QueueState<T> {
     items: VecDeque<T>,
+    /// The total weight of `items`.
     weight: usize,
     blocked_writers: usize,
     /// Whether the reader is blocked waiting for an item.
@@ -51,6 +52,7 @@ impl<T> Queue<T> {
             state = unpoisoned(self.not_full.wait(state));
             state.blocked_writers -= 1;
         }
+
         self.add(state, item, weight);
     }
 
@@ -58,44 +60,58 @@ impl<T> Queue<T> {
     pub fn try_push(&self, item: T) -> bool {
         let weight = (self.weigh)(&item);
         let state = self.lock();
-        let has_space = !self.is_full(&state, weight);
-        if has_space {
-            self.add(state, item, weight);
+        if self.is_full(&state, weight) {
+            return false;
         }
-        has_space
+
+        self.add(state, item, weight);
+        true
     }
 
     /// Adds an item even if the queue is full. Use this for items that must not be lost and are bounded elsewhere.
     pub fn force_push(&self, item: T) {
         let weight = (self.weigh)(&item);
-        self.add(self.lock(), item, weight);
+        let state = self.lock();
+        self.add(state, item, weight);
     }
 
     /// Moves all items into `out` and wakes blocked writers. Blocks until there is an item, and returns `false` if
     /// `deadline` passes first.
     pub fn take_all(&self, out: &mut Vec<T>, deadline: Option<Instant>) -> bool {
-        let mut state = self.lock();
-        while state.items.is_empty() {
-            let remaining = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-            if remaining.is_some_and(|remaining| remaining.is_zero()) {
-                break;
-            }
-            state.reader_idle = true;
-            state = match remaining {
-                None => unpoisoned(self.not_empty.wait(state)),
-                Some(remaining) => unpoisoned(self.not_empty.wait_timeout(state, remaining)).0,
-            };
-        }
-        state.reader_idle = false;
+        let mut state = self.wait_for_item(deadline);
         if state.items.is_empty() {
             return false;
         }
+
         out.extend(state.items.drain(..));
         state.weight = 0;
+
         if state.blocked_writers > 0 {
             self.not_full.notify_all();
         }
         true
+    }
+
+    /// Blocks until there is an item or `deadline` passes, and returns the locked state.
+    fn wait_for_item(&self, deadline: Option<Instant>) -> MutexGuard<'_, QueueState<T>> {
+        let mut state = self.lock();
+        // Other threads can see this flag only while a wait below has released the lock.
+        state.reader_idle = true;
+
+        while state.items.is_empty() {
+            if let Some(deadline) = deadline {
+                let time_left = deadline.saturating_duration_since(Instant::now());
+                if time_left.is_zero() {
+                    break;
+                }
+                (state, _) = unpoisoned(self.not_empty.wait_timeout(state, time_left));
+            } else {
+                state = unpoisoned(self.not_empty.wait(state));
+            }
+        }
+
+        state.reader_idle = false;
+        state
     }
 
     /// Returns whether the reader is waiting on an empty queue, and so has processed all earlier items.
@@ -109,21 +125,30 @@ impl<T> Queue<T> {
         let mut state = self.lock();
         state.items.retain(|item| !predicate(item));
         state.weight = state.items.iter().map(self.weigh).sum();
+
         if state.blocked_writers > 0 {
             self.not_full.notify_all();
         }
     }
 
-    fn is_full(&self, state: &QueueState<T>, weight: usize) -> bool {
-        let empty = state.items.is_empty();
-        !empty && (state.items.len() >= self.max_items || state.weight.saturating_add(weight) > self.max_weight)
+    /// Returns whether the queue has no space for an item of the given weight.
+    fn is_full(&self, state: &QueueState<T>, item_weight: usize) -> bool {
+        if state.items.is_empty() {
+            return false;
+        }
+
+        let new_weight = state.weight.saturating_add(item_weight);
+        state.items.len() >= self.max_items || new_weight > self.max_weight
     }
 
+    /// Adds an item, releases the lock, and then wakes the reader.
     fn add(&self, mut state: MutexGuard<QueueState<T>>, item: T, weight: usize) {
         // A notification costs a system call, so wake the single reader only for the first item.
         let must_wake = state.reader_idle && state.items.is_empty();
+
         state.items.push_back(item);
         state.weight = state.weight.saturating_add(weight);
+
         drop(state);
         if must_wake {
             self.not_empty.notify_one();

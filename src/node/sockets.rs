@@ -17,8 +17,13 @@ pub fn try_write(mut stream: &TcpStream, bytes: &[u8]) -> io::Result<Vec<u8>> {
     if socket::is_timeout_fatal() {
         return Ok(bytes.to_vec());
     }
-    let count = stream.write(bytes).or_else(|error| if is_transient(&error) { Ok(0) } else { Err(error) })?;
-    Ok(bytes[count..].to_vec())
+
+    let written = match stream.write(bytes) {
+        Ok(count) => count,
+        Err(error) if is_transient(&error) => 0,
+        Err(error) => return Err(error),
+    };
+    Ok(bytes[written..].to_vec())
 }
 
 /// Writes all of `bytes`, retrying while the socket is full.
@@ -34,35 +39,55 @@ pub fn write_with_retry(
     should_retry: impl Fn(Duration) -> bool,
 ) -> io::Result<()> {
     if socket::is_timeout_fatal() {
-        socket::set_write_timeout(stream, CLIENT_WRITE_TIMEOUT);
-        // Write in pieces, so that the timeout limits a stall and not the whole transfer.
-        return bytes.chunks(REPLY_FLUSH_BYTES).try_for_each(|piece| match should_retry(Duration::ZERO) {
-            true => stream.write_all(piece),
-            false => Err(io::ErrorKind::TimedOut.into()),
-        });
+        return write_with_long_timeout(stream, bytes, should_retry);
     }
-    let (mut rest, mut last_progress) = (bytes, Instant::now());
+
+    let mut rest = bytes;
+    let mut last_progress = Instant::now();
     let mut timeout_raised = false;
+
     while !rest.is_empty() {
         let stalled_for = match stream.write(rest) {
-            Ok(count) if count == rest.len() => break,
             Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(count) if count == rest.len() => break,
             Ok(count) => {
-                (rest, last_progress) = (&rest[count..], Instant::now());
+                rest = &rest[count..];
+                last_progress = Instant::now();
                 Duration::ZERO
             }
             Err(error) if is_transient(&error) => last_progress.elapsed(),
             Err(error) => return Err(error),
         };
+
         if !should_retry(stalled_for) {
             return Err(io::ErrorKind::TimedOut.into());
         }
-        if !std::mem::replace(&mut timeout_raised, true) {
+        if !timeout_raised {
             socket::set_write_timeout(stream, WRITE_POLL_INTERVAL);
+            timeout_raised = true;
         }
     }
+
     if timeout_raised {
         socket::set_write_timeout(stream, LOOP_WRITE_TIMEOUT);
+    }
+    Ok(())
+}
+
+/// Implements [`write_with_retry`] on a platform where a timeout breaks the socket.
+fn write_with_long_timeout(
+    mut stream: &TcpStream,
+    bytes: &[u8],
+    should_continue: impl Fn(Duration) -> bool,
+) -> io::Result<()> {
+    socket::set_write_timeout(stream, CLIENT_WRITE_TIMEOUT);
+
+    // Write in pieces, so that the timeout limits a stall and not the whole transfer.
+    for piece in bytes.chunks(REPLY_FLUSH_BYTES) {
+        if !should_continue(Duration::ZERO) {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        stream.write_all(piece)?;
     }
     Ok(())
 }

@@ -10,19 +10,22 @@ use super::limits::SMALL_STACK;
 
 /// Prints one line to standard error and exits with code 1.
 pub fn fatal(text: &str) -> ! {
-    let print = |line: &str| drop(io::stderr().write_all(line.as_bytes()));
+    let line = format!("node: {text}\n");
+
     // Standard error may share a pipe with standard output, and block if nobody reads it. Write from another thread,
     // with a timeout.
-    let line = format!("node: {text}\n");
     let (done_tx, done_rx) = channel();
     let line_copy = line.clone();
     let writer = spawn("last-words", SMALL_STACK, move || {
-        print(&line_copy);
+        let _ = io::stderr().write_all(line_copy.as_bytes());
         let _ = done_tx.send(());
     });
-    match writer {
-        Ok(_) => _ = done_rx.recv_timeout(Duration::from_secs(1)),
-        Err(_) => print(&line),
+
+    if writer.is_ok() {
+        let _ = done_rx.recv_timeout(Duration::from_secs(1));
+    } else {
+        // The thread could not be started, so this one has to write.
+        let _ = io::stderr().write_all(line.as_bytes());
     }
     exit(1)
 }
@@ -33,7 +36,9 @@ pub fn exit_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let thread = thread::current();
         let name = thread.name().unwrap_or("a thread without a name");
-        fatal(&format!("bug: {name}: {panic}").replace('\n', " "));
+        let message = format!("bug: {name}: {panic}");
+        let one_line = message.replace('\n', " ");
+        fatal(&one_line);
     }));
 }
 
@@ -50,10 +55,12 @@ pub fn spawn<T: Send + 'static>(
 /// Runs `before_exit` and exits with code 0 when standard input closes. If the parent process holds the other end of
 /// that pipe, the node thus exits with it, even if the parent is killed.
 pub fn exit_on_stdin_close(before_exit: impl FnOnce() + Send + 'static) -> Result<(), String> {
-    let wait_for_eof = || {
+    spawn::<()>("stdin", SMALL_STACK, || {
+        // Discard all input until the end of the file.
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
+
         before_exit();
         exit(0)
-    };
-    spawn::<()>("stdin", SMALL_STACK, wait_for_eof).map(drop)
+    })?;
+    Ok(())
 }
