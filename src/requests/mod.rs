@@ -16,6 +16,7 @@ pub mod questions;
 pub mod slow_disk;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::time::Duration;
 
 use crate::event::notice::NotLeader;
@@ -23,7 +24,7 @@ use crate::raft::ready::{Input, Refusal};
 use crate::settings::cluster::Cluster;
 use crate::store::Applied;
 use crate::text::shorten;
-use crate::types::{Command, Token};
+use crate::types::{Command, EntryId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
 /// A request still pending after this long gets an error, and its connection is closed. This happens only on a leader
@@ -72,18 +73,38 @@ pub struct ClientLine {
 }
 
 impl<C> Pending<C> {
-    /// Builds the response. If there is an `outcome` text, the response includes a line of log output that shows it.
-    fn respond(self, answer: Answer, outcome: Option<String>) -> Response<C> {
-        let line = outcome.map(|outcome| {
-            let text = format!("{} {outcome}", describe(&self.request));
-            let dedup_key = match &answer {
-                // Each retry gets a new entry ID, so exclude it from the key.
-                Answer::Unknown { id, .. } => text.replace(&id.to_string(), ""),
-                _ => text.clone(),
-            };
-            ClientLine { about: dedup_key, text }
-        });
-        Response { client: self.client, request: self.request, answer, line }
+    /// Builds a response without a line of log output.
+    fn respond(self, answer: Answer) -> Response<C> {
+        Response { client: self.client, request: self.request, answer, line: None }
+    }
+
+    /// Builds a response with a line of log output, which shows the request and its `outcome`.
+    fn respond_and_log(self, answer: Answer, outcome: impl Display) -> Response<C> {
+        let text = self.log_text(outcome);
+        let line = ClientLine { about: text.clone(), text };
+        Response { client: self.client, request: self.request, answer, line: Some(line) }
+    }
+
+    /// Builds an error response. The client and the log output get the same `reason`.
+    fn reject(self, code: ErrorCode, reason: &str) -> Response<C> {
+        self.respond_and_log(Answer::error(code, reason), format!("refused: {reason}"))
+    }
+
+    /// Builds the response to a write whose entry `id` was not yet committed when this node lost its leadership.
+    fn respond_unknown(self, id: EntryId) -> Response<C> {
+        let why = "leadership was lost before the commit; the write may still be committed".to_string();
+        let answer = Answer::Unknown { id, why };
+
+        let text = self.log_text(NotLeader::LeadershipLost { id });
+        // Each retry gets a new entry ID. The key has a fixed one, so that retries count as repeats.
+        let dedup_key = self.log_text(NotLeader::LeadershipLost { id: EntryId::ZERO });
+        let line = ClientLine { about: dedup_key, text };
+
+        Response { client: self.client, request: self.request, answer, line: Some(line) }
+    }
+
+    fn log_text(&self, outcome: impl Display) -> String {
+        format!("{} {outcome}", describe(&self.request))
     }
 }
 
@@ -119,7 +140,7 @@ impl<C> Requests<C> {
             true => "no majority confirmed that this node is still the leader; the read failed",
             false => "not yet committed by this node; the write may still be committed",
         };
-        Some(pending.respond(Answer::error(ErrorCode::Unconfirmed, text), None))
+        Some(pending.respond(Answer::error(ErrorCode::Unconfirmed, text)))
     }
 
     /// Returns the response for an applied entry, or `None` if no client of this node is waiting for it.
@@ -138,7 +159,7 @@ impl<C> Requests<C> {
             Applied::Forgotten => Answer::error(ErrorCode::SessionForgotten, &reason()),
             Applied::Noop => Answer::error(ErrorCode::BadRequest, "a no-op is not a valid request"),
         };
-        Some(pending.respond(answer, None))
+        Some(pending.respond(answer))
     }
 
     /// Removes and returns a pending read, once a majority has confirmed this node's leadership. The caller then
@@ -151,41 +172,41 @@ impl<C> Requests<C> {
     /// Returns the response for a request that the algorithm refused.
     pub fn refused(&mut self, token: Token, refusal: Refusal) -> Option<Response<C>> {
         let pending = self.pending.remove(&token)?;
-        let reject = |code, reason: String| (format!("refused: {reason}"), Answer::error(code, &reason));
-        let (outcome, answer) = match refusal {
+
+        let response = match refusal {
             Refusal::Redirect { leader } => {
                 let address = self.cluster.address(leader).unwrap_or_default().to_string();
-                (NotLeader::Redirected { leader }.to_string(), Answer::Redirect { leader, address })
+                pending.respond_and_log(Answer::Redirect { leader, address }, NotLeader::Redirected { leader })
             }
             Refusal::NoLeader => {
                 let text = "no leader is known; an election may be in progress, try again shortly";
-                (NotLeader::NoLeader.to_string(), Answer::error(ErrorCode::NoLeader, text))
+                pending.respond_and_log(Answer::error(ErrorCode::NoLeader, text), NotLeader::NoLeader)
             }
+            Refusal::Unknown { id } => pending.respond_unknown(id),
+
             Refusal::Busy => {
-                let reason = if pending.request.is_linearizable_read() {
-                    "too many pending reads"
-                } else {
-                    "too many uncommitted entries"
-                };
+                let is_read = pending.request.is_linearizable_read();
+                let reason = if is_read { "too many pending reads" } else { "too many uncommitted entries" };
                 let text = format!("{reason}; the request was rejected, try again later");
-                (format!("refused: {reason}"), Answer::error(ErrorCode::Busy, &text))
+                pending.respond_and_log(Answer::error(ErrorCode::Busy, &text), format!("refused: {reason}"))
             }
-            // A `readmit` request for a node that is already trusted, or not connected.
+
+            // The two ways in which a `readmit` request can fail.
             Refusal::NotRefused { node } => {
-                let reason = format!(
-                    "{node} is already trusted, or has not connected with its new disk; if it is stopped, start it \
-                     first"
-                );
                 let is_member = node.0 <= self.cluster.size();
-                reject(ErrorCode::NotRefused, if is_member { reason } else { self.cluster.not_a_member_error(node) })
+                let reason = if is_member {
+                    format!(
+                        "{node} is already trusted, or has not connected with its new disk; if it is stopped, start it \
+                         first"
+                    )
+                } else {
+                    self.cluster.not_a_member_error(node)
+                };
+                pending.reject(ErrorCode::NotRefused, &reason)
             }
-            Refusal::CannotReadmit { why } => reject(ErrorCode::CannotReadmit, why),
-            Refusal::Unknown { id } => {
-                let reason = "leadership was lost before the commit; the write may still be committed";
-                (NotLeader::LeadershipLost { id }.to_string(), Answer::Unknown { id, why: reason.to_string() })
-            }
+            Refusal::CannotReadmit { why } => pending.reject(ErrorCode::CannotReadmit, &why),
         };
-        Some(pending.respond(answer, Some(outcome)))
+        Some(response)
     }
 }
 
@@ -214,3 +235,28 @@ fn describe(request: &Request) -> String {
 // The name in earlier releases.
 #[doc(hidden)]
 pub use Routing as Asked;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the line of log output for an append that became the entry `id`, and whose outcome is unknown.
+    fn unknown_line(text: &str, id: EntryId) -> ClientLine {
+        let mut requests = Requests::new(Cluster::of_size(3).unwrap());
+        requests.submit(Request::Append { session: None, text: text.into() }, (), Duration::ZERO);
+
+        let response = requests.refused(requests.last_token, Refusal::Unknown { id }).unwrap();
+        response.line.unwrap()
+    }
+
+    #[test]
+    fn retries_with_an_unknown_outcome_count_as_repeats() {
+        let first = unknown_line("a", EntryId::new(5, 3));
+        let retry = unknown_line("a", EntryId::new(6, 4));
+        let other_request = unknown_line("b", EntryId::new(5, 3));
+
+        assert_eq!(retry.text, "append \"a\" answered unknown: leadership was lost before 6@4 was committed");
+        assert_eq!(retry.about, first.about);
+        assert_ne!(other_request.about, first.about);
+    }
+}
