@@ -128,8 +128,7 @@ impl<'a> Client<'a> {
     /// Logs an invalid request and sends the error reply. Always returns an error, which closes the connection.
     fn reject(&mut self, error: Answer) -> io::Result<()> {
         if let Answer::Error { text, .. } = &error {
-            self.conn
-                .log_client_error(format!("{} sent an invalid request: {text}; connection closed", self.conn.address));
+            self.conn.log_invalid_request(&format!("{text}; connection closed"));
         }
         self.reply(&mut error.into())?;
         Err(io::ErrorKind::InvalidData.into())

@@ -6,7 +6,7 @@
 //! line is not lost in a TCP reset, and the connection is closed.
 
 use std::io::Write;
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -17,7 +17,7 @@ use super::lab_client;
 use crate::http;
 use crate::node::inbox::Incoming;
 use crate::node::limits::{PROGRESS_NOTICE_INTERVAL, WRITE_POLL_INTERVAL};
-use crate::node::peers::link::{ConnectOutcome, Link, hello_line};
+use crate::node::peers::link::{ConnectOutcome, Link, Outbound, hello_line};
 use crate::node::replies::ReplyWriter;
 use crate::node::shared::Shared;
 use crate::node::sockets::is_transient;
@@ -68,7 +68,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
             }
             // The peer has disconnected, or a fault has cut the link. Send no reply.
             Ok(None) => {}
-            Err((code, text)) => reject_hello(conn, code, &text),
+            Err(refusal) => reject_hello(conn, refusal),
         }
     } else if peers_only {
         conn.refuse(NO_SLOT_MESSAGE);
@@ -79,18 +79,47 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     }
 }
 
+/// The reason why this node refuses a hello.
+struct HelloRefusal {
+    code: ErrorCode,
+    text: String,
+    /// The key under which repeats are counted. It must not contain the remote port, which changes with each attempt.
+    dedup_key: String,
+}
+
+impl HelloRefusal {
+    /// Creates a refusal whose `text` is the same for each attempt.
+    fn new(code: ErrorCode, text: String) -> HelloRefusal {
+        HelloRefusal { code, dedup_key: text.clone(), text }
+    }
+
+    /// Creates the refusal of a `hello` from `address`, when the process `other` already runs as the same node.
+    fn second_process(hello: &Hello, address: SocketAddr, other: &Outbound) -> HelloRefusal {
+        let node = hello.node;
+        let disk = hello.disk.id;
+        let other_disk = other.hello.disk.id;
+        let beginning = format!("two processes claim to be {node}: one at {} with disk {other_disk}", other.address);
+
+        HelloRefusal {
+            code: ErrorCode::OtherIdentity,
+            text: format!("{beginning}, one at {address} with disk {disk}; help: stop one of them"),
+            dedup_key: format!("{beginning}, one with disk {disk}"),
+        }
+    }
+}
+
 /// Validates the peer's hello and replies with this node's. Returns `None` if the peer has disconnected or a fault has
 /// cut the link.
-fn handshake(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Result<Option<Hello>, (ErrorCode, String)> {
+fn handshake(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Result<Option<Hello>, HelloRefusal> {
     let node = &conn.node;
     let hello = match reader.read() {
         Ok(Line::Complete(line)) => decode_hello(line).map_err(|error| error.to_string()),
         Ok(Line::End) => return Ok(None),
         Err(error) => Err(error.to_string()),
     };
-    let hello = hello.map_err(|reason| (ErrorCode::BadRequest, reason))?;
+    let hello = hello.map_err(|reason| HelloRefusal::new(ErrorCode::BadRequest, reason))?;
     let (own_id, size) = (node.id, node.cluster.size());
-    let not_member = |reason| Err((ErrorCode::NotThisCluster, reason));
+    let not_member = |reason| Err(HelloRefusal::new(ErrorCode::NotThisCluster, reason));
     if hello.size != size {
         return not_member(format!(
             "the cluster size is {size} on {own_id}, but {} on {}; help: start all nodes with the same --peers or \
@@ -109,17 +138,13 @@ fn handshake(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Resu
     }
     let own_hello = link.hello();
     if let Some(text) = hello.cluster_mismatch(&own_hello) {
-        return Err((ErrorCode::OtherIdentity, text));
+        return Err(HelloRefusal::new(ErrorCode::OtherIdentity, text));
     }
     if let Some(other) = link.conflicting_process(&hello) {
-        let text = format!(
-            "two processes claim to be {}: one at {} with disk {}, one at {} with disk {}; help: stop one of them",
-            hello.node, other.address, other.hello.disk.id, conn.address, hello.disk.id
-        );
-        return Err((ErrorCode::OtherIdentity, text));
+        return Err(HelloRefusal::second_process(&hello, conn.address, &other));
     }
     let written = (&*conn.stream).write_all(hello_line(&own_hello).as_bytes());
-    written.map_err(|error| (ErrorCode::BadRequest, error.to_string()))?;
+    written.map_err(|error| HelloRefusal::new(ErrorCode::BadRequest, error.to_string()))?;
     Ok(Some(hello))
 }
 
@@ -142,14 +167,16 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello:
     match result {
         Ok(()) => return,
         Err(PeerError::Invalid(error)) => {
-            conn.log_client_error(format!("{} sent an invalid message: {error}; connection closed", hello.node));
+            let text = format!("{} sent an invalid message: {error}; connection closed", hello.node);
+            node.inbox.push(Incoming::ClientError { dedup_key: text.clone(), text });
             conn.write_error(ErrorCode::BadRequest, &error);
         }
         // The peer has abandoned this connection for a newer one, so the rest of the line was not to be expected.
         Err(PeerError::TimedOut) if !was_current => return,
         Err(PeerError::TimedOut) => {
             let error = format!("{UNFINISHED_LINE_CAUSES}: timed out {UNFINISHED_LINE}");
-            conn.log_client_error(format!("{} sent an incomplete message: {error}; connection closed", hello.node));
+            let text = format!("{} sent an incomplete message: {error}; connection closed", hello.node);
+            node.inbox.push(Incoming::ClientError { dedup_key: text.clone(), text });
             // On a stalled link, `BadRequest` would make a correct peer conclude that this node runs an older version.
             conn.write_error(ErrorCode::Other, &format!("incomplete-message {error}"));
         }
@@ -234,15 +261,16 @@ fn reject_duplicate(conn: &Connection, hello: &Hello, stream: Arc<TcpStream>) {
     let _ = duplicate.stream.shutdown(Shutdown::Both);
 }
 
-fn reject_hello(conn: &Connection, code: ErrorCode, text: &str) {
-    let log_text = format!("hello from {} refused: {text}", conn.address);
-    match code {
-        // This error recurs on every connection attempt. The key lets the raft loop count the repeats.
-        ErrorCode::OtherIdentity => {
-            conn.node.inbox.push(Incoming::Error { dedup_key: conn.dedup_key(text), text: log_text });
-        }
-        _ => conn.log_client_error(log_text),
-    }
-    conn.write_error(code, text);
+/// Logs the refusal of a hello, and sends it to the peer.
+fn reject_hello(conn: &Connection, refusal: HelloRefusal) {
+    let text = format!("hello from {} refused: {}", conn.address, refusal.text);
+    let log_line = if refusal.code == ErrorCode::OtherIdentity {
+        Incoming::Error { dedup_key: refusal.dedup_key, text }
+    } else {
+        Incoming::ClientError { dedup_key: format!("hello refused: {}", refusal.dedup_key), text }
+    };
+    conn.node.inbox.push(log_line);
+
+    conn.write_error(refusal.code, &refusal.text);
     linger(&conn.stream);
 }

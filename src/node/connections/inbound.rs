@@ -119,15 +119,12 @@ impl Connection {
         })
     }
 
-    /// Logs an error caused by the remote end.
-    pub fn log_client_error(&self, text: String) {
-        self.node.inbox.push(Incoming::ClientError { dedup_key: self.dedup_key(&text), text });
-    }
-
-    /// Returns the key under which repeats of the error `text` are counted. The key omits the remote address, whose
-    /// port changes with each connection attempt.
-    pub fn dedup_key(&self, text: &str) -> String {
-        text.replace(&self.address.to_string(), "")
+    /// Logs an invalid request, with the address of the client.
+    pub fn log_invalid_request(&self, reason: &str) {
+        // Repeats are counted under a key without the address, because the port changes with each connection.
+        let text_after_address = format!(" sent an invalid request: {reason}");
+        let text = format!("{}{text_after_address}", self.address);
+        self.node.inbox.push(Incoming::ClientError { dedup_key: text_after_address, text });
     }
 
     pub fn write_error(&self, code: ErrorCode, text: &str) {

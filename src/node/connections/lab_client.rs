@@ -71,7 +71,7 @@ impl<'a> Service for LabClient<'a> {
         let response = match request {
             Ok(request) => xml_rpc::MethodResponse::Value(Value::Bool(self.call(request))),
             Err(reason) => {
-                self.log_invalid(&reason);
+                self.0.log_invalid_request(&reason);
                 xml_rpc::MethodResponse::Fault(reason)
             }
         };
@@ -80,7 +80,7 @@ impl<'a> Service for LabClient<'a> {
 
     fn refuse(&self, error: &HttpError) -> Response {
         self.0.node.pause_gate.wait_if_paused();
-        self.log_invalid(&error.why);
+        self.0.log_invalid_request(&error.why);
         Response::new(error.status, format!("{}\n", error.why)).with("Content-Type", "text/plain; charset=utf-8")
     }
 }
@@ -93,10 +93,6 @@ impl LabClient<'_> {
             Ok(Reply::Answer(Answer::Status(status))) => status.role == Role::Leader,
             reply => matches!(reply, Ok(Reply::Answer(Answer::Appended(_)))),
         }
-    }
-
-    fn log_invalid(&self, reason: &str) {
-        self.0.log_client_error(format!("{} sent an invalid request: {reason}", self.0.address));
     }
 }
 

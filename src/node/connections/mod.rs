@@ -8,3 +8,5 @@ mod inbound;
 mod lab_client;
 pub mod listener;
 mod permits;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,101 @@
+//! Tests which errors on inbound connections count as repeats. The test reads the inbox in place of the raft loop.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::process::Command;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::connection;
+use super::inbound::{ClientBudgets, Connection};
+use crate::node::clock::Clock;
+use crate::node::event_log::EventLog;
+use crate::node::inbox::Incoming;
+use crate::node::peers::link::{Link, Outbound};
+use crate::node::queue::Queue;
+use crate::node::shared::Shared;
+use crate::settings::cluster::Cluster;
+use crate::types::NodeId;
+use crate::wire::peer::decode_hello;
+use crate::wire::slots::Slots;
+
+/// Returns both ends of a new connection.
+fn socket_pair() -> (TcpStream, Arc<TcpStream>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let (server, _) = listener.accept().unwrap();
+    (client, Arc::new(server))
+}
+
+/// Returns node 1 of two. It is connected to a node 2 with the disk `a2`.
+fn node_with_peer() -> Arc<Shared> {
+    let own_hello = decode_hello("hello node_1 of 2 disk=00000000000000a1").unwrap();
+    let peer_hello = decode_hello("hello node_2 of 2 disk=00000000000000a2").unwrap();
+    let (_, stream) = socket_pair();
+    let address = stream.peer_addr().unwrap();
+    let link = Link::new(NodeId(2), &address.to_string(), own_hello);
+    // Only a recent connection proves that a second process is running. This one stays recent on a slow machine.
+    let since = Instant::now() + Duration::from_secs(3600);
+    link.set_outbound(Some(Outbound { stream, hello: peer_hello, address, since }));
+
+    let clock = Clock::start();
+    Arc::new(Shared {
+        id: NodeId(1),
+        cluster: Cluster::of_size(2).unwrap(),
+        cluster_id: Default::default(),
+        clock,
+        election_timeout: Default::default(),
+        inbox: Arc::new(Queue::new(100, 1_000_000, Incoming::weight)),
+        links: BTreeMap::from([(NodeId(2), Arc::new(link))]),
+        client_slots: Slots::new(1),
+        event_log: EventLog::start(false, false, clock).unwrap(),
+        current_sync: Default::default(),
+        timers_running: Default::default(),
+        pause_gate: Default::default(),
+        faults_allowed: false,
+        restart_command: || Command::new("node"),
+    })
+}
+
+/// Serves a connection that sends `input` and claims to come from `port`. Returns the key of the error that is logged.
+fn dedup_key(node: &Arc<Shared>, input: &str, port: u16) -> String {
+    let (mut client, stream) = socket_pair();
+    client.write_all(input.as_bytes()).unwrap();
+    client.shutdown(Shutdown::Write).unwrap();
+
+    let address = SocketAddr::from(([127, 0, 0, 1], port));
+    let slot = node.client_slots.take(&stream);
+    let conn = Connection { node: node.clone(), budgets: ClientBudgets::new(), stream, address, id: 1 };
+    connection::serve(&conn, slot, Arc::new(()));
+
+    let mut items = Vec::new();
+    node.inbox.take_all(&mut items, Some(Instant::now()));
+    let [Incoming::ClientError { dedup_key, text } | Incoming::Error { dedup_key, text }] = &items[..] else {
+        panic!("expected one error for {input:?}")
+    };
+    assert!(text.contains(&address.to_string()), "{text}");
+    dedup_key.clone()
+}
+
+#[test]
+fn the_same_error_from_another_port_counts_as_a_repeat() {
+    let node = node_with_peer();
+    let inputs = [
+        "nonsense\n",
+        "other-nonsense\n",
+        "GET / HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n",
+        "hello node_2 of 3 disk=00000000000000a2\n",
+        "hello node_2 of 4 disk=00000000000000a2\n",
+        "hello node_2 of 2 disk=00000000000000b2\n",
+        "hello node_2 of 2 disk=00000000000000c2\n",
+    ];
+
+    let mut keys = Vec::new();
+    for input in inputs {
+        let key = dedup_key(&node, input, 1001);
+        assert_eq!(dedup_key(&node, input, 1002), key);
+        assert!(!keys.contains(&key), "different errors have the key {key:?}");
+        keys.push(key);
+    }
+}
