@@ -1,23 +1,25 @@
 //! The thread that serves one inbound connection. A peer starts with a *hello*, the handshake line with its node ID and
 //! the ID of its disk (its data directory). Any other connection is from a client.
 //!
-//! Peers are served here, clients in `client`, and HTTP clients in `lab_client`. On malformed input, the remote end
-//! gets one `error` line that states what was expected. Then the remaining input is drained (`linger`), so that the
-//! line is not lost in a TCP reset, and the connection is closed.
+//! Peers are served here, once `handshake` has accepted their hello. Clients are served in `client`, and HTTP clients
+//! in `lab_client`.
+//!
+//! On malformed input, the remote end gets one `error` line that states what was expected. Then the remaining input is
+//! drained (`linger`), so that the line is not lost in a TCP reset, and the connection is closed.
 
-use std::io::Write;
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::time::Instant;
 
 use super::client::Client;
 use super::deadline_reader::DeadlineReader;
+use super::handshake;
 use super::inbound::{Connection, NO_SLOT_MESSAGE};
 use super::lab_client;
 use crate::http;
 use crate::node::inbox::Incoming;
 use crate::node::limits::{PROGRESS_NOTICE_INTERVAL, WRITE_POLL_INTERVAL};
-use crate::node::peers::link::{ConnectOutcome, Link, Outbound, hello_line};
+use crate::node::peers::link::{ConnectOutcome, Link};
 use crate::node::replies::ReplyWriter;
 use crate::node::shared::Shared;
 use crate::node::sockets::is_transient;
@@ -58,7 +60,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     }
     node.pause_gate.wait_if_paused();
     if reader.has_line() && reader.buffered().split(|byte| b" \r\n".contains(byte)).next() == Some(b"hello") {
-        match handshake(conn, &mut reader) {
+        match handshake::accept(conn, &mut reader) {
             Ok(Some(hello)) => {
                 drop(client_counter);
                 reader.stream().switch_to_peer();
@@ -68,7 +70,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
             }
             // The peer has disconnected, or a fault has cut the link. Send no reply.
             Ok(None) => {}
-            Err(refusal) => reject_hello(conn, refusal),
+            Err(refusal) => handshake::reject(conn, refusal),
         }
     } else if peers_only {
         conn.refuse(NO_SLOT_MESSAGE);
@@ -77,75 +79,6 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
         let writer = ReplyWriter::new(stream.clone(), node.pause_gate.clone(), unanswered);
         Client::new(conn, writer).serve(&mut reader);
     }
-}
-
-/// The reason why this node refuses a hello.
-struct HelloRefusal {
-    code: ErrorCode,
-    text: String,
-    /// The key under which repeats are counted. It must not contain the remote port, which changes with each attempt.
-    dedup_key: String,
-}
-
-impl HelloRefusal {
-    /// Creates a refusal whose `text` is the same for each attempt.
-    fn new(code: ErrorCode, text: String) -> HelloRefusal {
-        HelloRefusal { code, dedup_key: text.clone(), text }
-    }
-
-    /// Creates the refusal of a `hello` from `address`, when the process `other` already runs as the same node.
-    fn second_process(hello: &Hello, address: SocketAddr, other: &Outbound) -> HelloRefusal {
-        let node = hello.node;
-        let disk = hello.disk.id;
-        let other_disk = other.hello.disk.id;
-        let beginning = format!("two processes claim to be {node}: one at {} with disk {other_disk}", other.address);
-
-        HelloRefusal {
-            code: ErrorCode::OtherIdentity,
-            text: format!("{beginning}, one at {address} with disk {disk}; help: stop one of them"),
-            dedup_key: format!("{beginning}, one with disk {disk}"),
-        }
-    }
-}
-
-/// Validates the peer's hello and replies with this node's. Returns `None` if the peer has disconnected or a fault has
-/// cut the link.
-fn handshake(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Result<Option<Hello>, HelloRefusal> {
-    let node = &conn.node;
-    let hello = match reader.read() {
-        Ok(Line::Complete(line)) => decode_hello(line).map_err(|error| error.to_string()),
-        Ok(Line::End) => return Ok(None),
-        Err(error) => Err(error.to_string()),
-    };
-    let hello = hello.map_err(|reason| HelloRefusal::new(ErrorCode::BadRequest, reason))?;
-    let (own_id, size) = (node.id, node.cluster.size());
-    let not_member = |reason| Err(HelloRefusal::new(ErrorCode::NotThisCluster, reason));
-    if hello.size != size {
-        return not_member(format!(
-            "the cluster size is {size} on {own_id}, but {} on {}; help: start all nodes with the same --peers or \
-             --cluster-size (CLUSTER_SIZE)",
-            hello.size, hello.node
-        ));
-    }
-    if hello.node == own_id {
-        return not_member(format!("this is {own_id} itself; help: give each node its own number and address"));
-    }
-    let Some(link) = node.links.get(&hello.node) else {
-        return not_member(node.cluster.not_a_member_error(hello.node));
-    };
-    if link.faults().is_cut() {
-        return Ok(None);
-    }
-    let own_hello = link.hello();
-    if let Some(text) = hello.cluster_mismatch(&own_hello) {
-        return Err(HelloRefusal::new(ErrorCode::OtherIdentity, text));
-    }
-    if let Some(other) = link.conflicting_process(&hello) {
-        return Err(HelloRefusal::second_process(&hello, conn.address, &other));
-    }
-    let written = (&*conn.stream).write_all(hello_line(&own_hello).as_bytes());
-    written.map_err(|error| HelloRefusal::new(ErrorCode::BadRequest, error.to_string()))?;
-    Ok(Some(hello))
 }
 
 /// Forwards a peer's messages to the raft loop. Replies are sent on the outbound connection, not on this one.
@@ -259,18 +192,4 @@ fn reject_duplicate(conn: &Connection, hello: &Hello, stream: Arc<TcpStream>) {
     let duplicate = Connection { stream, ..conn.clone() };
     duplicate.write_error(ErrorCode::OtherIdentity, &text);
     let _ = duplicate.stream.shutdown(Shutdown::Both);
-}
-
-/// Logs the refusal of a hello, and sends it to the peer.
-fn reject_hello(conn: &Connection, refusal: HelloRefusal) {
-    let text = format!("hello from {} refused: {}", conn.address, refusal.text);
-    let log_line = if refusal.code == ErrorCode::OtherIdentity {
-        Incoming::Error { dedup_key: refusal.dedup_key, text }
-    } else {
-        Incoming::ClientError { dedup_key: format!("hello refused: {}", refusal.dedup_key), text }
-    };
-    conn.node.inbox.push(log_line);
-
-    conn.write_error(refusal.code, &refusal.text);
-    linger(&conn.stream);
 }

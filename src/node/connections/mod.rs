@@ -4,6 +4,7 @@
 mod client;
 mod connection;
 mod deadline_reader;
+mod handshake;
 mod inbound;
 mod lab_client;
 pub mod listener;
