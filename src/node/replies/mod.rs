@@ -25,6 +25,9 @@ use crate::text::unpoisoned;
 use crate::wire::socket;
 use reply::Reply;
 
+/// The capacity that a connection's output buffer keeps after its contents are written.
+pub const IDLE_BUFFER_BYTES: usize = 4096;
+
 /// Orders, buffers and writes the replies of one connection.
 pub struct ReplyWriter {
     stream: Arc<TcpStream>,
@@ -53,6 +56,33 @@ struct WriterState {
     closed: bool,
 }
 
+impl WriterState {
+    /// Encodes the reply to the first request that is not answered yet.
+    fn buffer_next_reply(&mut self, mut reply: Reply) {
+        // Writing to a `String` cannot fail, so `Ok` is the only possible result.
+        let Ok(()) = reply.try_for_each_line::<Infallible>(|line| {
+            line.encode(&mut self.buffer);
+            self.buffer.push('\n');
+            Ok(())
+        });
+        self.last_answered += 1;
+    }
+
+    /// Removes the reply that is next in order from `out_of_order`, if it is there.
+    fn take_next_reply(&mut self) -> Option<Reply> {
+        let next_number = self.last_answered + 1;
+        self.out_of_order.remove(&next_number)
+    }
+}
+
+#[derive(PartialEq, Eq)]
+enum WriteOutcome {
+    /// The call did not have to wait for the client.
+    Done,
+    /// The socket was full, so the call may have blocked for [`LOOP_WRITE_TIMEOUT`].
+    SocketFull,
+}
+
 impl ReplyWriter {
     /// Creates a writer, which keeps the number of requests in flight in `unanswered`. The listener reads that counter
     /// too, so that it never evicts a connection that is waiting for a reply.
@@ -72,102 +102,125 @@ impl ReplyWriter {
 
     /// Waits until all replies are written. Fails if the connection is closed.
     pub fn wait_until_flushed(&self) -> io::Result<()> {
-        self.wait_until_unanswered_at_most(0).map(drop)
+        let state = self.wait_until_unanswered_at_most(0)?;
+        drop(state);
+        Ok(())
     }
 
-    /// Blocks until at most `max_unanswered` requests are in flight. Fails if the connection is closed.
+    /// Blocks until at most `max_unanswered` requests are in flight, and returns the locked state. Fails if the
+    /// connection is closed.
     fn wait_until_unanswered_at_most(&self, max_unanswered: usize) -> io::Result<MutexGuard<'_, WriterState>> {
         let mut state = self.lock();
         while self.unanswered.load(Ordering::Acquire) > max_unanswered && !state.closed {
             state.has_waiter = true;
             state = unpoisoned(self.written.wait(state));
         }
-        if state.closed { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(state) }
+
+        if state.closed {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        Ok(state)
     }
 
     /// Adds the reply to request `number`. Returns `true` if the buffer has become non-empty. In that case, the raft
-    /// loop must call [`ReplyWriter::write`] at the end of its iteration.
+    /// loop must pass this writer to [`write_all`] at the end of its iteration.
     pub fn push(&self, number: u64, reply: Reply) -> bool {
         let mut state = self.lock();
-        let was_empty = state.buffer.is_empty();
         if number != state.last_answered + 1 {
             state.out_of_order.insert(number, reply);
             return false;
         }
-        let mut next = Some(reply);
-        while let Some(mut reply) = next {
-            let Ok(()) = reply.try_for_each_line(|line| {
-                line.encode(&mut state.buffer);
-                state.buffer.push('\n');
-                Ok::<(), Infallible>(())
-            });
-            let number = state.last_answered + 1;
-            (state.last_answered, next) = (number, state.out_of_order.remove(&(number + 1)));
+
+        let was_empty = state.buffer.is_empty();
+        state.buffer_next_reply(reply);
+        // Later replies may have been waiting for this one.
+        while let Some(later_reply) = state.take_next_reply() {
+            state.buffer_next_reply(later_reply);
         }
+
         was_empty && !state.buffer.is_empty()
     }
 
-    /// Writes the buffered replies. If the socket is full, blocks for up to [`LOOP_WRITE_TIMEOUT`], leaves the
-    /// remaining bytes to a background thread, and returns `false`.
-    pub fn write(self: &Arc<ReplyWriter>) -> bool {
+    /// Writes the buffered replies. If the socket is full, blocks for up to [`LOOP_WRITE_TIMEOUT`], and leaves the
+    /// remaining bytes to a background thread.
+    fn write(self: &Arc<ReplyWriter>) -> WriteOutcome {
         let mut state = self.lock();
-        if state.writing_in_background || state.closed || state.buffer.is_empty() {
-            return true;
+        if state.closed || state.buffer.is_empty() {
+            return WriteOutcome::Done;
         }
-        match try_write(&self.stream, state.buffer.as_bytes()) {
-            Ok(rest) if rest.is_empty() => self.mark_flushed(&mut state),
-            Err(_) => self.close(&mut state),
-            Ok(rest) => {
-                state.buffer = String::new();
-                state.writing_in_background = true;
-                let writer = self.clone();
-                if spawn("slow-client", SMALL_STACK, move || writer.write_in_background(rest)).is_err() {
-                    self.close(&mut state);
-                }
-                return false;
-            }
+        if state.writing_in_background {
+            // That thread also writes the new replies.
+            return WriteOutcome::Done;
         }
-        true
+
+        let Ok(unwritten) = try_write(&self.stream, state.buffer.as_bytes()) else {
+            self.close(&mut state);
+            return WriteOutcome::Done;
+        };
+        if unwritten.is_empty() {
+            self.mark_flushed(&mut state);
+            return WriteOutcome::Done;
+        }
+
+        state.buffer = String::new();
+        state.writing_in_background = true;
+        let writer = self.clone();
+        let spawned = spawn("slow-client", SMALL_STACK, move || writer.write_in_background(unwritten));
+        if spawned.is_err() {
+            self.close(&mut state);
+        }
+        WriteOutcome::SocketFull
     }
 
     /// Writes `bytes`, and then the replies that were buffered meanwhile.
     fn write_in_background(&self, mut bytes: Vec<u8>) {
+        let should_retry = |stalled_for| {
+            self.gate.wait_if_paused();
+            stalled_for < CLIENT_WRITE_TIMEOUT
+        };
+
         loop {
             self.gate.wait_if_paused();
-            let result = write_with_retry(&self.stream, &bytes, |stalled_for| {
-                self.gate.wait_if_paused();
-                stalled_for < CLIENT_WRITE_TIMEOUT
-            });
+            let result = write_with_retry(&self.stream, &bytes, should_retry);
+
             let mut state = self.lock();
             if result.is_err() {
-                return self.close(&mut state);
+                self.close(&mut state);
+                return;
             }
             if state.buffer.is_empty() {
                 state.writing_in_background = false;
-                return self.mark_flushed(&mut state);
+                self.mark_flushed(&mut state);
+                return;
             }
             bytes = std::mem::take(&mut state.buffer).into_bytes();
         }
     }
 
+    /// Records that all buffered replies have been written.
     fn mark_flushed(&self, state: &mut WriterState) {
-        self.unanswered.store((state.last_request - state.last_answered) as usize, Ordering::Release);
+        let unanswered = state.last_request - state.last_answered;
+        self.unanswered.store(unanswered as usize, Ordering::Release);
+
         state.buffer.clear();
         // Release the memory of a large burst, since the client may now stay idle.
-        state.buffer.shrink_to(4096);
-        self.wake(state);
+        state.buffer.shrink_to(IDLE_BUFFER_BYTES);
+
+        self.wake_waiter(state);
     }
 
     fn close(&self, state: &mut WriterState) {
         state.closed = true;
         state.buffer = String::new();
+
         // The connection's thread reads EOF and exits.
         let _ = self.stream.shutdown(Shutdown::Both);
-        self.wake(state);
+        self.wake_waiter(state);
     }
 
-    fn wake(&self, state: &mut WriterState) {
-        if std::mem::take(&mut state.has_waiter) {
+    fn wake_waiter(&self, state: &mut WriterState) {
+        if state.has_waiter {
+            state.has_waiter = false;
             self.written.notify_all();
         }
     }
@@ -182,10 +235,15 @@ impl ReplyWriter {
 /// Each full socket blocks the caller briefly, and many of them would stall the raft loop. After the first full socket,
 /// the remaining writers are therefore passed to a new thread.
 pub fn write_all(writers: &[Arc<ReplyWriter>]) {
-    for (next_index, writer) in (1..).zip(writers) {
-        if !writer.write() && next_index < writers.len() {
-            let rest = writers[next_index..].to_vec();
-            if spawn("late-answers", SMALL_STACK, move || write_all(&rest)).is_ok() {
+    for (index, writer) in writers.iter().enumerate() {
+        let outcome = writer.write();
+
+        let remaining = &writers[index + 1..];
+        if outcome == WriteOutcome::SocketFull && !remaining.is_empty() {
+            let remaining = remaining.to_vec();
+            let spawned = spawn("late-answers", SMALL_STACK, move || write_all(&remaining));
+            // If no thread can be started, this one has to continue.
+            if spawned.is_ok() {
                 return;
             }
         }

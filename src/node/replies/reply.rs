@@ -32,7 +32,12 @@ impl Reply {
     pub fn try_for_each_line<E>(&mut self, mut visit: impl FnMut(&Answer) -> Result<(), E>) -> Result<(), E> {
         match self {
             Reply::Answer(answer) => visit(answer),
-            Reply::Page(lines) => lines.try_for_each(|line| visit(&line)),
+            Reply::Page(lines) => {
+                for line in lines {
+                    visit(&line)?;
+                }
+                Ok(())
+            }
             // `Faulted` is the line `ok fault`, not an error.
             Reply::FaultAck(_) => visit(&Answer::Faulted),
         }
