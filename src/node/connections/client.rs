@@ -11,7 +11,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::deadline_reader::DeadlineReader;
 use super::inbound::{Connection, ReplyChannel};
@@ -22,8 +22,8 @@ use crate::node::inbox::{Incoming, ReplyTo};
 use crate::node::limits::{
     CLIENT_WRITE_TIMEOUT, LINE_TIMEOUT, PAGE_PERMIT_TIMEOUT, PAGE_WRITE_TIMEOUT, REPLY_FLUSH_BYTES, WRITE_POLL_INTERVAL,
 };
-use crate::node::replies::ReplyWriter;
 use crate::node::replies::reply::Reply;
+use crate::node::replies::{IDLE_BUFFER_BYTES, ReplyWriter};
 use crate::node::sockets::{is_transient, write_with_retry};
 use crate::wire::client::{Answer, ErrorCode, PLAIN_REQUESTS, Request, UNFINISHED_LINE};
 use crate::wire::lines::{Line, LineError, LineReader, UNFINISHED_LINE_CAUSES};
@@ -50,74 +50,100 @@ impl<'a> Client<'a> {
     /// not reset the connection and lose the last reply.
     pub fn serve(mut self, reader: &mut LineReader<DeadlineReader>) {
         while self.handle_next_line(reader).is_ok() {}
+
         let _ = self.writer.wait_until_flushed();
         linger(&self.conn.stream);
     }
 
     /// Reads and handles one request. An error closes the connection.
     fn handle_next_line(&mut self, reader: &mut LineReader<DeadlineReader>) -> io::Result<()> {
-        let line = reader.read();
+        let result = reader.read();
         self.conn.node.pause_gate.wait_if_paused();
-        let reason = match line {
-            Ok(Line::Complete(line)) => return self.dispatch(line),
-            Ok(Line::End) => return Err(io::ErrorKind::UnexpectedEof.into()),
-            Err(LineError::Io(error)) if !is_transient(&error) => return Err(error),
-            Err(LineError::Io(_)) => {
-                format!("{UNFINISHED_LINE_CAUSES}: timed out after {} s {UNFINISHED_LINE}", LINE_TIMEOUT.as_secs())
+
+        match result {
+            Ok(Line::Complete(line)) => self.dispatch(line),
+            Ok(Line::End) => Err(io::ErrorKind::UnexpectedEof.into()),
+
+            // The client has stalled, or has closed the stream, in the middle of a line.
+            Err(LineError::Io(error)) if is_transient(&error) => {
+                let seconds = LINE_TIMEOUT.as_secs();
+                let reason = format!("{UNFINISHED_LINE_CAUSES}: timed out after {seconds} s {UNFINISHED_LINE}");
+                self.handle_unfinished_line(reader.buffered(), &reason)
             }
-            // The stream ended in the middle of a line.
-            Err(error @ LineError::Cut) => error.to_string(),
-            Err(error) => return self.reject(Answer::error(ErrorCode::BadRequest, &error.to_string())),
-        };
-        // The line lacks its newline, as with `echo -n`. Serve a read-only request anyway. Reject a request that
-        // changes state, because the line may be truncated and then have a different meaning.
-        let is_read_only = |line: &&str| {
-            PLAIN_REQUESTS.contains(line) || Request::decode(line).is_ok_and(|request| !request.is_change())
-        };
-        match str::from_utf8(reader.buffered()).ok().filter(is_read_only) {
-            Some(line) => self.dispatch(line).and(Err(io::ErrorKind::UnexpectedEof.into())),
-            None => self.reject(Answer::error(ErrorCode::BadRequest, &reason)),
+            Err(LineError::Cut) => self.handle_unfinished_line(reader.buffered(), &LineError::Cut.to_string()),
+
+            Err(LineError::Io(error)) => Err(error),
+            Err(error) => self.reject(Answer::error(ErrorCode::BadRequest, &error.to_string())),
         }
     }
 
+    /// Handles a line that lacks its newline, as with `echo -n`. Always returns an error, which closes the connection.
+    ///
+    /// A read-only request is served anyway. Any other line is rejected with `reason`, because it may be truncated and
+    /// then have a different meaning.
+    fn handle_unfinished_line(&mut self, bytes: &[u8], reason: &str) -> io::Result<()> {
+        match str::from_utf8(bytes) {
+            Ok(line) if is_read_only(line) => {
+                self.dispatch(line)?;
+                Err(io::ErrorKind::UnexpectedEof.into())
+            }
+            _ => self.reject(Answer::error(ErrorCode::BadRequest, reason)),
+        }
+    }
+
+    /// Answers a *plain* request, which is a single word and needs no raft loop, or else decodes and serves the line.
     fn dispatch(&mut self, line: &str) -> io::Result<()> {
+        let node = &self.conn.node;
         match line.trim() {
             // Ignore blank lines from interactive users.
-            "" => return Ok(()),
-            "help" => return self.reply(&mut Answer::Help.into()),
-            timers::REQUEST => return self.reply_with_line(timers::response(self.conn.node.election_timeout)),
+            "" => Ok(()),
+            "help" => self.reply(&mut Reply::Answer(Answer::Help)),
+            timers::REQUEST => self.reply_with_line(timers::response(node.election_timeout)),
             cluster_id::REQUEST => {
-                return self.reply_with_line(cluster_id::response(self.conn.node.cluster_id.get().copied()));
+                let id = node.cluster_id.get().copied();
+                self.reply_with_line(cluster_id::response(id))
             }
-            _ => {}
+            _ => match Request::decode(line) {
+                Ok(request) => self.serve_request(request),
+                Err(error) => self.reject(Answer::for_invalid_request(line, &error)),
+            },
         }
-        match Request::decode(line) {
-            Ok(request @ (Request::Append { .. } | Request::Write { .. })) => {
-                let reply = ReplyTo::Writer(self.writer.next_request_number()?, self.writer.clone());
+    }
+
+    fn serve_request(&mut self, request: Request) -> io::Result<()> {
+        match request {
+            Request::Append { .. } | Request::Write { .. } => {
+                // Do not wait for the reply. The raft loop sends it through the writer.
+                let number = self.writer.next_request_number()?;
+                let reply = ReplyTo::Writer(number, self.writer.clone());
                 self.conn.node.inbox.push(Incoming::Request { request, reply });
                 Ok(())
             }
-            Ok(Request::Watch { past: with_history, marks }) => self.watch(with_history, marks),
-            Ok(query) => self.call_and_reply(query),
-            Err(error) => self.reject(Answer::for_invalid_request(line, &error)),
+            Request::Watch { past: with_history, marks: with_marks } => self.watch(with_history, with_marks),
+            _ => self.call_and_reply(request),
         }
     }
 
     /// Sends a non-pipelined request to the raft loop and writes the reply.
     fn call_and_reply(&mut self, request: Request) -> io::Result<()> {
         self.writer.wait_until_flushed()?;
-        let budgets = &self.conn.budgets;
+
+        // The reply to a read is a page, which needs a permit.
         if let Request::Get { local, .. } | Request::Keys { local, .. } | Request::Log { local, .. } = request {
+            let budgets = &self.conn.budgets;
             let permits = if local { &budgets.local_read_permits } else { &budgets.quorum_read_permits };
             self.permit = permits.acquire(PAGE_PERMIT_TIMEOUT);
             if self.permit.is_none() {
                 let text = "too many large reads at the same time; try again later";
-                return self.reply(&mut Answer::error(ErrorCode::Busy, text).into());
+                let error = Answer::error(ErrorCode::Busy, text);
+                return self.reply(&mut Reply::Answer(error));
             }
         }
+
         let mut reply = self.conn.call(request, &self.reply_channel)?;
         let result = self.reply(&mut reply);
         self.permit = None;
+
         if let Reply::FaultAck(written_tx) = reply {
             // The raft loop waits for this signal before it pauses or crashes the node, but may have timed out already.
             let _ = written_tx.send(());
@@ -130,22 +156,28 @@ impl<'a> Client<'a> {
         if let Answer::Error { text, .. } = &error {
             self.conn.log_invalid_request(&format!("{text}; connection closed"));
         }
-        self.reply(&mut error.into())?;
+
+        self.reply(&mut Reply::Answer(error))?;
         Err(io::ErrorKind::InvalidData.into())
     }
 
     /// Writes a reply after all earlier replies.
     fn reply(&mut self, reply: &mut Reply) -> io::Result<()> {
         self.writer.wait_until_flushed()?;
+
         let started = Instant::now();
-        reply.try_for_each_line(|line| {
+        reply.try_for_each_line::<io::Error>(|line| {
             line.encode(&mut self.output);
             self.output.push('\n');
-            if self.output.len() >= REPLY_FLUSH_BYTES { self.flush(started) } else { Ok(()) }
+            if self.output.len() >= REPLY_FLUSH_BYTES {
+                self.flush(started)?;
+            }
+            Ok(())
         })?;
         self.flush(started)?;
+
         // Release the memory of a large reply, since the client may now stay idle.
-        self.output.shrink_to(4096);
+        self.output.shrink_to(IDLE_BUFFER_BYTES);
         Ok(())
     }
 
@@ -156,38 +188,68 @@ impl<'a> Client<'a> {
         self.flush(Instant::now())
     }
 
-    /// Writes the buffered part of a reply that was started at `started`. Fails if the client stops reading, or reads a
-    /// page too slowly while others are waiting for a permit.
+    /// Writes the buffered part of a reply that was started at `started`.
     fn flush(&mut self, started: Instant) -> io::Result<()> {
-        write_with_retry(&self.conn.stream, self.output.as_bytes(), |stalled_for| {
-            let has_waiters = || self.permit.as_ref().is_some_and(Permit::has_waiters);
-            stalled_for < CLIENT_WRITE_TIMEOUT && (started.elapsed() <= PAGE_WRITE_TIMEOUT || !has_waiters())
-        })?;
+        let should_retry = |stalled_for| !self.is_too_slow(started, stalled_for);
+        write_with_retry(&self.conn.stream, self.output.as_bytes(), should_retry)?;
         self.output.clear();
         Ok(())
     }
 
+    /// Returns whether the client has stopped reading, or reads a page too slowly while others wait for a permit.
+    fn is_too_slow(&self, reply_started: Instant, stalled_for: Duration) -> bool {
+        if stalled_for >= CLIENT_WRITE_TIMEOUT {
+            return true;
+        }
+
+        let is_overdue = reply_started.elapsed() > PAGE_WRITE_TIMEOUT;
+        is_overdue && self.permit.as_ref().is_some_and(Permit::has_waiters)
+    }
+
     /// Streams the node's log output until the client disconnects or falls too far behind. `with_history` starts with
-    /// recent lines, and `with_marks` keeps the checksum tag (the mark) at the end of each line.
+    /// recent lines, and `with_marks` keeps the checksum tag (the mark) at the end of each line. Always returns an error,
+    /// which closes the connection.
     fn watch(&mut self, with_history: bool, with_marks: bool) -> io::Result<()> {
         self.writer.wait_until_flushed()?;
+
         let node = &self.conn.node;
         let (mut watcher, history_lines) = node.event_log.watch(with_history);
-        Answer::Watching { node: node.id, past: history_lines }.encode(&mut self.output);
+        let first_line = Answer::Watching { node: node.id, past: history_lines };
+        first_line.encode(&mut self.output);
         self.output.push('\n');
+        self.flush(Instant::now())?;
+
         let mut lines = Vec::new();
-        while self.flush(Instant::now()).is_ok() {
-            if !watcher.read(&mut lines) {
-                socket::set_write_timeout(&self.conn.stream, WRITE_POLL_INTERVAL);
-                let text = "this watcher is too slow and has missed lines, or there are too many watchers";
-                self.conn.write_error(ErrorCode::Busy, text);
-                break;
-            }
-            self.output = paint::without_colors(str::from_utf8(&lines).map_err(io::Error::other)?);
+        while watcher.read(&mut lines) {
+            let text = str::from_utf8(&lines).map_err(io::Error::other)?;
+            self.output = paint::without_colors(text);
             if !with_marks {
-                self.output = self.output.lines().flat_map(|line| [Mark::strip(line), "\n"]).collect();
+                self.output = strip_marks(&self.output);
             }
+            self.flush(Instant::now())?;
         }
+
+        // The watcher has been evicted.
+        socket::set_write_timeout(&self.conn.stream, WRITE_POLL_INTERVAL);
+        let text = "this watcher is too slow and has missed lines, or there are too many watchers";
+        self.conn.write_error(ErrorCode::Busy, text);
         Err(io::ErrorKind::ConnectionAborted.into())
     }
+}
+
+/// Returns whether `line` is a valid request that changes no state.
+fn is_read_only(line: &str) -> bool {
+    if PLAIN_REQUESTS.contains(&line) {
+        return true;
+    }
+    Request::decode(line).is_ok_and(|request| !request.is_change())
+}
+
+fn strip_marks(text: &str) -> String {
+    let mut stripped = String::new();
+    for line in text.lines() {
+        stripped.push_str(Mark::strip(line));
+        stripped.push('\n');
+    }
+    stripped
 }

@@ -41,48 +41,65 @@ use crate::wire::socket;
 /// The listener also limits the number of connection threads, by counting the clones of `client_counter`. Peers are
 /// exempt, so this clone is dropped after a peer's handshake.
 pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
-    let (node, stream) = (&conn.node, &conn.stream);
-    let peers_only = slot.is_none();
-    socket::set_nodelay(stream);
-    socket::set_write_timeout(stream, WRITE_POLL_INTERVAL);
-    let unanswered = slot.as_ref().map(|slot| slot.unanswered.clone()).unwrap_or_default();
-    let mut reader =
-        LineReader::within(DeadlineReader::new(stream, slot), MAX_REQUEST_BYTES, &conn.budgets.line_memory);
-    // Buffer the first line, which identifies the protocol.
+    socket::set_nodelay(&conn.stream);
+    socket::set_write_timeout(&conn.stream, WRITE_POLL_INTERVAL);
+
+    // Copy what is needed from the slot, before it moves into the reader.
+    let has_slot = slot.is_some();
+    let unanswered = match &slot {
+        Some(slot) => slot.unanswered.clone(),
+        None => Arc::default(),
+    };
+
+    let deadline_reader = DeadlineReader::new(&conn.stream, slot);
+    let mut reader = LineReader::within(deadline_reader, MAX_REQUEST_BYTES, &conn.budgets.line_memory);
+
+    // Buffer the first line, which identifies the protocol. `advance` returns `false` while the line is incomplete.
     while let Ok(false) = reader.advance() {}
-    if http::begins(reader.buffered())
-        && let Some(slot) = reader.stream().take_slot()
-    {
-        let prefix = reader.buffered().to_vec();
-        drop(reader);
-        // The first line is an HTTP request line. On this port, that means XML-RPC from the assignment's Python client.
-        return lab_client::serve(conn, prefix, &slot);
+
+    // On this port, HTTP means XML-RPC from the assignment's Python client.
+    if http::begins(reader.buffered()) {
+        let slot = reader.stream().take_slot();
+        if let Some(slot) = slot {
+            let prefix = reader.buffered().to_vec();
+            drop(reader);
+            lab_client::serve(conn, prefix, &slot);
+            return;
+        }
     }
-    node.pause_gate.wait_if_paused();
-    if reader.has_line() && reader.buffered().split(|byte| b" \r\n".contains(byte)).next() == Some(b"hello") {
+
+    conn.node.pause_gate.wait_if_paused();
+    let is_peer = reader.has_line() && first_word(reader.buffered()) == b"hello";
+    if is_peer {
         match handshake::accept(conn, &mut reader) {
             Ok(Some(hello)) => {
                 drop(client_counter);
-                reader.stream().switch_to_peer();
-                // Peers may send longer lines than clients.
-                reader.use_peer_limits();
                 serve_peer(conn, &mut reader, hello);
             }
             // The peer has disconnected, or a fault has cut the link. Send no reply.
             Ok(None) => {}
             Err(refusal) => handshake::reject(conn, refusal),
         }
-    } else if peers_only {
-        conn.refuse(NO_SLOT_MESSAGE);
-        linger(stream);
-    } else {
-        let writer = ReplyWriter::new(stream.clone(), node.pause_gate.clone(), unanswered);
+    } else if has_slot {
+        let writer = ReplyWriter::new(conn.stream.clone(), conn.node.pause_gate.clone(), unanswered);
         Client::new(conn, writer).serve(&mut reader);
+    } else {
+        conn.refuse(NO_SLOT_MESSAGE);
+        linger(&conn.stream);
     }
+}
+
+fn first_word(input: &[u8]) -> &[u8] {
+    let mut words = input.split(|byte| matches!(byte, b' ' | b'\r' | b'\n'));
+    words.next().unwrap_or_default()
 }
 
 /// Forwards a peer's messages to the raft loop. Replies are sent on the outbound connection, not on this one.
 fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello: Hello) {
+    // A peer needs no slot. It may send longer lines than a client, and take more time for them.
+    reader.stream().switch_to_peer();
+    reader.use_peer_limits();
+
     let node = &conn.node;
     let Some(link) = node.links.get(&hello.node) else { return };
     match link.peer_connected(conn.id, &conn.stream) {
@@ -98,23 +115,26 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello:
     }
 
     match result {
-        Ok(()) => return,
+        Ok(()) => {}
         Err(PeerError::Invalid(error)) => {
             let text = format!("{} sent an invalid message: {error}; connection closed", hello.node);
             node.inbox.push(Incoming::ClientError { dedup_key: text.clone(), text });
+
             conn.write_error(ErrorCode::BadRequest, &error);
+            linger(&conn.stream);
         }
         // The peer has abandoned this connection for a newer one, so the rest of the line was not to be expected.
-        Err(PeerError::TimedOut) if !was_current => return,
+        Err(PeerError::TimedOut) if !was_current => {}
         Err(PeerError::TimedOut) => {
             let error = format!("{UNFINISHED_LINE_CAUSES}: timed out {UNFINISHED_LINE}");
             let text = format!("{} sent an incomplete message: {error}; connection closed", hello.node);
             node.inbox.push(Incoming::ClientError { dedup_key: text.clone(), text });
+
             // On a stalled link, `BadRequest` would make a correct peer conclude that this node runs an older version.
             conn.write_error(ErrorCode::Other, &format!("incomplete-message {error}"));
+            linger(&conn.stream);
         }
     }
-    linger(&conn.stream);
 }
 
 /// The reason why this node closes a peer's connection.
@@ -125,6 +145,12 @@ enum PeerError {
     TimedOut,
 }
 
+impl From<TextError> for PeerError {
+    fn from(error: TextError) -> PeerError {
+        PeerError::Invalid(error.to_string())
+    }
+}
+
 /// Puts the peer's messages into the inbox. Returns `Ok` when the connection has been closed.
 fn forward_messages(
     node: &Shared,
@@ -132,18 +158,20 @@ fn forward_messages(
     reader: &mut LineReader<DeadlineReader>,
     mut hello: Hello,
 ) -> Result<(), PeerError> {
-    let mut last_reported = Instant::now();
+    let mut last_notice_at = Instant::now();
     loop {
         // A long message may arrive slowly. Meanwhile, `Input::Arriving` tells the raft loop that the peer is alive.
         while let Ok(false) = reader.advance() {
             node.pause_gate.wait_if_paused();
-            if last_reported.elapsed() >= PROGRESS_NOTICE_INTERVAL
-                && !link.faults().inbound_cut
-                && let Some(term) = arriving_term(reader.buffered())
-            {
+
+            let is_notice_due = last_notice_at.elapsed() >= PROGRESS_NOTICE_INTERVAL;
+            if !is_notice_due || link.faults().inbound_cut {
+                continue;
+            }
+            if let Some(term) = arriving_term(reader.buffered()) {
                 link.record_received();
                 node.inbox.push(Incoming::Input(Input::Arriving { from: hello, term }));
-                last_reported = Instant::now();
+                last_notice_at = Instant::now();
             }
         }
 
@@ -155,40 +183,53 @@ fn forward_messages(
             Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => return Ok(()),
             Err(error) => return Err(PeerError::Invalid(error.to_string())),
         };
+
         node.pause_gate.wait_if_paused();
         if link.faults().inbound_cut {
             continue;
         }
         link.record_received();
 
-        let invalid = |error: TextError| PeerError::Invalid(error.to_string());
         let input = if line.starts_with("hello ") {
             // The peer resends its hello when it learns its cluster ID, or is readmitted after losing its disk. Forward
             // the new hello at once, because a follower may send nothing else for a long time.
-            let new_hello = decode_hello(line).map_err(invalid)?;
-            if new_hello.node != hello.node || new_hello.disk.id != hello.disk.id {
-                return Err(PeerError::Invalid("the peer changed its identity on an open connection".to_string()));
-            }
-            hello = new_hello;
+            hello = decode_resent_hello(line, &hello)?;
             Input::Hello { hello }
         } else {
-            Input::Message { from: hello, message: decode(line).map_err(invalid)? }
+            let message = decode(line)?;
+            Input::Message { from: hello, message }
         };
         node.inbox.push(Incoming::Input(input));
     }
 }
 
+/// Decodes a further hello on an open connection. It must come from the same node and disk as the `previous` one.
+fn decode_resent_hello(line: &str, previous: &Hello) -> Result<Hello, PeerError> {
+    let hello = decode_hello(line)?;
+    if hello.node != previous.node || hello.disk.id != previous.disk.id {
+        return Err(PeerError::Invalid("the peer changed its identity on an open connection".to_string()));
+    }
+    Ok(hello)
+}
+
 /// Rejects one of two processes that run as the same node, by sending an error on `stream` and closing it. The error is
 /// also logged. It gives the addresses of both processes, because only the operator knows which one is legitimate.
 fn reject_duplicate(conn: &Connection, hello: &Hello, stream: Arc<TcpStream>) {
-    let (node, disk) = (hello.node, hello.disk.id);
-    let other = stream.peer_addr().map_or("an unknown address".to_owned(), |address| address.to_string());
+    let peer = hello.node;
+    let disk = hello.disk.id;
+    let other_address = match stream.peer_addr() {
+        Ok(address) => address.to_string(),
+        Err(_) => "an unknown address".to_owned(),
+    };
     let text = format!(
-        "two processes run as {node} with copies of one data directory (disk {disk}): one at {}, one at {other}; \
-         help: stop one of them",
+        "two processes run as {peer} with copies of one data directory (disk {disk}): one at {}, one at \
+         {other_address}; help: stop one of them",
         conn.address
     );
-    conn.node.inbox.push(Incoming::Error { dedup_key: format!("two processes run as {node}"), text: text.clone() });
+
+    let dedup_key = format!("two processes run as {peer}");
+    conn.node.inbox.push(Incoming::Error { dedup_key, text: text.clone() });
+
     let duplicate = Connection { stream, ..conn.clone() };
     duplicate.write_error(ErrorCode::OtherIdentity, &text);
     let _ = duplicate.stream.shutdown(Shutdown::Both);

@@ -21,14 +21,14 @@ pub struct DeadlineReader<'a> {
     /// Deadline for the current line, or `None` between lines.
     deadline: Option<Instant>,
     /// Whether the socket currently has a read timeout.
-    timeout_set: bool,
+    has_socket_timeout: bool,
 }
 
 impl<'a> DeadlineReader<'a> {
     /// Creates a reader. Without a slot, the first line must be a peer's handshake and arrive within [`HELLO_TIMEOUT`].
     pub fn new(stream: &'a TcpStream, slot: Option<Slot>) -> DeadlineReader<'a> {
-        let deadline = slot.is_none().then(|| Instant::now() + HELLO_TIMEOUT);
-        DeadlineReader { stream, slot, line_timeout: LINE_TIMEOUT, deadline, timeout_set: false }
+        let deadline = if slot.is_none() { Some(Instant::now() + HELLO_TIMEOUT) } else { None };
+        DeadlineReader { stream, slot, line_timeout: LINE_TIMEOUT, deadline, has_socket_timeout: false }
     }
 
     /// Takes the connection's slot, for handing the connection over to another handler.
@@ -38,41 +38,77 @@ impl<'a> DeadlineReader<'a> {
 
     /// Releases the client slot and switches to the longer timeout for peer messages.
     pub fn switch_to_peer(&mut self) {
-        (self.slot, self.line_timeout) = (None, MESSAGE_TIMEOUT);
-        self.deadline = self.deadline.map(|_| Instant::now() + MESSAGE_TIMEOUT);
+        self.slot = None;
+        self.line_timeout = MESSAGE_TIMEOUT;
+
+        let is_within_line = self.deadline.is_some();
+        if is_within_line {
+            self.deadline = Some(Instant::now() + MESSAGE_TIMEOUT);
+        }
+    }
+
+    /// Sets the socket's timeout for the next read, or removes it between lines. Fails if the deadline has passed.
+    fn update_socket_timeout(&mut self) -> io::Result<()> {
+        if let Some(deadline) = self.deadline {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+
+            let timeout = remaining.min(LINE_TIMEOUT);
+            socket::set_read_timeout(self.stream, Some(timeout));
+            self.has_socket_timeout = true;
+        } else if self.has_socket_timeout {
+            socket::set_read_timeout(self.stream, None);
+            self.has_socket_timeout = false;
+        }
+        Ok(())
+    }
+
+    /// Clears the deadline at the end of a line, keeps it within a line, and resets it when a new line starts.
+    fn update_deadline(&mut self, received: &[u8]) {
+        if received.ends_with(b"\n") {
+            self.deadline = None;
+            return;
+        }
+
+        let has_new_line_started = self.deadline.is_none() || received.contains(&b'\n');
+        if has_new_line_started {
+            self.deadline = Some(Instant::now() + self.line_timeout);
+        }
     }
 }
 
 impl Read for DeadlineReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let remaining =
-            self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()).min(LINE_TIMEOUT));
-        if remaining.is_some_and(|remaining| remaining.is_zero()) {
-            return Err(io::ErrorKind::TimedOut.into());
+        self.update_socket_timeout()?;
+
+        // While the connection waits between lines, it may be evicted.
+        let is_between_lines = self.deadline.is_none();
+        if is_between_lines && let Some(slot) = &self.slot {
+            slot.mark_idle();
         }
-        if self.timeout_set || remaining.is_some() {
-            socket::set_read_timeout(self.stream, remaining);
-            self.timeout_set = remaining.is_some();
-        }
-        let idle_slot = self.slot.as_ref().filter(|_| remaining.is_none());
-        idle_slot.inspect(|slot| slot.mark_idle());
-        let count = (&mut &*self.stream).read(buffer).inspect_err(|error| {
-            // A timeout is final, because on Windows another read could miss bytes.
-            if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) {
-                self.deadline = Some(Instant::now());
+
+        let count = match self.stream.read(buffer) {
+            Ok(count) => count,
+            Err(error) => {
+                // Make a timeout final, because on Windows another read could miss bytes.
+                if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) {
+                    self.deadline = Some(Instant::now());
+                }
+                return Err(error);
             }
-        })?;
-        // `mark_busy` fails if the connection was evicted during the read.
-        if idle_slot.is_some_and(|slot| !slot.mark_busy()) {
-            return Err(io::ErrorKind::ConnectionAborted.into());
-        }
-        // Clear the deadline at the end of a line, keep it within a line, and reset it when a new line starts.
-        let bytes = &buffer[..count];
-        self.deadline = match self.deadline {
-            _ if bytes.ends_with(b"\n") => None,
-            Some(deadline) if !bytes.contains(&b'\n') => Some(deadline),
-            _ => Some(Instant::now() + self.line_timeout),
         };
+
+        if is_between_lines && let Some(slot) = &self.slot {
+            // `mark_busy` fails if the connection was evicted during the read.
+            let has_kept_slot = slot.mark_busy();
+            if !has_kept_slot {
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+        }
+
+        self.update_deadline(&buffer[..count]);
         Ok(count)
     }
 }

@@ -1,13 +1,13 @@
 //! Accepts or refuses a peer's *hello*, the first line of its connection to this node. The hello has the peer's node
 //! ID, its cluster size and the ID of its disk (its data directory). `node/peers/handshake.rs` is the other side.
 
-use std::io::Write;
 use std::net::SocketAddr;
 
 use super::deadline_reader::DeadlineReader;
 use super::inbound::Connection;
 use crate::node::inbox::Incoming;
-use crate::node::peers::link::{Outbound, hello_line};
+use crate::node::peers::link::{Link, Outbound, hello_line};
+use crate::node::shared::Shared;
 use crate::types::Hello;
 use crate::wire::client::ErrorCode;
 use crate::wire::lines::{Line, LineReader};
@@ -46,31 +46,20 @@ impl HelloRefusal {
 /// Validates the peer's hello and replies with this node's. Returns `None` if the peer has disconnected or a fault has
 /// cut the link.
 pub fn accept(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Result<Option<Hello>, HelloRefusal> {
-    let node = &conn.node;
-    let hello = match reader.read() {
-        Ok(Line::Complete(line)) => decode_hello(line).map_err(|error| error.to_string()),
+    let bad_request = |text| HelloRefusal::new(ErrorCode::BadRequest, text);
+
+    let line = match reader.read() {
+        Ok(Line::Complete(line)) => line,
         Ok(Line::End) => return Ok(None),
-        Err(error) => Err(error.to_string()),
+        Err(error) => return Err(bad_request(error.to_string())),
     };
-    let hello = hello.map_err(|reason| HelloRefusal::new(ErrorCode::BadRequest, reason))?;
-    let (own_id, size) = (node.id, node.cluster.size());
-    let not_member = |reason| Err(HelloRefusal::new(ErrorCode::NotThisCluster, reason));
-    if hello.size != size {
-        return not_member(format!(
-            "the cluster size is {size} on {own_id}, but {} on {}; help: start all nodes with the same --peers or \
-             --cluster-size (CLUSTER_SIZE)",
-            hello.size, hello.node
-        ));
-    }
-    if hello.node == own_id {
-        return not_member(format!("this is {own_id} itself; help: give each node its own number and address"));
-    }
-    let Some(link) = node.links.get(&hello.node) else {
-        return not_member(node.cluster.not_a_member_error(hello.node));
-    };
+    let hello = decode_hello(line).map_err(|error| bad_request(error.to_string()))?;
+
+    let link = find_link(&conn.node, &hello).map_err(|text| HelloRefusal::new(ErrorCode::NotThisCluster, text))?;
     if link.faults().is_cut() {
         return Ok(None);
     }
+
     let own_hello = link.hello();
     if let Some(text) = hello.cluster_mismatch(&own_hello) {
         return Err(HelloRefusal::new(ErrorCode::OtherIdentity, text));
@@ -78,9 +67,32 @@ pub fn accept(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Res
     if let Some(other) = link.conflicting_process(&hello) {
         return Err(HelloRefusal::second_process(&hello, conn.address, &other));
     }
-    let written = (&*conn.stream).write_all(hello_line(&own_hello).as_bytes());
-    written.map_err(|error| HelloRefusal::new(ErrorCode::BadRequest, error.to_string()))?;
+
+    let reply = hello_line(&own_hello);
+    conn.write(&reply).map_err(|error| bad_request(error.to_string()))?;
     Ok(Some(hello))
+}
+
+/// Returns the link to the sender of `hello`, or the reason why it is not a peer of this node.
+fn find_link<'a>(node: &'a Shared, hello: &Hello) -> Result<&'a Link, String> {
+    let own_id = node.id;
+    let own_size = node.cluster.size();
+
+    if hello.size != own_size {
+        return Err(format!(
+            "the cluster size is {own_size} on {own_id}, but {} on {}; help: start all nodes with the same --peers or \
+             --cluster-size (CLUSTER_SIZE)",
+            hello.size, hello.node
+        ));
+    }
+    if hello.node == own_id {
+        return Err(format!("this is {own_id} itself; help: give each node its own number and address"));
+    }
+
+    match node.links.get(&hello.node) {
+        Some(link) => Ok(link),
+        None => Err(node.cluster.not_a_member_error(hello.node)),
+    }
 }
 
 /// Logs the refusal of a hello, and sends it to the peer.

@@ -36,10 +36,12 @@ pub struct ClientBudgets {
 
 impl ClientBudgets {
     pub fn new() -> Arc<ClientBudgets> {
-        // Each reply to a read is one page of results, and takes one permit.
-        let (local_read_permits, quorum_read_permits) = (Permits::new(PAGE_PERMITS), Permits::new(PAGE_PERMITS));
-        let line_memory = Budget::new(LINE_BUDGET_BYTES);
-        Arc::new(ClientBudgets { line_memory, local_read_permits, quorum_read_permits })
+        Arc::new(ClientBudgets {
+            line_memory: Budget::new(LINE_BUDGET_BYTES),
+            // Each reply to a read is one page of results, and takes one permit.
+            local_read_permits: Permits::new(PAGE_PERMITS),
+            quorum_read_permits: Permits::new(PAGE_PERMITS),
+        })
     }
 }
 
@@ -74,17 +76,18 @@ impl Connection {
     pub fn call(&self, request: Request, reply_channel: &ReplyChannel) -> io::Result<Reply> {
         let result = match request {
             Request::Disk => {
-                Ok(Answer::Disk { syncing: unpoisoned(self.node.current_sync.lock()).elapsed(self.node.clock.now()) }
-                    .into())
+                let current_sync = unpoisoned(self.node.current_sync.lock());
+                let syncing = current_sync.elapsed(self.node.clock.now());
+                Ok(Answer::Disk { syncing }.into())
             }
             Request::Status | Request::Session | Request::Faults => self.call_unless_syncing(&request),
             _ => {
-                self.node
-                    .inbox
-                    .push(Incoming::Request { request, reply: ReplyTo::Thread(reply_channel.sender.clone()) });
+                let reply = ReplyTo::Thread(reply_channel.sender.clone());
+                self.node.inbox.push(Incoming::Request { request, reply });
                 reply_channel.receiver.recv().map_err(io::Error::other)
             }
         };
+
         self.node.pause_gate.wait_if_paused();
         result
     }
@@ -95,14 +98,19 @@ impl Connection {
         if let Some(reply) = self.reply_during_sync(request) {
             return Ok(reply);
         }
+
         // Use a new channel, so that a late reply is not mistaken for the reply to the next request.
         let (sender, receiver) = channel();
         self.node.inbox.push(Incoming::Request { request: request.clone(), reply: ReplyTo::Thread(sender) });
+
         loop {
             match receiver.recv_timeout(SYNC_PATIENCE) {
+                Ok(reply) => return Ok(reply),
                 Err(RecvTimeoutError::Timeout) => self.node.pause_gate.wait_if_paused(),
-                result => return result.map_err(io::Error::other),
+                Err(disconnected) => return Err(io::Error::other(disconnected)),
             }
+
+            // A slow sync may be the reason for the timeout.
             if let Some(reply) = self.reply_during_sync(request) {
                 return Ok(reply);
             }
@@ -111,12 +119,19 @@ impl Connection {
 
     /// Builds a reply from the status saved before the current sync. Returns `None` unless a slow sync is in progress.
     fn reply_during_sync(&self, request: &Request) -> Option<Reply> {
-        let status = unpoisoned(self.node.current_sync.lock()).status(self.node.clock.now())?;
-        Some(match request {
-            Request::Session => questions::session(status.applied, Random::from_os().next_u64()).into(),
+        let current_sync = unpoisoned(self.node.current_sync.lock());
+        let status = current_sync.status(self.node.clock.now())?;
+        drop(current_sync);
+
+        let reply = match request {
+            Request::Session => {
+                let nonce = Random::from_os().next_u64();
+                questions::session(status.applied, nonce).into()
+            }
             Request::Faults => faults::list_active(&self.node),
             _ => Answer::Status(Box::new(status)).into(),
-        })
+        };
+        Some(reply)
     }
 
     /// Logs an invalid request, with the address of the client.
@@ -127,19 +142,24 @@ impl Connection {
         self.node.inbox.push(Incoming::ClientError { dedup_key: text_after_address, text });
     }
 
+    /// Writes `text` directly to the socket.
+    pub fn write(&self, text: &str) -> io::Result<()> {
+        let mut stream: &TcpStream = &self.stream;
+        stream.write_all(text.as_bytes())
+    }
+
     pub fn write_error(&self, code: ErrorCode, text: &str) {
         let line = format!("{}\n", Answer::error(code, text));
         // A failure cannot be reported to the remote end anyway.
-        let _ = (&*self.stream).write_all(line.as_bytes());
+        let _ = self.write(&line);
     }
 
     /// Refuses the connection for lack of capacity, and logs the reason.
     pub fn refuse(&self, reason: &str) {
         self.write_error(ErrorCode::TooManyConnections, &format!("{reason}; try again later, or use another node"));
+
         // The listener thread calls this and must not block, so skip the log line if the inbox is full.
-        self.node.inbox.try_push(Incoming::ClientError {
-            dedup_key: reason.to_string(),
-            text: format!("refused connections: {reason}"),
-        });
+        let text = format!("refused connections: {reason}");
+        self.node.inbox.try_push(Incoming::ClientError { dedup_key: reason.to_string(), text });
     }
 }

@@ -5,10 +5,11 @@
 //! loop therefore gets a response.
 
 use super::inbound::{Connection, ReplyChannel};
-use crate::http::xml_rpc::{self, MethodCall, Value};
+use crate::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use crate::http::{Head, HttpError, Response, Service, caller, server};
 use crate::node::limits::XML_RPC_UNCOUNTED_BYTES;
 use crate::node::replies::reply::Reply;
+use crate::settings::cluster::Cluster;
 use crate::text::shorten;
 use crate::types::{MAX_TEXT_BYTES, Role};
 use crate::wire::client::{Answer, Request};
@@ -16,18 +17,20 @@ use crate::wire::lines::Budget;
 use crate::wire::slots::Slot;
 
 /// The response to opening the port in a browser.
-const HELP: &str = "this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log; help: open the address that \
- `docker compose up` or `client cluster` prints";
+const HELP: &str = "this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log; help: open \
+                    the address that `docker compose up` or `client cluster` prints";
 
 /// Serves an HTTP connection. `prefix` holds the bytes already read from it, and `slot` is its place among the limited
 /// number of client connections.
 pub fn serve(conn: &Connection, prefix: Vec<u8>, slot: &Slot) {
     // `talk` serves requests until the connection closes. Ignore its error: after a connection failure, the client
     // cannot get a response.
-    let _ = server::talk(&conn.stream, prefix, &LabClient(conn), slot);
+    let _ = server::talk(&conn.stream, prefix, &LabClient { conn }, slot);
 }
 
-struct LabClient<'a>(&'a Connection);
+struct LabClient<'a> {
+    conn: &'a Connection,
+}
 
 /// Memory reserved for the body of a long call, released on drop.
 struct MemoryReservation<'a> {
@@ -46,42 +49,54 @@ impl<'a> Service for LabClient<'a> {
 
     /// Checks the request headers, and reserves memory for the body before it is read.
     fn admit(&self, head: &Head) -> Result<MemoryReservation<'a>, Response> {
-        let refuse = |error| self.refuse(&error);
-        let hosts = self.0.node.cluster.members().filter_map(|(_, address)| Some(address.rsplit_once(':')?.0));
         // Reject cross-site requests from browsers, based on the Host and Origin headers.
-        caller::check(head, &hosts.collect::<Vec<_>>(), "use a node's name or IP address").map_err(refuse)?;
+        let hosts = host_names(&self.conn.node.cluster);
+        caller::check(head, &hosts, "use a node's name or IP address").map_err(|error| self.refuse(&error))?;
+
         if head.method != "POST" {
-            return Err(refuse(HttpError { status: 405, why: HELP.to_string() }).with("Allow", "POST"));
+            let error = HttpError { status: 405, why: HELP.to_string() };
+            return Err(self.refuse(&error).with("Allow", "POST"));
         }
-        caller::check_content_type(head, "text/xml").map_err(refuse)?;
-        let (budget, bytes) =
-            (&*self.0.budgets.line_memory, head.max_body_len().saturating_sub(XML_RPC_UNCOUNTED_BYTES));
-        if !budget.take(bytes) {
-            let reason = "too many long requests at the same time; try again later";
-            return Err(refuse(HttpError { status: 503, why: reason.to_string() }));
+        caller::check_content_type(head, "text/xml").map_err(|error| self.refuse(&error))?;
+
+        let budget = &self.conn.budgets.line_memory;
+        let bytes = head.max_body_len().saturating_sub(XML_RPC_UNCOUNTED_BYTES);
+        let is_reserved = budget.take(bytes);
+        if !is_reserved {
+            let why = "too many long requests at the same time; try again later".to_string();
+            return Err(self.refuse(&HttpError { status: 503, why }));
         }
         Ok(MemoryReservation { budget, bytes })
     }
 
     /// Executes the XML-RPC call in `body`.
     fn answer(&self, _: &Head, body: Vec<u8>, reservation: MemoryReservation<'a>) -> Response {
-        self.0.node.pause_gate.wait_if_paused();
+        self.conn.node.pause_gate.wait_if_paused();
         let request = MethodCall::read(&body).and_then(to_request);
-        drop((body, reservation));
+
+        // Release the memory before the wait for the raft loop.
+        drop(body);
+        drop(reservation);
+
         let response = match request {
-            Ok(request) => xml_rpc::MethodResponse::Value(Value::Bool(self.call(request))),
+            Ok(request) => {
+                let result = self.call(request);
+                MethodResponse::Value(Value::Bool(result))
+            }
             Err(reason) => {
-                self.0.log_invalid_request(&reason);
-                xml_rpc::MethodResponse::Fault(reason)
+                self.conn.log_invalid_request(&reason);
+                MethodResponse::Fault(reason)
             }
         };
         Response::new(200, response.encode()).with("Content-Type", "text/xml")
     }
 
     fn refuse(&self, error: &HttpError) -> Response {
-        self.0.node.pause_gate.wait_if_paused();
-        self.0.log_invalid_request(&error.why);
-        Response::new(error.status, format!("{}\n", error.why)).with("Content-Type", "text/plain; charset=utf-8")
+        self.conn.node.pause_gate.wait_if_paused();
+        self.conn.log_invalid_request(&error.why);
+
+        let body = format!("{}\n", error.why);
+        Response::new(error.status, body).with("Content-Type", "text/plain; charset=utf-8")
     }
 }
 
@@ -89,29 +104,42 @@ impl LabClient<'_> {
     /// Sends a request to the raft loop. Returns whether this node is the leader (for a status request), or whether the
     /// string was committed (for an append).
     fn call(&self, request: Request) -> bool {
-        match self.0.call(request, &ReplyChannel::new()) {
+        match self.conn.call(request, &ReplyChannel::new()) {
             Ok(Reply::Answer(Answer::Status(status))) => status.role == Role::Leader,
-            reply => matches!(reply, Ok(Reply::Answer(Answer::Appended(_)))),
+            Ok(Reply::Answer(Answer::Appended(_))) => true,
+            _ => false,
         }
     }
 }
 
+/// Returns the members' addresses without their ports.
+fn host_names(cluster: &Cluster) -> Vec<&str> {
+    let hosts_and_ports = cluster.members().filter_map(|(_, address)| address.rsplit_once(':'));
+    hosts_and_ports.map(|(host, _port)| host).collect()
+}
+
 /// Converts an XML-RPC call to the equivalent request of the line protocol.
 fn to_request(call: MethodCall) -> Result<Request, String> {
-    match (&*call.method, &*call.params) {
-        ("is_leader", []) => Ok(Request::Status),
-        ("is_leader", params) => Err(format!("is_leader takes no parameters, got {}", params.len())),
-        ("leader_receive_log", [Value::Text(text)]) if text.len() > MAX_TEXT_BYTES => {
-            Err(format!("expected a string of at most {MAX_TEXT_BYTES} bytes, got {}", text.len()))
-        }
-        ("leader_receive_log", [Value::Text(text)]) => {
-            Ok(Request::Append { session: None, text: text.as_str().into() })
-        }
-        ("leader_receive_log", params) => {
-            let got =
-                if params.len() == 1 { "another type".to_string() } else { format!("{} parameters", params.len()) };
-            Err(format!("leader_receive_log takes one string: expected <string>, got {got}"))
-        }
-        (method, _) => Err(format!("unknown method {}: expected is_leader or leader_receive_log", shorten(method))),
+    match &*call.method {
+        "is_leader" if call.params.is_empty() => Ok(Request::Status),
+        "is_leader" => Err(format!("is_leader takes no parameters, got {}", call.params.len())),
+        "leader_receive_log" => to_append_request(&call.params),
+        method => Err(format!("unknown method {}: expected is_leader or leader_receive_log", shorten(method))),
     }
+}
+
+/// Converts the parameters of `leader_receive_log`.
+fn to_append_request(params: &[Value]) -> Result<Request, String> {
+    let [Value::Text(text)] = params else {
+        let got = match params.len() {
+            1 => "another type".to_string(),
+            count => format!("{count} parameters"),
+        };
+        return Err(format!("leader_receive_log takes one string: expected <string>, got {got}"));
+    };
+
+    if text.len() > MAX_TEXT_BYTES {
+        return Err(format!("expected a string of at most {MAX_TEXT_BYTES} bytes, got {}", text.len()));
+    }
+    Ok(Request::Append { session: None, text: text.as_str().into() })
 }

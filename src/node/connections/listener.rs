@@ -4,6 +4,7 @@
 //! that has been idle longest. If none is idle, up to [`PEER_SLOTS`] more connections are accepted without a slot, but
 //! are served only if they come from a peer.
 
+use std::io;
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::thread;
@@ -22,60 +23,83 @@ use crate::wire::socket;
 
 /// `EMFILE` and `ENFILE`: the process or the system has run out of file descriptors.
 const OUT_OF_FILES_ERRNOS: [i32; 2] = [24, 23];
+/// The limit on open files to assume without /proc. It is the lowest common value: the default on macOS.
+const DEFAULT_OPEN_FILES: usize = 256;
 
 /// Creates as many slots as the limit on open files allows.
 pub fn client_slots() -> Arc<Slots> {
-    Slots::new(max_clients(open_files_limit()))
+    let open_files = open_files_limit().unwrap_or(DEFAULT_OPEN_FILES);
+    Slots::new(max_clients(open_files))
 }
 
 /// Starts the `listener` thread.
 pub fn start(listener: TcpListener, node: Arc<Shared>) -> Result<(), String> {
-    threads::spawn("listener", LARGE_STACK, move || accept_loop(&listener, &node, &node.client_slots)).map(drop)
+    threads::spawn("listener", LARGE_STACK, move || accept_loop(&listener, &node))?;
+    Ok(())
 }
 
-fn accept_loop(listener: &TcpListener, node: &Arc<Shared>, slots: &Arc<Slots>) {
-    let (budgets, mut conn_id) = (ClientBudgets::new(), 0u64);
+fn accept_loop(listener: &TcpListener, node: &Arc<Shared>) {
+    let budgets = ClientBudgets::new();
     // Every connection not yet identified as a peer holds a clone, so the reference count tracks their number.
     let client_counter = Arc::new(());
+    let mut id = 0;
+
     loop {
         let (stream, address) = match listener.accept() {
             Ok(accepted) => accepted,
             Err(error) => {
-                // The client has disconnected, or no descriptor is available. Sleep before retrying to avoid spinning.
-                if error.raw_os_error().is_some_and(|code| OUT_OF_FILES_ERRNOS.contains(&code)) {
-                    slots.make_room();
-                    let text = format!("cannot accept a connection: {error}; help: check ulimit -n");
-                    node.inbox.try_push(Incoming::Error { dedup_key: "accept".to_string(), text });
-                }
-                thread::sleep(ACCEPT_RETRY_DELAY);
+                on_accept_error(node, &error);
                 continue;
             }
         };
         node.pause_gate.wait_if_paused();
-        conn_id += 1;
-        let conn =
-            Connection { node: node.clone(), budgets: budgets.clone(), stream: Arc::new(stream), address, id: conn_id };
-        let slot = slots.take(&conn.stream);
-        let is_full = || Arc::strong_count(&client_counter) > slots.capacity() + PEER_SLOTS;
-        if slot.is_some() && is_full() {
-            // The threads of evicted connections still count towards the limit. Give them time to exit.
-            thread::sleep(EVICTION_GRACE_PERIOD);
-        }
-        if is_full() {
-            refuse_quickly(&conn, NO_SLOT_MESSAGE);
-            continue;
-        }
-        let (thread_conn, client_counter) = (conn.clone(), client_counter.clone());
-        let name = format!("conn-{}", conn_id % 10_000_000_000);
-        if let Err(reason) =
-            threads::spawn(&name, CONNECTION_STACK, move || connection::serve(&thread_conn, slot, client_counter))
-        {
-            // No thread could be started. Refuse this connection, and evict an idle client so that a peer can get a
-            // thread later.
-            refuse_quickly(&conn, &reason);
-            slots.make_room();
-            thread::sleep(ACCEPT_RETRY_DELAY);
-        }
+
+        id += 1;
+        let conn = Connection { node: node.clone(), budgets: budgets.clone(), stream: Arc::new(stream), address, id };
+        admit_or_refuse(&conn, &client_counter);
+    }
+}
+
+/// Handles a failed `accept`: the client has disconnected, or no file descriptor is available.
+fn on_accept_error(node: &Shared, error: &io::Error) {
+    let is_out_of_files = error.raw_os_error().is_some_and(|code| OUT_OF_FILES_ERRNOS.contains(&code));
+    if is_out_of_files {
+        node.client_slots.make_room();
+        let text = format!("cannot accept a connection: {error}; help: check ulimit -n");
+        node.inbox.try_push(Incoming::Error { dedup_key: "accept".to_string(), text });
+    }
+
+    // Sleep before retrying to avoid spinning.
+    thread::sleep(ACCEPT_RETRY_DELAY);
+}
+
+/// Starts the thread for a connection, or refuses the connection if there are too many threads.
+fn admit_or_refuse(conn: &Connection, client_counter: &Arc<()>) {
+    let slots = &conn.node.client_slots;
+    let slot = slots.take(&conn.stream);
+
+    let has_too_many_threads = || Arc::strong_count(client_counter) > slots.capacity() + PEER_SLOTS;
+    if slot.is_some() && has_too_many_threads() {
+        // The threads of evicted connections still count towards the limit. Give them time to exit.
+        thread::sleep(EVICTION_GRACE_PERIOD);
+    }
+    if has_too_many_threads() {
+        refuse_quickly(conn, NO_SLOT_MESSAGE);
+        return;
+    }
+
+    // Linux keeps 15 bytes of a thread's name, which leaves room for ten digits.
+    let name = format!("conn-{}", conn.id % 10_000_000_000);
+    let thread_conn = conn.clone();
+    let thread_counter = client_counter.clone();
+    let serve = move || connection::serve(&thread_conn, slot, thread_counter);
+
+    let spawned = threads::spawn(&name, CONNECTION_STACK, serve);
+    if let Err(reason) = spawned {
+        // Refuse this connection, and evict an idle client so that a peer can get a thread later.
+        refuse_quickly(conn, &reason);
+        slots.make_room();
+        thread::sleep(ACCEPT_RETRY_DELAY);
     }
 }
 
@@ -89,16 +113,19 @@ fn refuse_quickly(conn: &Connection, reason: &str) {
 /// Returns the client limit for the given open file limit (`ulimit -n`).
 fn max_clients(open_files: usize) -> usize {
     const MIN_CLIENTS: usize = 8;
-    MAX_CLIENTS.min(open_files.saturating_sub(RESERVED_FILES + PEER_SLOTS)).max(MIN_CLIENTS)
+
+    let files_for_clients = open_files.saturating_sub(RESERVED_FILES + PEER_SLOTS);
+    files_for_clients.clamp(MIN_CLIENTS, MAX_CLIENTS)
 }
 
 /// Returns the soft limit on open files. Reads it from /proc, because std has no API for it.
-fn open_files_limit() -> usize {
-    let limits = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
-    let line = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
-    let limit = line.and_then(|rest| rest.split_whitespace().next()).and_then(|word| word.parse().ok());
-    // Without /proc, assume the lowest common value: the macOS default of 256.
-    limit.unwrap_or(256)
+fn open_files_limit() -> Option<usize> {
+    let limits = std::fs::read_to_string("/proc/self/limits").ok()?;
+
+    // The line looks like this: `Max open files   1024   524288   files`.
+    let columns = limits.lines().find_map(|line| line.strip_prefix("Max open files"))?;
+    let soft_limit = columns.split_whitespace().next()?;
+    soft_limit.parse().ok()
 }
 
 #[cfg(test)]

@@ -23,22 +23,30 @@ struct PermitsState {
 
 /// A permit, released on drop.
 #[derive(Debug)]
-pub struct Permit(Arc<Permits>);
+pub struct Permit {
+    permits: Arc<Permits>,
+}
 
 impl Permits {
     pub fn new(count: usize) -> Arc<Permits> {
-        Arc::new(Permits { state: Mutex::new(PermitsState { available: count, waiters: 0 }), freed: Condvar::new() })
+        let state = PermitsState { available: count, waiters: 0 };
+        Arc::new(Permits { state: Mutex::new(state), freed: Condvar::new() })
     }
 
     /// Waits for a permit. Returns `None` on timeout.
     pub fn acquire(self: &Arc<Permits>, timeout: Duration) -> Option<Permit> {
         let mut state = self.lock();
+
         state.waiters += 1;
         let result = self.freed.wait_timeout_while(state, timeout, |state| state.available == 0);
-        let mut state = unpoisoned(result).0;
+        let (mut state, _) = unpoisoned(result);
         state.waiters -= 1;
-        state.available = state.available.checked_sub(1)?;
-        Some(Permit(self.clone()))
+
+        if state.available == 0 {
+            return None;
+        }
+        state.available -= 1;
+        Some(Permit { permits: self.clone() })
     }
 
     fn lock(&self) -> MutexGuard<'_, PermitsState> {
@@ -49,14 +57,14 @@ impl Permits {
 impl Permit {
     /// Returns whether another client is waiting for a permit.
     pub fn has_waiters(&self) -> bool {
-        self.0.lock().waiters > 0
+        self.permits.lock().waiters > 0
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        self.0.lock().available += 1;
-        self.0.freed.notify_one();
+        self.permits.lock().available += 1;
+        self.permits.freed.notify_one();
     }
 }
 
