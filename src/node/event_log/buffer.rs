@@ -1,7 +1,7 @@
 //! The buffer of log output. Its readers are standard output and the *watchers* (clients that stream the output).
 //!
 //! Each reader has a position, in bytes since startup. The buffer retains all unread lines. It also retains the most
-//! recent lines as *history*, which a new watcher may request.
+//! recent lines as *history*, which a new watcher may request. An *offset* is an index into the retained bytes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,21 +11,30 @@ use crate::node::limits::{HISTORY_BYTES, MAX_WATCHER_LAG, MAX_WATCHERS, STARTUP_
 pub type ReaderId = u64;
 pub const STDOUT: ReaderId = 0;
 
+/// Room for the history, and for as many bytes of new lines.
+const USUAL_CAPACITY: usize = 2 * HISTORY_BYTES;
+
 pub struct LineBuffer {
     /// The buffered output. Contains only complete lines.
     text: VecDeque<u8>,
     /// The position of the first byte of `text`.
     start: u64,
+    /// The position of the next byte for each reader.
     positions: BTreeMap<ReaderId, u64>,
     last_reader_id: ReaderId,
+    /// The maximum size of the history.
     history_bytes: usize,
 }
 
 impl LineBuffer {
     pub fn new() -> LineBuffer {
-        let text = VecDeque::with_capacity(2 * HISTORY_BYTES);
-        let positions = BTreeMap::from([(STDOUT, 0)]);
-        LineBuffer { text, start: 0, positions, last_reader_id: STDOUT, history_bytes: STARTUP_HISTORY_BYTES }
+        LineBuffer {
+            text: VecDeque::with_capacity(USUAL_CAPACITY),
+            start: 0,
+            positions: BTreeMap::from([(STDOUT, 0)]),
+            last_reader_id: STDOUT,
+            history_bytes: STARTUP_HISTORY_BYTES,
+        }
     }
 
     /// Reduces the history to its usual size.
@@ -35,7 +44,8 @@ impl LineBuffer {
 
     /// Appends a line, which must include its newline.
     pub fn push(&mut self, line: &str) {
-        if self.text.len() + line.len() > self.text.capacity() {
+        let must_grow = self.text.len() + line.len() > self.text.capacity();
+        if must_grow {
             self.trim();
         }
         self.text.extend(line.as_bytes());
@@ -44,15 +54,19 @@ impl LineBuffer {
     /// Adds a watcher at the start of the history or at the end of the buffer. Returns its ID and the number of lines
     /// it can already read. Evicts the oldest watcher if there are [`MAX_WATCHERS`].
     pub fn add_watcher(&mut self, with_history: bool) -> (ReaderId, u64) {
-        if self.positions.len() > MAX_WATCHERS
-            && let Some(oldest) = self.positions.keys().nth(1).copied()
-        {
+        // `STDOUT` is the first reader. It does not count as a watcher, and the oldest watcher comes after it.
+        let is_full = self.positions.len() > MAX_WATCHERS;
+        if is_full && let Some(&oldest) = self.positions.keys().nth(1) {
             self.remove(oldest);
         }
-        let from = if with_history { self.history_start() } else { self.text.len() };
+
         self.last_reader_id += 1;
-        self.positions.insert(self.last_reader_id, self.start + from as u64);
-        (self.last_reader_id, self.text.range(from..).filter(|byte| **byte == b'\n').count() as u64)
+        let id = self.last_reader_id;
+        let offset = if with_history { self.history_offset() } else { self.text.len() };
+        self.positions.insert(id, self.position_at(offset));
+
+        let readable_lines = self.text.range(offset..).filter(|byte| **byte == b'\n').count();
+        (id, readable_lines as u64)
     }
 
     pub fn remove(&mut self, watcher: ReaderId) {
@@ -62,38 +76,72 @@ impl LineBuffer {
     /// Copies up to about `max_bytes` of the reader's next lines to `out`. Returns whether the reader has reached the
     /// end of the buffer, or `None` if the reader has been removed.
     pub fn read(&mut self, reader: ReaderId, max_bytes: usize, out: &mut Vec<u8>) -> Option<bool> {
-        let from = (self.positions.get(&reader)? - self.start) as usize;
+        let position = *self.positions.get(&reader)?;
+        let from = self.offset_of(position);
         let to = self.next_line_start(from + max_bytes);
-        let (front, back) = self.text.as_slices();
-        out.extend(&front[from.min(front.len())..to.min(front.len())]);
-        out.extend(&back[from.saturating_sub(front.len())..to.saturating_sub(front.len())]);
-        self.positions.insert(reader, self.start + to as u64);
+        self.copy_range(from, to, out);
+
+        self.positions.insert(reader, self.position_at(to));
         let is_at_end = to == self.text.len();
         self.trim();
         Some(is_at_end)
     }
 
+    /// Appends the bytes between two offsets to `out`.
+    fn copy_range(&self, from: usize, to: usize, out: &mut Vec<u8>) {
+        // A `VecDeque` stores its bytes in two slices. The range may lie in either, or span both.
+        let (front, back) = self.text.as_slices();
+        let boundary = front.len();
+        let range_in_front = from.min(boundary)..to.min(boundary);
+        let range_in_back = from.saturating_sub(boundary)..to.saturating_sub(boundary);
+
+        out.extend(&front[range_in_front]);
+        out.extend(&back[range_in_back]);
+    }
+
     /// Removes the watchers that are too far behind, and the lines that no reader needs.
     fn trim(&mut self) {
-        let end = self.start + self.text.len() as u64;
-        self.positions.retain(|reader, position| *reader == STDOUT || end - *position <= MAX_WATCHER_LAG as u64);
-        let read_offsets = self.positions.values().map(|position| (position - self.start) as usize);
-        let unneeded_bytes = read_offsets.fold(self.history_start(), usize::min);
-        self.text.drain(..unneeded_bytes);
-        self.start += unneeded_bytes as u64;
+        let end = self.position_at(self.text.len());
+        self.positions.retain(|reader, position| {
+            let lag = end - *position;
+            *reader == STDOUT || lag <= MAX_WATCHER_LAG as u64
+        });
+
+        let mut first_needed = self.history_offset();
+        for &position in self.positions.values() {
+            first_needed = first_needed.min(self.offset_of(position));
+        }
+        self.text.drain(..first_needed);
+        self.start += first_needed as u64;
+
         // Release the memory of a past burst.
         if self.text.len() <= HISTORY_BYTES {
-            self.text.shrink_to(2 * HISTORY_BYTES);
+            self.text.shrink_to(USUAL_CAPACITY);
         }
     }
 
-    fn history_start(&self) -> usize {
-        self.next_line_start(self.text.len().saturating_sub(self.history_bytes))
+    /// Returns the offset of the first line of the history.
+    fn history_offset(&self) -> usize {
+        let earliest = self.text.len().saturating_sub(self.history_bytes);
+        self.next_line_start(earliest)
     }
 
-    /// Returns the index of the first line that starts at or after `at`, or the length of the buffer.
-    fn next_line_start(&self, at: usize) -> usize {
-        (at..self.text.len()).find(|at| *at == 0 || self.text[at - 1] == b'\n').unwrap_or(self.text.len())
+    /// Returns the offset of the first line that starts at or after `from`, or the length of the buffer.
+    fn next_line_start(&self, from: usize) -> usize {
+        for offset in from..self.text.len() {
+            if offset == 0 || self.text[offset - 1] == b'\n' {
+                return offset;
+            }
+        }
+        self.text.len()
+    }
+
+    fn offset_of(&self, position: u64) -> usize {
+        (position - self.start) as usize
+    }
+
+    fn position_at(&self, offset: usize) -> u64 {
+        self.start + offset as u64
     }
 }
 
