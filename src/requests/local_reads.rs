@@ -5,7 +5,6 @@
 //! reads from a copy of the store to which those entries are applied. The store itself advances only with the commit
 //! index, so snapshots and client sessions are not affected.
 
-use std::iter;
 use std::time::Duration;
 
 use super::questions::{self, Lines};
@@ -25,14 +24,20 @@ impl LocalReads {
     /// the last contact with a leader or, on a leader, with a majority.
     pub fn page(&mut self, request: &Request, raft: &Raft, store: &Store, since_contact: Option<Duration>) -> Lines {
         if let Some(reason) = raft.local_read_error() {
-            return Box::new(iter::once(Answer::not_ready(&reason)));
+            return questions::single_line(Answer::not_ready(&reason));
         }
         if store.last_applied() >= raft.known_committed() {
             return questions::page(request, store, since_contact);
         }
-        drop(self.take_outdated(store));
+
+        // The store is behind. Use a copy, which must be made anew if the store has caught up with the old one.
+        let outdated_copy = self.take_outdated(store);
+        drop(outdated_copy);
         let store_copy = self.store_copy.get_or_insert_with(|| store.clone());
-        raft.committed_after(store_copy.last_applied()).for_each(|entry| _ = store_copy.apply(entry));
+
+        for entry in raft.committed_after(store_copy.last_applied()) {
+            store_copy.apply(entry);
+        }
         questions::page(request, store_copy, since_contact)
     }
 

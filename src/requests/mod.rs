@@ -90,7 +90,7 @@ impl<C> Pending<C> {
         self.respond_and_log(Answer::error(code, reason), format!("refused: {reason}"))
     }
 
-    /// Builds the response to a write whose entry `id` was not yet committed when this node lost its leadership.
+    /// Builds the response to a write if this node has lost its leadership before it applied the entry `id`.
     fn respond_unknown(self, id: EntryId) -> Response<C> {
         let why = "leadership was lost before the commit; the write may still be committed".to_string();
         let answer = Answer::Unknown { id, why };
@@ -118,15 +118,18 @@ impl<C> Requests<C> {
         let token = self.last_token + 1;
         let input = match &request {
             Request::Append { session, text } => {
-                Input::Propose { token, command: Command::Append { session: *session, text: text.clone() } }
+                let command = Command::Append { session: *session, text: text.clone() };
+                Input::Propose { token, command }
             }
             Request::Write { session, write } => {
-                Input::Propose { token, command: Command::Write { session: *session, write: write.clone() } }
+                let command = Command::Write { session: *session, write: write.clone() };
+                Input::Propose { token, command }
             }
             Request::Readmit { node } => Input::Readmit { token, node: *node },
             request if request.is_linearizable_read() => Input::Read { token },
             _ => return Routing::Node(request, client),
         };
+
         self.last_token = token;
         self.pending.insert(token, Pending { client, request, submitted_at: now });
         Routing::Algorithm(input)
@@ -134,29 +137,37 @@ impl<C> Requests<C> {
 
     /// Removes the oldest request if it has been pending for [`ANSWER_TIMEOUT`], and returns its error response.
     pub fn pop_timed_out(&mut self, now: Duration) -> Option<Response<C>> {
-        let pending =
-            self.pending.first_entry().filter(|first| first.get().submitted_at + ANSWER_TIMEOUT <= now)?.remove();
-        let text = match pending.request.is_linearizable_read() {
-            true => "no majority confirmed that this node is still the leader; the read failed",
-            false => "not yet committed by this node; the write may still be committed",
+        // Tokens increase, so the first entry is the oldest request.
+        let oldest = self.pending.first_entry()?;
+        let deadline = oldest.get().submitted_at + ANSWER_TIMEOUT;
+        if now < deadline {
+            return None;
+        }
+
+        let pending = oldest.remove();
+        let text = if pending.request.is_linearizable_read() {
+            "no majority confirmed that this node is still the leader; the read failed"
+        } else {
+            "not yet committed by this node; the write may still be committed"
         };
         Some(pending.respond(Answer::error(ErrorCode::Unconfirmed, text)))
     }
 
     /// Returns the response for an applied entry, or `None` if no client of this node is waiting for it.
     pub fn applied(&mut self, token: Option<Token>, applied: Applied) -> Option<Response<C>> {
-        let pending = self.pending.remove(&token?)?;
-        let reason = || applied.to_string();
+        let token = token?;
+        let pending = self.pending.remove(&token)?;
+
         let answer = match applied {
             Applied::Ok(id) | Applied::Readmitted(id) | Applied::Repeated(id) => Answer::Appended(id),
-            Applied::Full { .. } => Answer::error(ErrorCode::Full, &reason()),
+            Applied::Full { .. } => Answer::error(ErrorCode::Full, &applied.to_string()),
             Applied::Gap { expected } => {
                 let text = "a session's requests must be numbered without gaps";
                 Answer::error(ErrorCode::SessionGap { expected }, text)
             }
-            Applied::Expired => Answer::error(ErrorCode::SessionExpired, &reason()),
+            Applied::Expired => Answer::error(ErrorCode::SessionExpired, &applied.to_string()),
             // A retry whose result is no longer cached.
-            Applied::Forgotten => Answer::error(ErrorCode::SessionForgotten, &reason()),
+            Applied::Forgotten => Answer::error(ErrorCode::SessionForgotten, &applied.to_string()),
             Applied::Noop => Answer::error(ErrorCode::BadRequest, "a no-op is not a valid request"),
         };
         Some(pending.respond(answer))
@@ -166,7 +177,8 @@ impl<C> Requests<C> {
     /// answers it with [`questions::page`]. All entries that were committed before the read arrived must already be
     /// applied.
     pub fn take_confirmed_read(&mut self, token: Token) -> Option<(Request, C)> {
-        self.pending.remove(&token).map(|pending| (pending.request, pending.client))
+        let pending = self.pending.remove(&token)?;
+        Some((pending.request, pending.client))
     }
 
     /// Returns the response for a request that the algorithm refused.
@@ -215,9 +227,13 @@ fn describe(request: &Request) -> String {
     match request {
         Request::Append { text, .. } => format!("append {}", shorten(text)),
         Request::Write { write, .. } => {
-            let first = write.values.first().map_or(String::new(), |value| format!(" {}", shorten(value)));
-            let more = if write.values.len() > 1 { " …" } else { "" };
-            format!("{} {}{first}{more}", write.kind.name(), shorten(&write.key))
+            let kind = write.kind.name();
+            let key = shorten(&write.key);
+            match &write.values[..] {
+                [] => format!("{kind} {key}"),
+                [value] => format!("{kind} {key} {}", shorten(value)),
+                [first, ..] => format!("{kind} {key} {} …", shorten(first)),
+            }
         }
         Request::Get { key, .. } => format!("get {}", shorten(key)),
         Request::Keys { .. } => "keys".to_string(),

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use crate::raft::Raft;
 use crate::store::Store;
-use crate::store::pages::{KeysPage, ListPage};
 use crate::types::{ClientId, Distrust, Index, NodeId};
 use crate::wire::client::{
     Answer, ErrorCode, Freshness, GET_PAGE, KEYS_PAGE, LOG_PAGE, NodeStatus, PAGE_BYTES, Request,
@@ -39,7 +38,10 @@ pub struct Metrics {
 
 /// Returns the response to `status`.
 pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
-    let (hello, last, snapshot) = (raft.hello(), raft.log().last(), raft.log().base());
+    let hello = raft.hello();
+    let last = raft.log().last();
+    let snapshot = raft.log().base();
+
     NodeStatus {
         node: hello.node,
         role: raft.role(),
@@ -74,11 +76,20 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
 /// This node lists itself with `MISSING_ENTRY` while it waits for a committed entry that it has lost. That reason
 /// replaces any other reason for this node, except `OtherCluster`.
 fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
-    let (own_id, nodes) = (raft.hello().node, raft.untrusted());
-    let lacks_entry = raft.missing_entry().is_some() && !nodes.contains(&(own_id, Distrust::OtherCluster));
-    let reasons =
-        nodes.into_iter().filter(|(id, _)| !lacks_entry || *id != own_id).map(|(id, reason)| (id, reason.name()));
-    reasons.chain(lacks_entry.then_some((own_id, MISSING_ENTRY))).map(|(id, label)| (id, label.to_owned())).collect()
+    let own_id = raft.hello().node;
+    let distrusted = raft.untrusted();
+    let is_from_other_cluster = distrusted.contains(&(own_id, Distrust::OtherCluster));
+
+    let mut reasons = Vec::new();
+    for (id, distrust) in distrusted {
+        reasons.push((id, distrust.name().to_owned()));
+    }
+
+    if raft.missing_entry().is_some() && !is_from_other_cluster {
+        reasons.retain(|(id, _)| *id != own_id);
+        reasons.push((own_id, MISSING_ENTRY.to_owned()));
+    }
+    reasons
 }
 
 /// Returns the response to `session`: the ID of a new session, under which a client numbers its writes so that retries
@@ -92,25 +103,37 @@ pub fn session(applied: Index, nonce: u64) -> Answer {
 pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -> Lines {
     // Tells the client how up to date the result is.
     let seen = Freshness { applied: store.last_applied(), heard: since_contact };
+
     // Each `*_PAGE` constant is the maximum number of items in a page.
     match request {
         Request::Log { from, .. } => {
             let page = store.strings_from(*from, LOG_PAGE, PAGE_BYTES);
+            let lines = page.strings.into_iter().map(|(id, text)| Answer::Entry { id, text });
             let end = Answer::End { next: page.next, commit: store.last_applied() };
-            Box::new(page.strings.into_iter().map(|(id, text)| Answer::Entry { id, text }).chain([end]))
+            Box::new(lines.chain([end]))
         }
-        Request::Get { key, from, .. } => match store.get(key, *from, GET_PAGE, PAGE_BYTES) {
-            Some(ListPage { values, next, total, changed }) => {
-                let end = Answer::EndOfValues { next, total, changed, seen };
-                Box::new(values.into_iter().map(Answer::Value).chain([end]))
-            }
-            None => Box::new(iter::once(Answer::NoKey { key: key.clone(), seen })),
-        },
+
+        Request::Get { key, from, .. } => {
+            let Some(page) = store.get(key, *from, GET_PAGE, PAGE_BYTES) else {
+                return single_line(Answer::NoKey { key: key.clone(), seen });
+            };
+            let lines = page.values.into_iter().map(Answer::Value);
+            let end = Answer::EndOfValues { next: page.next, total: page.total, changed: page.changed, seen };
+            Box::new(lines.chain([end]))
+        }
+
         Request::Keys { from, .. } => {
-            let KeysPage { keys, next } = store.keys(from.as_deref(), KEYS_PAGE);
-            let end = Answer::EndOfKeys { next, seen };
-            Box::new(keys.into_iter().map(|(key, values)| Answer::Key { key, values }).chain([end]))
+            let page = store.keys(from.as_deref(), KEYS_PAGE);
+            let lines = page.keys.into_iter().map(|(key, values)| Answer::Key { key, values });
+            let end = Answer::EndOfKeys { next: page.next, seen };
+            Box::new(lines.chain([end]))
         }
-        _ => Box::new(iter::once(Answer::error(ErrorCode::BadRequest, "not a read"))),
+
+        _ => single_line(Answer::error(ErrorCode::BadRequest, "not a read")),
     }
+}
+
+/// Returns a response that consists only of `answer`.
+pub(super) fn single_line(answer: Answer) -> Lines {
+    Box::new(iter::once(answer))
 }

@@ -16,37 +16,56 @@ pub const SYNC_PATIENCE: Duration = Duration::from_millis(100);
 /// The minimum interval between warnings about a slow sync.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The sync in progress, if any: its start time, and the node's status before it.
+/// The sync in progress, if any.
 #[derive(Default)]
-pub struct CurrentSync(Option<(Duration, NodeStatus)>);
+pub struct CurrentSync {
+    running: Option<RunningSync>,
+}
+
+struct RunningSync {
+    started_at: Duration,
+    status_before: NodeStatus,
+}
 
 impl CurrentSync {
     /// Records the start of a sync. Clients may see `status` before the sync completes, so it must describe only state
     /// that is already durable, without the changes being synced.
     pub fn begin(&mut self, now: Duration, status: NodeStatus) {
-        self.0 = Some((now, status));
+        self.running = Some(RunningSync { started_at: now, status_before: status });
     }
 
     /// Records the end of the sync, and returns its duration.
     pub fn end(&mut self, now: Duration) -> Duration {
         let duration = self.elapsed(now);
-        self.0 = None;
+        self.running = None;
         duration
     }
 
     /// Returns how long the sync has been running, or zero if there is none.
     pub fn elapsed(&self, now: Duration) -> Duration {
-        self.0.as_ref().map_or(Duration::ZERO, |(started, _)| now.saturating_sub(*started))
+        match &self.running {
+            Some(sync) => now.saturating_sub(sync.started_at),
+            None => Duration::ZERO,
+        }
     }
 
     /// Returns the saved status if the sync has been running for at least [`SYNC_PATIENCE`].
     pub fn status(&self, now: Duration) -> Option<NodeStatus> {
+        let sync = self.running.as_ref()?;
         let elapsed = self.elapsed(now);
-        let (_, status) = self.0.as_ref().filter(|_| elapsed >= SYNC_PATIENCE)?;
+        if elapsed < SYNC_PATIENCE {
+            return None;
+        }
+
+        let mut status = sync.status_before.clone();
+        status.uptime += elapsed;
+
         // `heard` is the time since the last contact with a leader or a majority, so it grows during the sync. The
         // exception is a single-node cluster, whose node is a majority by itself.
-        let heard = status.heard.map(|heard| if status.size > 1 { heard + elapsed } else { heard });
-        Some(NodeStatus { heard, uptime: status.uptime + elapsed, ..status.clone() })
+        if status.size > 1 {
+            status.heard = status.heard.map(|heard| heard + elapsed);
+        }
+        Some(status)
     }
 }
 
@@ -62,15 +81,19 @@ pub struct SlowSyncWarning {
 impl SlowSyncWarning {
     pub fn sync_ended(&mut self, now: Duration, duration: Duration) {
         if duration > SLOW_SYNC && now >= self.quiet_until {
-            self.unreported_duration = self.unreported_duration.max(Some(duration));
+            let longest_so_far = self.unreported_duration.unwrap_or(Duration::ZERO);
+            self.unreported_duration = Some(longest_so_far.max(duration));
         }
     }
 
     /// Returns the warning to log now, if any.
     pub fn take(&mut self, now: Duration) -> Option<String> {
-        let duration = self.unreported_duration.take()?.as_secs_f64();
+        let duration = self.unreported_duration.take()?;
         self.quiet_until = now + WARNING_INTERVAL;
-        Some(format!("slow disk: write and sync took {duration:.3} s, expected less than {} s", SLOW_SYNC.as_secs()))
+
+        let seconds = duration.as_secs_f64();
+        let limit = SLOW_SYNC.as_secs();
+        Some(format!("slow disk: write and sync took {seconds:.3} s, expected less than {limit} s"))
     }
 }
 
