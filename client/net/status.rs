@@ -8,10 +8,10 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use raft_lab::event::notice::NotReady;
 use raft_lab::session::endpoints::{PROBE_TIMEOUT, next_attempt_timeout};
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
-use raft_lab::text::Word;
 use raft_lab::types::{ClusterId, Distrust, EntryId, MAX_CLUSTER_SIZE, MAX_NUMBER, NodeId};
 use raft_lab::wire::client::{Answer, ErrorCode, NodeStatus, Request};
 use raft_lab::wire::fault::Fault;
@@ -82,11 +82,12 @@ impl PolledNode {
     }
 
     /// Returns the id of the committed entry that the node has lost, if any. The status does not contain the id, so
-    /// this method attempts a read. The node rejects the read with an error message whose last word is the id.
+    /// this method attempts a read. The node rejects the read with an error message that names the entry.
     fn query_missing_entry(&mut self) -> Option<EntryId> {
         self.status.as_ref().ok().filter(|status| status.has_missing_entry())?;
         let answer = self.request(&Request::Log { from: MAX_NUMBER, local: true })?;
-        EntryId::read(answer.why_not_ready()?.rsplit(' ').next()?)
+        let NotReady::MissingEntry { id } = NotReady::parse(answer.why_not_ready()?)?;
+        Some(id)
     }
 
     /// Returns the ID of the node's cluster. Does not ask a node that is connected to all peers: nodes of different

@@ -1,4 +1,4 @@
-//! The free texts in log lines that a program must interpret, such as the web page.
+//! The free texts in log lines and answers that a program must interpret, such as the web page.
 //!
 //! The released event types `Client`, `Disk`, `Error` and `Fault` hold only a string. The tables below generate both
 //! the formatter and the parser of such strings, so a reworded message is still recognized. template.rs describes the
@@ -103,9 +103,37 @@ impl NotLeader {
     }
 }
 
+/// A reason to refuse a local read that `client status` interprets, because the status cannot get a new field.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NotReady {
+    MissingEntry { id: EntryId },
+}
+
+// Generates `Display` and `NotReady::matching_rows`. Keep the text: released clients read the id from its last word.
+template_table! { NotReady:
+    MissingEntry { id } = ["it is missing committed entry " id];
+}
+
+impl NotReady {
+    pub fn parse(text: &str) -> Option<NotReady> {
+        let (reason, _) = NotReady::matching_rows(text).next()?;
+        Some(reason)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_missing_entry_is_read_only_from_its_own_sentence() {
+        let reason = NotReady::MissingEntry { id: EntryId::new(5, 3) };
+        assert_eq!(NotReady::ROW_COUNT, 1, "each row of the table needs an example here");
+        assert_eq!(reason.to_string(), "it is missing committed entry 5@3");
+        assert_eq!(NotReady::parse(&reason.to_string()), Some(reason));
+        assert_eq!(NotReady::parse("it is still applying 5@3"), None);
+    }
 
     #[test]
     fn every_notice_round_trips() {

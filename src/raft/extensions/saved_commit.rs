@@ -5,6 +5,7 @@
 //! refuse a diverged log (`divergence.rs`), to notice that its disk has lost data (`missing_entry.rs`), and to serve
 //! *local reads*. These are reads that any node answers from its own state, without contacting the leader.
 
+use crate::event::notice::NotReady;
 use crate::raft::state::{Raft, SavedCommit};
 use crate::types::{Entry, EntryId, Index};
 
@@ -50,8 +51,7 @@ impl Raft {
 
         match &self.saved_commit {
             SavedCommit::Unknown => Some("it does not know yet which entries are committed".into()),
-            // `client status` reads the id from the end of this text, because the status cannot get a new field.
-            SavedCommit::Missing(missing) => Some(format!("it is missing committed entry {}", missing.id)),
+            SavedCommit::Missing(missing) => Some(NotReady::MissingEntry { id: missing.id }.to_string()),
             SavedCommit::UpTo(_) => None,
         }
     }
