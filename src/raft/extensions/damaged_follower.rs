@@ -14,6 +14,9 @@ impl Raft {
     /// acknowledgement. To find out, the leader increments its *round*, a number that each AppendEntries carries and
     /// each reply echoes, and repeats the request. A rejection with the new round is newer than the acknowledgement,
     /// and so proves that the entry is lost.
+    ///
+    /// `round` is the round of the rejection. `acknowledged_round` was the leader's round when the acknowledgement
+    /// arrived.
     pub(in crate::raft) fn confirm_rejection(&mut self, follower: NodeId, prev: EntryId, round: u64) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
         let Some(progress) = leader.progress.get_mut(&follower) else { return false };
@@ -23,8 +26,10 @@ impl Raft {
             return true;
         }
 
-        // The rejection may be older than the acknowledgement, so repeat the request in a new round.
+        // The rejection may be older than the acknowledgement, so repeat the request in a new round. Meanwhile the
+        // follower's copies do not count, but `acknowledged_index` is kept for the next call.
         if round <= progress.acknowledged_round {
+            // A request cannot start before the log's base, the end of the leader's snapshot.
             let prev_index = prev.index.max(self.log.base().index);
             progress.match_index = 0;
             progress.probe(prev_index + 1);
@@ -32,7 +37,7 @@ impl Raft {
             return false;
         }
 
-        // The rejection is newer, so the entry is lost.
+        // The rejection is newer, so the entry is lost. Reset both `match_index` and `acknowledged_index`.
         progress.reset_match();
         self.report_error(format!(
             "{follower} acknowledged {prev} but no longer has it: its disk lost synced data. Sending it again; do not \

@@ -14,30 +14,37 @@ use crate::raft::ready::AppendEntries;
 use crate::raft::state::{Raft, State};
 use crate::types::message::{Body, Conflict};
 use crate::types::sum::chain_entry;
-use crate::types::{Entry, EntryId, Index, NodeId};
+use crate::types::{Entry, EntryId, Index, NodeId, Term};
+
+/// The term in an id that means "the leader has no entry at this index". Real entries have a term of at least 1.
+const NO_ENTRY_TERM: Term = 0;
 
 impl Raft {
     /// Compares the leader's log with this one, before Figure 2's steps. Returns the request without the entries that
     /// the snapshot covers, or `None` if the request must not be processed.
     ///
-    /// This also rejects malformed entries (`validation.rs`), because such a request must not end a divergence.
+    /// `diverged_at` remembers a divergence until a request shows that the logs match again. A malformed request must
+    /// not count as that proof, so the entries are validated here too (`validation.rs`).
     pub(in crate::raft) fn check_for_divergence(
         &mut self,
         leader: NodeId,
         mut request: AppendEntries,
     ) -> Option<AppendEntries> {
-        // A real node always compares contents. Only a simulated one can have this rule turned off.
+        // A real node always compares contents. A simulated one may have that turned off.
+        // A request from an older release has no checksum either.
         if !self.config.rules.compares_contents() {
             request.checksum = None;
         }
 
-        // A `prev` with term 0 means that the leader has no entry at that index (see `probe_after_follower_snapshot`).
-        if request.prev.term == 0 && request.prev.index > 0 {
+        // The leader reports that its log ends before this node's snapshot does (`probe_after_follower_snapshot`).
+        // Index 0 is exempt: it has term 0 in every log.
+        if request.prev.term == NO_ENTRY_TERM && request.prev.index > 0 {
             self.on_short_leader_log(leader, request.prev.index);
             return None;
         }
 
-        // The entries that the snapshot has replaced cannot be compared.
+        // The entries that the snapshot has replaced cannot be compared. A request that ends at index 0 is an empty
+        // heartbeat, which matches any log.
         let last_index = request.last_index();
         let ends_inside_snapshot = 0 < last_index && last_index < self.log.base().index;
         if ends_inside_snapshot && request.checksum.is_some() {
@@ -55,6 +62,7 @@ impl Raft {
             return Some(request);
         }
         if !prev_matches {
+            // The leader contradicts a committed entry.
             self.refuse_diverged_entry(leader, prev);
             return None;
         }
@@ -91,11 +99,11 @@ impl Raft {
         self.send(leader, Body::Rejected { prev, conflict, round });
     }
 
-    /// Resumes replication at `snapshot_index`, the last index in the follower's snapshot, after the follower has
-    /// rejected the entry at `prev_index` as compacted.
+    /// On the leader, handles the reply of `request_entries_after_snapshot`. The follower has compacted the entry at
+    /// `prev_index`, so replication resumes after `snapshot_index`, the last index in its snapshot.
     ///
     /// A leader normally has the entry at `snapshot_index`, because it has all committed entries. If it does not, it
-    /// sends a `prev` with term 0, and the follower reports a divergence.
+    /// sends a `prev` with `NO_ENTRY_TERM`, and the follower reports a divergence.
     pub(in crate::raft) fn probe_after_follower_snapshot(
         &mut self,
         follower: NodeId,
@@ -108,17 +116,19 @@ impl Raft {
         if snapshot_index > self.log.last().index {
             let round = leader.round;
             let request = Body::AppendEntries {
-                prev: EntryId { index: snapshot_index, term: 0 },
+                prev: EntryId { index: snapshot_index, term: NO_ENTRY_TERM },
                 commit: self.commit_index(),
                 heartbeat: false,
                 round,
                 entries: Vec::new(),
+                // The follower does not read this checksum.
                 sum: Some(0),
             };
             self.send(follower, request);
             return;
         }
 
+        // Ignore a late reply: to an outdated request, or from before the follower acknowledged `snapshot_index`.
         let is_current = progress.is_in_snapshot_mode() || progress.rejection_is_current(prev_index);
         if is_current && progress.match_index < snapshot_index {
             // The leader's own snapshot may end even later.
@@ -146,6 +156,7 @@ impl Raft {
     fn is_diverged(&self, leader_entry: &Entry) -> bool {
         let Some(local) = self.log.entry(leader_entry.id.index) else { return false };
         if local.id != leader_entry.id {
+            // Overwriting an uncommitted entry is normal in Raft.
             return local.id.index <= self.known_committed();
         }
 
@@ -157,15 +168,14 @@ impl Raft {
     /// `index`.
     fn on_short_leader_log(&mut self, leader: NodeId, index: Index) {
         if index <= self.known_committed() {
-            self.refuse_diverged_entry(leader, EntryId { index, term: 0 });
+            self.refuse_diverged_entry(leader, EntryId { index, term: NO_ENTRY_TERM });
         }
     }
 
-    /// Refuses the leader's log, and describes how it differs at `leader_entry`. Term 0 means that the leader has no
-    /// entry at that index.
+    /// Refuses the leader's log, and describes how it differs at `leader_entry`.
     pub(in crate::raft) fn refuse_diverged_entry(&mut self, leader: NodeId, leader_entry: EntryId) {
         let local = self.log.id(leader_entry.index).unwrap_or(self.log.base());
-        let description = if leader_entry.term == 0 {
+        let description = if leader_entry.term == NO_ENTRY_TERM {
             format!("{local} is committed here, but the leader's log ends earlier")
         } else if local == leader_entry {
             format!("both have {local}, but with different strings at or before it")
@@ -176,8 +186,7 @@ impl Raft {
         self.refuse_leader_log(leader, leader_entry, &description);
     }
 
-    /// Refuses a leader whose log diverges at or before `leader_entry`. The reply keeps the connection open, but the
-    /// leader counts it neither as an acknowledgement nor for check-quorum.
+    /// Refuses a leader whose log diverges at or before `leader_entry`, and reports it.
     pub(in crate::raft) fn refuse_leader_log(&mut self, leader: NodeId, leader_entry: EntryId, description: &str) {
         // Report only the start of a divergence.
         if self.diverged_at.is_none() {
@@ -186,10 +195,16 @@ impl Raft {
                  entries. Do not delete its data; see \"Copies of a running cluster\" in client/docs/data.md"
             ));
         }
+        self.refuse_without_report(leader, leader_entry);
+    }
+
+    /// Records the divergence, and tells the leader. The reply keeps the connection open, but the leader counts it
+    /// neither as an acknowledgement nor as contact with a follower.
+    pub(in crate::raft) fn refuse_without_report(&mut self, leader: NodeId, leader_entry: EntryId) {
         self.diverged_at = Some(leader_entry.index);
 
-        // `Refused` normally tells a node that it has the wrong disk id. With the leader's own disk id, it means
-        // "conflicting log".
+        // `Refused` names the data directory (`disk`) that the receiver should have, and normally tells it that it has
+        // the wrong one (`trust.rs`). With the leader's actual directory, it means "conflicting log".
         if self.config.rules.compares_contents()
             && let Some(disk) = self.last_trusted_disk_of(leader)
         {

@@ -18,8 +18,8 @@ use crate::raft::state::{MissingEntry, Raft, SavedCommit, State};
 use crate::types::message::{Body, Kind};
 use crate::types::{EntryId, NodeId, Term};
 
-/// How many terms the file `committed` may be ahead of the log. A file of 0.7.0 has no checksum, and a corrupt term in
-/// it must not spread to the cluster.
+/// How many terms the saved entry may be ahead of this node's term. Release 0.7.0 wrote the file `committed` without a
+/// checksum, so the term in it may be corrupt. The node would adopt that term, and spread it to the cluster.
 const MAX_TERM_LAG: Term = 1_000_000;
 
 impl Raft {
@@ -31,15 +31,18 @@ impl Raft {
         }
     }
 
-    /// Starts waiting for the entry `id`. `checksum` covers the log up to it.
+    /// Starts waiting for the entry `id`, unless its term is implausible. `checksum` covers the log up to the entry.
     pub(in crate::raft) fn wait_for_entry(&mut self, id: EntryId, checksum: u32) {
-        if id.term <= self.current_term() + MAX_TERM_LAG {
-            let missing = MissingEntry { id, checksum, peers_lacking_it: BTreeSet::new(), is_reported: false };
-            self.saved_commit = SavedCommit::Missing(missing);
+        if id.term > self.current_term() + MAX_TERM_LAG {
+            return;
         }
+
+        let missing = MissingEntry { id, checksum, peers_lacking_it: BTreeSet::new(), is_reported: false };
+        self.saved_commit = SavedCommit::Missing(missing);
     }
 
-    /// Applies the election restriction (§5.4.1) to the missing entry. `last` is the candidate's last entry.
+    /// Applies the election restriction (§5.4.1) as if this log ended with the missing entry. `last` is the
+    /// candidate's last entry.
     pub(in crate::raft) fn check_log_covers_missing_entry(&self, last: EntryId) -> Result<(), Reason> {
         let Some(missing) = self.missing_entry() else { return Ok(()) };
         if self.config.rules.up_to_date(last, missing) {
@@ -64,13 +67,13 @@ impl Raft {
         let SavedCommit::Missing(missing) = &mut self.saved_commit else { return };
         let Kind::FromCandidate { last: peer_last } = body.kind() else { return };
 
-        // A peer lacks the entry if its log is less up-to-date than that entry. A peer also counts as lacking it if its
-        // log is no more up-to-date than this node's.
+        // A peer lacks the entry if its log is less up-to-date than that entry (ids compare by term, then by index).
+        // It also counts as lacking it if its log is no more up-to-date than this node's.
         //
-        // The second test is needed if this node's log ends with entries that a later leader has overwritten. Such a
-        // log can look more up-to-date than the missing entry. The test is safe: to commit the missing entry, that
-        // leader had to replicate an entry from its own term (§5.4.2). A majority has both entries, and is therefore
-        // more up-to-date than this node.
+        // An example of the second test, with ids as index@term: a leader of term 4 overwrote this node's 4@3, and
+        // committed 5@2. This node lost that write, so its log ends at 4@3 again. A peer whose log also ends at 4@3
+        // lacks 5@2, although it looks more up-to-date. The test is safe: that leader could commit 5@2 only together
+        // with an entry of term 4 (§5.4.2). A majority has both, and is therefore more up-to-date than this node.
         if peer_last < missing.id || peer_last <= self.log.last() {
             missing.peers_lacking_it.insert(from);
         } else {
@@ -81,12 +84,15 @@ impl Raft {
     /// Ends the wait if the entry is recovered or definitely lost. Otherwise reports once that this node is waiting.
     ///
     /// The entry is lost if every peer has shown in a vote request that it lacks it. It is also lost if a leader has
-    /// committed another entry at its index, or an entry of a later term before it. Nodes restored from older copies
-    /// may use the entry's term again. The wait then lasts until their log reaches that index, or the next election.
+    /// committed another entry at its index, or an entry of a later term before it. If nodes that were restored from
+    /// older backups use the entry's term again, the wait lasts until their log reaches that index, or a later term.
     pub(in crate::raft) fn update_missing_entry(&mut self) {
         let SavedCommit::Missing(missing) = &mut self.saved_commit else { return };
-        let MissingEntry { id, checksum, is_reported: was_reported, .. } = *missing;
+        let MissingEntry { id, checksum, .. } = *missing;
         let lacking_count = missing.peers_lacking_it.len();
+
+        // Each call either ends the wait, or leaves it reported.
+        let was_reported = missing.is_reported;
         missing.is_reported = true;
 
         let snapshot_end = self.log.base();
@@ -94,7 +100,7 @@ impl Raft {
         if self.log.has_with_checksum(id, checksum) {
             self.stop_waiting(id, Notice::EntryRecovered { id });
         } else if snapshot_end.index > id.index && snapshot_end.term >= id.term {
-            // A snapshot does not list its entries, so the message cannot say that this entry was recovered.
+            // A snapshot covers the entry's index. It does not list its entries, so whether it has this one is unknown.
             self.stop_waiting(snapshot_end, Notice::EntryInSnapshot { id, snapshot: snapshot_end });
         } else if committed.index >= id.index || committed.term > id.term {
             // Terms never decrease along a log, so a committed entry of a later term also rules out the missing one.
@@ -107,7 +113,7 @@ impl Raft {
         }
     }
 
-    /// Ends the wait, records that the log is committed up to `committed`, and prints `notice` as a DISK line.
+    /// Ends the wait, records that the log is committed up to `committed`, and prints `notice`.
     fn stop_waiting(&mut self, committed: EntryId, notice: Notice) {
         self.saved_commit = SavedCommit::UpTo(committed.index);
         self.report(EventKind::Disk { text: notice.to_string() });

@@ -7,7 +7,7 @@
 //!
 //! Lost and damaged disks:
 //!
-//! - `trust.rs`: a node that returns with an empty or different disk cannot vote until it is readmitted.
+//! - `trust.rs`: a node that returns with an empty or different disk cannot vote until an operator readmits it.
 //! - `saved_commit.rs`: a node remembers its last committed entry across restarts.
 //! - `missing_entry.rs`: a node that has lost a committed entry waits for it before it starts an election.
 //! - `damaged_follower.rs`: the leader resends entries that a follower has acknowledged and then lost.

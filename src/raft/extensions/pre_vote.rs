@@ -2,7 +2,11 @@
 //!
 //! In the paper, a disconnected node keeps incrementing its term, and deposes a healthy leader when it reconnects. With
 //! pre-vote, a node increments its term only if a majority would vote for it. With check-quorum, a leader that cannot
-//! reach a majority steps down. One setting enables both, because either alone can livelock in a partial partition.
+//! reach a majority steps down.
+//!
+//! One setting enables both, because either alone can stall the cluster if only some links fail. Without pre-vote, a
+//! node that cannot hear the leader can depose it again and again. Without check-quorum, a leader that reaches too few
+//! followers can keep them denying the pre-votes that another node needs.
 
 use std::time::Duration;
 
@@ -21,7 +25,7 @@ impl Raft {
 
         let next_term = self.current_term() + 1;
         for peer in self.peers() {
-            // If the peer has replaced a lost disk, the request confirms its new one (`trust.rs`).
+            // If the peer has lost its data and rejoined, this is the id of its new data directory (`trust.rs`).
             let voter_disk = self.trust.readmitted_with(peer, next_term);
             self.send(peer, Body::PreVote { last: self.log.last(), voter: voter_disk });
         }
@@ -31,8 +35,8 @@ impl Raft {
     }
 
     /// Handles a pre-vote request like a RequestVote, but records no vote, and does not reset the election timer. A
-    /// leader denies it, and so does a follower that has recently heard from its leader. `check_term` has already
-    /// adopted a higher term.
+    /// leader denies it, and so does a follower that has recently heard from its leader. The request carries the
+    /// candidate's current term, not the next one. After `check_term`, that is this node's term too.
     ///
     /// `disk` is set if the candidate knows that this node has lost its data and rejoined the cluster. It is the id of
     /// the data directory that this node rejoined with (`trust.rs`).
@@ -60,6 +64,7 @@ impl Raft {
             return Err(Reason::HeardLeader { leader, quiet: self.since(self.last_contact) });
         }
 
+        // The same checks as for a real vote.
         self.check_vote_after_data_loss(term, last_log, disk)?;
         self.check_up_to_date(last_log)
     }
@@ -75,6 +80,7 @@ impl Raft {
 
         self.report_vote_reply(voter, granted);
         if is_first_denial {
+            // Later denials leave the timer alone, so that they do not postpone the retry.
             self.retry_pre_vote_soon();
         }
         self.start_election_if_pre_vote_won();
@@ -90,9 +96,9 @@ impl Raft {
         }
     }
 
-    /// Retries a denied pre-vote within one heartbeat interval, instead of a full election timeout. A retry may succeed
-    /// for two reasons: the voter may notice by then that its leader is gone, or the denial has updated this node's
-    /// stale term.
+    /// Shortens the election timer to at most one heartbeat interval, so that a denied pre-vote is soon retried. The
+    /// retry may succeed because the voter has noticed by then that its leader is gone, or because the denial has
+    /// updated this node's stale term.
     pub(in crate::raft) fn retry_pre_vote_soon(&mut self) {
         let max = self.config.heartbeat_interval;
         self.ready.election_timer = Some(ElectionTimer { min: max / 4, max });

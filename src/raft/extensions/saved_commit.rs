@@ -4,15 +4,18 @@
 //! In addition, a node saves its last committed entry in the file `committed`. After a restart, it uses that entry to
 //! refuse a diverged log (`divergence.rs`), to notice that its disk has lost data (`missing_entry.rs`), and to serve
 //! *local reads*. These are reads that any node answers from its own state, without contacting the leader.
+//!
+//! `saved_commit` is `UpTo(index)` if the log is known to be committed up to that index, `Missing` if the log lacks the
+//! saved entry, and `Unknown` if neither is known, for example without a usable file.
 
 use crate::event::notice::NotReady;
 use crate::raft::state::{Raft, SavedCommit};
 use crate::types::{Entry, EntryId, Index};
 
 impl Raft {
-    /// Restores the entry and checksum from the file `committed`. Call it before the first `step`. If the log lacks the
-    /// entry, the node waits to receive it again, and that `step` reports an error. An entry before the end of the
-    /// snapshot is ignored.
+    /// Takes the contents of the file `committed`: the entry `last`, and the checksum of the log up to it. Call it
+    /// before the first `step`. If the log lacks the entry, the node waits to receive it again, and that `step` reports
+    /// an error. It does not wait for an entry that the snapshot has replaced.
     pub fn restore_committed(&mut self, last: EntryId, checksum: u32) {
         if self.log.has_with_checksum(last, checksum) {
             self.saved_commit = SavedCommit::UpTo(last.index);
@@ -32,8 +35,8 @@ impl Raft {
     /// Returns the entries after index `applied` that are known to be committed. The result is empty if `applied` is
     /// before the log's base, which happens while the caller has yet to load a leader's snapshot.
     pub fn committed_after(&self, applied: Index) -> impl Iterator<Item = &Entry> {
-        // A range that ends at index 0 is empty.
-        let last = if applied < self.log.base().index { 0 } else { self.known_committed() };
+        // The range from `applied + 1` to `applied` is empty.
+        let last = if applied < self.log.base().index { applied } else { self.known_committed() };
         self.log.range(applied + 1, last)
     }
 
@@ -44,7 +47,7 @@ impl Raft {
             return Some("the cluster does not trust its disk".into());
         }
 
-        // A diverged log is never repaired by a leader, and its data may exist nowhere else. Keep it readable.
+        // Allow reads if this log contradicts the leader's: it is never repaired, and its data may exist nowhere else.
         if self.diverged_at.is_some() {
             return None;
         }
@@ -59,6 +62,7 @@ impl Raft {
     /// Returns the entry to save in the file `committed`, or `None` if the file must not change.
     pub(crate) fn commit_to_save(&self) -> Option<EntryId> {
         match self.saved_commit {
+            // The file is the only evidence of the missing entry.
             SavedCommit::Missing(_) => None,
             // The commit index is still at the base, but later entries may be committed too. Saving the base would make
             // local reads miss those entries after a restart.

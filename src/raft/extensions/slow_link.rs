@@ -22,6 +22,7 @@ impl Raft {
             return;
         }
 
+        // Ignore a sender that has lost its data (`trust.rs`). `None` means that there is no complete message yet.
         let is_trusted = self.check_sender(hello, None);
         if !is_trusted {
             return;

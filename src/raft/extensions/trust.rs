@@ -7,6 +7,9 @@
 //! leader *registers* these ids in log entries. From then on, a node is *trusted* only with its registered disk, and is
 //! ignored otherwise. An operator can *readmit* it, which registers its new disk. [`crate::trust`] decides whom to
 //! trust, and this file applies those decisions to the algorithm.
+//!
+//! An `Identity` is the cluster's id and the registered disks. `log.registrations()` is the entries that register or
+//! readmit, committed or not. A *step* is one call of `Raft::step`.
 
 use crate::event::{EventKind, Reason, Source};
 use crate::raft::ready::Refusal;
@@ -38,15 +41,15 @@ impl Raft {
         self.trust.last_trusted_disk_of(peer)
     }
 
-    /// Returns true if the sender is trusted. Otherwise the sender may be sent a refusal, and its message must be
-    /// ignored.
+    /// Returns true if the sender is trusted. Otherwise its message must be ignored, and it may be sent `Refused`,
+    /// which names its registered disk. `message` is `None` if no complete message has come with the hello.
     pub(in crate::raft) fn check_sender(&mut self, from: &Hello, message: Option<&Message>) -> bool {
         let peer = from.node;
         match self.trust.check_sender(from, message, self.log.registrations()) {
             SenderTrust::Trusted => true,
             SenderTrust::Replaced => {
-                // The peer has returned with another disk. Drop the queued replies to it, because a vote for the old
-                // process must not elect the new one.
+                // The peer has returned with another disk, and is trusted: that disk was readmitted, or none was
+                // registered yet. Drop the queued replies: a vote for the old process must not elect the new one.
                 self.ready.messages.retain(|(to, message)| {
                     let is_reply_to_peer = *to == peer && message.body.kind() == Kind::Answer;
                     !is_reply_to_peer
@@ -74,9 +77,10 @@ impl Raft {
         }
     }
 
-    /// Handles a peer's notice that it does not trust this node's disk.
+    /// Handles a peer's `Refused`: the peer ignores this node, and expects it to have `disk`.
     pub(in crate::raft) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
         let outcome = self.trust.on_refusal(from, disk, self.log.registrations());
+        // `None` means that the refusal is to be ignored.
         let Some((error, must_step_down)) = outcome else { return };
 
         self.report_repeated_error(&error);
@@ -111,7 +115,8 @@ impl Raft {
         last_log: EntryId,
         readmitted_disk: Option<DiskId>,
     ) -> Result<(), Reason> {
-        if readmitted_disk != Some(self.config.disk) {
+        let is_readmission_confirmed = readmitted_disk == Some(self.config.disk);
+        if !is_readmission_confirmed {
             self.check_may_vote(term)?;
         }
         self.check_log_covers_missing_entry(last_log)
@@ -129,6 +134,7 @@ impl Raft {
         self.reset_election_timer();
 
         if self.missing_entry().is_some() {
+            // This also forgets the leader.
             self.announce_last_entry();
         } else if self.role() == Role::Follower {
             self.state = State::Follower { leader: None };
@@ -154,7 +160,7 @@ impl Raft {
         }
 
         if let Some(command) = self.disks_to_register() {
-            // `NamesDisks` labels the entry as a disk registration in the log output.
+            // `NamesDisks` labels the entry as a disk registration in the line that the node prints.
             self.append_internal_entry(command, Source::NamesDisks);
         }
     }
@@ -178,7 +184,8 @@ impl Raft {
         }
     }
 
-    /// Forgets the entries that the node acknowledged with its lost disk.
+    /// On a leader, forgets the entries that `node` acknowledged with its lost disk, and starts again as after an
+    /// election.
     fn reset_progress(&mut self, node: NodeId) {
         if let Some(progress) = self.state.progress(node) {
             progress.reset_match();
@@ -188,11 +195,13 @@ impl Raft {
 
     /// Adopts the cluster id and the registered disks from committed entries, or from an installed snapshot.
     pub(in crate::raft) fn update_identity(&mut self, identity: Identity) {
+        // `None` means that the identity is unchanged.
         let change = self.trust.update_identity(identity, self.log.registrations());
         let Some(readmitted_nodes) = change else { return };
 
         self.ready.records.push(Record::Identity(self.identity().clone()));
         for (peer, disk) in readmitted_nodes {
+            // `disk.since` is the entry that has readmitted the peer.
             self.report(EventKind::Readmitted { peer, by: disk.since, disk: disk.id });
             self.reset_progress(peer);
         }

@@ -1,6 +1,7 @@
 //! Extension: rejects messages that no correct node can send. The Raft paper assumes that there are none.
 //!
 //! Anybody can connect to a node's port and type a message. One that would break an invariant is reported and ignored.
+//! In the error texts, `t5` means term 5.
 
 use crate::raft::state::{Raft, State};
 use crate::types::message::{Body, Message};
@@ -26,9 +27,12 @@ impl Raft {
             return;
         }
 
-        // Drop the message if its sender is untrusted. Tests can replace `rules` to inject a bug here.
+        // `check_sender` can judge by the handshake alone. A message is extra evidence of what the sender's log holds.
         let is_trusted = self.check_sender(hello, Some(&message));
-        let Some(message) = self.config.rules.heeds(message, is_trusted) else { return };
+
+        // `heeds` is a filter: it returns the message if the sender is trusted, and `None` otherwise.
+        let trusted_message = self.config.rules.heeds(message, is_trusted);
+        let Some(message) = trusted_message else { return };
 
         let term = self.current_term();
         if message.term > term.saturating_add(MAX_TERM_JUMP) {
@@ -40,13 +44,16 @@ impl Raft {
         }
 
         match message.body {
-            // The peer says this node has lost its data or has a conflicting log. This bypasses Raft's term check.
-            Body::Refused { disk } => self.on_refused(from, disk),
+            // The peer ignores this node, which has lost its data or has a conflicting log. It names the data directory
+            // that it expects this node to have. This notice is no RPC of Raft, and skips the term check in
+            // `on_message`: it matters even if its term is stale, and must not change this node's term.
+            Body::Refused { disk: expected_disk } => self.on_refused(from, expected_disk),
             _ => self.on_message(from, message),
         }
     }
 
-    /// Checks that the indexes are consecutive, and that the terms neither decrease nor exceed the current term.
+    /// Checks the entries of an AppendEntries, which follow the entry `prev`. Their indexes must be consecutive, and
+    /// their terms must neither decrease nor exceed the current term.
     pub(in crate::raft) fn validate_entries(
         &self,
         leader: NodeId,
@@ -66,7 +73,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Checks that the chunk ends within its snapshot, and that the snapshot's last entry is plausible.
+    /// Checks an InstallSnapshot: its chunk must end within the snapshot, whose last entry must be plausible.
     pub(in crate::raft) fn validate_chunk(
         &self,
         leader: NodeId,
@@ -110,7 +117,8 @@ impl Raft {
             return Err(format!("t{term} is the highest possible term; help: start a new cluster"));
         }
 
-        // A leader must append an entry. Releases up to 0.8.0 stored a peer's snapshot whatever its last index was.
+        // A new leader must append an entry. `validate_chunk` keeps a log far below this limit, but releases up to
+        // 0.8.0 lacked that check, so a log that one of them has stored may have reached it.
         if self.log.last().index >= MAX_NUMBER {
             return Err("the log ends at the highest possible index; help: start a new cluster".into());
         }
