@@ -1,6 +1,9 @@
 //! Log compaction (§7): decides when to take a snapshot, and discards the entries that it covers.
 //!
-//! The log's *base* is the last entry that the snapshot covers.
+//! The raft loop (`node/raft_loop/compaction.rs`) asks `snapshot_due`, starts a new log file with `opening_records`,
+//! and writes the snapshot. `on_snapshot_created` then discards the entries from memory.
+//!
+//! The log's *base* is the last entry that the snapshot covers. A *record* is one item in a log file.
 
 use super::state::{Raft, State};
 use crate::event::EventKind;
@@ -8,9 +11,9 @@ use crate::policy::LogFiles;
 use crate::types::{Identity, Index, Record, SnapshotMeta};
 
 impl Raft {
-    /// Returns the records that a new write-ahead log file starts with: the base at `index`, the term and vote, the
-    /// cluster id and the nodes' disk ids, and the entries after `index`. A snapshot covers the log up to `index`, or
-    /// soon will. `index` must be between the log's base and the commit index.
+    /// Returns the records that a new log file starts with. They hold all persistent state except a snapshot up to
+    /// `index`, so that older files can be deleted once that snapshot exists. `index` must be between the log's base
+    /// and the commit index.
     pub fn opening_records(&self, index: Index) -> Vec<Record> {
         let id = match self.log.id(index) {
             Some(id) if index <= self.commit_index() => id,
@@ -21,6 +24,7 @@ impl Raft {
             Record::Base { id, sum: self.log.checksum(index) },
             Record::Vote { term: self.current_term(), voted_for: self.voted_for() },
         ];
+        // Extension (`trust.rs`): the ids of the cluster and of the nodes' data directories, if any are known.
         if *self.identity() != Identity::default() {
             records.push(Record::Identity(self.identity().clone()));
         }
@@ -50,8 +54,8 @@ impl Raft {
         self.snapshot
     }
 
-    /// Returns true if this leader is sending its snapshot to a live follower. A new snapshot would restart that
-    /// transfer.
+    /// Returns true if this leader is sending its snapshot to a follower that has replied recently. A new snapshot
+    /// would restart that transfer.
     pub fn is_sending_snapshot(&self) -> bool {
         let State::Leader(leader) = &self.state else { return false };
 
@@ -62,6 +66,7 @@ impl Raft {
     }
 
     /// Discards the entries that this node's new snapshot covers, unless the log is already compacted that far.
+    /// That happens if a leader's snapshot was installed while this one was being written.
     pub(super) fn on_snapshot_created(&mut self, meta: SnapshotMeta) {
         let old_base = self.log.base().index;
         let new_base = meta.last.index;

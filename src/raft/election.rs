@@ -3,8 +3,9 @@
 //! The functions follow Figure 2 of the Raft paper, and quote from it. The figure's variables are in `state.rs`, and
 //! its conditions (`self.config.rules`) are in `rules.rs`. "Extension" marks what is not in the paper.
 //!
-//! Nothing here does I/O. `send` queues a message, which leaves only after the new state is on disk. The `report…`
-//! methods queue a line of log output.
+//! `Raft::step` in `raft/mod.rs` calls these functions for messages and timeouts. Nothing here does I/O. `send` queues
+//! a message, which leaves only after the new state is on disk. The `report…` methods queue a line for the node to
+//! print, and each `why` is the explanation in such a line. The lines do not affect the algorithm.
 
 use super::leader::Leader;
 use super::ready::HeartbeatTimer;
@@ -15,19 +16,23 @@ use crate::types::{Command, DiskId, EntryId, NodeId, Role};
 
 // Figure 2: RequestVote RPC, receiver implementation.
 impl Raft {
-    /// `last_log` is lastLogIndex and lastLogTerm. Extension: `disk` confirms this node's new disk, if it lost one.
+    /// `last_log` is lastLogIndex and lastLogTerm.
+    ///
+    /// Extension (`trust.rs`): a node that has lost its data may vote again only once the cluster has accepted its new
+    /// data directory, its *disk*. If the candidate knows that this has happened, `disk` is the id of that directory.
     pub(super) fn on_request_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
         // 1. "Reply false if term < currentTerm": `check_term` below has done this.
 
         // 2. "If votedFor is null or candidateId, and candidate's log is at least as up-to-date as receiver's log,
         //    grant vote."
         if let Err(why) = self.check_candidate(candidate, last_log, disk) {
+            // `pre: false` marks a real vote, as opposed to a pre-vote (`pre_vote.rs`).
             self.report(EventKind::Denied { pre: false, to: candidate, why });
             self.send(candidate, Body::RequestVoteReply { granted: false });
             return;
         }
 
-        // If the candidate has asked before, the vote is already recorded.
+        // Record a new vote. A repeated request from the same candidate only gets the reply again.
         if self.voted_for().is_none() {
             let term = self.current_term();
             self.set_term_and_vote(term, Some(candidate));
@@ -45,6 +50,8 @@ impl Raft {
                 // The same candidate asks again. Its log was checked the first time.
                 return Ok(());
             }
+
+            // The vote is taken. The two errors differ only in their wording.
             if voted_for == self.config.id {
                 return Err(Reason::VotedForItself { node: voted_for });
             }
@@ -71,13 +78,14 @@ impl Raft {
 
 // Figure 2: rules for all servers. The first rule, which applies committed entries, is in `replication.rs`.
 impl Raft {
-    /// Runs before any message is handled (§5.1). Adopts a newer term, or rejects an older one and returns false.
+    /// Runs before each RPC request or response is handled (§5.1), and adopts a newer term. Returns false if the
+    /// message is from an older term, and must not be handled.
     pub(super) fn check_term(&mut self, from: NodeId, message: &Message) -> bool {
         // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to follower."
         if message.term > self.current_term() {
             let old_term = self.current_term();
             let why = self.newer_term_reason(from, message);
-            // Print pending APPEND lines now, while they still belong to the old term.
+            // Each printed line shows the term, so report a leader's new entries before the term changes.
             self.report_appended();
 
             self.set_term_and_vote(message.term, None);
@@ -85,12 +93,11 @@ impl Raft {
             self.report(EventKind::Term { from: old_term, why });
         }
 
-        // Step 1 of both RPCs: "Reply false if term < currentTerm." A stale leader gets the message `TermIsOver`, and a
-        // stale reply is dropped.
+        // Step 1 of both RPCs: "Reply false if term < currentTerm." A stale response is dropped without an answer.
         if self.config.rules.is_stale(message, self.current_term()) {
-            if let Some(reply) = self.config.rules.answer_to_stale(&message.body) {
-                self.report_stale_vote_request(from, message);
-                self.send(from, reply);
+            if let Some(rejection) = self.config.rules.answer_to_stale(&message.body) {
+                self.report_denial_if_vote_request(from, message);
+                self.send(from, rejection);
             }
             return false;
         }
@@ -103,8 +110,8 @@ impl Raft {
 // `on_request_vote` and `on_append_entries`.
 impl Raft {
     /// "If election timeout elapses without receiving AppendEntries RPC from current leader or granting vote to
-    /// candidate: convert to candidate." `accept_leader` resets the timer for each AppendEntries, and `on_request_vote`
-    /// for each new vote.
+    /// candidate: convert to candidate." `accept_leader` resets the timer for each request from the current leader,
+    /// and `on_request_vote` for each new vote.
     ///
     /// This is also the last rule for candidates: "If election timeout elapses: start new election."
     pub(super) fn on_election_timeout(&mut self) {
@@ -114,7 +121,7 @@ impl Raft {
             return;
         }
 
-        // Print pending COMMIT lines now, while they still belong to the old term.
+        // Each printed line shows the term, so report newly committed entries before the term changes.
         self.report_committed(self.commit_index());
 
         // Extension (`trust.rs`): a node that has lost its disk or a committed entry must not become a candidate.
@@ -125,7 +132,8 @@ impl Raft {
 
         let why = self.timeout_reason();
         if self.config.pre_vote {
-            // Extension (`pre_vote.rs`), unless `PRE_VOTE=off`: calls `start_election` only if a majority agrees.
+            // Extension (`pre_vote.rs`), on by default: first asks the peers whether they would vote for this node, and
+            // calls `start_election` only if a majority would.
             self.start_pre_vote(why);
         } else {
             self.start_election(why);
@@ -156,7 +164,7 @@ impl Raft {
 
         // "Send RequestVote RPCs to all other servers."
         for peer in self.peers() {
-            // Extension (`trust.rs`): if the peer has replaced a lost disk, the request confirms its new one.
+            // Extension (`trust.rs`): this becomes the `disk` of `on_request_vote`. Normally it is `None`.
             let voter_disk = self.trust.readmitted_with(peer, term);
             self.send(peer, Body::RequestVote { last: self.log.last(), voter: voter_disk });
         }
@@ -172,7 +180,9 @@ impl Raft {
         }
 
         let State::Candidate(tally) = &mut self.state else { return };
-        // A late denial of an earlier term's request carries the current term. It must not erase a granted vote.
+
+        // A denial must not erase a granted vote. Suppose that the voter grants its vote in term 5, and then receives
+        // this node's delayed request from term 4. It denies that request, in a reply that also carries term 5.
         if tally.has_vote_of(voter) {
             return;
         }
@@ -197,8 +207,8 @@ impl Raft {
 
     /// "If AppendEntries RPC received from new leader: convert to follower." A follower also learns its leader here.
     ///
-    /// `on_message` calls this before `on_append_entries`. Returns false if this term already has another leader, which
-    /// Raft rules out (§5.2).
+    /// `on_message` calls this before it handles a leader's request. Returns false if this term already has another
+    /// leader. Raft rules that out (§5.2), so it is reported as an error.
     pub(super) fn accept_leader(&mut self, from: NodeId) -> bool {
         let term = self.current_term();
         match self.leader() {
@@ -226,17 +236,19 @@ impl Raft {
         let leader = Leader::new(self.peers(), next_index, self.now);
         self.change_role(State::Leader(leader), why);
 
-        // The first heartbeat is sent at the end of this step. Each tick of the timer schedules another one.
+        // The first heartbeat is sent at the end of this call of `step`. Each tick of the timer schedules another one.
         self.schedule_heartbeat();
         self.ready.heartbeat_timer = Some(HeartbeatTimer::Start);
 
-        // Extensions (`pre_vote.rs`, `divergence.rs`).
+        // Extension (`pre_vote.rs`): sets the timer for the first check that this leader still reaches a majority.
         self.arm_check_quorum(self.config.min_election_timeout());
+        // Extension (`divergence.rs`): forgets any conflict with an earlier leader's log.
         self.clear_divergence();
 
-        // The leader's first entry is a no-op. Committing it also commits all earlier entries (§5.4.2, §8), so the
-        // first heartbeat carries it, and is not empty.
-        // Extension (`trust.rs`): the entry instead registers the nodes' disk ids, if any are not in the log yet.
+        // A leader starts its term with a no-op entry (§8). Committing it also commits all earlier entries (§5.4.2).
+        // Unlike the empty one in Figure 2, the first heartbeat normally carries this entry.
+        //
+        // Extension (`trust.rs`): if the log lacks the id of a known disk, an entry with such ids serves as the no-op.
         let command = self.disks_to_register().unwrap_or(Command::Noop);
         self.append_internal_entry(command, Source::OpensTerm);
     }

@@ -10,12 +10,13 @@ use super::rules::majority_reached;
 use crate::event::PeerState;
 use crate::types::{Entry, Index, NodeId, Token};
 
-/// Limits on the uncommitted client entries. Beyond them, the leader replies `busy`.
+/// Limits on the entries from clients that are not applied yet. Beyond them, the leader replies `busy`.
 const MAX_PENDING_ENTRIES: usize = 16 * 1024;
 const MAX_PENDING_BYTES: usize = 64 * 1024 * 1024;
 
 #[derive(Clone, Debug)]
 pub struct Leader {
+    /// Each follower's nextIndex and matchIndex, and what is in flight to it.
     pub progress: BTreeMap<NodeId, Progress>,
     /// The client requests whose entries this leader has not applied yet, in log order.
     pub pending_writes: VecDeque<PendingWrite>,
@@ -23,11 +24,11 @@ pub struct Leader {
     pending_bytes: usize,
     /// True if a heartbeat must be sent at the end of this step.
     pub heartbeat_due: bool,
-    /// True if this step must increment `round`, and send an AppendEntries to every follower.
-    pub round_due: bool,
     /// A counter that each AppendEntries carries, and that the reply echoes. A reply with a given round proves that the
     /// follower still accepted this leader after that round started (`reads.rs`).
     pub round: u64,
+    /// True if this step must increment `round`, and send an AppendEntries to every follower.
+    pub round_due: bool,
     /// The reads that this leader has not served yet, oldest first.
     pub pending_reads: VecDeque<PendingRead>,
 }
@@ -53,8 +54,8 @@ impl Leader {
             pending_writes: VecDeque::new(),
             pending_bytes: 0,
             heartbeat_due: false,
-            round_due: false,
             round: 0,
+            round_due: false,
             pending_reads: VecDeque::new(),
         }
     }
@@ -64,7 +65,7 @@ impl Leader {
         self.progress.iter().map(|(peer, progress)| (*peer, progress.next_index, progress.match_index)).collect()
     }
 
-    /// Returns the followers whose connection is not known to be down.
+    /// Returns the followers whose connection is not known to be down. `links` lacks a peer until its state is known.
     pub fn reachable_followers(
         &mut self,
         links: &BTreeMap<NodeId, PeerState>,
@@ -108,9 +109,11 @@ impl Leader {
         self.pending_writes.push_back(PendingWrite { index, token });
     }
 
-    /// Removes and returns the request that waits for `entry`, if any.
+    /// Removes and returns the request that waits for `entry`, if any. Entries are applied in order, so it can only be
+    /// the oldest request.
     pub fn take_pending_write(&mut self, entry: &Entry) -> Option<Token> {
         let write = self.pending_writes.pop_front_if(|write| write.index == entry.id.index)?;
+        // `weight` is the `bytes` that `add_pending_write` has added.
         self.pending_bytes -= entry.command.weight();
         Some(write.token)
     }

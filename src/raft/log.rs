@@ -1,7 +1,13 @@
 //! The replicated log in memory. It also tracks which entries are on disk.
 //!
-//! The caller writes changes to disk as *records*. A *batch* is a numbered group of records that are synced together.
-//! The *running checksum* of an entry covers the whole log up to and including that entry.
+//! `Log` does no I/O. `append` and `truncate` return a *record*, which the caller must write to disk. A *batch* is a
+//! numbered group of records that are synced together, and an entry is *durable* once its batch is synced.
+//!
+//! Two things here are not in the Raft paper:
+//!
+//! - The *running checksum* of an entry covers the whole log up to and including that entry. Nodes compare logs by it.
+//! - A *registration* is an entry that stores the random id of a node's data directory. [`crate::trust`] uses these ids
+//!   to detect a node that has lost its data.
 
 use std::collections::VecDeque;
 
@@ -9,19 +15,20 @@ use crate::trust::DiskEntries;
 use crate::types::sum::chain_entry;
 use crate::types::{Command, Entry, EntryId, Index, Persistent, Record, Term};
 
-/// The entries after the snapshot. `append` and `truncate` return a record, which the caller must write to disk.
+/// The entries after the snapshot.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     /// The last entry that the snapshot covers (§7), or zero. All entries up to it are committed.
     base: EntryId,
+    /// The running checksum up to `base`.
     base_checksum: u32,
     entries: VecDeque<Entry>,
     /// `checksums[i]` is the running checksum up to `entries[i]`.
     checksums: VecDeque<u32>,
-    /// Copies of the few entries that register each node's data directory. [`crate::trust`] uses them to detect a node
-    /// that has lost its data.
+    /// Copies of the few registrations in `entries`, by index, so that they are found without a search.
     registrations: DiskEntries,
-    /// The entries up to this index were loaded at startup, and have not been replaced since.
+    /// The entries up to this index were loaded at startup, and have not been replaced since. When they are committed,
+    /// the node prints one line for all of them, instead of one each (`report.rs`).
     recovered_index: Index,
     /// The entries up to this index are synced to disk.
     durable_index: Index,
@@ -29,15 +36,15 @@ pub struct Log {
     pending_batches: VecDeque<PendingBatch>,
     /// The number of the last batch, or 0 at startup.
     last_batch_number: u64,
-    /// The number of the last batch with a record other than an entry, such as a vote. 0 at startup.
+    /// The number of the last batch with *metadata*: any record other than an entry, such as a vote. 0 at startup.
     last_metadata_batch_number: u64,
 }
 
 #[derive(Clone, Debug)]
 struct PendingBatch {
     number: u64,
-    /// The last index that the batch makes durable. Truncation lowers it, so that the batch does not cover a later
-    /// entry that reuses an index.
+    /// The last index that the batch makes durable. `truncate` lowers it. Suppose that entry 5 is truncated and
+    /// replaced while its batch is being written. That batch holds the old entry 5, so it then counts only up to 4.
     last_index: Index,
 }
 
@@ -59,8 +66,9 @@ impl Log {
         let previous_checksum = self.checksum(self.last().index);
         self.checksums.push_back(chain_entry(previous_checksum, &entry));
 
-        let registers_disk = matches!(entry.command, Command::Names(_) | Command::Readmit { .. });
-        if registers_disk {
+        // `Names` registers the first data directory of one or more nodes, and `Readmit` replaces a lost one.
+        let is_registration = matches!(entry.command, Command::Names(_) | Command::Readmit { .. });
+        if is_registration {
             self.registrations.insert(entry.id.index, entry.clone());
         }
 
@@ -72,7 +80,7 @@ impl Log {
         self.base
     }
 
-    /// Returns the entries after the base that register a node's data directory, or replace one that was lost.
+    /// Returns the registrations after the base.
     pub fn registrations(&self) -> &DiskEntries {
         &self.registrations
     }
@@ -144,21 +152,21 @@ impl Log {
     /// Returns the first entry after the base that has the same term as the entry at `index` (§5.3). If `index` is the
     /// base, returns the base.
     pub fn first_of_term_at(&self, index: Index) -> EntryId {
+        if index <= self.base.index {
+            return self.base;
+        }
+
         // Terms never decrease along the log, so a binary search finds where a term starts.
         let term = self.term_at(index);
         let position = self.entries.partition_point(|entry| entry.id.term < term);
-
-        match self.entries.get(position) {
-            Some(first) if first.id.index <= index => first.id,
-            _ => self.base,
-        }
+        self.entries.get(position).map_or(self.base, |first| first.id)
     }
 
-    /// Returns the index of the last entry with this term, if any.
+    /// Returns the index of the last entry with this term, if any. That may be the base.
     pub fn last_of_term(&self, term: Term) -> Option<Index> {
-        // Find the last entry of this term or an earlier one. That may be the base.
+        // Count the entries of this term or an earlier one, and take the last of them.
         let count = self.entries.partition_point(|entry| entry.id.term <= term);
-        let last = self.id(self.base.index + count as Index)?;
+        let last = if count == 0 { self.base } else { self.entries[count - 1].id };
 
         if last.term == term { Some(last.index) } else { None }
     }
@@ -174,20 +182,21 @@ impl Log {
         self.base = last;
         self.registrations.retain(|index, _| *index > last.index);
 
-        // `split_off` moves what remains to a new allocation, so that the memory of a burst is released.
+        // `split_off` moves what remains to a new allocation, so that the memory of a long log is released.
         self.checksums = self.checksums.split_off(removed_count);
         let remaining_entries = self.entries.split_off(removed_count);
         std::mem::replace(&mut self.entries, remaining_entries)
     }
 
     /// Installs a leader's snapshot that ends at `last`, and returns the removed entries. The entries after `last` are
-    /// kept only if `keeps_tail` is true (Figure 13, steps 6 and 7). The caller rewrites those to a new file, so they
-    /// are not durable until the next batch is synced.
+    /// kept only if `keeps_tail` is true (Figure 13, steps 6 and 7). `checksum` is the running checksum up to `last`.
     #[must_use]
     pub fn install(&mut self, last: EntryId, checksum: u32, keeps_tail: bool) -> VecDeque<Entry> {
         let removed = if keeps_tail { self.compact(last) } else { self.discard_all(last) };
         self.base_checksum = checksum;
 
+        // The log is now durable exactly up to `last`, which may be more or less than before. The snapshot is synced,
+        // but the caller has yet to write the kept entries to a new file, in the next batch.
         self.durable_index = last.index;
         for batch in &mut self.pending_batches {
             batch.last_index = last.index;
@@ -233,7 +242,7 @@ impl Log {
         Record::Truncate { from }
     }
 
-    /// Records that `records` are being written as the next batch, and returns its number. Once that batch is synced,
+    /// Notes that `records` are being written as the next batch, and returns its number. Once that batch is synced,
     /// all entries that are in the log now are durable.
     pub fn start_batch(&mut self, records: &[Record]) -> u64 {
         self.last_batch_number += 1;
@@ -257,10 +266,12 @@ impl Log {
         }
     }
 
-    /// Returns true while a record other than an entry, such as a vote, is not synced. No message may be sent
-    /// meanwhile.
+    /// Returns true while metadata, such as a vote, is not synced. The node must send no message meanwhile.
     pub fn has_unsynced_metadata(&self) -> bool {
-        self.pending_batches.front().is_some_and(|oldest| oldest.number <= self.last_metadata_batch_number)
+        let Some(oldest_pending) = self.pending_batches.front() else { return false };
+
+        // Batches are synced in order, so the unsynced ones are `oldest_pending` and all after it.
+        self.last_metadata_batch_number >= oldest_pending.number
     }
 
     /// Returns the last index up to which the log is unchanged since startup.

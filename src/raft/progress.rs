@@ -31,7 +31,8 @@ use crate::policy::{Flow, Window};
 use crate::types::message::Body;
 use crate::types::{EntryId, Index, SnapshotMeta};
 
-/// The reasons to send an AppendEntries even without new entries, and the round that it carries.
+/// What the leader tells `Progress::next_append`: the reasons to send a request even without new entries, and the round
+/// that the request carries.
 #[derive(Clone, Copy, Debug)]
 pub struct SendOptions {
     pub heartbeat: bool,
@@ -68,8 +69,9 @@ struct Transfer {
 pub struct Progress {
     /// Figure 2's matchIndex: the last entry known to be on the follower's disk. Always less than `next_index`.
     pub match_index: Index,
-    /// The highest index that the follower has acknowledged. Unlike `match_index`, it survives one rejection of an
-    /// acknowledged entry. It is reset when a second rejection confirms the loss (`damaged_follower.rs`).
+    /// The highest index that the follower has acknowledged, normally the same as `match_index`. If the follower later
+    /// rejects such an entry, its disk may have lost it. The leader then resets `match_index`, and asks again. It
+    /// resets this field only when the loss is certain (`damaged_follower.rs`).
     pub acknowledged_index: Index,
     /// The leader's round when that acknowledgement arrived.
     pub acknowledged_round: u64,
@@ -126,13 +128,14 @@ impl Progress {
             return;
         }
 
-        // Go back by at least one entry, but not to entries that are acknowledged or compacted.
+        // The rejected request started at `prev_index + 1`. Go back by at least one entry, but not to entries that are
+        // acknowledged or compacted.
         let lowest = self.match_index.max(base) + 1;
         self.probe(next_index.clamp(lowest, prev_index));
     }
 
     pub fn start_snapshot(&mut self) {
-        // `probe` forgets the requests in flight.
+        // `probe` is called only to forget the requests in flight.
         self.probe(self.next_index);
         self.mode = Mode::Snapshot { in_flight: false };
     }
@@ -180,7 +183,8 @@ impl Progress {
             self.flow.grow_batch_limit();
         }
 
-        // A reply to an earlier request does not end a probe or a snapshot transfer.
+        // A probe or a snapshot transfer is over once the logs match right up to `next_index`. A late reply to an
+        // earlier request acknowledges less, and changes no mode.
         let matches_up_to_next = self.match_index + 1 == self.next_index;
         if matches_up_to_next || matches!(self.mode, Mode::Pipeline) {
             self.mode = Mode::Pipeline;
@@ -193,7 +197,8 @@ impl Progress {
         matches!(self.mode, Mode::Snapshot { .. })
     }
 
-    /// Moves `next_index` past the entries up to `base`, which were compacted.
+    /// Moves `next_index` past the entries up to `base`, which a new snapshot of the leader has replaced. If the
+    /// follower lacks them, it rejects the probe, and is then sent the snapshot.
     pub fn on_compaction(&mut self, base: Index) {
         if self.is_in_snapshot_mode() {
             self.next_index = base + 1;
@@ -233,12 +238,14 @@ impl Progress {
     /// is corrupt, or the follower has restarted.
     pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, window: Window) -> bool {
         let Some(transfer) = &mut self.transfer else { return false };
+        // A reference into `self.mode`, so that the flag can be cleared below.
         let in_flight = match &mut self.mode {
             // After a reconnect, this reply can arrive while the leader is probing.
             Mode::Snapshot { in_flight } | Mode::Probe { in_flight } => in_flight,
             Mode::Pipeline => return false,
         };
 
+        // The final chunk is acknowledged like an AppendEntries, so a valid count here is less than the full size.
         let is_same_snapshot = transfer.meta.last == last && transfer.meta.crc == crc;
         if !is_same_snapshot || stored_bytes >= transfer.meta.bytes {
             return false;
@@ -252,6 +259,7 @@ impl Progress {
             transfer.stalled_heartbeats = 0;
             self.flow.grow_batch_limit();
         }
+        // The offset goes back if the follower has lost or discarded what it had stored.
         transfer.offset = stored_bytes;
 
         sent_final_chunk && stored_bytes == 0
@@ -260,7 +268,9 @@ impl Progress {
     /// Returns true if a rejection with this prevLogIndex answers a request that is still in flight.
     pub fn rejection_is_current(&self, prev_index: Index) -> bool {
         match self.mode {
+            // Only the latest probe counts.
             Mode::Probe { .. } => prev_index + 1 == self.next_index,
+            // Any request counts whose previous entry was sent, but is not acknowledged.
             Mode::Pipeline => self.match_index < prev_index && prev_index < self.next_index,
             Mode::Snapshot { .. } => false,
         }
@@ -313,7 +323,7 @@ impl Progress {
             (Vec::new(), 0)
         };
 
-        // The follower can commit only the entries that it was sent, so the commit index is capped at those.
+        // The follower can commit only the entries that it was sent, so a commit index beyond those is no news to it.
         let prev_index = self.next_index - 1;
         let has_new_commit = send_commit_now && commit.min(prev_index) > self.commit_sent;
         let has_update = is_probe || has_new_commit || !entries.is_empty();

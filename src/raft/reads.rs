@@ -30,6 +30,7 @@ impl Raft {
         }
 
         let round = self.config.rules.read_round(leader.round);
+        // With the correct rules, this is always the next round. `replicate` starts it at the end of this step.
         if round > leader.round {
             leader.round_due = true;
         }
@@ -43,7 +44,7 @@ impl Raft {
             return;
         }
 
-        // A new leader knows the commit index only after it has committed an entry of its own term.
+        // Until a new leader has committed an entry of its own term, its commit index may be out of date.
         let rules = self.config.rules;
         let committed_term = self.log.term_at(self.commit_index());
         if !rules.knows_committed(committed_term, self.current_term()) {
@@ -55,8 +56,10 @@ impl Raft {
             return;
         }
 
-        // The reads are ordered by round, so the confirmed ones are at the front.
+        // The latest round that a majority has replied to. The leader itself counts with the current round.
         let replied_round = leader.reached_by_majority(leader.round, |progress| progress.round);
+
+        // The reads are ordered by round, so the confirmed ones are at the front.
         let confirmed_count =
             leader.pending_reads.partition_point(|read| rules.is_confirmed(read.round, replied_round));
         for read in leader.pending_reads.drain(..confirmed_count) {

@@ -3,8 +3,12 @@
 //! The functions follow Figure 2 of the Raft paper, and the quotations are from there. The figure's variables are in
 //! `state.rs`, and its conditions (`self.config.rules`) in `rules.rs`. "Extension" marks what is not in the paper.
 //!
-//! Nothing here does I/O. `send` queues a message, which leaves only after the new state is on disk. The `report…`
-//! methods queue a line of log output.
+//! The *raft loop* calls `Raft::step` with new inputs, and does all I/O. The functions here only queue that work in
+//! `self.ready`: *records* to write to disk, messages, and lines to print (`report…`). A message from `send` leaves
+//! only after the records are on disk.
+//!
+//! Extension (`reads.rs`): each AppendEntries carries a counter of the leader, the *round*, and the reply repeats it.
+//! This tells the leader how recent a reply is.
 
 use super::progress::SendOptions;
 use super::ready::{AppendEntries, Committed, Refusal};
@@ -15,13 +19,15 @@ use crate::types::{Command, Entry, EntryId, Index, NodeId, Token};
 
 // Figure 2: AppendEntries RPC, receiver implementation.
 impl Raft {
-    /// `prev` is prevLogIndex and prevLogTerm. The reply echoes `round`, which the leader needs for reads (`reads.rs`).
+    /// The request's `prev` is prevLogIndex and prevLogTerm.
     pub(super) fn on_append_entries(&mut self, leader: NodeId, request: AppendEntries) {
         // 1. "Reply false if term < currentTerm": `check_term` in `election.rs` has done this.
 
-        // Extension (`divergence.rs`): skips compacted entries, and refuses entries that conflict with committed ones.
-        // Steps 2 to 4 see the shortened request, but the reply must cover all entries that the leader has sent.
+        // Where the request ends: the "index of last new entry" in step 5.
         let last_new_index = request.last_index();
+
+        // Extension (`divergence.rs`): returns the request without the entries that this node's snapshot covers, or
+        // `None` if it cannot be accepted, for example because it contradicts a committed entry.
         let Some(request) = self.check_for_divergence(leader, request) else { return };
         let AppendEntries { prev, mut entries, leader_commit, round, .. } = request;
 
@@ -34,7 +40,10 @@ impl Raft {
         }
 
         // 3. "If an existing entry conflicts with a new one (same index but different terms), delete the existing
-        //    entry and all that follow it." Without a conflict nothing is deleted: the request may be a delayed one.
+        //    entry and all that follow it."
+        //
+        //    Skip the entries that the log already has. If the log has another entry in place of the next one, that
+        //    is the conflict. Without one, nothing is deleted: a delayed request may end before this log does.
         let existing_count = entries.iter().take_while(|entry| self.log.has(entry.id)).count();
         if let Some(first_new) = entries.get(existing_count)
             && let Some(conflicting) = self.log.id(first_new.id.index)
@@ -56,18 +65,19 @@ impl Raft {
         self.send_matched(leader, last_new_index, round);
     }
 
-    /// Replies with success = false, and a hint that lets the leader skip a whole term of conflicting entries (§5.3).
+    /// Replies with success = false, and a hint that lets the leader move nextIndex back by many entries (§5.3).
     fn send_rejected(&mut self, leader: NodeId, prev: EntryId, round: u64) {
+        // Both are `None` if this log has no entry at prevLogIndex.
         let conflicting = self.log.id(prev.index);
         let first_of_term = conflicting.map(|id| self.log.first_of_term_at(id.index));
-        let conflict = self.config.rules.conflict(first_of_term, self.log.last().index);
+        let hint = self.config.rules.conflict(first_of_term, self.log.last().index);
 
-        self.send(leader, Body::Rejected { prev, conflict, round });
+        self.send(leader, Body::Rejected { prev, conflict: hint, round });
     }
 
     /// Replies with success = true: the logs match up to `index`. Entries after it may still differ from the leader's.
     pub(super) fn send_matched(&mut self, leader: NodeId, index: Index, round: u64) {
-        // Consecutive replies in one step are merged.
+        // One step may handle several requests. If the last queued message is such a reply too, update that one.
         match self.ready.last_queued_for(leader) {
             Some(Body::Matched { index: queued_index, round: queued_round }) => {
                 *queued_index = index.max(*queued_index);
@@ -112,7 +122,7 @@ impl Raft {
         self.last_applied = last;
         self.ready.has_more_to_apply = last < self.commit_index();
 
-        // Extension (`trust.rs`): some entries record the nodes' disk ids.
+        // Extension (`trust.rs`): some entries register the id of a node's data directory, to detect its loss.
         self.apply_registrations(first, last);
     }
 }
@@ -120,8 +130,8 @@ impl Raft {
 // Figure 2: rules for leaders. Each step ends with `advance_commit_index` and `replicate`: see `finish` in
 // `raft/mod.rs`.
 impl Raft {
-    /// Makes `replicate` send a heartbeat. Called "upon election", and on each tick of the heartbeat timer. Unlike in
-    /// the paper, that timer also ticks when the leader is not idle.
+    /// Makes `replicate` send a heartbeat. Called "upon election", and on each tick of the heartbeat timer. The paper
+    /// needs heartbeats only "during idle periods", but here the timer also ticks on a busy leader.
     pub(super) fn schedule_heartbeat(&mut self) {
         if let State::Leader(leader) = &mut self.state {
             leader.heartbeat_due = true;
@@ -138,7 +148,7 @@ impl Raft {
             return;
         };
 
-        // Extension (`leader.rs`): the number of uncommitted entries and their size in bytes are limited.
+        // Extension (`leader.rs`): the number of pending requests and their size in bytes are limited.
         let bytes = command.weight();
         if !leader.has_room_for_write(bytes) {
             self.refuse(token, Refusal::Busy);
@@ -146,6 +156,7 @@ impl Raft {
         }
         leader.add_pending_write(id.index, token, bytes);
 
+        // This is `append_entry`, except that the line about the entry is printed later in the step.
         let record = self.log.append(Entry { id, command });
         self.ready.records.push(record);
         self.defer_append_report(id.index);
@@ -161,7 +172,7 @@ impl Raft {
 
     /// Appends an entry that no client has sent, such as a new leader's no-op.
     pub(super) fn append_internal_entry(&mut self, command: Command, source: Source) {
-        // The APPEND lines of earlier entries come first.
+        // First print the lines that `propose` has deferred, so that the entries are printed in order.
         self.report_appended();
 
         let id = self.next_entry_id();
@@ -175,18 +186,19 @@ impl Raft {
     /// "If last log index ≥ nextIndex for a follower: send AppendEntries RPC with log entries starting at nextIndex."
     ///
     /// Each reachable follower gets at most one request per step. `next_append` in `progress.rs` checks the condition,
-    /// and builds the request. Once the logs match, it advances nextIndex on sending, so that requests are pipelined.
+    /// and builds the request. Once the logs are known to match, it advances nextIndex without waiting for the reply,
+    /// so that several requests can be in flight (thesis §10.2.2).
     pub(super) fn replicate(&mut self) {
         let term = self.current_term();
         let leader_commit = self.commit_index();
-        // Extension (`commit_delay.rs`): under load, a new commit index is sent with the next entry.
+        // Extension (`commit_delay.rs`): under load, a new commit index waits to be sent with the next entry.
         let send_commit_now = self.commit_delayed_until().is_none();
         let State::Leader(leader) = &mut self.state else { return };
 
         let heartbeat = leader.heartbeat_due;
         leader.heartbeat_due = false;
 
-        // Extension (`reads.rs`): a read needs a new round of requests.
+        // Extension (`reads.rs`): a new read increments the round, and every follower is then sent a request.
         let starts_round = leader.start_round_if_needed();
         let options = SendOptions { heartbeat, send_commit_now, starts_round, round: leader.round };
 
@@ -199,7 +211,8 @@ impl Raft {
 
             let request = progress.next_append(&self.log, leader_commit, options, self.window);
             if let Some(body) = request {
-                // Unlike with `send`, this request leaves before the leader's own sync (thesis §10.2.1).
+                // Unlike with `send`, this request may leave before the entries are on the leader's own disk, so that
+                // the leader and the followers write in parallel (thesis §10.2.1).
                 self.ready.early_messages.push((follower, Message { term, body }));
             }
         }
@@ -219,7 +232,8 @@ impl Raft {
         progress.match_index = progress.match_index.max(index);
         progress.next_index = progress.next_index.max(progress.match_index + 1);
 
-        // Extension (`progress.rs`): the bookkeeping for reads, check-quorum and flow control.
+        // Extension (`progress.rs`): notes when and to which round the follower has replied, and makes room for more
+        // requests in flight.
         progress.record_reply(self.now, round);
         progress.on_append_ack(old_match_index, index, leader.round);
 
@@ -227,24 +241,27 @@ impl Raft {
     }
 
     /// "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry."
-    pub(super) fn on_rejected(&mut self, follower: NodeId, prev: EntryId, conflict: Conflict, round: u64) {
+    ///
+    /// `prev` is from the rejected request. `hint` tells where the follower wants to continue (see `send_rejected`).
+    pub(super) fn on_rejected(&mut self, follower: NodeId, prev: EntryId, hint: Conflict, round: u64) {
         let Some(progress) = self.state.progress(follower) else { return };
         progress.record_reply(self.now, round);
 
-        // Extension (`divergence.rs`): the follower's snapshot has replaced `prev`, so it asks for later entries.
-        if conflict.index() > prev.index {
-            let snapshot_index = conflict.index() - 1;
+        // Extension (`divergence.rs`): a hint after `prev` means that the follower's snapshot has replaced `prev`. The
+        // hint is then the first index after that snapshot.
+        if hint.index() > prev.index {
+            let snapshot_index = hint.index() - 1;
             self.probe_after_follower_snapshot(follower, prev.index, snapshot_index);
             return;
         }
 
-        // Ignore an invalid hint (logs start at index 1), and the rejection of an earlier request.
-        if conflict.index() == 0 || !progress.rejection_is_current(prev.index) {
+        // Ignore an invalid hint (logs start at index 1), and a late rejection of a request that is out of date.
+        if hint.index() == 0 || !progress.rejection_is_current(prev.index) {
             return;
         }
 
-        // Extension (`damaged_follower.rs`): if the follower has acknowledged `prev` before, it may have lost data. The
-        // leader resets matchIndex, and repeats the request to make sure.
+        // Extension (`damaged_follower.rs`): if the follower has acknowledged `prev` before, either this rejection was
+        // delayed or the follower has lost data. When in doubt, the leader only repeats the request.
         let is_confirmed = self.confirm_rejection(follower, prev, round);
         if !is_confirmed {
             return;
@@ -252,12 +269,12 @@ impl Raft {
 
         // With the hint, nextIndex skips a whole conflicting term, or jumps to the end of the follower's log (§5.3).
         // `replicate` then retries.
-        let last_of_term = match conflict {
+        let last_of_term = match hint {
             Conflict::Term(first) => self.log.last_of_term(first.term),
-            // The follower has no entry at `prev`.
+            // The follower's log is too short, so no term conflicts.
             Conflict::Lacks(_) => None,
         };
-        let next_index = self.config.rules.next_index(conflict, last_of_term);
+        let next_index = self.config.rules.next_index(hint, last_of_term);
         if let Some(progress) = self.state.progress(follower) {
             progress.decrement_next_index(next_index, prev.index, &self.log);
         }

@@ -1,7 +1,9 @@
 //! Builds the lines that the algorithm prints. Nothing in this file affects a decision.
 //!
-//! An `Event` is one line. A `Reason` is an explanation in it, and a `Span` is a range of
-//! entries as a line shows it. A field `pre` is true for a pre-vote. "The log" is always the replicated log.
+//! An `Event` is one line, such as APPEND for a new entry or COMMIT for a committed one. A `Reason` is an explanation
+//! in a line, and a `Span` is a range of entries as a line shows it. A field `pre` is true for a pre-vote, and a field
+//! `sum` is the checksum of the log up to some entry. "The log" is always the replicated log, and a *step* is one call
+//! of `Raft::step`.
 
 use std::time::Duration;
 
@@ -43,8 +45,9 @@ impl Raft {
 
     /// Reports an error the first time, and then at growing intervals with a count.
     pub(super) fn report_repeated_error(&mut self, text: &str) {
-        // The text is also the key that identifies a repeat.
-        let line = self.reporting.repeated_errors.report(self.now, text, text);
+        // Errors with the same key count as repeats.
+        let key = text;
+        let line = self.reporting.repeated_errors.report(self.now, key, text);
         if let Some(line) = line {
             self.report_error(line);
         }
@@ -53,8 +56,8 @@ impl Raft {
     /// Reports that `from` acts as the leader of a term that already has `leader`.
     pub(super) fn report_second_leader(&mut self, from: NodeId, leader: NodeId) {
         let term = self.current_term();
-        let leader = if leader == self.config.id { "this node".to_owned() } else { leader.to_string() };
-        self.report_error(format!("{from} claims to be the leader of t{term}, but that is {leader}"));
+        let name = if leader == self.config.id { "this node".to_owned() } else { leader.to_string() };
+        self.report_error(format!("{from} claims to be the leader of t{term}, but that is {name}"));
     }
 
     /// Explains why the election timer has fired.
@@ -81,7 +84,7 @@ impl Raft {
     }
 
     /// Reports the denial, if the stale `message` asks for a vote or a pre-vote.
-    pub(super) fn report_stale_vote_request(&mut self, from: NodeId, message: &Message) {
+    pub(super) fn report_denial_if_vote_request(&mut self, from: NodeId, message: &Message) {
         let is_pre_vote = match message.body {
             Body::PreVote { .. } => true,
             Body::RequestVote { .. } => false,
@@ -114,7 +117,7 @@ impl Raft {
     pub(super) fn report_replicated(&mut self, follower: NodeId, old_match_index: Index, index: Index) {
         let State::Leader(leader) = &self.state else { return };
 
-        // Skip compacted entries, whose ids are no longer known.
+        // Skip the entries up to `base`, the end of the snapshot. They are no longer in the log.
         let first_index = old_match_index.max(self.log.base().index) + 1;
         if first_index > index {
             return;
@@ -126,6 +129,7 @@ impl Raft {
         let own_copy = if self.log.durable() >= index { 1 } else { 0 };
         let copies = follower_copies + own_copy;
 
+        // An entry's APPEND line, if it was deferred, comes before its REPLICATED line.
         self.report_appended();
         self.report(EventKind::Replicated { first, last, on: follower, copies, size: self.config.size });
     }
@@ -150,7 +154,8 @@ impl Raft {
     pub(super) fn report_committed(&mut self, last: Index) {
         let mut reported = self.reporting.reported_commit;
 
-        // Entries that were loaded at startup share one line, because an earlier run has printed them one by one.
+        // Entries that were loaded at startup share one line, which may reach beyond `last`. There can be millions, and
+        // an earlier run has printed them one by one.
         let last_recovered = self.log.recovered().min(self.commit_index());
         if reported < last_recovered {
             self.report(EventKind::Commit { span: self.span(reported + 1, last_recovered) });
@@ -166,8 +171,8 @@ impl Raft {
     /// Merges consecutive APPEND lines of a finished step into one, and likewise COMMIT lines. A node does this only
     /// while its standard output cannot keep up.
     pub(crate) fn merge_into_ranges(&self, ready: &mut Ready) {
-        // `dedup_by` removes `next` if the closure returns true.
-        ready.events().dedup_by(|next, event| self.try_merge(event, next));
+        // `dedup_by` passes two neighbours, the later one first, and removes the later one if the closure returns true.
+        ready.events().dedup_by(|later, earlier| self.try_merge(earlier, later));
     }
 
     /// Extends `event` by the entries of `next`, if the two can share a line. Returns true if it has done so.

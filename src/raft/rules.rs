@@ -1,16 +1,18 @@
 //! The conditions of Figure 2 of the Raft paper, and of its extensions, as small pure functions.
 //!
-//! `election.rs` and `replication.rs` quote each rule of the figure, and call these functions for its conditions. They
-//! are trait methods, so that one can be replaced with a wrong version: for the exercises in `tools/play/bugs.rs`, and
-//! for the bugs that the simulation must catch in `tests/simulation/bugs.rs`. A real node uses [`Paper`].
+//! `election.rs` and `replication.rs` quote each rule of the figure, and call these functions for its conditions. A
+//! real node uses [`Paper`]. The functions are trait methods so that an exercise (`tools/play/bugs.rs`) or a test
+//! (`tests/simulation/bugs.rs`) can replace one with a wrong version.
+//!
+//! An [`EntryId`] is the index and the term of a log entry. "Extension" marks what is not in the paper.
 
 use std::time::Duration;
 
 use crate::trust::TrustRules;
-use crate::types::message::{Body, Conflict, Kind, Message};
+use crate::types::message::{Body, Conflict, Message};
 use crate::types::{EntryId, Index, NodeId, Term, majority};
 
-/// The correct rules: all default methods of [`Rules`].
+/// The correct rules. It overrides none of the default methods of [`Rules`] and `TrustRules`.
 #[derive(Clone, Copy, Debug)]
 pub struct Paper;
 
@@ -19,15 +21,17 @@ impl Rules for Paper {}
 impl TrustRules for Paper {}
 
 /// Returns the highest value that a majority has reached, given one value per node (§5.3, thesis §6.2, §6.4).
+///
+/// For example, if five nodes have the matchIndex values 9, 7, 6, 4 and 2, the result is 6: three have at least 6.
 pub fn majority_reached<T: Ord + Copy>(mut values: Vec<T>) -> T {
-    let majority = majority(values.len());
+    let majority_size = majority(values.len());
 
-    // Sort from highest to lowest. Each of the first `majority` nodes has reached the last of their values.
+    // Sort from highest to lowest, and take the lowest of the first `majority_size` values.
     values.sort_unstable_by(|a, b| b.cmp(a));
-    values[majority - 1]
+    values[majority_size - 1]
 }
 
-/// The conditions that the algorithm checks. `TrustRules` adds those for nodes whose disk was lost or replaced.
+/// The conditions that the algorithm checks. `TrustRules` adds those for nodes that have lost their data.
 pub trait Rules: TrustRules {
     // Terms (§5.1).
 
@@ -36,15 +40,17 @@ pub trait Rules: TrustRules {
         message.term < current_term
     }
 
-    /// Returns the reply to a stale request, or `None` for a stale reply. The reply carries the current term, which
-    /// makes the sender step down. It repeats no round, index or offset from the request: the sender may be the leader
-    /// of the current term by now, and would misread them.
-    fn answer_to_stale(&self, request: &Body) -> Option<Body> {
-        match request {
+    /// Returns what to send back for a stale message: a rejection if `body` is a request, and `None` otherwise. Like
+    /// every message, the rejection carries this node's term, from which the sender learns that its term is over.
+    ///
+    /// A stale leader gets `TermIsOver`, which has no fields, instead of the usual rejection. Suppose that a request
+    /// from term 1 is delayed until its sender is the leader again, in term 3. The rejection carries term 3, so the
+    /// sender would take any details in it for the answer to a request from term 3.
+    fn answer_to_stale(&self, body: &Body) -> Option<Body> {
+        match body {
             Body::PreVote { .. } => Some(Body::PreVoteReply { granted: false }),
             Body::RequestVote { .. } => Some(Body::RequestVoteReply { granted: false }),
-            // `TermIsOver` rejects a stale leader's AppendEntries or InstallSnapshot.
-            request if request.kind() == Kind::FromLeader => Some(Body::TermIsOver),
+            Body::AppendEntries { .. } | Body::InstallSnapshot { .. } => Some(Body::TermIsOver),
             _ => None,
         }
     }
@@ -57,64 +63,75 @@ pub trait Rules: TrustRules {
     }
 
     /// "Candidate's log is at least as up-to-date as receiver's log" (§5.4.1). The arguments are the last entries of
-    /// both logs. [`EntryId`] compares by term first, and then by index.
-    fn up_to_date(&self, candidate: EntryId, mine: EntryId) -> bool {
-        candidate >= mine
+    /// the two logs. [`EntryId`] compares by term first, and then by index.
+    fn up_to_date(&self, candidate_last: EntryId, own_last: EntryId) -> bool {
+        candidate_last >= own_last
     }
 
     /// "Votes received from majority of servers".
-    fn wins(&self, votes: usize, size: usize) -> bool {
-        votes >= majority(size)
+    fn wins(&self, votes: usize, cluster_size: usize) -> bool {
+        votes >= majority(cluster_size)
     }
 
-    /// Extension (`pre_vote.rs`): a node denies pre-votes for two heartbeat intervals after it has heard from its
-    /// leader. This does not apply to RequestVote: a majority that has lost its leader must be able to elect another.
-    fn heard_lately(&self, elapsed: Duration, heartbeat_interval: Duration) -> bool {
-        elapsed < 2 * heartbeat_interval
+    /// Extension (`pre_vote.rs`): before it starts an election, a node asks for *pre-votes*, to learn whether it could
+    /// win. Returns true if a follower must deny its pre-vote, because its leader seems alive. `silence` is the time
+    /// since it last heard from that leader.
+    ///
+    /// RequestVote needs no such rule: with pre-vote on, it is sent only after a majority has agreed to an election.
+    fn heard_lately(&self, silence: Duration, heartbeat_interval: Duration) -> bool {
+        silence < 2 * heartbeat_interval
     }
 
-    /// Extension (`pre_vote.rs`): returns the time left until a leader must step down, if no majority has replied for
-    /// `elapsed`. Returns `None` if it must step down now.
-    fn may_lead_for(&self, elapsed: Duration, timeout: Duration) -> Option<Duration> {
-        if elapsed < timeout { Some(timeout - elapsed) } else { None }
+    /// Extension (`pre_vote.rs`): a leader steps down once it has not heard from a majority for `timeout`. `silence` is
+    /// how long that has lasted so far. Returns the time left, or `None` if the leader must step down now.
+    fn may_lead_for(&self, silence: Duration, timeout: Duration) -> Option<Duration> {
+        if silence < timeout { Some(timeout - silence) } else { None }
     }
 
     // Replication (§5.3).
 
-    /// The consistency check of step 2: returns true if the follower has an entry at prevLogIndex with the term
-    /// prevLogTerm. `mine` is its entry at that index. The logs then have the same prefix up to there (Log Matching).
-    fn keeps_prefix(&self, prev: EntryId, mine: Option<EntryId>) -> bool {
-        mine == Some(prev)
+    /// The consistency check, step 2 of AppendEntries. `prev` is prevLogIndex and prevLogTerm, and `own_entry` is the
+    /// follower's entry at that index, if any. If they are equal, so are the two logs up to there (Log Matching).
+    fn keeps_prefix(&self, prev: EntryId, own_entry: Option<EntryId>) -> bool {
+        own_entry == Some(prev)
     }
 
-    /// Extension (`divergence.rs`): a follower also compares the contents of the logs, because Log Matching does not
-    /// hold if the nodes were restored from backups taken at different times.
+    /// Extension (`divergence.rs`): returns true if a follower also compares checksums of the two logs. Log Matching
+    /// can fail if the nodes were restored from backups taken at different times.
     fn compares_contents(&self) -> bool {
         true
     }
 
-    /// Returns the hint in a rejection. If the follower has a conflicting entry at prevLogIndex, `first_of_term` is its
-    /// first entry of that term. Otherwise its log is too short: it ends at `last`, and lacks the next index.
-    fn conflict(&self, first_of_term: Option<EntryId>, last: Index) -> Conflict {
+    /// Returns the *hint* that a follower sends when the consistency check fails. With it, the leader can move
+    /// nextIndex back by many entries at once (end of §5.3).
+    ///
+    /// If the follower's entry at prevLogIndex has another term than prevLogTerm, that is the *conflicting term*, and
+    /// `first_of_term` is the follower's first entry with it. If there is no entry at prevLogIndex, it is `None`.
+    fn conflict(&self, first_of_term: Option<EntryId>, own_last_index: Index) -> Conflict {
         match first_of_term {
             Some(first) => Conflict::Term(first),
-            None => Conflict::Lacks(last + 1),
+            // The follower's log is too short, so the hint is the first index that it lacks.
+            None => Conflict::Lacks(own_last_index + 1),
         }
     }
 
-    /// Returns nextIndex after a rejection. If the leader also has entries of the conflicting term, the logs can match
-    /// up to its last one, `last_of_term`. Otherwise the leader resumes at the index in the hint.
-    fn next_index(&self, conflict: Conflict, last_of_term: Option<Index>) -> Index {
+    /// Returns the leader's nextIndex after it has received `hint`. `last_of_term` is the index of the leader's last
+    /// entry with the conflicting term. It is `None` if the leader has no such entry, or if the hint names no term.
+    ///
+    /// For example, a follower whose entries have the terms 1 2 2 2 sends the hint "term 2 starts at index 2".
+    /// - A leader with the terms 1 2 3 3 shares index 2 with the follower, and continues at index 3.
+    /// - A leader with the terms 1 3 3 3 has nothing from term 2, and continues at index 2.
+    fn next_index(&self, hint: Conflict, last_of_term: Option<Index>) -> Index {
         match last_of_term {
-            Some(last) => last + 1,
-            None => conflict.index(),
+            Some(last_shared_index) => last_shared_index + 1,
+            None => hint.index(),
         }
     }
 
     // Commit (§5.3, §5.4.2).
 
-    /// "log\[N\].term == currentTerm". Entries of earlier terms are committed only indirectly, together with a later
-    /// entry. Figure 8 shows why counting their copies is unsafe.
+    /// "log\[N\].term == currentTerm". A leader commits entries of earlier terms only indirectly, by committing a
+    /// later entry of its own term. Figure 8 shows why counting their copies is unsafe.
     fn may_commit(&self, entry_term: Term, current_term: Term) -> bool {
         entry_term == current_term
     }
@@ -123,33 +140,38 @@ pub trait Rules: TrustRules {
     fn follower_commit(&self, commit_index: Index, leader_commit: Index, last_new_index: Index) -> Index {
         let new_commit_index = leader_commit.min(last_new_index);
 
-        // A delayed request must not lower the commit index.
+        // The commit index never decreases, although a delayed request or a new leader may report a lower one.
         commit_index.max(new_commit_index)
     }
 
     // Reads (`reads.rs`, thesis §6.4).
 
-    /// Returns the round that a new read must wait for: the next one. A round is a numbered AppendEntries to all
-    /// followers, which confirms that this node is still the leader.
+    /// Before a leader serves a read, it checks that it is still the leader. It sends a *round* of AppendEntries, one
+    /// to each follower. The rounds are numbered, and each reply repeats the number.
+    ///
+    /// Returns the round that a new read must wait for. The current one began before the read, and so proves nothing.
     fn read_round(&self, current_round: u64) -> u64 {
         current_round + 1
     }
 
-    /// A read is confirmed once a majority has replied to its round, or to a later one.
-    fn is_confirmed(&self, round: u64, replied_round: u64) -> bool {
-        round <= replied_round
+    /// Returns true if a majority has replied to the read's round, or to a later one. `majority_round` is the highest
+    /// round that a majority has reached.
+    fn is_confirmed(&self, read_round: u64, majority_round: u64) -> bool {
+        read_round <= majority_round
     }
 
-    /// A new leader knows the commit index only after it has committed an entry of its own term (§8).
+    /// Returns true if a leader can be sure that its commit index covers all that earlier leaders have committed. That
+    /// is so once it has committed an entry of its own term (§8).
     fn knows_committed(&self, last_committed_term: Term, current_term: Term) -> bool {
         last_committed_term == current_term
     }
 
     // Snapshots (§7, Figure 13).
 
-    /// Step 6: the entries after the snapshot are kept if the log contains the snapshot's last entry.
-    fn keeps_tail(&self, snapshot: EntryId, mine: Option<EntryId>) -> bool {
-        mine == Some(snapshot)
+    /// Step 6: a follower keeps its entries after a leader's snapshot if its log contains the snapshot's last entry.
+    /// `own_entry` is the follower's entry at that index, if any.
+    fn keeps_tail(&self, snapshot_last: EntryId, own_entry: Option<EntryId>) -> bool {
+        own_entry == Some(snapshot_last)
     }
 }
 

@@ -5,7 +5,9 @@
 //! bytes that it has stored, and the leader continues from there. After the last chunk, the follower installs the
 //! snapshot, and replies as to a successful AppendEntries. A lost chunk is resent with a heartbeat.
 //!
-//! The log's *base* is the last entry in this node's snapshot.
+//! The log's *base* is the last entry in this node's snapshot. Extension (`divergence.rs`): after a restore from
+//! backups, even committed entries can differ between nodes. To detect that, a request or a snapshot carries a checksum
+//! (`sum`) of the leader's log.
 
 use std::sync::Arc;
 
@@ -16,8 +18,14 @@ use crate::types::message::{Body, SendChunk, StoreChunk};
 use crate::types::sum::chain_entry;
 use crate::types::{Entry, EntryId, Identity, NodeId, SnapshotMeta};
 
-/// A reply to an AppendEntries echoes the request's round (`reads.rs`), but an InstallSnapshot has none.
+/// A reply to an AppendEntries repeats the request's *round*, a counter of the leader (`reads.rs`). An InstallSnapshot
+/// has no round, so such a reply to it carries this value.
 const NO_ROUND: u64 = 0;
+
+/// Builds the acknowledgement of a chunk. Despite its name, `SnapshotTaken` reports the number of bytes stored so far.
+fn chunk_ack(meta: SnapshotMeta, stored_bytes: u64) -> Body {
+    Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes }
+}
 
 impl Raft {
     /// Sends the next chunk to each follower that needs entries from the snapshot.
@@ -33,7 +41,8 @@ impl Raft {
         }
     }
 
-    /// Removes already compacted entries from a request, and advances its `prev` and checksum.
+    /// Removes the entries that the local snapshot covers from an AppendEntries, and advances its `prev` and checksum.
+    /// For example, if the base is 5, a request with the entries 4 to 7 becomes one with 6 and 7.
     pub(super) fn skip_compacted_entries(&self, request: &mut AppendEntries) {
         let base = self.log.base();
         if request.prev.index >= base.index {
@@ -50,8 +59,8 @@ impl Raft {
                 // `chain_entry` extends the log's running checksum by one entry.
                 request.checksum = request.checksum.map(|checksum| skipped.iter().fold(checksum, chain_entry));
             }
-            // The request ends inside the snapshot. It must come from an older release, which sends no checksum: with a
-            // checksum, `check_for_divergence` would have rejected it.
+            // The request ends before the base, so nothing is left to append or to compare. It is an empty heartbeat
+            // at index 0, or has no checksum: `check_for_divergence` has rejected any other.
             _ => {
                 request.prev = base;
                 request.checksum = None;
@@ -59,7 +68,7 @@ impl Raft {
         }
     }
 
-    /// Figure 13, receiver implementation, steps 2 to 4.
+    /// Figure 13, receiver implementation, steps 2 to 4. `check_term` in `election.rs` has done step 1.
     pub(super) fn on_install_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta, offset: u64, data: Arc<str>) {
         if meta.last.index <= self.known_committed() {
             self.on_committed_snapshot(leader, meta);
@@ -67,9 +76,8 @@ impl Raft {
         }
 
         // Extension (`divergence.rs`): do not receive a snapshot again that is known to conflict with this node's log.
-        // The conflict has been reported, so it needs no description.
         if self.diverged_at.is_some() && self.discarded_snapshot == Some(meta) {
-            self.refuse_leader_log(leader, meta.last, "");
+            self.refuse_without_report(leader, meta.last);
             return;
         }
 
@@ -119,8 +127,10 @@ impl Raft {
     /// Handles a snapshot that covers only entries which this node has committed, and checks that they match.
     fn on_committed_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta) {
         if !self.config.rules.compares_contents() {
+            // In plain Raft, committed entries always match. A real node never takes this branch.
             self.send_matched(leader, meta.last.index, NO_ROUND);
         } else if meta.last.index < self.log.base().index {
+            // This node has compacted that entry, so it has no checksum to compare.
             self.request_entries_after_snapshot(leader, meta.last, NO_ROUND);
         } else if self.log.has_with_checksum(meta.last, meta.sum) {
             self.send_matched(leader, meta.last.index, NO_ROUND);
@@ -136,6 +146,7 @@ impl Raft {
 
         let may_be_corrupt = progress.on_chunk_ack(last, crc, stored_bytes, self.window);
         if may_be_corrupt {
+            // The follower was sent the whole snapshot, and asks for it again. Have the caller verify the file.
             self.ready.check_snapshot = self.snapshot;
         }
     }
@@ -143,7 +154,7 @@ impl Raft {
     /// Figure 13, step 4: "Reply and wait for more data chunks if done is false."
     pub(super) fn on_chunk_stored(&mut self, meta: SnapshotMeta, stored_bytes: u64) {
         let Some(incoming) = &mut self.incoming_snapshot else { return };
-        // Ignore a chunk from an earlier transfer, which another leader's snapshot has interrupted.
+        // Ignore any chunk but the awaited one. It is from an earlier transfer, which another snapshot has interrupted.
         if incoming.meta != meta || incoming.pending_chunk_end != Some(stored_bytes) {
             return;
         }
@@ -177,8 +188,8 @@ impl Raft {
 
     /// Installs a completely received snapshot, unless it is no longer needed or conflicts with this node's log.
     ///
-    /// `identity` is the cluster id and the nodes' disk ids in the snapshot (`trust.rs`). `extends_state` is false if
-    /// the snapshot lacks entries that this node has committed.
+    /// `identity` is the ids of the cluster and of the nodes' data directories in the snapshot (`trust.rs`).
+    /// `extends_state` is false if the snapshot lacks entries that this node has committed.
     pub(super) fn on_snapshot_stored(&mut self, meta: SnapshotMeta, identity: &Identity, extends_state: bool) {
         if !self.is_receiving_snapshot(meta) {
             return;
@@ -227,15 +238,10 @@ impl Raft {
         self.reporting.reported_commit = last.index;
         self.report(EventKind::Installed { last, sum: checksum, bytes, from: leader });
 
-        // Extension (`trust.rs`).
+        // Extension (`trust.rs`): merges the snapshot's ids with those that this node knows.
         let new_identity = self.config.rules.installed_identity(self.identity(), identity);
         self.update_identity(new_identity);
 
         self.send_matched(leader, last.index, NO_ROUND);
     }
-}
-
-/// Builds the acknowledgement of a chunk. Despite its name, `SnapshotTaken` reports the number of bytes stored so far.
-fn chunk_ack(meta: SnapshotMeta, stored_bytes: u64) -> Body {
-    Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes }
 }

@@ -1,6 +1,10 @@
 //! The state of a node (Figure 2), and the only methods that change its term, vote, commit index and role.
 //!
-//! A *step* is one call of `Raft::step`. The log's *base* is the last entry that the snapshot covers.
+//! The *raft loop* (`node/raft_loop/`) calls `Raft::step` with new inputs, and each call is a *step*. A step does no
+//! I/O. It collects its output in `ready`: messages to send, *records* to write to disk, and *lines* to print, such as
+//! START, APPEND or COMMIT. The `report…` methods add the lines.
+//!
+//! The log's *base* is the last entry that the snapshot covers, or zero.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,10 +33,10 @@ pub struct Raft {
     /// The entries, each with a command and its term. The first index is 1.
     pub(super) log: Log,
 
-    // Figure 2: volatile state on all servers. Both start at 0, or at the end of the snapshot, and never decrease.
+    // Figure 2: volatile state on all servers. Both are the log's base at startup, and then never decrease.
     /// The highest index known to be committed.
     commit_index: Index,
-    /// The highest index that was passed to the caller. The caller applies the entries before the next step.
+    /// The highest index that was passed to the raft loop, which applies those entries before the next step.
     pub(super) last_applied: Index,
 
     // Figure 2: volatile state on leaders, "reinitialized after election".
@@ -43,7 +47,7 @@ pub struct Raft {
     pub(super) config: Config,
     /// The time of the current step.
     pub(super) now: Duration,
-    /// The results of the current step so far.
+    /// The output of the current step so far.
     pub(super) ready: StepOutput,
     /// Limits how much one step sends and applies.
     pub(super) window: Window,
@@ -51,7 +55,7 @@ pub struct Raft {
     pub(super) links: BTreeMap<NodeId, PeerState>,
     /// When this node last heard from a leader, stepped down as leader, or started.
     pub(super) last_contact: Duration,
-    /// The highest commit index received from a leader.
+    /// The highest commit index received from a leader. While this node catches up, `commit_index` is lower.
     pub(super) leader_commit: Index,
     pub(super) reporting: ReportState,
 
@@ -63,99 +67,27 @@ pub struct Raft {
     pub(super) discarded_snapshot: Option<SnapshotMeta>,
 
     // Extensions.
-    /// Detects nodes that have lost their data directory, and must be ignored (`trust.rs`).
+    /// Detects nodes that have lost their data, so that their messages can be ignored (`trust.rs`).
     pub(super) trust: Trust,
+    /// What this node knows about committed entries from before its restart (`saved_commit.rs`).
     pub(super) saved_commit: SavedCommit,
-    /// Set if a leader's log has diverged from this node's log, at or before this index (`divergence.rs`).
+    /// Set if a leader's log differs from this one at or before this index, in a way that Raft rules out. A restore
+    /// from backups can cause that (`divergence.rs`).
     pub(super) diverged_at: Option<Index>,
     /// Detects a high rate of client appends (`commit_delay.rs`).
     pub(super) append_burst: BurstDetector,
 }
 
-/// State that only the printed lines need (`report.rs`). No decision depends on it.
-#[derive(Clone, Debug, Default)]
-pub struct ReportState {
-    /// The first client entry of this step that has no APPEND line yet.
-    pub first_unreported_append: Option<Index>,
-    /// The last entry that has a COMMIT line.
-    pub reported_commit: Index,
-    /// When the election timer will fire. A node that is asked for its vote prints how much time it had left.
-    pub election_deadline: Option<Duration>,
-    /// The rate limiter for errors that repeat.
-    pub repeated_errors: ErrorLimiter,
-}
-
-/// The fixed configuration of a node.
-#[derive(Clone, Debug)]
-pub struct Config {
-    pub id: NodeId,
-    /// The cluster is `node_1` … `node_<size>`.
-    pub size: u64,
-    /// The random id of this node's data directory.
-    pub disk: DiskId,
-    /// True if the data directory was created at this startup.
-    pub new_disk: bool,
-    /// Enables both pre-vote (thesis §9.6) and check-quorum (thesis §6.2). The paper's protocol has neither.
-    pub pre_vote: bool,
-    /// The election timeout is drawn uniformly from this range (§5.2).
-    pub election_timeout: (Duration, Duration),
-    pub heartbeat_interval: Duration,
-    /// The settings, for the START line.
-    pub settings: StartSettings,
-    /// The conditions of Figure 2. A real node uses [`Paper`](super::rules::Paper). The simulation overrides one
-    /// condition to inject a bug.
-    pub rules: &'static dyn Rules,
-}
-
-impl Config {
-    pub(super) fn min_election_timeout(&self) -> Duration {
-        let (min, _) = self.election_timeout;
-        min
-    }
-}
-
 /// A role, with the data that only this role has.
 #[derive(Clone, Debug)]
 pub enum State {
-    Follower { leader: Option<NodeId> },
+    Follower {
+        leader: Option<NodeId>,
+    },
+    /// Extension (`pre_vote.rs`): the node asks for *pre-votes*, to learn whether it could win an election.
     PreCandidate(Tally),
     Candidate(Tally),
     Leader(Leader),
-}
-
-/// The replies in one election or pre-vote. An election never counts pre-votes, or replies from older terms. Pre-votes
-/// carry no round number, so a delayed reply can count in a retry in the same term. At worst, that causes an
-/// unnecessary election.
-#[derive(Clone, Debug)]
-pub struct Tally {
-    /// For each node that has replied, whether it granted its vote.
-    pub ballots: BTreeMap<NodeId, bool>,
-    pub started_at: Duration,
-}
-
-impl Tally {
-    /// Starts with the candidate's own vote.
-    pub fn new(candidate: NodeId, started_at: Duration) -> Tally {
-        Tally { ballots: BTreeMap::from([(candidate, true)]), started_at }
-    }
-
-    /// Records a reply. Returns false if it is a duplicate.
-    pub fn record(&mut self, voter: NodeId, granted: bool) -> bool {
-        let previous = self.ballots.insert(voter, granted);
-        previous != Some(granted)
-    }
-
-    pub fn has_vote_of(&self, voter: NodeId) -> bool {
-        self.ballots.get(&voter) == Some(&true)
-    }
-
-    pub fn has_denial(&self) -> bool {
-        self.votes() < self.ballots.len()
-    }
-
-    pub fn votes(&self) -> usize {
-        self.ballots.values().filter(|granted| **granted).count()
-    }
 }
 
 impl State {
@@ -177,6 +109,85 @@ impl State {
     }
 }
 
+/// The replies in one election or pre-vote. Each attempt starts with a new tally.
+///
+/// Each election has its own term, so it never counts a vote from an earlier one. A pre-vote is retried in the same
+/// term, so it may count a late reply to the previous attempt. At worst, that starts an unnecessary election.
+#[derive(Clone, Debug)]
+pub struct Tally {
+    /// For each node that has replied, whether it granted its vote.
+    pub ballots: BTreeMap<NodeId, bool>,
+    pub started_at: Duration,
+}
+
+impl Tally {
+    /// Starts with the candidate's own vote.
+    pub fn new(candidate: NodeId, started_at: Duration) -> Tally {
+        Tally { ballots: BTreeMap::from([(candidate, true)]), started_at }
+    }
+
+    /// Records a reply. Returns false if it repeats the voter's previous reply.
+    pub fn record(&mut self, voter: NodeId, granted: bool) -> bool {
+        let previous = self.ballots.insert(voter, granted);
+        previous != Some(granted)
+    }
+
+    pub fn has_vote_of(&self, voter: NodeId) -> bool {
+        self.ballots.get(&voter) == Some(&true)
+    }
+
+    pub fn has_denial(&self) -> bool {
+        self.votes() < self.ballots.len()
+    }
+
+    pub fn votes(&self) -> usize {
+        self.ballots.values().filter(|granted| **granted).count()
+    }
+}
+
+/// The fixed configuration of a node.
+#[derive(Clone, Debug)]
+pub struct Config {
+    pub id: NodeId,
+    /// The cluster is `node_1` … `node_<size>`.
+    pub size: u64,
+    /// The random id of this node's *disk*, that is, its data directory.
+    pub disk: DiskId,
+    /// True if the data directory was created at this startup.
+    pub new_disk: bool,
+    /// Enables two extensions: pre-vote (thesis §9.6), and check-quorum (thesis §6.2), with which a leader steps down
+    /// if it cannot reach a majority.
+    pub pre_vote: bool,
+    /// The election timeout is drawn uniformly from this range (§5.2).
+    pub election_timeout: (Duration, Duration),
+    pub heartbeat_interval: Duration,
+    /// The settings, for the START line.
+    pub settings: StartSettings,
+    /// The conditions of Figure 2. A real node uses [`Paper`](super::rules::Paper). The simulation overrides one
+    /// condition to inject a bug.
+    pub rules: &'static dyn Rules,
+}
+
+impl Config {
+    pub(super) fn min_election_timeout(&self) -> Duration {
+        let (min, _) = self.election_timeout;
+        min
+    }
+}
+
+/// State that only the printed lines need (`report.rs`). No decision depends on it.
+#[derive(Clone, Debug, Default)]
+pub struct ReportState {
+    /// The first entry from a client whose APPEND line is still to be printed in this step.
+    pub first_unreported_append: Option<Index>,
+    /// The last entry that has a COMMIT line.
+    pub reported_commit: Index,
+    /// When the election timer will fire. A node that is asked for its vote prints how much time it had left.
+    pub election_deadline: Option<Duration>,
+    /// The rate limiter for errors that repeat.
+    pub repeated_errors: ErrorLimiter,
+}
+
 /// A leader's snapshot that this follower has partly received.
 #[derive(Clone, Debug)]
 pub struct IncomingSnapshot {
@@ -186,13 +197,14 @@ pub struct IncomingSnapshot {
     pub pending_chunk_end: Option<u64>,
 }
 
-/// The state of the file `committed`, which stores the id of this node's last committed entry (`saved_commit.rs`).
+/// Extension (`saved_commit.rs`): a node saves the id of its last committed entry in the file `committed`. This is what
+/// it knows from that file.
 #[derive(Clone, Debug)]
 pub enum SavedCommit {
     /// There is no usable file, and the node has not caught up with a leader yet.
     Unknown,
     /// The log is committed up to this index, so no leader may overwrite those entries. After a restart, this index may
-    /// be ahead of `commit_index`.
+    /// be ahead of `commit_index`, which starts again at the log's base.
     UpTo(Index),
     /// The log has lost the saved entry.
     Missing(MissingEntry),
@@ -204,23 +216,11 @@ pub struct MissingEntry {
     pub id: EntryId,
     /// The checksum of the log up to the entry.
     pub checksum: u32,
-    /// The peers whose last vote request shows that they lack the entry too.
+    /// The peers that lack the entry too, judging by the last log entry in their latest vote request.
     pub peers_lacking_it: BTreeSet<NodeId>,
     /// True once the error about this entry has been printed.
     pub is_reported: bool,
 }
-
-/// Bugs that the simulation injects by changing the state between two steps.
-#[cfg(test)]
-#[cfg(feature = "client")]
-#[path = "../../tests/simulation/planted.rs"]
-mod planted;
-
-/// Hashes the state that determines a node's behaviour, so that the tests' state-space search can detect equal states.
-#[cfg(test)]
-#[cfg(feature = "client")]
-#[path = "../../tests/search/state_hash.rs"]
-mod state_hash;
 
 impl Raft {
     /// Creates a follower (§5.2) from the state on disk. `snapshot` covers the log up to its base, and must already be
@@ -235,33 +235,38 @@ impl Raft {
         let snapshot_end = snapshot.map_or(EntryId::ZERO, |meta| meta.last);
         assert_eq!(snapshot_end, base, "the log begins where the snapshot ends");
 
-        // Extension (`trust.rs`): build the handshake. `since` is zero until the node rejoins after losing its disk.
+        // Extension (`trust.rs`): `hello` is how this node introduces itself on a connection. `Trust` later fills in
+        // `cluster` and `since` from the log.
         let disk = Disk { id: config.disk, since: EntryId::ZERO };
         let hello = Hello { node: config.id, size: config.size, cluster: None, disk };
 
         let log = Log::recover(&mut persistent);
+        let trust = Trust::new(hello, persistent.identity, config.rules);
         let mut raft = Raft {
-            now,
             current_term: persistent.current_term,
             voted_for: persistent.voted_for,
             log,
             commit_index: base.index,
-            leader_commit: base.index,
             last_applied: base.index,
+            state: State::Follower { leader: None },
+
+            config,
+            now,
+            ready: StepOutput::default(),
+            window: Window::default(),
+            links: BTreeMap::new(),
+            last_contact: now,
+            leader_commit: base.index,
             reporting: ReportState { reported_commit: base.index, ..ReportState::default() },
+
             snapshot,
             incoming_snapshot: None,
             discarded_snapshot: None,
-            state: State::Follower { leader: None },
+
+            trust,
             saved_commit: SavedCommit::Unknown,
             diverged_at: None,
-            last_contact: now,
-            trust: Trust::new(hello, persistent.identity, config.rules),
-            links: BTreeMap::new(),
             append_burst: BurstDetector::new(BURST_APPENDS, COMMIT_DELAY),
-            window: Window::default(),
-            ready: StepOutput::default(),
-            config,
         };
 
         raft.report_start();
@@ -319,7 +324,8 @@ impl Raft {
         self.commit_index = index;
     }
 
-    /// Sets the term and the vote, and queues one record with both for the disk.
+    /// Sets the term and the vote, and queues one record with both for the disk. Panics unless this starts a higher
+    /// term, or casts the first vote of the current one.
     pub(super) fn set_term_and_vote(&mut self, term: Term, voted_for: Option<NodeId>) {
         let is_new_term = term > self.current_term;
         let is_first_vote = term == self.current_term && self.voted_for.is_none() && voted_for.is_some();
@@ -329,13 +335,13 @@ impl Raft {
         self.voted_for = voted_for;
         self.ready.records.push(Record::Vote { term, voted_for });
 
-        // Drop the queued messages of an older term.
+        // Drop what this step has queued in an older term. Raft tolerates lost messages.
         self.ready.messages.retain(|(_, message)| message.term == term);
     }
 
     /// Converts to follower. The term and the vote are kept, because a vote is valid for the entire term (§5.2).
     pub(super) fn become_follower(&mut self, leader: Option<NodeId>, why: Reason) {
-        // Print pending APPEND lines now, while they still belong to the old role.
+        // Each printed line shows the role, so add a leader's outstanding APPEND lines before the role changes.
         self.report_appended();
 
         let old_role = self.role();
@@ -353,6 +359,7 @@ impl Raft {
     fn end_leadership(&mut self, leader: Leader) {
         // The outcome of a pending write is unknown, because a later leader may still commit its entry.
         for write in leader.pending_writes {
+            // The entry is not applied yet, so it is still in the log.
             let id = self.log.id(write.index).unwrap_or_default();
             self.refuse(write.token, Refusal::Unknown { id });
         }
@@ -379,17 +386,18 @@ impl Raft {
         }
     }
 
-    /// Restarts the election timer. `RaftTimers::set_election` in `node/raft_loop/timers.rs` draws the random timeout.
+    /// Restarts the election timer. The raft loop draws the random timeout (`node/raft_loop/timers.rs`).
     pub(super) fn reset_election_timer(&mut self) {
         let (min, max) = self.config.election_timeout;
         self.ready.election_timer = Some(ElectionTimer { min, max });
     }
 
+    /// Queues a message with the current term. It leaves after this step's records are synced.
     pub(super) fn send(&mut self, to: NodeId, body: Body) {
         self.ready.messages.push((to, Message { term: self.current_term, body }));
     }
 
-    /// Queues the answer that the client's request `token` has failed.
+    /// Queues the answer to a client request that this node did not complete. `token` identifies the request.
     pub(super) fn refuse(&mut self, token: Token, refusal: Refusal) {
         self.ready.refusals.push((token, refusal));
     }
@@ -398,3 +406,15 @@ impl Raft {
         (1..=self.config.size).map(NodeId).filter(|id| *id != self.config.id).collect()
     }
 }
+
+/// Bugs that the simulation injects by changing the state between two steps.
+#[cfg(test)]
+#[cfg(feature = "client")]
+#[path = "../../tests/simulation/planted.rs"]
+mod planted;
+
+/// Hashes the state that determines a node's behaviour, so that the tests' state-space search can detect equal states.
+#[cfg(test)]
+#[cfg(feature = "client")]
+#[path = "../../tests/search/state_hash.rs"]
+mod state_hash;

@@ -27,12 +27,14 @@ impl Raft {
     }
 
     /// Returns the nodes whose data this node does not trust, with the reason. An example is a node that has lost its
-    /// data directory. The list includes this node itself if its log has diverged from the leader's.
+    /// data directory. The list includes this node itself if its log and the leader's contradict each other, which a
+    /// restore from backups can cause (`divergence.rs`).
     pub fn untrusted(&self) -> Vec<(NodeId, Distrust)> {
+        // `registrations` are the log entries that store the id of each node's data directory.
         let mut nodes = self.trust.untrusted(self.log.registrations());
 
         if self.diverged_at.is_some() {
-            // This reason replaces any other that is listed for this node.
+            // The node is shown as if it belonged to another cluster, in place of any other reason.
             nodes.retain(|(node, _)| *node != self.config.id);
             nodes.push((self.config.id, Distrust::OtherCluster));
         }
