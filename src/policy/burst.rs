@@ -1,9 +1,11 @@
 //! Detects bursts: many events in quick succession.
+//!
+//! The leader uses this to notice that clients append entries at a high rate. It then saves messages, by sending a new
+//! commit index with the next entry instead of on its own (`raft/extensions/commit_delay.rs`).
 
 use std::time::Duration;
 
-/// During a burst of appends, how long the leader may hold back a new commit index in order to send it with the next
-/// entry (`raft/extensions/commit_delay.rs`).
+/// During a burst of appends, how long the leader may hold back a new commit index while it waits for the next entry.
 pub(crate) const COMMIT_DELAY: Duration = Duration::from_millis(5);
 /// A burst has more than this many appends, less than [`COMMIT_DELAY`] apart. Interactive use and scripted scenarios
 /// stay below this number.

@@ -1,7 +1,11 @@
 //! Decides when the log is long enough to take a snapshot. The paper (§7) leaves this open.
+//!
+//! The raft loop first asks [`LogFiles::is_snapshot_due`], and then [`frees_enough`]. The *strings* are the texts that
+//! clients have appended, which the state machine keeps.
 
 /// A snapshot is due when the log is this many times as large as the last snapshot. Each snapshot rewrites the previous
-/// one plus the log. A ratio of 2 therefore writes 1.5 snapshot bytes per log byte, and a ratio of 1 would write 2.
+/// one plus the log. After a snapshot of 100 MB, the next one thus writes up to 300 MB for 200 MB of log. With a ratio
+/// of 1, it would write up to 200 MB for only 100 MB of log.
 const LOG_TO_SNAPSHOT_RATIO: u64 = 2;
 
 /// Multiplies the log size limit while a follower is receiving the last snapshot, because a new snapshot would restart
@@ -25,6 +29,7 @@ pub fn frees_enough(stored_bytes: u64, string_bytes: u64) -> bool {
         return true;
     }
 
+    // The new snapshot would be about as large as the strings, and would replace all the stored bytes.
     let freed_bytes = stored_bytes.saturating_sub(string_bytes);
     freed_bytes > string_bytes / 4
 }
@@ -32,7 +37,7 @@ pub fn frees_enough(stored_bytes: u64, string_bytes: u64) -> bool {
 /// The growth of the log on disk, and its configured limit.
 #[derive(Clone, Copy, Debug)]
 pub struct LogFiles {
-    /// Bytes written since the last new log file was started. A failed or skipped snapshot also resets this count, so a
+    /// Bytes written since the last new log file was started. A new file is started even if the snapshot fails, so a
     /// full disk does not cause constant retries.
     pub grown_bytes: u64,
     /// The log is compacted only if it is larger than this, in bytes.
@@ -41,11 +46,11 @@ pub struct LogFiles {
 
 impl LogFiles {
     /// Returns whether a snapshot is due. `snapshot_bytes` is the size of the last snapshot, and `is_sending` is true
-    /// while a follower is receiving it. `entries` is the number of entries in the log, and `committed` is how many of
-    /// them are committed. A new snapshot would remove the committed ones.
-    pub fn is_snapshot_due(&self, snapshot_bytes: u64, committed: u64, entries: u64, is_sending: bool) -> bool {
-        // If most of the log is uncommitted, a snapshot would remove little of it.
-        if committed < entries / 2 {
+    /// while a follower is receiving it. The log has `entry_count` entries, of which a new snapshot would remove the
+    /// `applied_count` that are applied.
+    pub fn is_snapshot_due(&self, snapshot_bytes: u64, applied_count: u64, entry_count: u64, is_sending: bool) -> bool {
+        // If most of the log is not applied yet, a snapshot would remove little of it.
+        if applied_count < entry_count / 2 {
             return false;
         }
 

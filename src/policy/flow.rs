@@ -1,14 +1,16 @@
 //! Flow control for replication: limits the size of a message, and the data in flight to each follower.
 //!
-//! A batch is the entries in one AppendEntries message. A probe is an AppendEntries that the leader sends to find where
-//! the follower's log diverges from its own.
+//! The leader keeps one [`Flow`] per follower (`raft/progress.rs`). A message is *in flight* until the follower has
+//! acknowledged it. A *batch* is the entries in one AppendEntries. Its size limit adapts: it shrinks when a message is
+//! lost, and grows again when one is delivered. A *probe* is an AppendEntries that the leader sends to find the last
+//! entry at which the two logs match.
 
 use std::collections::VecDeque;
 
 use crate::types::message::{CHUNK_BYTES, MAX_APPEND_BYTES, MAX_APPEND_ENTRIES};
 use crate::types::{Entry, Index};
 
-/// The lower bound of the batch size limit, which shrinks when a connection fails during a large message.
+/// The batch size limit never shrinks below this.
 const MIN_BATCH_BYTES: usize = 16 * 1024;
 /// The maximum size of the entries in a probe. If the next batch is larger, the probe is sent empty. The follower may
 /// reject a probe, which wastes its entries, and a large message could make an unreliable connection fail.
@@ -17,7 +19,8 @@ const MAX_PROBE_BYTES: usize = MIN_BATCH_BYTES;
 const MAX_INFLIGHT_MESSAGES: usize = 64;
 const MAX_INFLIGHT_BYTES: usize = 4 * 1024 * 1024;
 
-/// The maximum number of committed entries to apply per step. Applying this many takes a few milliseconds.
+/// The maximum number of committed entries to apply per *step*, one call of `Raft::step`. Applying this many takes a
+/// few milliseconds.
 const MAX_APPLIED_PER_STEP: Index = 10_000;
 
 /// Size limits for replicating and applying entries. Tests lower them, so that even a few entries need many messages
@@ -100,8 +103,9 @@ impl Flow {
         self.batch_limit = (self.batch_limit / 2).max(MIN_BATCH_BYTES);
     }
 
-    /// Returns whether another message may be sent. The limit on in-flight bytes shrinks with the batch size limit.
+    /// Returns whether another message may be sent.
     pub fn has_room(&self, window: Window) -> bool {
+        // The bytes of 8 full batches may be in flight: 4 MiB normally, and less once the batch size limit has shrunk.
         let max_full_batches = MAX_INFLIGHT_BYTES / MAX_APPEND_BYTES;
         let byte_limit = max_full_batches * self.batch_limit;
         self.inflight.len() < window.messages && self.inflight_bytes < byte_limit
@@ -112,8 +116,8 @@ impl Flow {
         window.chunk_bytes.min(self.batch_limit)
     }
 
-    /// Returns as many leading `entries` as fit in one message, and their size on the wire. The first entry always
-    /// fits, except in a probe.
+    /// Returns as many leading `entries` as fit in one message, and their size on the wire. The first entry is taken
+    /// even if it exceeds the batch size limit. A probe gets no entries if they would exceed `MAX_PROBE_BYTES`.
     pub fn next_batch<'a>(
         &self,
         entries: impl Iterator<Item = &'a Entry>,
