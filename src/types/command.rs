@@ -2,7 +2,9 @@
 //!
 //! The state machine maps keys to lists of strings. A write may carry a [`Session`], a client id and a sequence number,
 //! so that a retry is not applied twice. A *disk* is a node's data directory, identified by a random id. The log
-//! records these ids, so that a node that has lost its data is detected.
+//! *registers* these ids, so that a node that has lost its data is detected.
+//!
+//! An entry is *encoded* as a line of text with quoted strings, both on disk and on the network (the *wire*).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +16,7 @@ use crate::text::{push_quoted, push_quoted_plainly, quote, quoted_len, str_enum}
 pub const MAX_TEXT_BYTES: usize = 64 * 1024;
 /// The maximum length of a key, in bytes of UTF-8. Keys must not be empty.
 pub const MAX_KEY_BYTES: usize = 256;
-/// The maximum number of strings in one `put` or `append-to`. Key and strings must also fit in [`MAX_TEXT_BYTES`].
+/// The maximum number of strings in one [`KeyWrite`]. Together with the key, they must also fit in [`MAX_TEXT_BYTES`].
 pub const MAX_VALUES: usize = 1024;
 /// The key whose list is the *string log*, the strings that clients have appended. This list is append-only.
 pub const LOG_KEY: &str = "log";
@@ -40,7 +42,8 @@ pub struct Entry {
 pub enum Command {
     /// The first entry of a leader's term. Committing it also commits the entries of earlier terms (§5.4.2, §8).
     Noop,
-    /// A no-op that also registers the disk ids of nodes. A leader appends it in place of `Noop`, or later in its term.
+    /// Registers ("names") the disks of nodes, and is otherwise a no-op. A leader appends it in place of `Noop`, or
+    /// later in its term when a new disk appears.
     Names(Arc<Names>),
     /// Appends a string to the string log, the list at [`LOG_KEY`]. With a session, it is applied at most once.
     Append { session: Option<Session>, text: Arc<str> },
@@ -56,13 +59,14 @@ pub struct KeyWrite {
     pub kind: WriteKind,
     pub key: Arc<str>,
     pub values: Vec<Arc<str>>,
-    /// True if the entry uses the quoting of the first release, which escaped fewer characters. Such an entry must be
-    /// re-encoded with the same quoting, because the log's checksum covers the encoded strings.
+    /// True if the strings use *plain* quoting: that of the first release, which escaped fewer characters. An old entry
+    /// must keep its quoting when it is encoded again, because the log's checksum covers the quoted strings.
     pub plain: bool,
 }
 
+// Defines `enum WriteKind { Put, Append }`. Its `name()` and `Display` give the string next to each variant.
 str_enum! {
-    /// The kind of a write, with its name on the wire, on disk and in events.
+    /// The kind of a write, with its name on the wire, on disk and in the node's output.
     WriteKind:
     /// Replaces the list.
     Put "put",
@@ -73,8 +77,7 @@ str_enum! {
 /// The payload of [`Command::Names`]: the disk ids of the nodes that no earlier entry has registered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names {
-    /// The cluster id, set only in the first entry that registers disks. That is the first entry of the log, unless the
-    /// log dates from version 1 of the on-disk format.
+    /// The cluster id. Only the first `Names` of a log has one.
     pub cluster: Option<ClusterId>,
     pub disks: BTreeMap<NodeId, DiskId>,
 }
@@ -82,11 +85,14 @@ pub struct Names {
 impl KeyWrite {
     /// Appends the key and the values to `out`, separated by spaces and quoted as in the encoded entry.
     pub fn push_strings(&self, out: &mut String) {
-        // `push_quoted_plainly` is the legacy quoting.
-        let push_string = if self.plain { push_quoted_plainly } else { push_quoted };
-        self.push_strings_with(out, push_string);
+        if self.plain {
+            self.push_strings_with(out, push_quoted_plainly);
+        } else {
+            self.push_strings_with(out, push_quoted);
+        }
     }
 
+    /// Like `push_strings`, but quotes each string with the function `push_string`.
     fn push_strings_with(&self, out: &mut String, push_string: fn(&mut String, &str)) {
         push_string(out, &self.key);
         for value in &self.values {
@@ -109,7 +115,7 @@ impl KeyWrite {
 }
 
 impl Command {
-    /// Returns the approximate size in memory of an entry with this command, in bytes.
+    /// Returns the approximate size in memory of an entry with this command, in bytes. Only strings count as payload.
     pub fn weight(&self) -> usize {
         let payload_bytes = match self {
             Command::Noop | Command::Names(_) | Command::Readmit { .. } => 0,
@@ -142,6 +148,7 @@ impl Command {
             Command::Append { text, .. } => quote(text),
             Command::Write { write, .. } => {
                 let mut text = format!("{} ", write.kind);
+                // This text is for people, so even an old entry gets the current quoting.
                 write.push_strings_with(&mut text, push_quoted);
                 text
             }

@@ -1,14 +1,18 @@
-//! Formats and parses ids and checksums. The format is the same on the wire, on disk and in the log output.
+//! Formats and parses ids and checksums. The format is the same on the network, on disk and in a node's output.
+//!
+//! Each value is one *word*, a piece of text without spaces, such as `5@2` or `node_1`. A `push_…` function appends a
+//! word to a string. A parser returns `None` for an invalid word. `number` parses a decimal number, and `hex(word, 16)`
+//! parses exactly 16 hexadecimal digits.
 
 use super::ids::{ClientId, ClusterId, DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 use super::role::Role;
 use crate::text::{TextError, Tokens, Word, hex, impl_word, number, push_hex, push_number};
 
-// Implements the trait `Word` for each type. The three lines after a type are:
+// Implements the trait `Word`, which formats and parses one word, for each type. The three lines after a type are:
 //
 // 1. a description of its format, for error messages
 // 2. the encoder, which appends a value to the string `out`
-// 3. the parser, which returns `None` if `word` is invalid
+// 3. the parser: a closure, or one of the functions below
 impl_word! {
     EntryId:
         "0@0, or INDEX@TERM with both at least 1 and without leading zeros",
@@ -22,10 +26,7 @@ impl_word! {
 
     Option<NodeId>:
         "a node like node_1, or none",
-        |out, node| match node {
-            Some(node) => node.push_value(out),
-            None => out.push_str("none"),
-        },
+        |out, node| push_optional_node(out, *node),
         parse_optional_node;
 
     Role:
@@ -55,7 +56,8 @@ impl_word! {
         checksum;
 }
 
-// The description of `NodeId` above names node_9. The build fails here if the limit changes.
+// The description of `NodeId` above names node_9. The compiler evaluates this unnamed constant, so the build fails if
+// the limit changes.
 const _: () = assert!(MAX_CLUSTER_SIZE == 9);
 
 /// Appends `index@term`. This runs several times per entry, so it avoids the overhead of `fmt`.
@@ -65,7 +67,7 @@ pub fn push_id(out: &mut String, id: EntryId) {
     push_number(out, id.term);
 }
 
-/// Parses an entry id, `index@term`. Either number may be 0.
+/// Parses `index@term`, where either number may be 0. The next two parsers are stricter.
 pub fn any_id(text: &str) -> Option<EntryId> {
     let (index, term) = text.split_once('@')?;
     Some(EntryId { term: number(term)?, index: number(index)? })
@@ -83,13 +85,14 @@ fn parse_entry_id_or_zero(text: &str) -> Option<EntryId> {
     if is_entry || id == EntryId::ZERO { Some(id) } else { None }
 }
 
-/// Reads the next token with [`parse_entry_id`].
+/// Takes the next word from a line (`tokens`), and parses it with [`parse_entry_id`]: a "real" id is not `0@0`. The two
+/// texts are for the error message.
 pub fn read_real_id(tokens: &mut Tokens) -> Result<EntryId, TextError> {
     tokens.read_word("the entry", "INDEX@TERM with both at least 1 and without leading zeros", parse_entry_id)
 }
 
-/// Parses a client's session id: a log index from before the session began (`born`), a hyphen, and a nonce of 16
-/// hexadecimal digits.
+/// Parses a client's session id, such as `17-9f3a01c2d4e5f607`: a log index from before the session began (`born`), and
+/// a random number (`nonce`).
 pub fn client_id(text: &str) -> Option<ClientId> {
     let (born, nonce) = text.split_once('-')?;
     Some(ClientId { born: number(born)?, nonce: hex(nonce, 16)? })
@@ -117,7 +120,14 @@ pub fn named_node(text: &str) -> Option<NodeId> {
     if (1..=MAX_CLUSTER_SIZE).contains(&id) { Some(NodeId(id)) } else { None }
 }
 
-/// Parses a node id, or `none`. The outer `Option` is `None` if the text is neither.
+fn push_optional_node(out: &mut String, node: Option<NodeId>) {
+    match node {
+        Some(node) => node.push_value(out),
+        None => out.push_str("none"),
+    }
+}
+
+/// Parses a node id, or `none`: `node_1` gives `Some(Some(node))`, `none` gives `Some(None)`, and an error `None`.
 fn parse_optional_node(text: &str) -> Option<Option<NodeId>> {
     if text == "none" {
         return Some(None);

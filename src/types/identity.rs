@@ -14,15 +14,22 @@ use crate::text::str_enum;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disk {
     pub id: DiskId,
-    /// The entry that readmitted the node with this disk, or zero if the node was never readmitted. The node has
-    /// forgotten its earlier votes, so a vote counts only if its term is greater than the term of this entry.
+    /// The entry that readmitted the node with this disk, or [`EntryId::ZERO`] if the node was never readmitted. The
+    /// node has forgotten its earlier votes, so its vote counts only in terms after the term of this entry.
     pub since: EntryId,
+}
+
+impl Disk {
+    pub(crate) fn was_readmitted(&self) -> bool {
+        self.since > EntryId::ZERO
+    }
 }
 
 /// The cluster id and the registered disks. Like the state machine, they are derived from the committed entries.
 ///
-/// A log in version 1 of the on-disk format registers no disks until an upgraded node becomes leader. Until then,
-/// `disks` also contains the disks that peers have announced in their hellos.
+/// There is one exception. Version 1 of the on-disk format had no cluster id and no registration entries, and each node
+/// just stored the disks that it had seen in hellos. After an upgrade, `disks` holds these *provisional* disks until
+/// the first registration is committed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
     pub cluster: Option<ClusterId>,
@@ -35,6 +42,7 @@ impl Identity {
         match &entry.command {
             Command::Names(registration) => {
                 self.set_cluster_if_unknown(registration.cluster);
+                // A node that already has a disk keeps it. Only a readmission replaces one.
                 for (node, id) in &registration.disks {
                     self.disks.entry(*node).or_insert(Disk { id: *id, since: EntryId::ZERO });
                 }
@@ -48,7 +56,8 @@ impl Identity {
         }
     }
 
-    /// Merges this identity with one derived from another prefix of the same log. The longer prefix wins.
+    /// Merges this identity with one from an earlier or later point of the same log, such as that of a leader's
+    /// snapshot. For each node, the disk with the later readmission wins.
     pub fn merged(&self, other: &Identity) -> Identity {
         let mut merged = self.clone();
         merged.set_cluster_if_unknown(other.cluster);
@@ -65,23 +74,24 @@ impl Identity {
         merged
     }
 
-    /// Sets the cluster id if it is still unknown. Also drops the provisional disks learned from hellos, because the
-    /// same entry registers the disks. Readmitted disks are kept.
+    /// Sets the cluster id if it is still unknown. The id comes with the first registration, so this also drops the
+    /// provisional disks. A readmitted disk is not provisional, because it comes from an entry.
     fn set_cluster_if_unknown(&mut self, cluster: Option<ClusterId>) {
         if self.cluster.is_none() && cluster.is_some() {
             self.cluster = cluster;
-            self.disks.retain(|_, disk| disk.since > EntryId::ZERO);
+            self.disks.retain(|_, disk| disk.was_readmitted());
         }
     }
 
-    /// Returns the entry that last readmitted the node, or zero.
+    /// Returns the entry that last readmitted the node, or [`EntryId::ZERO`], which is lower than any entry's id.
     pub fn last_readmission(&self, node: NodeId) -> EntryId {
         self.disks.get(&node).map_or(EntryId::ZERO, |disk| disk.since)
     }
 }
 
+// Defines `enum Distrust`. Its `name()` and `Display` give the string next to each variant.
 str_enum! {
-    /// The reason why a node is not trusted. Each variant's string appears in `status`.
+    /// The reason why the answer to a `status` request lists a node as not trusted.
     Distrust:
     /// No committed entry has registered the node's disk yet. Its messages are accepted, but `status` lists the node
     /// because the loss of this disk would go undetected.
@@ -110,7 +120,8 @@ pub struct Hello {
 }
 
 impl Hello {
-    /// Returns an error message if the sender belongs to a different cluster than `local`.
+    /// Returns an error message if the sender of this hello belongs to a different cluster than `local`, the receiver.
+    /// Returns `None` if the ids are equal, or if either is unknown.
     pub fn cluster_mismatch(&self, local: &Hello) -> Option<String> {
         let theirs = self.cluster?;
         let ours = local.cluster?;

@@ -1,4 +1,6 @@
-//! Identifiers for terms, log entries, nodes, disks, clusters and client sessions.
+//! Identifiers for terms, log entries, nodes, data directories (*disks*), clusters and client sessions.
+//!
+//! A § refers to the Raft paper, and "thesis" to Ongaro's dissertation.
 
 use std::fmt;
 
@@ -47,6 +49,7 @@ impl fmt::Display for ClusterId {
 /// as up-to-date" comparison of §5.4.1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryId {
+    // `term` must come first, because the derived `Ord` compares the fields in this order.
     pub term: Term,
     pub index: Index,
 }
@@ -55,6 +58,7 @@ impl EntryId {
     /// The position before the first entry, at which all logs match.
     pub const ZERO: EntryId = EntryId { term: 0, index: 0 };
 
+    /// Takes the index first, as in `index@term`.
     pub fn new(index: Index, term: Term) -> EntryId {
         EntryId { term, index }
     }
@@ -66,13 +70,15 @@ impl fmt::Display for EntryId {
     }
 }
 
-/// The id of a client session, which lets the state machine detect retried requests (thesis §6.3). Displayed as a log
-/// index and a nonce, for example `17-9f3a01c2d4e5f607`.
+/// The id of a client session, which lets the state machine detect retried requests (thesis §6.3). Displayed as
+/// `born-nonce`, for example `17-9f3a01c2d4e5f607`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId {
     /// A log index that was already committed when the session was created. All entries of the session come after it.
-    /// The state machine uses it to tell a new session from an evicted one, so opening a session needs no log entry
-    /// (see store/sessions.rs).
+    ///
+    /// The state machine evicts old sessions, and uses `born` to tell a new session from an evicted one. If no evicted
+    /// session was used after index 50, an unknown session with `born` 60 must be new. One with `born` 40 may have been
+    /// evicted, and is rejected (`store/sessions.rs`).
     pub born: Index,
     /// A random number that distinguishes sessions with the same `born`.
     pub nonce: u64,

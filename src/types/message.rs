@@ -5,6 +5,8 @@
 //!
 //! Some extensions deal with lost data. Each data directory has a random id, its [`DiskId`], which the log records. A
 //! node that returns with a different disk id is ignored until a log entry *readmits* it with that id.
+//!
+//! An [`EntryId`] is the index and the term of an entry, so it stands for two of the paper's arguments.
 
 use std::sync::Arc;
 
@@ -14,8 +16,8 @@ use super::record::SnapshotMeta;
 
 /// The maximum number of entries in one AppendEntries. The decoder rejects more.
 pub const MAX_APPEND_ENTRIES: usize = 512;
-/// The maximum encoded size of the entries in one AppendEntries. A single entry always fits, even 64 KiB of text in
-/// which every byte needs a six-byte escape.
+/// The maximum encoded size of the entries in one AppendEntries. A single entry always fits: its text has at most
+/// 64 KiB, and escaping turns one byte into at most six.
 pub const MAX_APPEND_BYTES: usize = 512 * 1024;
 /// The maximum size of the snapshot chunk in one InstallSnapshot. Encoding at most doubles it, because the strings in a
 /// snapshot are already escaped.
@@ -24,63 +26,19 @@ pub const CHUNK_BYTES: usize = 256 * 1024;
 /// A message from one node to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The sender's current term, even in a pre-vote: the `term` argument or result of every RPC. The receiver checks
-    /// it in one place, before it handles the body (§5.1).
+    /// The sender's current term: the `term` argument or result of every RPC. The receiver checks it in one place,
+    /// before it handles the body (§5.1).
     pub term: Term,
     /// The remaining arguments or results.
     pub body: Body,
-}
-
-impl Message {
-    /// Returns the term of the newest entry that the sender must have, judging by this message, or 0 if unknown. For a
-    /// leader this is its current term, because a leader starts its term by appending an entry.
-    pub fn proven_log_term(&self) -> Term {
-        match self.body.kind() {
-            Kind::FromLeader => self.term,
-            Kind::FromCandidate { last } => last.term,
-            Kind::Answer | Kind::Notice => 0,
-        }
-    }
-
-    /// Returns a copy without the log checksum (`sum`) of an AppendEntries, as older versions would send it.
-    pub fn without_sum(&self) -> Message {
-        let mut message = self.clone();
-        if let Body::AppendEntries { sum, .. } = &mut message.body {
-            *sum = None;
-        }
-        message
-    }
-
-    /// Returns the approximate size of the message in memory, in bytes.
-    pub fn weight(&self) -> usize {
-        let payload_bytes = match &self.body {
-            Body::AppendEntries { entries, .. } => entries.iter().map(|entry| entry.command.weight()).sum(),
-            Body::InstallSnapshot { data, .. } => data.len(),
-            _ => 0,
-        };
-        size_of::<Message>() + payload_bytes
-    }
-}
-
-/// Classifies a message as a request, a reply or a notification.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// A request from the leader of the term to a follower: AppendEntries or InstallSnapshot.
-    FromLeader,
-    /// A request for a vote or pre-vote. `last` is the candidate's last log entry.
-    FromCandidate { last: EntryId },
-    /// A reply to a request, or the keep-alive [`Body::Receiving`].
-    Answer,
-    /// A notification, which needs no reply.
-    Notice,
 }
 
 /// The arguments or results of an RPC, except for the term, which is [`Message::term`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body {
     /// Extension (thesis §9.6): asks whether the receiver would vote for the sender in the next term. The fields are
-    /// those of [`Body::RequestVote`]. A pre-vote increments no term and records no vote, but a receiver with an older
-    /// term adopts the sender's, as with any message.
+    /// those of [`Body::RequestVote`]. A pre-vote increments no term and records no vote. It carries the sender's
+    /// current term, which a receiver with an older term adopts, as with any message.
     PreVote { last: EntryId, voter: Option<DiskId> },
     /// Extension (thesis §9.6): the reply to [`Body::PreVote`]. `granted` corresponds to `voteGranted`.
     PreVoteReply { granted: bool },
@@ -94,13 +52,13 @@ pub enum Body {
     RequestVoteReply { granted: bool },
     /// AppendEntries arguments (Figure 2, §5.3).
     ///
-    /// - `prev`: `prevLogIndex` and `prevLogTerm`. As an extension, term 0 with a nonzero index means that the leader
-    ///   has no entry at that index. A leader sends this if the follower's snapshot ends beyond the leader's log.
+    /// - `prev`: `prevLogIndex` and `prevLogTerm`. Extension: if a follower's snapshot ends at index 9, but the
+    ///   leader's log ends earlier, the leader sends index 9 with term 0, which means "I have no entry there".
     /// - `commit`: `leaderCommit`.
     /// - `entries`: `entries[]`.
     /// - `heartbeat` (extension): set if the heartbeat timer triggered the message, so that the receiver can log it.
-    /// - `round` (extension, thesis §6.4): numbers the leader's attempts to confirm its leadership. The reply echoes
-    ///   it, so that a reply to an older message cannot confirm a read.
+    /// - `round` (extension, thesis §6.4): a counter that the reply echoes. Before it serves a read, the leader needs
+    ///   replies to messages that it sent after the read arrived, and it recognizes them by their round.
     /// - `sum` (extension): the checksum of the leader's log up to and including `prev`. Older versions omit it.
     AppendEntries { prev: EntryId, commit: Index, heartbeat: bool, round: u64, entries: Vec<Entry>, sum: Option<u32> },
     /// AppendEntries results with `success` = true (Figure 2).
@@ -109,8 +67,8 @@ pub enum Body {
     ///   disk. The leader uses it for `matchIndex`.
     /// - `round` (extension): echoed from the request.
     Matched { index: Index, round: u64 },
-    /// AppendEntries results with `success` = false (Figure 2): the follower lacks the entry `prev`, or has compacted
-    /// it.
+    /// AppendEntries results with `success` = false (Figure 2): the follower lacks the entry `prev`, or has replaced it
+    /// with a snapshot.
     ///
     /// - `prev`, `round` (extensions): echoed from the request.
     /// - `conflict` (the optimization at the end of §5.3): a hint for the leader's `nextIndex`.
@@ -121,7 +79,8 @@ pub enum Body {
     /// - `offset`: `offset`, in bytes.
     /// - `data`: `data[]`, a chunk of the snapshot's text. There is no `done`: the last chunk ends at `meta.bytes`.
     InstallSnapshot { meta: SnapshotMeta, offset: u64, data: Arc<str> },
-    /// InstallSnapshot results: the follower's progress. Figure 13 has only the term, so all fields are extensions.
+    /// InstallSnapshot results: how much of the snapshot the follower has taken in. Figure 13 has only the term, so all
+    /// fields are extensions.
     ///
     /// - `last`, `crc`: the snapshot's last entry and CRC-32, which identify it.
     /// - `through`: how many bytes of the snapshot the follower has stored so far.
@@ -129,38 +88,16 @@ pub enum Body {
     /// Extension: a keep-alive from a follower that is still receiving a long message from its leader.
     Receiving,
     /// The reply to an AppendEntries or InstallSnapshot whose `term` < `currentTerm` (step 1 in Figure 2 and
-    /// Figure 13). It echoes no round or index. The stale leader may have been elected again in the new term, and would
-    /// then mistake the old values for current ones.
+    /// Figure 13). Unlike `Rejected`, it echoes nothing. By the time it arrives, the stale leader may have been elected
+    /// again in the new term, and would mistake an echo of its old request for the reply to a current one.
     TermIsOver,
-    /// Extension: tells the receiver that it is being ignored. `disk` is the disk id that the sender expects of it.
+    /// Extension: tells a node that the sender ignores it. `disk` is the disk id that the sender expects the node to
+    /// have, and shows the node the reason:
     ///
-    /// - If the receiver has a different disk id, it has lost its data, and the sender ignores its messages.
-    /// - If the receiver has this disk id, its log conflicts with entries that the sender has committed. The sender
-    ///   accepts no entries from it.
+    /// - If the node has another disk id, it has lost its data. The sender ignores all its messages.
+    /// - If the node has this disk id, it is a leader whose log conflicts with the sender's committed entries. The
+    ///   sender accepts no entries from it.
     Refused { disk: DiskId },
-}
-
-/// An instruction to send a snapshot chunk to a follower. The owner of the snapshot file turns it into an
-/// InstallSnapshot for `term`, with at most `bytes` bytes starting at `offset`, cut at a character boundary.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SendChunk {
-    pub to: NodeId,
-    pub term: Term,
-    pub meta: SnapshotMeta,
-    pub offset: u64,
-    pub bytes: usize,
-}
-
-/// An instruction to store a snapshot chunk received from the leader (Figure 13, steps 2 and 3).
-///
-/// The caller appends `data` to the part of the snapshot that is already stored, or starts a new snapshot if `offset`
-/// is 0. It then passes `Input::ChunkStored` to the algorithm, or after the last chunk `Input::SnapshotStored` or
-/// `Input::SnapshotBroken`. It may do all this asynchronously.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoreChunk {
-    pub meta: SnapshotMeta,
-    pub offset: u64,
-    pub data: Arc<str>,
 }
 
 /// Describes how a follower's log differs from the leader's at `prev`, so that the leader can back up `nextIndex` by
@@ -186,6 +123,19 @@ impl Conflict {
     }
 }
 
+/// Classifies a message as a request, a reply or a notification.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// A request from the leader of the term to a follower: AppendEntries or InstallSnapshot.
+    FromLeader,
+    /// A request for a vote or pre-vote. `last` is the candidate's last log entry.
+    FromCandidate { last: EntryId },
+    /// A reply to a request, or the keep-alive [`Body::Receiving`].
+    Answer,
+    /// A notification, which needs no reply.
+    Notice,
+}
+
 impl Body {
     pub fn kind(&self) -> Kind {
         use Body::*;
@@ -197,4 +147,59 @@ impl Body {
             Refused { .. } => Kind::Notice,
         }
     }
+}
+
+impl Message {
+    /// Returns a lower bound on the term of the sender's last entry, judging by this message alone.
+    pub fn proven_log_term(&self) -> Term {
+        match self.body.kind() {
+            // A leader starts its term by appending an entry.
+            Kind::FromLeader => self.term,
+            Kind::FromCandidate { last } => last.term,
+            // These prove nothing about the sender's log.
+            Kind::Answer | Kind::Notice => 0,
+        }
+    }
+
+    /// Returns a copy without the log checksum (`sum`) of an AppendEntries, as older versions would send it.
+    pub fn without_sum(&self) -> Message {
+        let mut message = self.clone();
+        if let Body::AppendEntries { sum, .. } = &mut message.body {
+            *sum = None;
+        }
+        message
+    }
+
+    /// Returns the approximate size of the message in memory, in bytes.
+    pub fn weight(&self) -> usize {
+        let payload_bytes = match &self.body {
+            Body::AppendEntries { entries, .. } => entries.iter().map(|entry| entry.command.weight()).sum(),
+            Body::InstallSnapshot { data, .. } => data.len(),
+            _ => 0,
+        };
+        size_of::<Message>() + payload_bytes
+    }
+}
+
+/// The algorithm's instruction to send a snapshot chunk to a follower. The algorithm does no I/O, so its caller reads
+/// at most `bytes` bytes at `offset`, cuts them at a character boundary, and sends an InstallSnapshot for `term`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SendChunk {
+    pub to: NodeId,
+    pub term: Term,
+    pub meta: SnapshotMeta,
+    pub offset: u64,
+    pub bytes: usize,
+}
+
+/// The algorithm's instruction to store a snapshot chunk received from the leader (Figure 13, steps 2 and 3).
+///
+/// The caller appends `data` to the part of the snapshot that is already stored, or starts a new snapshot if `offset`
+/// is 0. It then passes `Input::ChunkStored` to the algorithm, or after the last chunk `Input::SnapshotStored` or
+/// `Input::SnapshotBroken`. It may do all this asynchronously.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoreChunk {
+    pub meta: SnapshotMeta,
+    pub offset: u64,
+    pub data: Arc<str>,
 }

@@ -1,6 +1,9 @@
 //! A node's persistent state (Figure 2), and the records in which the write-ahead log (WAL) stores it.
 //!
-//! A `sum` is the running checksum of the Raft log's entries, with which two nodes can compare their logs.
+//! The WAL is a series of files to which records are only ever appended. Even the removal of entries is a record.
+//!
+//! Entry ids are written `index@term`. A `sum` is the checksum of all entries of the Raft log up to some index, with
+//! which two nodes can compare their logs.
 
 use super::command::Entry;
 use super::identity::Identity;
@@ -16,13 +19,13 @@ pub enum Record {
     Entry(Entry),
     /// Removes the entries from index `from` onward, because they conflict with the leader's (§5.3).
     Truncate { from: Index },
-    /// Replaces [`Persistent::identity`].
+    /// Replaces the *identity*: the cluster id, and the id of each node's data directory.
     Identity(Identity),
-    /// The first record of a new WAL file. The file continues the Raft log after entry `id`, where a snapshot ends, and
-    /// `sum` is the running checksum up to that entry.
+    /// The first record of a new WAL file. The file continues the Raft log after entry `id`, and `sum` is the checksum
+    /// up to that entry.
     ///
-    /// The older files will be deleted. The term, the vote, the identity and the entries after `id` are therefore
-    /// written again, directly after this record and in the same write.
+    /// A snapshot that ends at `id` can then replace the older files. So that nothing else is lost with them, the term,
+    /// the vote, the identity and the entries after `id` are written again, in the same write as this record.
     Base { id: EntryId, sum: u32 },
 }
 
@@ -115,6 +118,7 @@ impl Persistent {
     }
 
     fn apply_entry(&mut self, entry: Entry) -> Result<(), String> {
+        // An entry must directly follow the last one. Terms in a log never decrease, or exceed the current term.
         let last = self.last();
         let next_index = last.index + 1;
         let allowed_terms = last.term..=self.current_term;
@@ -129,7 +133,8 @@ impl Persistent {
     fn apply_truncate(&mut self, from: Index) -> Result<(), String> {
         let base = self.base.index;
         let last = self.last().index;
-        if from <= base || from > last {
+        let is_in_log = base < from && from <= last;
+        if !is_in_log {
             return Err(format!("cut from {from}, but the log goes from {base} to {last}"));
         }
 
@@ -139,6 +144,7 @@ impl Persistent {
     }
 
     fn apply_identity(&mut self, identity: Identity) -> Result<(), String> {
+        // Once set, the cluster id never changes.
         if let (Some(old_id), Some(new_id)) = (self.identity.cluster, identity.cluster)
             && old_id != new_id
         {
@@ -151,18 +157,20 @@ impl Persistent {
 
     fn apply_base(&mut self, id: EntryId, sum: u32) -> Result<(), String> {
         if self.has(id) {
-            // Drop the entries after `id`, because the next records repeat them. Keep the entries up to `id`, because
-            // the node may have crashed before it finished writing the snapshot.
+            // Example: the log has entries 1 to 9, and `id` is at index 6. Drop 7 to 9, because the next records repeat
+            // them. Keep 1 to 6, because the node may have crashed before it finished writing their snapshot.
             let kept_count = self.count_through(id.index);
             self.entries.truncate(kept_count);
             return Ok(());
         }
 
+        // A snapshot never moves backward, and the entry at which it ends never changes.
         if id.index <= self.base.index {
             return Err(format!("a log that begins after {id}, after one that began after {}", self.base));
         }
 
-        // The log does not contain `id`, so the snapshot replaces the whole log.
+        // The log does not contain `id`, so the snapshot replaces the whole log. Either the older files are already
+        // deleted, or the snapshot came from a leader.
         self.entries.clear();
         self.base = id;
         self.base_sum = sum;

@@ -2,8 +2,10 @@
 
 use crate::text::str_enum;
 
+// Defines `enum Role`. Its `name()` and `Display` give the string next to each variant.
 str_enum! {
-    /// A node's current role (§5.1; thesis §9.6 for the pre-candidate), with its name in messages and in `status`.
+    /// A node's current role (§5.1). The pre-candidate is an extension (Ongaro's thesis, §9.6): it asks whether the
+    /// others would vote for it, before it increments its term and becomes a candidate.
     Role:
     Follower "follower",
     PreCandidate "pre-candidate",
@@ -12,7 +14,7 @@ str_enum! {
 }
 
 impl Role {
-    /// Returns the label for the ROLE column of the log output.
+    /// Returns the label for the role column of the lines that a node prints.
     pub fn column(self) -> &'static str {
         match self {
             Role::Follower => "FOLLOWER",

@@ -1,4 +1,10 @@
 //! The running checksum (`sum`) of a log, with which nodes and tools compare logs.
+//!
+//! It is the CRC-32 of the index, term and content of all entries so far. If two logs have the same checksum at an
+//! index, they almost certainly match up to that index.
+//!
+//! A tool must be able to compute the checksum from a node's printed output. It therefore covers only what is
+//! printed. For example, [`Command::Names`] is printed as a no-op, so its payload is not covered.
 
 use super::command::{Command, Entry};
 use super::ids::EntryId;
@@ -8,18 +14,15 @@ use crate::text::checksum::crc32;
 #[derive(Clone, Copy, Debug)]
 pub enum Content<'a> {
     Noop,
-    /// The string of a [`Command::Append`].
+    /// The string that a client has appended with [`Command::Append`], without quotes.
     Text(&'a str),
-    /// Any other command, formatted as text, such as `put "a" "cat"` (see [`Command::display_text`]).
+    /// Any other command in its printed form, such as `put "a" "cat"` (see [`Command::display_text`]).
     Words(&'a str),
 }
 
 /// Extends the running checksum `sum` by one entry, and returns the new checksum.
-///
-/// The checksum is the CRC-32 of the index, term and content of all entries so far, so logs with the same checksum at
-/// an index match up to that index. It must also be computable from a node's printed output. That output omits the disk
-/// ids that a no-op may carry ([`Command::Names`]), so the checksum omits them too.
 pub fn chain(sum: u32, id: EntryId, content: Content) -> u32 {
+    // The kind keeps an appended string from having the same checksum as a command that is spelled the same.
     let (kind_byte, text) = match content {
         Content::Noop => (0, ""),
         Content::Text(text) => (1, text),
@@ -43,7 +46,8 @@ pub fn chain_entry(sum: u32, entry: &Entry) -> u32 {
         Command::Append { text, .. } => chain(sum, entry.id, Content::Text(text)),
         Command::Write { write, .. } => {
             let mut text = format!("{} ", write.kind.name());
-            // Entries from the first release keep their legacy quoting here, so that their checksum never changes.
+            // This equals `display_text`, except for an entry from the first release, which escaped fewer characters.
+            // Such an entry keeps its old quoting here, so that its checksum never changes.
             write.push_strings(&mut text);
             chain(sum, entry.id, Content::Words(&text))
         }
