@@ -5,25 +5,32 @@
 //! twice in one term, or help a majority to lose committed entries (rethinkdb #5289).
 //!
 //! **Registration.** Each data directory (a *disk*) has a random id. A node presents this id in its *hello*, the
-//! handshake line of each connection. The ids are replicated through the log, like a configuration (thesis §4.1). If a
-//! new leader knows of unregistered disks, it starts its term with an entry that registers them (`Command::Names`)
-//! instead of a plain no-op. From then on, a node is trusted only if it presents its registered disk. Messages from an
-//! untrusted process change no persistent state. The process is sent a *refusal* that names the registered disk, and is
-//! forgotten when its connection closes.
+//! handshake line of each connection. The ids are replicated through the log, like a configuration (thesis §4.1): the
+//! leader appends an entry that *registers* them (`Command::Names`). The first such entry also gives the cluster an id.
+//! From then on, a node is trusted only if it presents its registered disk. Messages from an untrusted node change no
+//! persistent state, and are answered with a *refusal* that names the registered disk.
 //!
-//! **Readmission.** A Readmit entry registers a new disk in place of a lost one. It must be committed by a majority of
-//! the cluster without the affected node. The lost data then no longer matters: each node of that majority has all
-//! earlier entries, and no candidate that lacks the Readmit can win.
+//! **Readmission.** On an operator's request, the leader appends a *Readmit* entry, which registers a new disk in place
+//! of a lost one. It must be committed by a majority of the cluster without the affected node. The lost data then no
+//! longer matters: each node of that majority has all earlier entries, and no candidate that lacks the Readmit can win.
 //!
-//! Until it knows that the Readmit is committed, a node that has it trusts neither the new disk nor the old one (the
-//! old one might still be restored). After that, the new disk is trusted, but its votes count only in later
-//! terms. A disk's `since` field is the id of its Readmit entry, or zero if there is none.
+//! # Example
 //!
-//! Like the `raft` module that calls it, this module does no I/O.
+//! Entry ids are written `index@term`.
+//!
+//! 1. Entry 1@1 registers disk A for node_3.
+//! 2. node_3 loses its data, and restarts with disk B. Its peers ignore it, and send it refusals that name A.
+//! 3. The leader appends the Readmit 7@2 for B. While that entry is *pending*, that is, not known to be committed, a
+//!    node that has it trusts neither B nor A (which might still be restored).
+//! 4. 7@2 is committed. B is now the registered disk, and its field `since` is 7@2. node_3 is trusted again, but may
+//!    vote only from term 3 on, because it may have voted with A in term 2.
+//!
+//! `raft/extensions/trust.rs` calls this module, and acts on its decisions. Neither does any I/O.
 
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::event::Reason;
 use crate::types::message::{Body, Message};
@@ -32,11 +39,11 @@ use crate::types::{
 };
 pub use rules::TrustRules;
 
-/// The committed and uncommitted log entries that register disks or readmit a node. Excludes compacted entries. The log
-/// keeps them, and passes them to the methods of [`Trust`] as `disk_entries`.
+/// The log entries that register disks or readmit a node, whether committed or not, but without the compacted ones. The
+/// log keeps this map, and the methods of [`Trust`] get it as `disk_entries`.
 pub type DiskEntries = BTreeMap<Index, Entry>;
 
-/// Stands for the term of a node's newest entry if no message shows it.
+/// Stands for the term of a peer's newest entry if no message shows that term. It is lower than any entry's term.
 const UNKNOWN_LOG_TERM: Term = 0;
 
 /// One node's view of which disks are trusted, including its own.
@@ -44,6 +51,7 @@ const UNKNOWN_LOG_TERM: Term = 0;
 pub struct Trust {
     /// This node's initial hello, without the cluster id and readmission that it learns from the log.
     local: Hello,
+    /// A few decisions that tests can replace with buggy ones.
     rules: &'static dyn TrustRules,
     /// The cluster id and the registered disks, according to the committed entries. This is persistent state.
     identity: Identity,
@@ -51,7 +59,7 @@ pub struct Trust {
     untrusted: BTreeMap<NodeId, Hello>,
     /// The connected peers that do not trust this node.
     refused_by: BTreeSet<NodeId>,
-    /// The latest hello of each trusted peer. Replies are sent only to the process that sent this hello.
+    /// For each peer, the last hello with which it was trusted. It is kept even if the peer becomes untrusted.
     last_hello: BTreeMap<NodeId, Hello>,
     /// The path of this node's data directory, for error messages. A simulated node has none.
     pub(crate) data_dir: Option<String>,
@@ -62,10 +70,10 @@ pub struct Trust {
 pub enum SenderTrust {
     /// The sender is trusted.
     Trusted,
-    /// The sender is trusted, and replaces an earlier process of that node. Replies to the earlier one must be dropped.
+    /// The sender is trusted, but with another disk than before. Queued replies to its old process must be dropped.
     Replaced,
-    /// The sender is not trusted. The caller logs the error message `complaint`, if any. If `refuse` is set, the caller
-    /// also sends a refusal with that disk id, which is the one registered for the sender.
+    /// The sender is not trusted. `complaint` is an error message to log. `refuse` is the sender's registered disk, if
+    /// the caller must send a refusal.
     Untrusted { complaint: Option<String>, refuse: Option<DiskId> },
 }
 
@@ -76,7 +84,7 @@ pub enum Readmission {
     With(DiskId),
     /// This node is not the leader, so the client must be redirected.
     AskLeader,
-    /// There is nothing to do, because the node's messages are not being refused: it is trusted, or not connected.
+    /// There is nothing to do, because the node to readmit is already trusted, or is not connected.
     NotRefused,
     /// The node cannot be readmitted, for the given reason.
     Cannot(String),
@@ -97,7 +105,7 @@ impl Trust {
 
     /// Returns the hello that this node sends as the first line of each connection.
     pub fn hello(&self) -> Hello {
-        // The registration of this node's disk also says when it was readmitted.
+        // If the current disk is the registered one, use the registration, because it also has the right `since`.
         let disk = match self.identity.disks.get(&self.local.node) {
             Some(registered) if registered.id == self.local.disk.id => *registered,
             _ => self.local.disk,
@@ -115,13 +123,55 @@ impl Trust {
         self.last_hello.get(&peer).map(|hello| hello.disk.id)
     }
 
-    /// Returns the peer's disk for display, or `None` if the peer is not currently trusted. Untrusted disks are
-    /// displayed only in error messages.
+    /// Like [`Trust::last_trusted_disk_of`], but returns `None` while the peer is untrusted. The result is for display.
     pub fn trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
         if self.untrusted.contains_key(&peer) {
             return None;
         }
         self.last_trusted_disk_of(peer)
+    }
+
+    /// The central decision: returns why the sender of `hello` is not trusted, or `None` if it is. `log_term` is the
+    /// term of the newest entry that the sender is known to have.
+    fn distrust_reason(&self, hello: &Hello, log_term: Term, disk_entries: &DiskEntries) -> Option<Distrust> {
+        // A node from another cluster can be recognized once both sides have committed a cluster id.
+        if let (Some(theirs), Some(ours)) = (hello.cluster, self.identity.cluster)
+            && theirs != ours
+        {
+            return Some(Distrust::OtherCluster);
+        }
+
+        // The last Readmit of the sender that is committed, according to the sender. This node may not know of that
+        // commit yet. A sender without a cluster id has no committed entries, so it can claim none.
+        let claimed_readmit = if hello.cluster.is_some() { hello.disk.since } else { EntryId::ZERO };
+
+        // While a Readmit for the sender is pending, the sender is ignored, unless it shows what became of that entry.
+        if let Some(pending_readmit) = self.pending_readmit_id(hello.node, disk_entries) {
+            let is_committed = claimed_readmit >= pending_readmit;
+
+            // Example: this node appends the Readmit 7@2 for node_3, and crashes before sending it. node_3 gets its old
+            // disk back, and becomes leader in term 3. Its log cannot hold a pending 7@2, or node_3 would distrust
+            // itself, so 7@2 was not committed. This node must accept node_3's entries, or it would keep 7@2 forever.
+            let is_abandoned = log_term > pending_readmit.term;
+
+            if !is_committed && !is_abandoned {
+                return Some(Distrust::BeingReadmitted);
+            }
+        }
+
+        // Trust a sender that knows of a newer readmission, because the disk that this node expects is then outdated.
+        if claimed_readmit > self.identity.last_readmission(hello.node) {
+            return None;
+        }
+
+        // Any disk is trusted until one is registered: `?` then returns `None`.
+        let registered_disk = self.registered_disk(hello.node, disk_entries)?;
+        if self.rules.is_right_disk(registered_disk, hello.disk.id) { None } else { Some(Distrust::OtherDisk) }
+    }
+
+    /// Returns why this node's own disk is not trusted according to its log, or `None` if it is.
+    fn self_distrust_reason(&self, disk_entries: &DiskEntries) -> Option<Distrust> {
+        self.distrust_reason(&self.hello(), UNKNOWN_LOG_TERM, disk_entries)
     }
 
     /// Checks whether the sender of a message is trusted, and records its hello. `message` is `None` if only the hello
@@ -133,16 +183,16 @@ impl Trust {
         };
         self.untrusted.insert(from.node, *from);
 
-        // This state is temporary, and no error.
+        // A pending Readmit is no error, so the sender is ignored silently.
         if reason == Distrust::BeingReadmitted {
             return SenderTrust::Untrusted { complaint: None, refuse: None };
         }
 
         // Never answer a refusal with a refusal, or two nodes could exchange them forever.
         let is_refusal = message.is_some_and(|message| matches!(message.body, Body::Refused { .. }));
-        let refuse = if is_refusal { None } else { self.registered_disk(from.node, disk_entries) };
+        let expected_disk = if is_refusal { None } else { self.registered_disk(from.node, disk_entries) };
         let error = self.untrusted_error(from, reason, disk_entries);
-        SenderTrust::Untrusted { complaint: Some(error), refuse }
+        SenderTrust::Untrusted { complaint: Some(error), refuse: expected_disk }
     }
 
     fn record_trusted_sender(&mut self, hello: &Hello) -> SenderTrust {
@@ -150,13 +200,14 @@ impl Trust {
         self.untrusted.remove(&node);
 
         match self.last_hello.get(&node) {
+            // The peer has another disk than before. A refusal by its old process no longer counts.
             Some(previous) if previous.disk.id != hello.disk.id => {
                 self.last_hello.insert(node, *hello);
                 self.refused_by.remove(&node);
                 SenderTrust::Replaced
             }
-            // A peer has two connections, so its hello from before a readmission may arrive after the new one. Keep the
-            // newer hello.
+            // This hello is outdated. Two nodes have two connections, one in each direction, so a hello from before the
+            // peer learned of its readmission may arrive after a newer one.
             Some(previous) if previous.disk.since > hello.disk.since => SenderTrust::Trusted,
             _ => {
                 self.last_hello.insert(node, *hello);
@@ -172,15 +223,23 @@ impl Trust {
         self.refused_by.remove(&peer);
     }
 
-    /// Handles a refusal from `peer`, which expects this node to have `disk`. Returns `None` if the refusal is ignored.
-    /// Otherwise returns the message to log, and whether this node must stop voting and starting elections.
+    /// Handles a refusal from `peer`, which expects this node to have `expected_disk`. Returns `None` if the refusal is
+    /// ignored. Otherwise returns the message to log, and whether this node must stop voting and starting elections.
     ///
-    /// Only a node that has no cluster id yet must stop. If it did not, two nodes that have lost their disks could form
-    /// a new cluster next to the old one.
-    pub fn on_refusal(&mut self, peer: NodeId, disk: DiskId, disk_entries: &DiskEntries) -> Option<(String, bool)> {
+    /// Only a node that has no cluster id yet must stop. Without this rule, two of three nodes that have lost their
+    /// disks could elect one of themselves, and form a new cluster next to the old one.
+    pub fn on_refusal(
+        &mut self,
+        peer: NodeId,
+        expected_disk: DiskId,
+        disk_entries: &DiskEntries,
+    ) -> Option<(String, bool)> {
         let node = self.local.node;
         let local_disk = self.local.disk.id;
-        if disk == local_disk || self.self_distrust_reason(disk_entries).is_some() {
+
+        // A refusal that names the right disk is about conflicting logs (`raft/extensions/divergence.rs`). And if this
+        // node's own log already distrusts its disk, the refusal is nothing new.
+        if expected_disk == local_disk || self.self_distrust_reason(disk_entries).is_some() {
             return None;
         }
         self.refused_by.insert(peer);
@@ -192,17 +251,17 @@ impl Trust {
                 None => String::new(),
             };
             format!(
-                "{peer} expects this node to have disk {disk}, but it has disk {local_disk}{location}, so it neither \
-                 votes nor starts elections; help: restore its old data directory or, if a majority still has its \
-                 disks, run `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
+                "{peer} expects this node to have disk {expected_disk}, but it has disk {local_disk}{location}, so it \
+                 neither votes nor starts elections; help: restore its old data directory or, if a majority still has \
+                 its disks, run `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
             )
         } else {
-            format!("{peer} does not trust this node's disk, and expects disk {disk}; this may be temporary")
+            format!("{peer} does not trust this node's disk, and expects disk {expected_disk}; this may be temporary")
         };
         Some((text, must_stop))
     }
 
-    /// Returns true if a peer's refusal stops this node from voting. It does only while the node has no cluster id.
+    /// Returns true if a peer's refusal stops this node from voting, which is the case until it has a cluster id.
     fn believes_refusals(&self) -> bool {
         let knows_cluster = self.identity.cluster.is_some();
         self.rules.believes_refusal(knows_cluster)
@@ -211,16 +270,19 @@ impl Trust {
     /// Checks whether this node may vote in `term`, for itself or for another node. A node that has lost its disk does
     /// not know which votes it has already cast, so it may vote only in terms after its readmission.
     pub fn may_vote_in(&self, term: Term, disk_entries: &DiskEntries) -> Result<(), Reason> {
+        // This node's own log distrusts its disk.
         if self.self_distrust_reason(disk_entries).is_some() {
             return Err(Reason::OtherDisk);
         }
 
+        // A peer has refused this node, and this node has no cluster id yet.
         if let Some(peer) = self.refused_by.first()
             && self.believes_refusals()
         {
             return Err(Reason::NewDisk { peer: *peer });
         }
 
+        // For a node that was never readmitted, this is term 0, in which there is no election.
         let readmit_term = self.identity.last_readmission(self.local.node).term;
         if term <= readmit_term {
             return Err(Reason::CameBack { term: readmit_term });
@@ -229,7 +291,7 @@ impl Trust {
     }
 
     /// Returns whether this node's disk is untrusted according to its own log, or was refused by the leader. If there
-    /// is no leader, any peer's refusal counts.
+    /// is no leader, any peer's refusal counts. Such a node must not answer reads from its own, incomplete data.
     pub(crate) fn is_rejected(&self, leader: Option<NodeId>, disk_entries: &DiskEntries) -> bool {
         if self.self_distrust_reason(disk_entries).is_some() {
             return true;
@@ -241,8 +303,8 @@ impl Trust {
         }
     }
 
-    /// Returns whether a vote from this peer counts in `term`. It does not if the peer was readmitted in `term` or
-    /// later.
+    /// Returns whether a vote from the peer `from` counts in `term`: only if the peer was never readmitted, or was
+    /// readmitted in an earlier term.
     ///
     /// This is a redundant safety check. A candidate that knows of a readmission has already reached the term of the
     /// Readmit entry, so its elections are in later terms anyway.
@@ -250,23 +312,23 @@ impl Trust {
         self.identity.last_readmission(from).term < term
     }
 
-    /// Returns the disk with which the peer was readmitted. Returns `None` if the peer was never readmitted, or if its
-    /// vote does not count in `term`.
+    /// Returns the disk with which the peer was readmitted, if that was before `term`. A candidate puts this disk into
+    /// its vote request, so that the peer may vote even before it has received its Readmit entry.
     pub fn readmitted_with(&self, peer: NodeId, term: Term) -> Option<DiskId> {
         let disk = self.identity.disks.get(&peer)?;
-        let was_readmitted = disk.since > EntryId::ZERO;
-        if was_readmitted && self.vote_counts(peer, term) { Some(disk.id) } else { None }
+        if disk.was_readmitted() && self.vote_counts(peer, term) { Some(disk.id) } else { None }
     }
 
-    /// Returns a command that registers all known but unregistered disks, or `None` if there are none. The first such
-    /// command also sets the cluster id.
+    /// Returns the command with which a leader registers the unregistered disks, its own and those that it has seen in
+    /// hellos. Returns `None` if there are none. The first such command also sets the cluster id.
     pub fn disks_to_register(&self, disk_entries: &DiskEntries) -> Option<Command> {
-        // The cluster id may come from an uncommitted entry. That is safe, because a leader's log contains all entries
-        // that were committed in earlier terms.
+        // The cluster id may come from an uncommitted entry. That is safe: a leader's log contains all committed
+        // entries, so no other id can have been committed.
         let cluster = self.cluster(disk_entries);
 
         let mut disks = BTreeMap::new();
-        for hello in self.last_hello.values().chain([&self.local]) {
+        let peers_and_self = self.last_hello.values().chain([&self.local]);
+        for hello in peers_and_self {
             let is_in_other_cluster = hello.cluster.is_some() && hello.cluster != cluster;
             if !is_in_other_cluster && self.registered_disk(hello.node, disk_entries).is_none() {
                 disks.insert(hello.node, hello.disk.id);
@@ -279,25 +341,27 @@ impl Trust {
         if disks.is_empty() {
             return None;
         }
-        Some(Command::Names(Names { cluster: None, disks }.into()))
+        Some(Command::Names(Arc::new(Names { cluster: None, disks })))
     }
 
     /// Returns the command that registers `disks` and creates the cluster. This node's disk id becomes the cluster id.
     fn first_registration(&self, mut disks: BTreeMap<NodeId, DiskId>) -> Command {
-        // With a log from data format 1, the identity also has disks that were only seen in hellos. Register them too.
+        // The first version of the on-disk format had no registration entries. Each node just stored the disks that it
+        // had seen in hellos. After an upgrade, those disks are in `identity`, so register them too.
         for (node, disk) in &self.identity.disks {
-            if disk.since == EntryId::ZERO {
+            if !disk.was_readmitted() {
                 disks.insert(*node, disk.id);
             }
         }
 
         let DiskId(number) = self.local.disk.id;
         let names = Names { cluster: Some(ClusterId(number)), disks };
-        Command::Names(names.into())
+        Command::Names(Arc::new(names))
     }
 
-    /// Decides a client's request to readmit `node` with its new disk. `is_leader` refers to this node.
+    /// Decides an operator's request to readmit `node` with its new disk. `is_leader` refers to this node.
     pub fn decide_readmission(&self, node: NodeId, is_leader: bool, disk_entries: &DiskEntries) -> Readmission {
+        // Any node gives this answer, because without a majority there may be no leader to ask.
         if let Some(error) = self.lost_majority_error(disk_entries) {
             return Readmission::Cannot(format!("cannot readmit {node}: {error}"));
         }
@@ -349,7 +413,7 @@ impl Trust {
             self.refused_by.clear();
         }
 
-        // Judge the untrusted peers again, with the new identity.
+        // Keep only those peers in `untrusted` that the new identity still distrusts.
         for (node, hello) in std::mem::take(&mut self.untrusted) {
             if self.distrust_reason(&hello, UNKNOWN_LOG_TERM, disk_entries).is_some() {
                 self.untrusted.insert(node, hello);
@@ -365,7 +429,8 @@ impl Trust {
         Some(readmitted)
     }
 
-    /// Returns the nodes that this node does not trust, each with the reason.
+    /// Returns the nodes to list as untrusted in the answer to `status`, each with the reason. Besides the peers that
+    /// this node ignores, these are the nodes that are not registered yet, or whose readmission is not complete.
     pub fn untrusted(&self, disk_entries: &DiskEntries) -> Vec<(NodeId, Distrust)> {
         let mut nodes = Vec::new();
         for node in (1..=self.local.size).map(NodeId) {
@@ -388,6 +453,7 @@ impl Trust {
     /// Returns the error message to log about the untrusted sender `from`.
     fn untrusted_error(&self, from: &Hello, reason: Distrust, disk_entries: &DiskEntries) -> String {
         if reason == Distrust::OtherCluster {
+            // The two cluster ids differ, so there always is a message.
             return from.cluster_mismatch(&self.hello()).unwrap_or_default();
         }
 
@@ -437,76 +503,37 @@ impl Trust {
         registrations(disk_entries).find_map(|registration| registration.disks.get(&node).copied())
     }
 
-    /// Returns the node's latest Readmit entry that is not known to be committed.
+    /// Returns the id of the latest pending Readmit for `node`.
     fn pending_readmit_id(&self, node: NodeId, disk_entries: &DiskEntries) -> Option<EntryId> {
         let mut newest_first = disk_entries.values().rev();
-        let entry = newest_first.find(|entry| self.readmit_target(entry) == Some(node))?;
+        let entry = newest_first.find(|entry| self.pending_target(entry) == Some(node))?;
         Some(entry.id)
     }
 
-    /// Returns the node that an uncommitted Readmit entry readmits, if any. As with membership changes (thesis §4.1),
-    /// only one may be in progress. With two nodes excluded, too few might remain to commit either entry.
+    /// Returns the node for which a Readmit is pending, if any. As with membership changes (thesis §4.1), only one may
+    /// be in progress. With two nodes excluded, too few might remain to commit either entry.
     fn pending_readmit_node(&self, disk_entries: &DiskEntries) -> Option<NodeId> {
-        disk_entries.values().find_map(|entry| self.readmit_target(entry))
+        disk_entries.values().find_map(|entry| self.pending_target(entry))
     }
 
-    /// Returns the node that `entry` readmits, if it is a Readmit that is not known to be committed.
-    fn readmit_target(&self, entry: &Entry) -> Option<NodeId> {
+    /// If `entry` is a pending Readmit, returns the node that it readmits. `identity` reflects only committed entries,
+    /// so a Readmit is pending if it is newer than the node's last readmission there.
+    fn pending_target(&self, entry: &Entry) -> Option<NodeId> {
         match entry.command {
             Command::Readmit { node, .. } if entry.id > self.identity.last_readmission(node) => Some(node),
             _ => None,
         }
     }
 
-    /// Returns why this node's own disk is not trusted according to its log, or `None` if it is.
-    fn self_distrust_reason(&self, disk_entries: &DiskEntries) -> Option<Distrust> {
-        self.distrust_reason(&self.hello(), UNKNOWN_LOG_TERM, disk_entries)
-    }
-
-    /// Returns why the sender of `hello` is not trusted, or `None` if it is. `log_term` is the term of the newest entry
-    /// that the sender is known to have.
-    fn distrust_reason(&self, hello: &Hello, log_term: Term, disk_entries: &DiskEntries) -> Option<Distrust> {
-        // Until this node has committed its cluster id, it cannot recognize a node from another cluster.
-        if let (Some(theirs), Some(ours)) = (hello.cluster, self.identity.cluster)
-            && theirs != ours
-        {
-            return Some(Distrust::OtherCluster);
-        }
-
-        // The sender may learn before this node that its Readmit is committed, and then says so in its hello. Ignore
-        // this if the sender has no cluster id, because such a sender has no committed entries.
-        let claimed_readmit = if hello.cluster.is_some() { hello.disk.since } else { EntryId::ZERO };
-
-        if let Some(pending_readmit) = self.pending_readmit_id(hello.node, disk_entries) {
-            let is_committed = claimed_readmit >= pending_readmit;
-            // The Readmit is also resolved if the sender has an entry from a later term. The sender's log lacks the
-            // Readmit, because with an uncommitted one it would distrust itself. The Readmit was therefore not
-            // committed before that term. This node must accept such a sender, or it would keep the Readmit forever.
-            let is_stale = log_term > pending_readmit.term;
-            if !is_committed && !is_stale {
-                return Some(Distrust::BeingReadmitted);
-            }
-        }
-
-        // The sender knows of a newer readmission, so the disk that this node has registered for it is outdated.
-        if claimed_readmit > self.identity.last_readmission(hello.node) {
-            return None;
-        }
-
-        // Any disk is trusted until one is registered.
-        let registered_disk = self.registered_disk(hello.node, disk_entries)?;
-        if self.rules.is_right_disk(registered_disk, hello.disk.id) { None } else { Some(Distrust::OtherDisk) }
-    }
-
-    /// Returns `BeingReadmitted` if the node's Readmit is uncommitted, or the node has not learned of the commit. In
-    /// both cases, the node does not vote yet.
+    /// Returns `BeingReadmitted` if a Readmit for `node` is pending, or if `node` has not learned of its commit. In
+    /// both cases, `node` does not vote yet.
     fn being_readmitted_reason(&self, node: NodeId, disk_entries: &DiskEntries) -> Option<Distrust> {
-        let is_uncommitted = self.pending_readmit_id(node, disk_entries).is_some();
+        let is_pending = self.pending_readmit_id(node, disk_entries).is_some();
 
         let last_readmission = self.identity.last_readmission(node);
         let is_unaware = self.last_hello.get(&node).is_some_and(|hello| hello.disk.since < last_readmission);
 
-        if is_uncommitted || is_unaware { Some(Distrust::BeingReadmitted) } else { None }
+        if is_pending || is_unaware { Some(Distrust::BeingReadmitted) } else { None }
     }
 
     /// Returns `NotNamed` ("not registered") if no committed entry has registered the node's disk yet.
