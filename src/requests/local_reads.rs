@@ -1,9 +1,9 @@
 //! Serves `local` reads, which a node answers in any role and without a majority.
 //!
-//! After a restart, the store (the state machine) stays at the snapshot until a leader sends its commit index. The node
-//! may know from before the restart that later entries are committed, and a local read must see them. It therefore
-//! reads from a copy of the store to which those entries are applied. The store itself advances only with the commit
-//! index, so snapshots and client sessions are not affected.
+//! A local read should not go back in time when the node restarts. For example, a node has a snapshot up to index 100,
+//! and has noted on disk that 120 is committed. After a restart, its commit index and its *store* (the state machine)
+//! stay at 100 until a leader sends the commit index. Meanwhile, local reads use a copy of the store, to which entries
+//! 101 to 120 are applied. The store itself advances only with the commit index, so nothing else is affected.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::wire::client::{Answer, Request};
 /// The state for serving `local` reads.
 #[derive(Default)]
 pub struct LocalReads {
-    /// A copy that is ahead of the store, created on demand. It shares all strings with the store.
+    /// A copy that is ahead of the store, created on demand. It is cheap, because the two share their data.
     store_copy: Option<Store>,
 }
 
@@ -30,7 +30,7 @@ impl LocalReads {
             return questions::page(request, store, since_contact);
         }
 
-        // The store is behind. Use a copy, which must be made anew if the store has caught up with the old one.
+        // The store is behind, so read from a copy. Keep the existing copy only if it is still ahead of the store.
         let outdated_copy = self.take_outdated(store);
         drop(outdated_copy);
         let store_copy = self.store_copy.get_or_insert_with(|| store.clone());
@@ -41,8 +41,8 @@ impl LocalReads {
         questions::page(request, store_copy, since_contact)
     }
 
-    /// Removes and returns the copy once the store has caught up. It may be large, so the caller decides where to free
-    /// it.
+    /// Removes and returns the copy if the store has caught up with it. Freeing a large copy takes time, so the caller
+    /// may want to do that on another thread.
     pub fn take_outdated(&mut self, store: &Store) -> Option<Store> {
         self.store_copy.take_if(|store_copy| store_copy.last_applied() <= store.last_applied())
     }

@@ -1,15 +1,17 @@
-//! Tracks client requests and builds their responses. This module does no I/O, so the real node, the simulated cluster
-//! of `client play`, and the simulation tests all use it.
+//! Tracks client requests and builds their responses. This module does no I/O, so both the real node and the simulated
+//! ones use it.
 //!
-//! A write is answered once it is committed and applied. A read is answered only after a majority has confirmed that
-//! this node was still the leader when the read arrived (thesis §6.4), unless it is `local`.
+//! [`Requests::submit`] gives a request a number, its `Token`, and turns it into an input for the Raft algorithm. The
+//! request is then *pending*, until the algorithm returns a result with that token:
 //!
-//! [`Requests`] holds the pending requests and turns the Raft algorithm's results into responses. [`questions`] builds
-//! responses to queries from this node's own state, `local_reads` provides the state for `local` reads, and
-//! [`slow_disk`] handles requests during a slow disk sync.
+//! - A write is answered once it is committed and applied. It may belong to a *session*, a numbered sequence of one
+//!   client's writes, which lets the state machine detect retries.
+//! - A `readmit` is a write that accepts a node again after it has lost its data directory (its *disk*).
+//! - A linearizable read is answered after a majority has confirmed that this node was still the leader when the read
+//!   arrived (thesis §6.4).
 //!
-//! An `Answer` is one line of a response. A `Token` identifies a pending request. A session is a numbered sequence of
-//! one client's writes, which lets the state machine detect retries.
+//! Other requests, such as `status` or a read marked `local`, never become pending. [`questions`] and `local_reads`
+//! answer them from this node's own state, and [`slow_disk`] answers `status` during a slow disk sync.
 
 pub(crate) mod local_reads;
 pub mod questions;
@@ -28,7 +30,7 @@ use crate::types::{Command, EntryId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
 /// A request still pending after this long gets an error, and its connection is closed. This happens only on a leader
-/// without a majority. If check-quorum is disabled, such a node may stay leader indefinitely.
+/// without a majority, which may stay leader indefinitely if it is not configured to step down (check-quorum).
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The requests waiting for a result from the algorithm. `C` identifies the client, which in a real node is a
@@ -61,7 +63,7 @@ pub struct Response<C> {
     pub request: Request,
     /// The line to send to the client.
     pub answer: Answer,
-    /// The line for the node's log output, if any. A committed entry needs none, because every node logs its result.
+    /// The line that the node prints, if any. A committed entry needs none, because every node prints its result.
     pub line: Option<ClientLine>,
 }
 
@@ -96,7 +98,8 @@ impl<C> Pending<C> {
         let answer = Answer::Unknown { id, why };
 
         let text = self.log_text(NotLeader::LeadershipLost { id });
-        // Each retry gets a new entry ID. The key has a fixed one, so that retries count as repeats.
+        // The text names the entry, which is another one for each retry. The key has the same text with a fixed id, so
+        // that retries count as repeats.
         let dedup_key = self.log_text(NotLeader::LeadershipLost { id: EntryId::ZERO });
         let line = ClientLine { about: dedup_key, text };
 
@@ -153,21 +156,23 @@ impl<C> Requests<C> {
         Some(pending.respond(Answer::error(ErrorCode::Unconfirmed, text)))
     }
 
-    /// Returns the response for an applied entry, or `None` if no client of this node is waiting for it.
-    pub fn applied(&mut self, token: Option<Token>, applied: Applied) -> Option<Response<C>> {
+    /// Returns the response for an entry that the state machine has applied with this `outcome`. Returns `None` if no
+    /// client waits for it here, for example because the request went to another node, or has timed out.
+    pub fn applied(&mut self, token: Option<Token>, outcome: Applied) -> Option<Response<C>> {
         let token = token?;
         let pending = self.pending.remove(&token)?;
 
-        let answer = match applied {
+        let answer = match outcome {
+            // `Appended` is the answer to every successful write. A retry gets the id of its first attempt.
             Applied::Ok(id) | Applied::Readmitted(id) | Applied::Repeated(id) => Answer::Appended(id),
-            Applied::Full { .. } => Answer::error(ErrorCode::Full, &applied.to_string()),
+            Applied::Full { .. } => Answer::error(ErrorCode::Full, &outcome.to_string()),
             Applied::Gap { expected } => {
                 let text = "a session's requests must be numbered without gaps";
                 Answer::error(ErrorCode::SessionGap { expected }, text)
             }
-            Applied::Expired => Answer::error(ErrorCode::SessionExpired, &applied.to_string()),
+            Applied::Expired => Answer::error(ErrorCode::SessionExpired, &outcome.to_string()),
             // A retry whose result is no longer cached.
-            Applied::Forgotten => Answer::error(ErrorCode::SessionForgotten, &applied.to_string()),
+            Applied::Forgotten => Answer::error(ErrorCode::SessionForgotten, &outcome.to_string()),
             Applied::Noop => Answer::error(ErrorCode::BadRequest, "a no-op is not a valid request"),
         };
         Some(pending.respond(answer))
@@ -181,7 +186,7 @@ impl<C> Requests<C> {
         Some((pending.request, pending.client))
     }
 
-    /// Returns the response for a request that the algorithm refused.
+    /// Returns the response for a request that the algorithm refused, or `None` if the request has already timed out.
     pub fn refused(&mut self, token: Token, refusal: Refusal) -> Option<Response<C>> {
         let pending = self.pending.remove(&token)?;
 
@@ -203,8 +208,10 @@ impl<C> Requests<C> {
                 pending.respond_and_log(Answer::error(ErrorCode::Busy, &text), format!("refused: {reason}"))
             }
 
-            // The two ways in which a `readmit` request can fail.
+            // Only a `readmit` can get the last two refusals. `NotRefused` means that there is nothing to readmit,
+            // because the leader is not ignoring any messages from `node`.
             Refusal::NotRefused { node } => {
+                // The members are numbered from 1 to the cluster size.
                 let is_member = node.0 <= self.cluster.size();
                 let reason = if is_member {
                     format!(

@@ -1,6 +1,8 @@
-//! Answers queries using only this node's state: the status, a new session, or a page of strings or keys.
+//! Answers the requests that change nothing: `status`, `session`, and the reads `log`, `get` and `keys`.
 //!
-//! An `Answer` is one line of a response.
+//! The state machine (`Store`) maps each key to a list of strings. `get` reads one list, `keys` lists the keys, and
+//! `log` reads the strings that clients have added with `append`. A long result is split into *pages*, which the client
+//! requests one by one. An `Answer` is one line of a response.
 
 use std::iter;
 use std::time::Duration;
@@ -38,8 +40,10 @@ pub struct Metrics {
 
 /// Returns the response to `status`.
 pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
+    // The *hello* is the line with which a node introduces itself to its peers. It has its id and the cluster size.
     let hello = raft.hello();
     let last = raft.log().last();
+    // The last entry that the snapshot covers.
     let snapshot = raft.log().base();
 
     NodeStatus {
@@ -63,6 +67,7 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
         uptime: metrics.uptime,
         syncs: metrics.syncs,
         sent: metrics.sent,
+        // These fields are optional only because a node of the first release does not send them.
         untrusted: Some(untrusted(raft)),
         entries: Some(metrics.entries),
         entries_per_second: Some(metrics.entries_per_second),
@@ -71,21 +76,22 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
     }
 }
 
-/// Lists the nodes whose data directories this node does not trust, each with a one-word reason.
-///
-/// This node lists itself with `MISSING_ENTRY` while it waits for a committed entry that it has lost. That reason
-/// replaces any other reason for this node, except `OtherCluster`.
+/// Lists the nodes whose data this node does not trust, such as a peer that has lost its data directory. Each node
+/// appears at most once, with a one-word reason.
 fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
     let own_id = raft.hello().node;
     let distrusted = raft.untrusted();
-    let is_from_other_cluster = distrusted.contains(&(own_id, Distrust::OtherCluster));
+    // A node gives this reason for itself if its committed entries conflict with the leader's.
+    let has_conflicting_log = distrusted.contains(&(own_id, Distrust::OtherCluster));
 
     let mut reasons = Vec::new();
     for (id, distrust) in distrusted {
         reasons.push((id, distrust.name().to_owned()));
     }
 
-    if raft.missing_entry().is_some() && !is_from_other_cluster {
+    // If a disk fault has destroyed a committed entry, this node lists itself until a leader sends the entry again. A
+    // conflicting log is the more important reason, because such a node accepts no entries at all.
+    if raft.missing_entry().is_some() && !has_conflicting_log {
         reasons.retain(|(id, _)| *id != own_id);
         reasons.push((own_id, MISSING_ENTRY.to_owned()));
     }
@@ -93,13 +99,14 @@ fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
 }
 
 /// Returns the response to `session`: the ID of a new session, under which a client numbers its writes so that retries
-/// are detected. The ID consists of the last applied index and a random `nonce`.
-pub fn session(applied: Index, nonce: u64) -> Answer {
-    Answer::Session(ClientId { born: applied, nonce })
+/// are detected. The ID has two parts: `born`, a log index that precedes all writes of the session, and a random number
+/// (`nonce`) that makes the ID unique.
+pub fn session(last_applied: Index, nonce: u64) -> Answer {
+    Answer::Session(ClientId { born: last_applied, nonce })
 }
 
-/// Returns the response to `log`, `get` or `keys`. `since_contact` is the time since the last contact with a leader or,
-/// on a leader, with a majority.
+/// Returns one page for `log`, `get` or `keys`: a line for each item, and a last line that says where the next page
+/// starts. `since_contact` is the time since the last contact with a leader or, on a leader, with a majority.
 pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -> Lines {
     // Tells the client how up to date the result is.
     let seen = Freshness { applied: store.last_applied(), heard: since_contact };
@@ -109,6 +116,8 @@ pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -
         Request::Log { from, .. } => {
             let page = store.strings_from(*from, LOG_PAGE, PAGE_BYTES);
             let lines = page.strings.into_iter().map(|(id, text)| Answer::Entry { id, text });
+            // `commit` tells the client how far it can read. Only applied entries can be read, so this is not the
+            // algorithm's commit index, which may be higher.
             let end = Answer::End { next: page.next, commit: store.last_applied() };
             Box::new(lines.chain([end]))
         }

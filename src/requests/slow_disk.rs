@@ -1,17 +1,18 @@
-//! Keeps a node responsive while its raft loop waits for a slow disk, and reports such a disk.
+//! Keeps a node responsive while its main thread, the raft loop, waits for a slow disk. Also warns of such a disk.
 //!
-//! The loop publishes a copy of the node's status before each disk sync. If the sync is slow, connection threads reply
-//! from that copy, so clients can tell a slow node from a frozen one.
+//! Before each disk sync, the loop stores a copy of the node's status in [`CurrentSync`]. If the sync is slow, the
+//! threads of the client connections answer `status` from that copy, so clients can tell a slow node from a frozen one.
 //!
-//! Reads and writes do wait. In an idle cluster, a write waits for one sync. In a busy one, a request may wait for
-//! five: two on the leader, two on a follower, and one more that the leader starts before it replies.
+//! Reads and writes cannot be answered this way, so they wait. In an idle cluster, a write waits for one sync. In a
+//! busy one, it may wait for five. The leader and then a follower each finish the sync in progress before they sync the
+//! new entry, and the leader may start another before it replies.
 
 use std::time::Duration;
 
 use crate::wire::client::{NodeStatus, SLOW_SYNC};
 
-/// How long a `status`, `session` or `faults` request waits for a disk sync. Once the sync has run for this long, such
-/// requests are answered without the raft loop.
+/// Once a sync has run for this long, the requests that need neither the log nor the stored data (`status`, `session`
+/// and `faults`) are answered without the raft loop.
 pub const SYNC_PATIENCE: Duration = Duration::from_millis(100);
 /// The minimum interval between warnings about a slow sync.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -49,7 +50,8 @@ impl CurrentSync {
         }
     }
 
-    /// Returns the saved status if the sync has been running for at least [`SYNC_PATIENCE`].
+    /// If the sync has been running for at least [`SYNC_PATIENCE`], returns the status from before it, with the times
+    /// brought up to date.
     pub fn status(&self, now: Duration) -> Option<NodeStatus> {
         let sync = self.running.as_ref()?;
         let elapsed = self.elapsed(now);
@@ -69,16 +71,17 @@ impl CurrentSync {
     }
 }
 
-/// Rate-limits the warnings about slow syncs, which are DISK lines in the log output.
+/// Decides when the node prints a warning about a slow sync: at most once per `WARNING_INTERVAL`.
 #[derive(Default)]
 pub struct SlowSyncWarning {
-    /// The duration to report in the next warning. Syncs that end before `quiet_until` are ignored.
+    /// The duration of the slowest sync that the next warning will report, or `None` if no warning is due.
     unreported_duration: Option<Duration>,
-    /// Warnings are suppressed until this time.
+    /// Syncs that end before this time cause no warning.
     quiet_until: Duration,
 }
 
 impl SlowSyncWarning {
+    /// Records a sync that took `duration`. It is slow if that exceeds [`SLOW_SYNC`].
     pub fn sync_ended(&mut self, now: Duration, duration: Duration) {
         if duration > SLOW_SYNC && now >= self.quiet_until {
             let longest_so_far = self.unreported_duration.unwrap_or(Duration::ZERO);
