@@ -1,5 +1,9 @@
-//! Rate-limits the log lines about clients (event type CLIENT), to keep the log output readable. A repeated line is
-//! logged once, and later with a count. Lines beyond the limit per second are counted and summarized in one line.
+//! Rate-limits the lines that a node prints about client requests, to keep its output readable. `clients.rs` passes
+//! such lines through two limits:
+//!
+//! 1. A repeated line is logged once, and later with a count: `… (19 times since this was logged last)`.
+//! 2. At most [`CLIENT_EVENTS_PER_SECOND`] lines are logged in a *window* of one second. The *excess* lines are only
+//!    counted, and summarized afterwards: `3 similar answers were not logged`.
 
 use std::time::Duration;
 
@@ -7,70 +11,69 @@ use crate::event::repeats::ErrorLimiter;
 use crate::node::limits::CLIENT_EVENTS_PER_SECOND;
 
 pub struct ClientLineLimiter {
-    /// Suppresses and counts repeats of the same line.
+    /// Suppresses and counts repeats. Despite its name, an `ErrorLimiter` works for any text.
     repeats: ErrorLimiter,
-    /// Start of the current one-second window.
     window_start: Duration,
-    /// Number of lines in that window, including those over the limit.
-    count: u32,
+    /// The number of lines that `filter` has let through in this window.
+    logged_count: u32,
+    /// The number of excess lines that no summary has reported yet.
+    excess_count: u32,
 }
 
 impl ClientLineLimiter {
     pub fn new(now: Duration) -> ClientLineLimiter {
-        ClientLineLimiter { repeats: ErrorLimiter::default(), window_start: now, count: 0 }
+        ClientLineLimiter { repeats: ErrorLimiter::default(), window_start: now, logged_count: 0, excess_count: 0 }
     }
 
     /// Returns the text to log, or `None` if the line is suppressed. Lines with the same `dedup_key` count as repeats.
     pub fn filter(&mut self, now: Duration, dedup_key: &str, text: &str) -> Option<String> {
-        // A window with too many lines stays open until `due_summaries` has reported their number.
-        if self.excess_count() == 0 && self.window_expired(now) {
+        // Start a new window here only if the old one needs no summary. Otherwise `due_summaries` starts it.
+        if self.excess_count == 0 && self.window_expired(now) {
             self.start_window(now);
         }
 
-        if self.count >= CLIENT_EVENTS_PER_SECOND {
-            self.count += 1;
+        if self.logged_count >= CLIENT_EVENTS_PER_SECOND {
+            self.excess_count += 1;
             return None;
         }
 
-        // A suppressed repeat does not count towards the limit.
-        let line = self.repeats.report(now, dedup_key, text)?;
-        self.count += 1;
-        Some(line)
+        // `report` prints nothing itself. It returns `None` for a suppressed repeat, which does not use up the limit.
+        let line = self.repeats.report(now, dedup_key, text);
+        if line.is_some() {
+            self.logged_count += 1;
+        }
+        line
     }
 
-    /// Returns summaries of the suppressed lines whose window has expired.
+    /// Returns the summaries that are due at `now`, of repeats and of excess lines.
     pub fn due_summaries(&mut self, now: Duration) -> Vec<String> {
         let mut lines: Vec<String> = self.repeats.overdue(now).collect();
-        if self.excess_count() > 0 && self.window_expired(now) {
-            lines.push(self.excess_summary());
+        if self.excess_count > 0 && self.window_expired(now) {
+            lines.push(self.take_excess_summary());
             self.start_window(now);
         }
         lines
     }
 
-    /// Returns summaries of all suppressed lines, without waiting for their windows to expire.
+    /// Returns the summaries of all suppressed lines, even those that are not due yet. The current window continues.
     pub fn flush(&mut self) -> Vec<String> {
         let mut lines: Vec<String> = self.repeats.flush().collect();
-        if self.excess_count() > 0 {
-            lines.push(self.excess_summary());
-            // The window stays full.
-            self.count = CLIENT_EVENTS_PER_SECOND;
+        if self.excess_count > 0 {
+            lines.push(self.take_excess_summary());
         }
         lines
     }
 
-    /// Returns the number of lines in this window that were over the limit.
-    fn excess_count(&self) -> u32 {
-        self.count.saturating_sub(CLIENT_EVENTS_PER_SECOND)
-    }
-
-    fn excess_summary(&self) -> String {
-        format!("{} similar answers were not logged", self.excess_count())
+    /// Returns the summary of the excess lines, and resets their count.
+    fn take_excess_summary(&mut self) -> String {
+        let summary = format!("{} similar answers were not logged", self.excess_count);
+        self.excess_count = 0;
+        summary
     }
 
     fn start_window(&mut self, now: Duration) {
         self.window_start = now;
-        self.count = 0;
+        self.logged_count = 0;
     }
 
     fn window_expired(&self, now: Duration) -> bool {

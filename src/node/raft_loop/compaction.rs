@@ -1,9 +1,12 @@
-//! The raft loop's part of log compaction (§7): it rotates the log file, and handles the results of the snapshot
-//! thread. The loop itself only writes one small file, renames files, and syncs the directory.
+//! The raft loop's part of log compaction (§7). The loop does only the quick parts, and a *snapshot thread* writes and
+//! verifies the snapshot files. Their results come back to `on_result`. There are three sequences:
 //!
-//! To *rotate* is to continue the write-ahead log in a new file.
-//!
-//! A `Store` is the state machine.
+//! - **Own snapshot.** `compact_if_due` *rotates* the log, that is, continues it in a new file. The thread writes a
+//!   snapshot, with which `publish` then replaces the older log files.
+//! - **Leader's snapshot.** `on_received` offers it to the algorithm. If that accepts it, the loop calls `install` for
+//!   the disk, and then `replace_store` for the state machine (the `Store`).
+//! - **Repair.** `verify` has the thread check the snapshot file. If the file is corrupt, `compact_if_due` writes a new
+//!   one from memory.
 
 use std::time::Duration;
 
@@ -28,13 +31,13 @@ pub struct Compaction<I: Io> {
     is_writing: bool,
     /// The snapshot whose file is being verified.
     verifying: Option<SnapshotMeta>,
-    /// The snapshot on disk, unless its file is corrupt.
+    /// The snapshot on disk. It is `None` if there is no snapshot yet, and also while the snapshot's file is corrupt.
     current: Option<SnapshotMeta>,
-    /// Matters only while the file is corrupt.
+    /// When to try again to replace a corrupt file.
     repair: RepairSchedule,
-    /// A leader's complete snapshot, which the next step may install.
+    /// A leader's complete snapshot, from `on_received` until `install` or `free_unused_snapshot`.
     received: Option<I::Received>,
-    /// The state from a snapshot that was just installed on disk. It is about to replace the state machine.
+    /// The state machine in that snapshot, from `install` until `replace_store`.
     installed_store: Option<Store>,
 }
 
@@ -46,6 +49,7 @@ struct RepairSchedule {
 }
 
 impl RepairSchedule {
+    /// Returns a schedule whose first attempt is due at once.
     fn starting_now() -> Self {
         RepairSchedule { next_attempt_at: Duration::ZERO, delay: FIRST_REPAIR_DELAY }
     }
@@ -93,8 +97,8 @@ impl<I: Io> Compaction<I> {
         }
     }
 
-    /// Starts a snapshot when the log is long. If a snapshot would free too little space, at most rotates the log.
-    /// Everything must be synced before this call, because the new log file starts with the state in memory.
+    /// Starts a snapshot if the log is long, or if the current snapshot is corrupt. Call it only when everything is
+    /// synced, because the new log file starts with a copy of the term, the vote and the entries in memory.
     pub fn compact_if_due(&mut self, replica: &mut Replica<I>) -> Result<(), DiskError> {
         // After a restart, applying the log takes many steps. Wait until that is done, because rotating copies all
         // unapplied entries to the new file.
@@ -103,25 +107,30 @@ impl<I: Io> Compaction<I> {
             return Ok(());
         }
 
-        // There are two reasons to act: a corrupt snapshot, or a long log.
-        let is_damaged = self.current.is_none() && replica.raft.snapshot().is_some();
-        let is_repair_due = is_damaged && replica.io.now() >= self.repair.next_attempt_at;
+        // The file is corrupt if the algorithm has a snapshot, but `on_verified` has cleared `current`.
+        let is_corrupt = self.current.is_none() && replica.raft.snapshot().is_some();
+        let is_repair_due = is_corrupt && replica.io.now() >= self.repair.next_attempt_at;
+
         let size = replica.io.log_size();
-        let files = LogFiles { grown_bytes: size.grown_bytes, limit: self.min_log_bytes };
-        if !is_repair_due && replica.raft.snapshot_due(&files).is_none() {
+        let growth = LogFiles { grown_bytes: size.grown_bytes, limit: self.min_log_bytes };
+        let is_log_long = replica.raft.snapshot_due(&growth).is_some();
+        if !is_repair_due && !is_log_long {
             return Ok(());
         }
 
-        // A corrupt snapshot is replaced even if that frees no space. The log may not grow until a follower has it.
+        // A snapshot keeps every string that clients have appended, so it may be hardly smaller than the files that it
+        // replaces. It is then skipped, and the log is only rotated if its newest file is large. But a corrupt snapshot
+        // is always replaced: the cluster may be unable to commit until a follower has received an intact one.
         let snapshot_bytes = self.current.map_or(0, |meta| meta.bytes);
         let stored_bytes = snapshot_bytes + size.log_bytes;
-        let needs_snapshot = is_damaged || frees_enough(stored_bytes, replica.store.strings().bytes());
-        let is_active_file_large = size.active_bytes > self.min_log_bytes;
-        if !needs_snapshot && !is_active_file_large {
+        let needs_snapshot = is_corrupt || frees_enough(stored_bytes, replica.store.strings().bytes());
+        let is_newest_file_large = size.active_bytes > self.min_log_bytes;
+        if !needs_snapshot && !is_newest_file_large {
             return Ok(());
         }
 
-        // This check comes last, because it reads the disk and may print an error.
+        // Check that the data directory is still this node's. This comes last, because it reads the disk and may print
+        // an error.
         if !replica.may_change_files()? {
             return Ok(());
         }
@@ -136,8 +145,9 @@ impl<I: Io> Compaction<I> {
     fn start_snapshot(&mut self, replica: &mut Replica<I>) -> Result<(), DiskError> {
         // The copy is cheap, because it shares its strings with the original.
         let store = replica.store.clone();
-        let opening = replica.raft.opening_records(store.last_applied());
-        replica.write(replica.status(), |io| io.start_snapshot(&opening, store))?;
+        // The new log file starts with the term, the vote, and the entries that the snapshot will not cover.
+        let first_records = replica.raft.opening_records(store.last_applied());
+        replica.block_on_disk(replica.status(), |io| io.start_snapshot(&first_records, store))?;
 
         self.is_writing = true;
         Ok(())
@@ -147,7 +157,7 @@ impl<I: Io> Compaction<I> {
     fn publish(&mut self, snapshot: I::Written, replica: &mut Replica<I>) -> Result<Option<Input>, DiskError> {
         self.is_writing = false;
 
-        let published = replica.write(replica.status(), |io| io.publish(snapshot))?;
+        let published = replica.block_on_disk(replica.status(), |io| io.publish(snapshot))?;
         let Some(meta) = published else { return Ok(None) };
 
         self.current = Some(meta);
@@ -206,11 +216,14 @@ impl<I: Io> Compaction<I> {
         }
     }
 
-    /// Keeps a leader's snapshot for `install`, and checks that it contains everything that this node has committed.
+    /// Keeps a leader's snapshot for `install`, and returns the input that offers it to the algorithm. The input says
+    /// whether the snapshot contains everything that this node has committed. That is false only if the logs have
+    /// diverged, as after a restore from backups of different ages.
     fn on_received(&mut self, meta: SnapshotMeta, snapshot: I::Received, replica: &Replica<I>) -> Input {
         let state = I::state_of(&snapshot);
         let unapplied_entries = replica.raft.committed_after(replica.store.last_applied());
         let extends_state = state.descends_from(&replica.store, unapplied_entries);
+        // The cluster id, and the ids of the nodes' data directories.
         let identity = state.identity().clone();
 
         self.received = Some(snapshot);
@@ -250,6 +263,6 @@ impl<I: Io> Compaction<I> {
 
 /// Starts a new log file. Its first records are the term, the vote, and the entries that are not applied.
 fn rotate_log(replica: &mut Replica<impl Io>) -> Result<(), DiskError> {
-    let opening = replica.raft.opening_records(replica.store.last_applied());
-    replica.write(replica.status(), |io| io.rotate(&opening))
+    let first_records = replica.raft.opening_records(replica.store.last_applied());
+    replica.block_on_disk(replica.status(), |io| io.rotate(&first_records))
 }

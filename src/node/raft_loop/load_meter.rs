@@ -1,4 +1,5 @@
-//! Measures the load of the raft loop for `status`, about once per second.
+//! Measures the load of the raft loop, for the answer to a `status` request. The loop calls `record` in each iteration,
+//! and about once per second that completes a measurement.
 
 use std::time::Duration;
 
@@ -7,7 +8,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The load in one interval.
 #[derive(Clone, Copy, Default)]
 pub struct Load {
+    /// The rate at which entries were written to the log.
     pub entries_per_second: u64,
+    /// The largest number of messages and requests that were waiting in the loop's queue, its *inbox*.
     pub max_inbox_len: u64,
 }
 
@@ -27,7 +30,8 @@ impl LoadMeter {
         LoadMeter { started_at: now, entries_at_start: 0, max_inbox_len: 0, last_load: Load::default() }
     }
 
-    /// Records the length of the inbox, and starts a new interval when one is due.
+    /// Records the length of the inbox, and starts a new interval when one is due. `total_entries` is the number of
+    /// entries written since startup.
     pub fn record(&mut self, now: Duration, total_entries: u64, inbox_len: usize) {
         let elapsed = now.saturating_sub(self.started_at);
         if elapsed >= INTERVAL {
