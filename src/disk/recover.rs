@@ -7,6 +7,7 @@
 use std::ops::RangeInclusive;
 
 use super::directory::snapshot_name;
+use super::log_scan::scan_file;
 use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, Scanned, wal_name};
 use super::record::Owner;
 use crate::types::SnapshotMeta;
@@ -78,7 +79,7 @@ impl Recovery {
         let bytes = log_text::trim_trailing_nuls(bytes);
         let snapshot = if number == self.first { self.snapshot_meta } else { None };
         let prior_state = std::mem::take(&mut self.recovered.log.persistent);
-        let scanned = log_text::scan_file(number, bytes, snapshot, prior_state, self.recovered.log.base)?;
+        let scanned = scan_file(number, bytes, snapshot, prior_state, self.recovered.log.base)?;
 
         // A crash while the file was being started leaves it incomplete.
         let is_base_missing = scanned.unfounded;

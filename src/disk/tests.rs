@@ -10,7 +10,8 @@ use std::iter;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_header, scan_file, trim_trailing_nuls};
+use super::log_scan::scan_file;
+use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_header, trim_trailing_nuls};
 use super::recover::{Recovered, Recovery};
 use super::wal::write_at;
 use super::{DiskError, Opened, Owner, open};
