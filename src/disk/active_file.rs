@@ -1,4 +1,9 @@
-//! The open log file: its length, and the check that nobody else has changed it.
+//! The *active* file of the write-ahead log: the one that `wal.rs` appends to. This module tracks its length, and
+//! checks that nobody else has changed it.
+//!
+//! The file consists of text, followed by NUL bytes that reserve room for more. The text is a sequence of *batches*,
+//! groups of records that are written together. The first batch is a header that names the node (the file's *owner*).
+//! In every file but `wal.1`, the second is the *opening batch*, which repeats state from the previous file.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
@@ -12,11 +17,12 @@ use super::record::Owner;
 /// The active file is extended in steps of this size, ahead of the writes. A sync then rarely has to update the file's
 /// length, which saves a third of its time on ext4. The unused part reads as NULs, which readers ignore.
 ///
-/// An extension counts towards `ulimit -f`. The system then kills the node with SIGXFSZ, without a message from the
-/// node, up to 4 MiB before its text reaches the limit.
+/// The NULs count towards the file size limit (`ulimit -f`). If one is set, the system can therefore kill the node
+/// (SIGXFSZ, without a message from the node) up to 4 MiB before the text reaches that limit.
 const EXTEND_BYTES: u64 = 4 * 1024 * 1024;
 
-/// The largest batch for which the file is extended in advance. A larger one needs new blocks anyway.
+/// The largest batch for which the file is extended in advance. A larger one gains little, because its sync has to
+/// record newly allocated disk blocks anyway.
 const SMALL_BATCH_BYTES: u64 = 64 * 1024;
 
 /// The log file that new batches are appended to.
@@ -29,15 +35,16 @@ pub(super) struct ActiveFile {
 
     /// The number of the last batch in the file.
     pub(super) last_batch_number: u64,
-    /// The number of bytes written, which is also the offset of the next batch.
+    /// The length of the text, which is also the offset of the next batch.
     pub(super) len: u64,
     /// The size of the header and the opening batch in bytes; 0 for `wal.1`, which has no opening batch.
     pub(super) opening_batch_end: u64,
 
+    /// Tells this file from another one that takes its path.
     id: FileId,
     /// The length of the file, including the trailing NULs.
     padded_len: u64,
-    /// The value of `len` at the last successful check.
+    /// The value of `len` when [`ActiveFile::check`] last passed.
     checked_len: u64,
 }
 
@@ -85,7 +92,7 @@ impl ActiveFile {
         };
     }
 
-    /// Trims the trailing NULs when the file is sealed. A failure is harmless, because readers ignore them.
+    /// Trims the trailing NULs when the log moves on to a new file. A failure is harmless, because readers ignore them.
     pub(super) fn release_unused_room(&self) {
         let _ = self.file.set_len(self.len);
     }
@@ -96,8 +103,8 @@ impl ActiveFile {
         DiskError::io(&self.path, &description, error)
     }
 
-    /// Checks that the file is still at its path, and was not overwritten. `cp` keeps the inode, and because of the
-    /// trailing NULs, a copy usually has the same length too.
+    /// Checks that the file is still at its path, and was not overwritten. If `cp` copies a backup over it, the
+    /// [`FileId`] stays the same, and because of the trailing NULs, the length usually does too. So the text is read.
     ///
     /// The check misses an edit that keeps the length of the text. On Windows, it also misses that the file was
     /// replaced by another of the same length, because [`FileId`] cannot tell them apart.
@@ -116,8 +123,10 @@ impl ActiveFile {
         Ok(())
     }
 
-    /// Returns whether the header names `owner`, and the text continues from `checked_len` to exactly `len`. An older
-    /// copy leaves NULs in that range, even if the node has appended to it.
+    /// Returns whether the header names `owner`, and the text continues without a NUL from `checked_len` to `len`.
+    ///
+    /// For example, the text has 900 bytes when someone overwrites the file with an older copy that has 500. The node
+    /// goes on appending at byte 900, so the text still ends at `len`. But the bytes 500..900 are NULs.
     fn has_own_text(&self, owner: Owner) -> io::Result<bool> {
         let mut file = &self.file;
         let mut header = Vec::with_capacity(MAX_OWNER_BYTES);
@@ -126,7 +135,7 @@ impl ActiveFile {
 
         // The text ends at the first NUL. Search from the last byte that was checked, which must still be text.
         let search_start = file.seek(SeekFrom::Start(self.checked_len - 1))?;
-        // The file may have no trailing NULs, so read as if one followed it.
+        // The file may have no trailing NULs, so `chain` makes the reader see one after the end of the file.
         let nul: &[u8] = &[0];
         let mut reader = BufReader::new(file.chain(nul));
         let bytes_through_nul = reader.skip_until(0)? as u64;

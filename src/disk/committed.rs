@@ -3,9 +3,14 @@
 //! Raft does not require this, because a restarted node learns the commit index from the leader. The node uses the
 //! saved entry to detect a diverged log or lost data, and to serve local reads (`raft/extensions/saved_commit.rs`).
 //!
-//! The first line has the entry and the log's checksum up to it, such as `5@1 8f912eb4`. The second line is `crc=` and
-//! the checksum of the first. Versions up to 0.7.0 read and overwrite only the first line. The file is never truncated,
-//! so the end of an earlier, longer text may follow.
+//! ```text
+//! 5@1 8f912eb4
+//! crc=47ecc704
+//! ```
+//!
+//! The first line has the entry, as `index@term`, and the checksum of the log up to that entry. The second line has the
+//! checksum of the first line. Each write overwrites the start of the file without truncating it, so the end of an
+//! earlier, longer text may follow. Versions up to 0.7.0 read and overwrite only the first line.
 //!
 //! The file is written after the log is synced, and is never synced itself. After a crash it may therefore lag behind
 //! the log, but is never ahead of it.
@@ -50,7 +55,7 @@ impl CommitFile {
     }
 
     fn open(&self) -> Result<OpenFile, DiskError> {
-        // Fail at once if the check is inconclusive. `DataDir::open` would wait, and so block the Raft loop.
+        // Fail at once if the directory is inaccessible. `DataDir::open` would wait for it, and so block the node.
         self.dir.check().map_err(CheckError::into_inner)?;
 
         let file = self.dir.open(&self.path, File::options().create(true).truncate(false), "open the file")?;
@@ -58,15 +63,15 @@ impl CommitFile {
         Ok(OpenFile { file, id })
     }
 
-    /// Overwrites the start of the file with `end`.
-    pub(super) fn write(&mut self, end: LogEnd) -> Result<(), DiskError> {
+    /// Saves `committed`: the id of the last committed entry, and the log's checksum up to it.
+    pub(super) fn write(&mut self, committed: LogEnd) -> Result<(), DiskError> {
         // The file is put back only after a successful write, so an error closes it.
         let mut open_file = match self.open_file.take() {
             Some(open_file) => open_file,
             None => self.open()?,
         };
 
-        let text = encode(end);
+        let text = encode(committed);
         open_file.file.rewind().context("write the file", &self.path)?;
         open_file.file.write_all(text.as_bytes()).context("write the file", &self.path)?;
 
@@ -103,9 +108,11 @@ fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Removes the file if it holds a saved commit, and then adds a message for the operator to `notes`. Call this when the
-/// log is lost, and sync the directory before a new log is written. Otherwise a crash could leave the stale file next
-/// to the new log.
+/// Removes the file if it holds a saved commit, and then adds a message for the operator to `notes`.
+///
+/// Startup calls this when the directory has no log, and so counts as a new one (a "new disk"). The caller must sync
+/// the directory before it writes a new log. Otherwise a crash could bring the file back, next to a log that never had
+/// the saved entry.
 pub(super) fn discard(dir: &DataDir, notes: &mut Vec<String>) -> Result<(), DiskError> {
     let path = dir.join(FILE_NAME);
     let bytes = read_bytes(&path).unwrap_or_default();
@@ -134,8 +141,8 @@ pub(crate) fn decode(bytes: &[u8], log: &Persistent) -> (Option<LogEnd>, Option<
         return (None, Some("ignored: the file is damaged".to_owned()));
     };
 
-    // A file from version 0.7.0 has no `crc=` line, and is trusted. Only the ends of earlier, longer first lines can
-    // follow its first line.
+    // A file from version 0.7.0 has no `crc=` line, and is trusted. Its `rest` is empty, or left over from a longer
+    // first line: writing `5@2 8f912eb4` over `1234@2 8f912eb4` leaves `b4`. Only these characters can occur in it.
     let has_no_crc_line = rest.iter().all(|byte| byte.is_ascii_hexdigit() || b"@ \n".contains(byte));
     if has_no_crc_line {
         return (Some(saved), None);
@@ -146,8 +153,8 @@ pub(crate) fn decode(bytes: &[u8], log: &Persistent) -> (Option<LogEnd>, Option<
         return (Some(saved), None);
     }
 
-    // The checksum is wrong. Trust the entry only if the log contains it, so that the node never waits for an entry
-    // that did not exist.
+    // The `crc=` line does not match. Either the file is damaged, or version 0.7.0 has overwritten only the first line.
+    // Trust the entry only if the log contains it. Otherwise the node could wait for an entry that never existed.
     let is_in_log = log.has(saved.last) && checksum_up_to(log, None, saved.last) == saved.sum;
     if is_in_log {
         let problem = format!("wrong checksum, but the log confirms entry {}", saved.last);

@@ -8,8 +8,8 @@ use super::log_text::{Corruption, wal_name};
 
 /// An error in accessing the data directory. Displays as one line with the path, the problem and the advice.
 ///
-/// The error is fatal, except for a snapshot that does not fit on the disk, a write of the file `committed`, and an
-/// inconclusive result of the raft loop's file check.
+/// The node must exit after such an error, except in three cases that endanger no data: a snapshot does not fit on the
+/// disk, the optional file `committed` cannot be written, or the periodic check of the files cannot access them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskError {
     pub path: PathBuf,
@@ -98,7 +98,7 @@ fn advice_for(path: &Path, error: &io::Error) -> &'static str {
     }
 
     if is_unsupported(error) {
-        // For example, a device or a pipe.
+        // A special file is, for example, a device or a pipe.
         let is_special_file = path.metadata().is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir());
         return if is_special_file {
             "expected a regular file that supports fsync; move it away, or choose another directory with --data-dir"

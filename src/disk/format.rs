@@ -1,7 +1,8 @@
 //! Detects the format version of a data directory, and upgrades older formats.
 //!
-//! The file `format` holds the version number. Early releases with format 2 did not write this file, so a directory
-//! without it has format 1 or 2. After a downgrade, a release with format 1 can write its data and leave the file at 2.
+//! `open.rs` calls this module at startup. The file `format` holds the version number, but cannot be relied on.
+//! If it is missing, the directory has format 1 or 2, because early releases with format 2 did not write it. If it says
+//! 2, someone may since have run an old release, which ignores the file and writes format 1.
 //!
 //! The formats differ in how they store the *trusted disks*: for each node, the id of the data directory it must use.
 //!
@@ -95,7 +96,7 @@ pub(super) fn upgrade(
         let original = fs::read(&path).context("read the snapshot", &path)?;
 
         let converted = upgrade_snapshot(&path, &original)?;
-        let current_text = converted.as_deref().unwrap_or(&original);
+        let current_text = converted.as_ref().unwrap_or(&original);
         let meta = validate_snapshot(&path, current_text)?;
 
         snapshot = Some((number, meta));
@@ -113,8 +114,8 @@ pub(super) fn upgrade(
         }
 
         let path = dir.join(wal_name(number));
-        let padded = directory::read_log(&path)?;
-        let original = log_text::trim_trailing_nuls(&padded);
+        let with_trailing_nuls = directory::read_log(&path)?;
+        let original = log_text::trim_trailing_nuls(&with_trailing_nuls);
         if let Some(owner) = log_text::owner(original) {
             check_owner(&owner)?;
         }
@@ -136,11 +137,13 @@ pub(super) fn upgrade(
     Ok(!converted_files.is_empty())
 }
 
-/// Replaces each `peer` record with an `identity` record. Returns `None` if the log has no `peer` record. The argument
-/// `identity` holds the trusted disks from earlier files. Corrupt lines are copied unchanged, for recovery to detect.
+/// Replaces each `peer` record with an `identity` record, which lists that peer's disk and all disks known before it.
+/// `identity` starts with those from earlier files. Returns `None` if the log has no `peer` record. Corrupt lines are
+/// copied unchanged, for recovery to detect.
 fn upgrade_log(original: &[u8], mut identity: Identity) -> Option<Vec<u8>> {
     let mut converted = Vec::new();
-    // The other lines are copied only when a `peer` line follows, so that a log in the current format is not copied.
+    // The other lines are copied in runs: before each `peer` line, and after the last one. A log without a `peer` line
+    // is therefore not copied at all. This is where the current run starts.
     let mut uncopied_start = 0;
     let mut line_start = 0;
 
@@ -159,7 +162,8 @@ fn upgrade_log(original: &[u8], mut identity: Identity) -> Option<Vec<u8>> {
         line_start = line_end;
     }
 
-    if converted.is_empty() {
+    let has_peer_lines = !converted.is_empty();
+    if !has_peer_lines {
         return None;
     }
     converted.extend_from_slice(&original[uncopied_start..]);
@@ -194,6 +198,7 @@ fn read_peer(text: &str) -> Result<(NodeId, Disk), TextError> {
     let mut tokens = Tokens::new(text);
     let node = tokens.value("the peer")?;
     let id = tokens.field("disk=")?;
+    // `since` is the entry that admitted this disk in place of a lost one. A node's first disk has none.
     let since = if tokens.is_empty() { EntryId::ZERO } else { tokens.field("since=")? };
     tokens.end()?;
     Ok((node, Disk { id, since }))
@@ -230,7 +235,7 @@ fn convert_v1_snapshot(text: &str) -> Option<Vec<u8>> {
         return None;
     }
 
-    // In the header, `readmitted=` becomes `clusters=0 disks=`.
+    // In the header, `readmitted=` becomes `clusters=0 disks=`. The count is 0 because format 1 has no cluster id.
     let (header, mut rest) = body.strip_prefix(V1_SNAPSHOT_PREFIX)?.split_once('\n')?;
     let (fields, counts) = header.split_once(" readmitted=")?;
     let mut converted = format!("snapshot 2 {fields} clusters=0 disks={counts}\n");

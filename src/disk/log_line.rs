@@ -1,7 +1,10 @@
-//! One line of a log file: `CRC BATCH.POS/COUNT RECORD`, such as `91ac03de 2.2/2 entry 1@1 no-op`.
+//! One line of a log file: `CRC BATCH.POS/COUNT RECORD`, such as `fa7ef808 2.2/2 entry 1@1 no-op`.
 //!
 //! CRC is the checksum of the rest of the line, the *payload*. The line holds record number POS of the COUNT records in
-//! batch number BATCH. `record.rs` encodes the record itself, and `log_text.rs` describes the whole file.
+//! batch number BATCH. A *batch* is a group of records that is written and synced together.
+//!
+//! `log_text.rs` writes lines with [`push_line`], and `log_scan.rs` reads them with [`check_line`]. `record.rs` encodes
+//! the record itself.
 
 use std::fmt;
 
@@ -12,7 +15,7 @@ use crate::text::{find, hex, number, push_hex, push_number};
 /// The number of hexadecimal digits in a line's checksum.
 const CHECKSUM_DIGITS: usize = 8;
 
-/// One more than the digits of the largest valid number, which is enough to recognize a number that is too long.
+/// A valid number has at most 16 digits, so 17 are enough to recognize one that is too long.
 const MAX_EXAMINED_DIGITS: usize = 17;
 
 /// The position of a record: number `pos` of the `count` records of its batch.
@@ -95,14 +98,14 @@ fn split_number(text: &str, delimiter: char) -> Option<(u64, &str)> {
     Some((value, rest))
 }
 
-/// Finds the first valid record of batch `min_batch` or later, and returns its offset and position.
+/// Finds the first valid record of batch `min_batch` or later in `region`, and returns its offset and position.
+///
+/// `log_scan.rs` calls this on the rest of a file after a damaged line. A crash can damage only the last batch, so a
+/// record of a later batch proves that the file is corrupt.
 ///
 /// The record may start in the middle of a line, because a corrupt newline joins two lines. But it must end at a
-/// newline. That rules out a client's string that looks like a record: the string's closing quote would be part of that
-/// record, and make it invalid.
-///
-/// The search takes linear time: the parser stops at the end of each candidate record, and the checksum is computed
-/// only if the line ends there too.
+/// newline. That rules out a client's string that imitates a record, as in `… append "fa7ef808 2.2/2 entry 1@1 no-op"`:
+/// the imitation would have to include the closing quote, which makes it invalid.
 pub(super) fn find_later_record(region: &[u8], min_batch: u64) -> Option<(usize, RecordPosition)> {
     let mut line_start = 0;
     for line_with_newline in region.split_inclusive(|byte| *byte == b'\n') {
@@ -140,7 +143,8 @@ fn find_in_line(text: &str, min_batch: u64) -> Option<(usize, RecordPosition)> {
             continue;
         }
 
-        // The checksum comes last, because it reads the whole rest of the line.
+        // A long line can hold many candidates. The parser stops where a candidate's record ends, but the checksum
+        // reads the whole rest of the line. So parse first, which keeps the search linear in time.
         if parse_line(record).is_ok() && crc32(0, payload) == crc {
             return Some((start, position));
         }

@@ -1,4 +1,20 @@
-//! Parses one file of the write-ahead log, which may be torn or corrupt. `log_text.rs` describes the format.
+//! Parses one file of the write-ahead log, and tells a crash from corruption. `recover.rs` calls [`scan_file`] at
+//! startup for each of the files `wal.1`, `wal.2` … `log_text.rs` describes their format.
+//!
+//! Each line holds one record. A *batch* is a group of records that is written and synced together. A line's
+//! *position*, such as `7.2/3`, means "batch 7, record 2 of 3". Batch 1 is the *header*, which names the node.
+//!
+//! A file `wal.N` after the first continues the log after some entry, its *base*. The log up to the base is in
+//! `snapshot.N` or, while that does not exist, in the earlier files. Batch 2 of such a file is the *opening batch*,
+//! which starts with a record that names the base.
+//!
+//! # Torn write or corruption?
+//!
+//! Batch 8 is written only after batch 7 is synced. Suppose that a line of batch 7 is damaged:
+//!
+//! - If a valid record of batch 8 or later follows, batch 7 had been synced. The file is corrupt, and the scan fails.
+//! - Otherwise this is a *torn write*: a crash has interrupted batch 7 before its sync, so the node has sent no message
+//!   that depends on it. The scan succeeds, with the state after batch 6.
 
 use super::log_line::{RecordPosition, check_line, find_later_record};
 use super::log_text::{
@@ -9,20 +25,27 @@ use super::record::{Owner, WalLine, parse_line};
 use crate::text::find;
 use crate::types::{Persistent, Record, SnapshotMeta};
 
-/// Parses `bytes`, the contents of `wal.<file>`, in linear time. The bytes may be arbitrary data.
-///
-/// The records are applied to `prior_state`, the state from the earlier files. If `snapshot` replaces those files, that
-/// state is empty. `previous_base` is the base of the previous file.
+/// Where to look for the log up to a file's base.
+#[derive(Clone, Copy)]
+pub(super) enum BaseSource {
+    Snapshot(SnapshotMeta),
+    /// The log that the earlier files have built. Its checksum up to `previous_base`, the base of the previous file, is
+    /// already verified, and need not be computed again.
+    EarlierFiles {
+        previous_base: Option<LogEnd>,
+    },
+}
+
+/// Parses `bytes`, the contents of `wal.<file>`, and applies its records to `prior_state`, the state from the files
+/// scanned before. The bytes may be arbitrary data. Takes linear time.
 pub(super) fn scan_file(
     file: u64,
     bytes: &[u8],
-    snapshot: Option<SnapshotMeta>,
     prior_state: Persistent,
-    previous_base: Option<LogEnd>,
+    base_source: BaseSource,
 ) -> Result<Scanned, Corruption> {
     let scanned = Scanned { persistent: prior_state, ..Scanned::default() };
-    let mut scanner =
-        Scanner { file, snapshot, previous_base, bytes, offset: 0, line_number: 1, partial_batch: None, scanned };
+    let mut scanner = Scanner { file, base_source, bytes, offset: 0, line_number: 1, partial_batch: None, scanned };
 
     while scanner.offset < bytes.len() {
         if let Err(error) = scanner.scan_line() {
@@ -58,10 +81,7 @@ struct PartialBatch {
 struct Scanner<'a> {
     /// The `N` in `wal.N`.
     file: u64,
-    /// The snapshot that replaces the earlier files, if any.
-    snapshot: Option<SnapshotMeta>,
-    /// The base of the previous file, from which the checksum computation can resume.
-    previous_base: Option<LogEnd>,
+    base_source: BaseSource,
     bytes: &'a [u8],
 
     /// The byte offset of the current line.
@@ -104,19 +124,22 @@ impl Scanner<'_> {
     /// Fails unless `position` directly follows the position of the previous line.
     fn check_position(&self, position: RecordPosition) -> Result<(), LineError> {
         let batch = self.scanned.last_batch + 1;
-        let expected = match &self.partial_batch {
-            Some(partial) => RecordPosition { batch, pos: partial.records.len() as u64 + 1, count: partial.count },
-            // The first record of a batch may announce any count except 0.
-            None => RecordPosition { batch, pos: 1, count: position.count.max(1) },
+        let pos = match &self.partial_batch {
+            Some(partial) => partial.records.len() as u64 + 1,
+            None => 1,
         };
-        if position == expected {
+        // The first record of a batch announces the count, and the others must repeat it.
+        let is_count_valid = match &self.partial_batch {
+            Some(partial) => position.count == partial.count,
+            None => position.count > 0,
+        };
+        if position.batch == batch && position.pos == pos && is_count_valid {
             return Ok(());
         }
 
         // A torn write can damage or drop the last lines, but cannot move intact ones. The file was therefore edited.
         Err(LineError::Misplaced(format!(
-            "expected record {} of batch {batch}, found {position}: a line is missing, duplicated or moved",
-            expected.pos
+            "expected record {pos} of batch {batch}, found {position}: a line is missing, duplicated or moved"
         )))
     }
 
@@ -167,7 +190,9 @@ impl Scanner<'_> {
         match *record {
             Record::Base { id, sum } => self.scanned.base = Some(LogEnd { last: id, sum }),
             Record::Truncate { from } => {
-                // The base entry was committed, so it is truncated only if nodes were restored from old backups.
+                // The base is committed, so Raft never truncates it, unless an operator restores the other nodes from
+                // old backups. They may then elect a leader that lacks the entry. If the snapshot was never written,
+                // the entry is still in this node's log, and that leader overwrites it. Its checksum is then outdated.
                 let removes_base = self.scanned.base.is_some_and(|base| from <= base.last.index);
                 if removes_base {
                     self.scanned.base = None;
@@ -180,19 +205,13 @@ impl Scanner<'_> {
 
     /// Applies the records of a complete batch, which ends at byte `end`, to the state.
     fn apply_batch(&mut self, batch: u64, records: Vec<Record>, end: usize) -> Result<(), String> {
-        if batch == OPENING_BATCH
+        if self.is_opening_batch(batch)
             && let Some(base) = self.scanned.base
         {
-            let has_base = self.has_base(base)?;
-            self.scanned.unfounded = !has_base;
-        }
-
-        // A missing base means a crash while a snapshot was being installed. Nothing can have been appended since.
-        if self.scanned.unfounded {
-            if end < self.bytes.len() {
-                return Err("the file has entries, but the snapshot of its base record is missing".to_owned());
+            let has_base = self.source_has_base(base)?;
+            if !has_base {
+                return self.mark_for_discarding(end);
             }
-            return Ok(());
         }
 
         for record in records {
@@ -201,29 +220,47 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// Returns whether the snapshot or the earlier files contain this file's base. Fails if they contradict it.
-    fn has_base(&self, base: LogEnd) -> Result<bool, String> {
-        if let Some(meta) = self.snapshot {
-            if meta.last != base.last {
-                return Err(format!("the file starts after {}, but the snapshot ends at {}", base.last, meta.last));
+    /// Returns whether `base_source` contains the entry `base`. Fails if the two contradict each other.
+    fn source_has_base(&self, base: LogEnd) -> Result<bool, String> {
+        match self.base_source {
+            BaseSource::Snapshot(meta) => {
+                if meta.last != base.last {
+                    return Err(format!("the file starts after {}, but the snapshot ends at {}", base.last, meta.last));
+                }
+                check_base_sum(base, "the snapshot", meta.sum)?;
             }
-            check_base_sum(base, "the snapshot", meta.sum)?;
-            return Ok(true);
+            BaseSource::EarlierFiles { previous_base } => {
+                let earlier_log = &self.scanned.persistent;
+                if !earlier_log.has(base.last) {
+                    return Ok(false);
+                }
+                let sum = checksum_up_to(earlier_log, previous_base, base.last);
+                check_base_sum(base, "the previous log file", sum)?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Handles a file that starts after an entry which the node does not have.
+    ///
+    /// To install a leader's snapshot, the node first writes `wal.N`, and then renames the snapshot to `snapshot.N`. A
+    /// crash in between leaves such a file, and recovery discards it.
+    fn mark_for_discarding(&mut self, opening_batch_end: usize) -> Result<(), String> {
+        // The node appends more batches only after the rename. If there are any, the snapshot existed and was lost.
+        let has_later_batches = opening_batch_end < self.bytes.len();
+        if has_later_batches {
+            return Err("the file has entries, but the snapshot of its base record is missing".to_owned());
         }
 
-        let earlier_log = &self.scanned.persistent;
-        if !earlier_log.has(base.last) {
-            return Ok(false);
-        }
-        let sum = checksum_up_to(earlier_log, self.previous_base, base.last);
-        check_base_sum(base, "the previous log file", sum)?;
-        Ok(true)
+        self.scanned.unfounded = true;
+        Ok(())
     }
 
     /// Marks the file as valid up to byte `end`, where `batch` ends.
     fn finish_batch(&mut self, batch: u64, end: usize) {
+        // `last_batch_at` is the offset of the write that contained the batch, and `opening` is a size in bytes.
         if self.is_opening_batch(batch) {
-            // Its write began with the header.
+            // The header and the opening batch share one write.
             self.scanned.last_batch_at = 0;
             self.scanned.opening = end;
         } else {
@@ -243,42 +280,43 @@ impl Scanner<'_> {
     fn classify_error(self, error: LineError) -> Result<Scanned, Corruption> {
         let what = match error {
             LineError::Damaged(what) => what,
-            LineError::Misplaced(what) => return Err(self.corruption(what)),
-            LineError::UnknownRecord(what) => return Err(Corruption { is_foreign: true, ..self.corruption(what) }),
+            LineError::Misplaced(what) => return Err(self.problem_here(what)),
+            LineError::UnknownRecord(what) => return Err(Corruption { is_foreign: true, ..self.problem_here(what) }),
         };
 
-        // Find the last batch that an interrupted write could have contained. In every file but the first, the header
-        // and the opening batch share one write.
-        let last_batch_of_first_write = if self.file > FIRST_FILE { OPENING_BATCH } else { FIRST_BATCH };
-        let current_batch = self.scanned.last_batch + 1;
-        let torn_batch = current_batch.max(last_batch_of_first_write);
+        // The damaged line belongs to one write. A write contains one batch, except that a header shares its write
+        // with the opening batch, if the file has one.
+        let damaged_batch = self.scanned.last_batch + 1;
+        let shares_write = damaged_batch == FIRST_BATCH && self.file > FIRST_FILE;
+        let last_batch_of_write = if shares_write { OPENING_BATCH } else { damaged_batch };
 
-        // A later batch proves that this one had been synced.
+        // A record from a later write proves that the damaged line had been synced.
         let rest = &self.bytes[self.offset..];
-        if let Some((offset_in_rest, position)) = find_later_record(rest, torn_batch + 1) {
+        if let Some((offset_in_rest, position)) = find_later_record(rest, last_batch_of_write + 1) {
             let offset = self.offset + offset_in_rest;
-            return Err(self.corruption(format!(
+            return Err(self.problem_here(format!(
                 "{what}; this is not an interrupted write, because record {position} of a later batch follows at byte \
                  {offset}"
             )));
         }
 
-        if torn_batch == FIRST_BATCH && self.bytes.len() > MAX_OWNER_BYTES {
+        // The first write to `wal.1` contains only the header, so tearing it cannot leave a long file.
+        if last_batch_of_write == FIRST_BATCH && self.bytes.len() > MAX_OWNER_BYTES {
             let what = format!("{what}; the file is too long for an interrupted write of its first record");
-            return Err(self.corruption(what));
+            return Err(self.problem_here(what));
         }
 
-        let torn_write = self.corruption(what);
+        let torn_write = self.problem_here(what);
         Ok(Scanned { torn: Some(torn_write), ..self.scanned })
     }
 
-    /// Returns an error at the current line.
-    fn corruption(&self, what: String) -> Corruption {
+    /// Describes a problem at the current line.
+    fn problem_here(&self, what: String) -> Corruption {
         Corruption { file: self.file, line: self.line_number, offset: self.offset, what, is_foreign: false }
     }
 }
 
-/// Fails unless `base` agrees with `source_sum`, the checksum that `source` has for the same entries.
+/// Fails unless the checksum of the log up to `base` is the same in this file and in `source`.
 fn check_base_sum(base: LogEnd, source: &str, source_sum: u32) -> Result<(), String> {
     let LogEnd { last, sum } = base;
     if source_sum != sum {

@@ -1,36 +1,42 @@
-//! The text format of the write-ahead log: encodes batches. `log_scan.rs` parses the files.
+//! The text format of the write-ahead log, which consists of the files `wal.1`, `wal.2` …
 //!
-//! A *batch* is a group of records that is written and synced together. Each line holds one record, as
-//! `CRC BATCH.POS/COUNT RECORD`. It is record number POS of the COUNT records in batch number BATCH:
+//! `wal.rs` writes the files with [`encode_header`] and [`encode_batch`]. At startup, `log_scan.rs` parses each file,
+//! and returns a [`Scanned`].
 //!
-//! ```text
-//! 5f1bd0c4 1.1/1 node 1 of 3 disk=9f3a01c2d4e5f607
-//! 0d2f4b11 2.1/2 vote term=1 for=node_1
-//! 91ac03de 2.2/2 entry 1@1 no-op
-//! ```
+//! # Batches
 //!
-//! CRC is the CRC-32 of the rest of the line, excluding the newline. Batches are numbered consecutively from 1, even
-//! across restarts. The first batch is the *header*, a single record that identifies the file's *owner*: the node, and
-//! its *disk* (the random id of its data directory).
-//!
-//! Batch k + 1 is written only after batch k is synced, which lets the reader classify an invalid record. If a valid
-//! record of a later batch follows, the invalid one had been synced, so the file is corrupt. Otherwise it is part of a
-//! *torn write*: the last batch was never synced, so the node has sent no message that depends on it.
-//!
-//! Batches are atomic: recovery uses all records of a batch or none. The recovered log therefore has no gaps, a missing
-//! line is always detected, and a truncation is recovered together with the entries that replace the truncated ones.
-//!
-//! Batch numbers restart at 1 in every file. In each file after the first, the header is followed by the *opening
-//! batch* ([`crate::raft::Raft::opening_records`]). Its first record is the *base*: the last entry that the
-//! file's snapshot covers. The other records repeat all state after the base. The header and the opening batch share
-//! one write and one sync.
+//! A *record* is one change to the node's persistent state. A *batch* is a group of records that is written and synced
+//! together. Each line holds one record, as `CRC BATCH.POS/COUNT RECORD`. It is record number POS of the COUNT records
+//! in batch number BATCH, and CRC is the CRC-32 of the rest of the line, excluding the newline:
 //!
 //! ```text
-//! 5f1bd0c4 1.1/1 node 1 of 3 disk=9f3a01c2d4e5f607
-//! 63b1c902 2.1/3 base 100@3 sum=1f3c09aa
-//! 8810fc4e 2.2/3 vote term=3 for=node_2
-//! e0a1c7d2 2.3/3 entry 101@3 append "SET 5"
+//! 719a368d 1.1/1 node 1 of 3 disk=9f3a01c2d4e5f607
+//! d606cd26 2.1/2 vote term=1 for=node_1
+//! fa7ef808 2.2/2 entry 1@1 no-op
 //! ```
+//!
+//! Each file numbers its batches 1, 2, 3 … without gaps. Batch 1 is the *header*, a single record that names the file's
+//! [`Owner`]: the node, and the random id of its data directory (`disk=`). Entry ids are written as `index@term`.
+//!
+//! A crash can leave the last batch incomplete, which is called a *torn write*. Recovery uses all records of a batch or
+//! none. So the recovered log has no gaps, and a truncation is recovered together with the entries that replace the
+//! truncated ones.
+//!
+//! # Files after the first
+//!
+//! Log compaction starts a new file `wal.N`, and then writes a snapshot, `snapshot.N`, to replace the earlier files.
+//! The last entry that this snapshot covers is the new file's *base*. Batch 2 of the file is its *opening batch*
+//! ([`crate::raft::Raft::opening_records`]). It names the base, and repeats the state that the snapshot lacks, such as
+//! the term, the vote and the entries after the base. The header and the opening batch share one write and one sync.
+//!
+//! ```text
+//! 719a368d 1.1/1 node 1 of 3 disk=9f3a01c2d4e5f607
+//! 7d7ca813 2.1/3 base 100@3 sum=1f3c09aa
+//! d0468adc 2.2/3 vote term=3 for=node_2
+//! 4abc2717 2.3/3 entry 101@3 append "SET 5"
+//! ```
+//!
+//! `sum` is the log's *running checksum*: one checksum over all entries from index 1 up to the base.
 
 use std::fmt;
 
@@ -46,8 +52,7 @@ pub const FIRST_FILE: u64 = 1;
 pub const FIRST_BATCH: u64 = 1;
 /// The number of the opening batch, which follows the header in every file but the first.
 pub const OPENING_BATCH: u64 = 2;
-/// An upper bound on the length of the header (the [`Owner`] record). A crash while initializing a new disk cannot
-/// leave a longer file, so a longer file without a valid header is corrupt.
+/// An upper bound on the length of the header line, which names the [`Owner`].
 pub const MAX_OWNER_BYTES: usize = 128;
 
 /// The position of the header, which is the only record of its batch.
@@ -67,30 +72,32 @@ pub struct LogEnd {
     pub sum: u32,
 }
 
-/// The result of scanning a log file, including the state from earlier files.
+/// The result of parsing a log file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scanned {
-    /// The owner in the header. `None` if no header was ever synced, as on a new disk.
+    /// The owner in the header. `None` if the file has no complete header, as in a new data directory.
     pub owner: Option<Owner>,
+    /// The term, the vote and the log, after the records of the earlier files and of this one.
     pub persistent: Persistent,
     /// The number of the last complete batch, or 0 if there is none.
     pub last_batch: u64,
-    /// The byte offset of that batch. For the opening batch this is 0, because it is written together with the header.
+    /// The byte offset of the write that contained that batch. Startup repeats this write, in case it was not synced.
     pub last_batch_at: usize,
-    /// The length of the valid prefix in bytes. The rest of the file must be truncated.
+    /// The number of bytes in complete batches. The rest of the file must be truncated.
     pub valid_len: usize,
-    /// The error at `valid_len`, if the file ends in a torn write.
+    /// If the file ends in a torn write, what is wrong with it.
     pub torn: Option<Corruption>,
-    /// The base in the opening batch. `None` for the first file, or if a later `truncate` record removed that entry.
+    /// The file's base. `None` for `wal.1`, which has none. Also `None` if a leader has since overwritten that entry,
+    /// which is possible only if other nodes were restored from old backups.
     pub base: Option<LogEnd>,
-    /// The combined size of the header and the opening batch in bytes; 0 for the first file.
+    /// The byte offset at which the opening batch ends; 0 for `wal.1`.
     pub opening: usize,
-    /// Whether neither the snapshot nor the earlier files contain the base entry. This happens after a crash while
-    /// installing the leader's snapshot. The file then ends with its opening batch, and must be discarded.
+    /// True if the file must be discarded, because the log up to its base is missing. To install a leader's snapshot,
+    /// a node first writes `wal.N`, and then renames the snapshot to `snapshot.N`. A crash in between causes this.
     pub unfounded: bool,
 }
 
-/// The location and description of invalid data in a log file.
+/// The location and description of invalid data in a log file: either a torn write, or damage to synced data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Corruption {
     /// The `N` in `wal.N`.
@@ -127,8 +134,8 @@ pub fn encode_batch(batch: u64, records: &[Record], out: &mut String) {
     }
 }
 
-/// Strips the trailing NULs of a file that was extended in advance. This is safe because no record ends with a NUL.
-/// NULs that are followed by text are kept, and make their line invalid.
+/// Strips the NUL bytes at the end of a file. They are unused space, because the node extends a file ahead of its
+/// writes. No record ends with a NUL, so no data is lost.
 pub(super) fn trim_trailing_nuls(mut bytes: &[u8]) -> &[u8] {
     // There can be megabytes of NULs, so first strip them in large blocks.
     while let Some(rest) = bytes.strip_suffix(&[0; 4096]) {
@@ -140,18 +147,23 @@ pub(super) fn trim_trailing_nuls(mut bytes: &[u8]) -> &[u8] {
     bytes
 }
 
-/// Returns the running checksum of `log` up to `id`, which must be one of its entries or its base. Resumes from
-/// `checkpoint` if that lies between the base and `id`.
+/// Returns the running checksum of `log` up to the entry `id`, which must be `log.base` or a later entry of `log`.
+///
+/// `checkpoint` only saves time. If the caller knows the checksum up to entry 100 and asks for entry 120, just the
+/// entries 101 to 120 are read.
 pub(super) fn checksum_up_to(log: &Persistent, checkpoint: Option<LogEnd>, id: EntryId) -> u32 {
-    let usable_indexes = log.base.index..=id.index;
+    // `log.entries` holds the entries after this prefix.
+    let compacted = LogEnd { last: log.base, sum: log.base_sum };
+
+    let usable_indexes = compacted.last.index..=id.index;
     let known = match checkpoint {
         Some(checkpoint) if usable_indexes.contains(&checkpoint.last.index) => checkpoint,
-        _ => LogEnd { last: log.base, sum: log.base_sum },
+        _ => compacted,
     };
 
-    // Add the entries after `known`, up to and including `id`. `log.entries` starts after the base.
-    let start = (known.last.index - log.base.index) as usize;
-    let end = (id.index - log.base.index) as usize;
+    // Extend the known checksum by each later entry, up to and including `id`.
+    let start = (known.last.index - compacted.last.index) as usize;
+    let end = (id.index - compacted.last.index) as usize;
     log.entries[start..end].iter().fold(known.sum, chain_entry)
 }
 

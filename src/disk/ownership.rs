@@ -1,8 +1,11 @@
 //! Detects that a running node's files were deleted, moved, replaced or overwritten.
 //!
-//! Writes to an open file still succeed then, so the node would acknowledge entries that no restart can find. Its paths
-//! may also lead to the files of another node. PostgreSQL rechecks its lock file for the same reason, and SQLite
-//! compares inodes.
+//! Suppose that someone deletes the data directory. Writes to the open log file still succeed, so the node would
+//! acknowledge entries that no restart can find. If another node then creates a directory at the same path, this node
+//! could even delete that node's files. PostgreSQL rechecks its lock file for the same reason, and SQLite compares
+//! inodes (the file system's ids for files).
+//!
+//! `Wal::check_files` runs the check, with the types in this file.
 //!
 //! The check misses changes to snapshots and older log files, and edits that keep the log's length. On Windows, it also
 //! misses a log that was replaced by a file of the same length.
@@ -24,6 +27,7 @@ pub(super) enum FileChange {
     Replaced,
     /// It is the same file, but has other contents.
     Overwritten,
+    /// It is a log file that this node has not written.
     Added,
 }
 
@@ -47,6 +51,7 @@ impl CheckError {
         };
         let message = format!("the file was {how} while the node was running");
 
+        // The lock file holds no data, so a restart is enough if only that file is gone.
         let is_lock_file_gone = change == FileChange::DeletedOrMoved && path.ends_with(LOCK_FILE);
         let advice = if is_lock_file_gone {
             "if nothing else was deleted or moved, start the node again; otherwise see"

@@ -1,9 +1,18 @@
 //! Encodes and parses a single record of the write-ahead log. `log_line.rs` turns a record into a line, by prefixing a
 //! checksum and the record's position in the file.
 //!
-//! A *disk* is a data directory, identified by a random id. An `identity` record holds the cluster id and the disk that
-//! each node must use. A `base` record holds the id of the last entry in a snapshot, and the log's checksum up to that
-//! entry (`sum`).
+//! The first record of a log file is a header, which names the file's [`Owner`]. Every other one is a [`Record`]:
+//!
+//! | example | meaning |
+//! |---|---|
+//! | `vote term=3 for=node_2`, `vote term=3 for=none` | the current term and the vote |
+//! | `entry 2@1 append "SET 5"` | a log entry, with its `index@term` and its command |
+//! | `truncate from=5` | the entries from index 5 on are deleted |
+//! | `base 100@3 sum=1f3c09aa` | the last entry in a snapshot, and the log's checksum up to that entry |
+//! | `identity cluster=… node_1 disk=… since=0@0 node_3 disk=…` | the cluster id, and each node's disk |
+//!
+//! A *disk* is a data directory, identified by a random id. A node that has lost its disk must be *readmitted* with a
+//! new one. `since` is the entry that did so, or `0@0` for a node's first disk.
 
 use std::fmt::{self, Write};
 
@@ -41,8 +50,9 @@ pub(super) fn push_owner(out: &mut String, owner: &Owner) {
     _ = write!(out, "node {} of {} disk={}", owner.node.0, owner.size, owner.disk);
 }
 
-// Generates `keywords` (the start of a record), `push_fields` (the encoder) and `take_fields` (the parser). Each row
-// has the keyword, the variant, and the fields with their prefixes.
+// This macro generates three methods of `Record`: `keywords` returns the first word, `push_fields` encodes the rest,
+// and `take_fields` parses it. For example, the second row says that `Record::Vote` is written as `vote`, then `term=`
+// with the field `term`, then `for=` with the field `voted_for`. A field with the prefix "" has no label.
 line_codec! { Record:
     "entry" Entry(entry) = ["" entry];
     "vote" Vote { term, voted_for } = ["term=" term "for=" voted_for];
@@ -51,9 +61,7 @@ line_codec! { Record:
     "base" Base { id, sum } = ["" id "sum=" sum];
 }
 
-/// Appends the text of `record`. Examples:
-/// `vote term=3 for=node_2`, `vote term=3 for=none`, `entry 2@1 append "SET 5"`, `truncate from=5`,
-/// `identity cluster=9f3a01c2d4e5f607 node_1 disk=9f3a01c2d4e5f607 since=0@0 node_3 disk=…`, `base 100@3 sum=1f3c09aa`
+/// Appends the text of `record`.
 pub(super) fn push_record(out: &mut String, record: &Record) {
     assert!(is_readable(record), "{record:?} could not be read back");
     out.push_str(record.keywords());
@@ -61,13 +69,12 @@ pub(super) fn push_record(out: &mut String, record: &Record) {
 }
 
 /// Returns whether [`parse_line`] will accept the encoded record. Writing any other record would leave the node unable
-/// to restart. The wire codecs enforce the same limits, so external input always passes.
+/// to restart. The parsers of network messages enforce the same limits, so only a bug can fail this check.
 fn is_readable(record: &Record) -> bool {
     match record {
         Record::Vote { term, voted_for } => *term <= MAX_NUMBER && voted_for.as_ref().is_none_or(is_valid_node),
         Record::Truncate { from } => is_valid_positive(*from),
         Record::Identity(identity) => {
-            // `since` is the id of the entry that readmitted the node with this disk, or zero.
             identity.disks.iter().all(|(node, disk)| is_valid_node(node) && is_valid_id_or_zero(disk.since))
         }
         Record::Base { id, .. } => is_valid_id_or_zero(*id),
@@ -97,7 +104,8 @@ fn is_valid_command(command: &Command) -> bool {
 
 fn is_valid_session(session: &Option<Session>) -> bool {
     let Some(session) = session else { return true };
-    // `born` is the session's creation time, expressed as a committed log index.
+    // A session lets the state machine detect a client's retries. `seq` numbers the client's requests from 1, and
+    // `born` is a log index from before the first of them.
     is_valid_positive(session.seq) && session.client.born <= MAX_NUMBER
 }
 
@@ -148,6 +156,7 @@ fn read_owner(mut tokens: Tokens) -> Result<Owner, TextError> {
     Ok(Owner { node: NodeId(node), size, disk })
 }
 
+// `line_codec!` encodes and parses each field through the trait `Field`. These two types need no prefix.
 impl Field for Entry {
     fn push_field(&self, _prefix: &str, out: &mut String) {
         out.push(' ');

@@ -1,13 +1,18 @@
-//! Rebuilds a node's persistent state from the contents of its log files. Performs no I/O.
+//! Rebuilds a node's persistent state from the contents of its log files. Performs no I/O: at startup, `open.rs` passes
+//! each file to a [`Recovery`], and then repairs the directory as the result says.
+//!
+//! The log files are `wal.1`, `wal.2` … The last one is the *active* file, which the node appends to. A snapshot
+//! `snapshot.N` replaces all files before `wal.N`.
 //!
 //! A *batch* is a group of records that is written and synced together. A *torn write* is a batch that a crash left
-//! incomplete. Every file but the first has an *opening batch* after its header. It holds the *base* (the last entry in
-//! the file's snapshot), the term and vote, the registered disks, and all entries after the base.
+//! incomplete. Batch 1 of a file is its header, which names its *owner*: the node and its data directory. In every
+//! file but `wal.1`, batch 2 is the *opening batch*. It names the *base*, the last entry that `snapshot.N` covers, and
+//! repeats the state that the snapshot lacks, such as the term, the vote and the later entries.
 
 use std::ops::RangeInclusive;
 
 use super::directory::snapshot_name;
-use super::log_scan::scan_file;
+use super::log_scan::{BaseSource, scan_file};
 use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, Scanned, wal_name};
 use super::record::Owner;
 use crate::types::SnapshotMeta;
@@ -37,7 +42,7 @@ pub struct Recovered {
 /// a torn write. If that file's opening batch is incomplete, or refers to a snapshot that was never installed, the file
 /// is discarded and the previous one becomes the active file.
 pub(super) struct Recovery {
-    /// The newest snapshot, which precedes the file `first`.
+    /// The newest snapshot, if any. Its number is `first`.
     snapshot_meta: Option<SnapshotMeta>,
     /// The number of the first file to replay.
     first: u64,
@@ -77,14 +82,18 @@ impl Recovery {
     /// Replays the contents of the next log file.
     pub(super) fn read(&mut self, number: u64, bytes: &[u8]) -> Result<(), Corruption> {
         let bytes = log_text::trim_trailing_nuls(bytes);
-        let snapshot = if number == self.first { self.snapshot_meta } else { None };
+        let base_source = match self.snapshot_meta {
+            Some(meta) if number == self.first => BaseSource::Snapshot(meta),
+            _ => BaseSource::EarlierFiles { previous_base: self.recovered.log.base },
+        };
         let prior_state = std::mem::take(&mut self.recovered.log.persistent);
-        let scanned = scan_file(number, bytes, snapshot, prior_state, self.recovered.log.base)?;
+        let scanned = scan_file(number, bytes, prior_state, base_source)?;
 
-        // A crash while the file was being started leaves it incomplete.
-        let is_base_missing = scanned.unfounded;
+        // A crash can leave a new file incomplete in two ways: its opening batch is not fully written, or the leader's
+        // snapshot that the file continues was not installed yet.
+        let is_snapshot_missing = scanned.unfounded;
         let is_opening_batch_missing = number > FIRST_FILE && scanned.last_batch < OPENING_BATCH;
-        let is_incomplete = is_base_missing || is_opening_batch_missing;
+        let is_incomplete = is_opening_batch_missing || is_snapshot_missing;
 
         // A file is synced before the next one is created, so a crash can damage only the last file.
         let is_header_missing = scanned.last_batch == 0;
@@ -93,7 +102,8 @@ impl Recovery {
             return Err(not_a_torn_write(number, scanned.torn, &wal_name(number + 1)));
         }
 
-        // Likewise, the opening batch is synced before the file's snapshot gets its final name.
+        // `wal.1` is never incomplete, so if the first file is, it has a snapshot. But a snapshot gets its final name
+        // only after the opening batch is synced, so a crash cannot explain this either.
         if is_incomplete && number == self.first {
             return Err(not_a_torn_write(number, scanned.torn, &snapshot_name(number)));
         }
@@ -122,9 +132,10 @@ impl Recovery {
 
     /// Marks an incomplete file for removal. The previous file remains the active one.
     fn discard_file(&mut self, number: u64, scanned: Scanned) {
+        let is_snapshot_missing = scanned.unfounded;
         let cause = if let Some(error) = scanned.torn {
             error.to_string()
-        } else if scanned.unfounded {
+        } else if is_snapshot_missing {
             "its snapshot is missing".to_owned()
         } else {
             FIRST_RECORDS_MISSING.to_owned()
@@ -157,7 +168,7 @@ fn check_consecutive(numbers: &[u64], first: u64) -> Result<(), Corruption> {
             continue;
         }
 
-        // If even `wal.1` is missing, the lost file may instead be the snapshot that had replaced it.
+        // If the log starts at `wal.3` without a snapshot, either `wal.1` and `wal.2` were lost, or `snapshot.3` was.
         let what = if expected == FIRST_FILE {
             format!("the file is missing, and so is snapshot.{number}, but wal.{number} exists")
         } else {
@@ -178,6 +189,5 @@ fn not_a_torn_write(file: u64, damage: Option<Corruption>, later_file: &str) -> 
 
 /// Returns an error that concerns a whole file, not a particular line.
 fn file_error(file: u64, what: String) -> Corruption {
-    // `is_foreign` would mean that the line is intact, but was written by another version of the program.
     Corruption { file, line: 1, offset: 0, what, is_foreign: false }
 }

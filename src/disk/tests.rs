@@ -10,7 +10,7 @@ use std::iter;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::log_scan::scan_file;
+use super::log_scan::{BaseSource, scan_file};
 use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_header, trim_trailing_nuls};
 use super::recover::{Recovered, Recovery};
 use super::wal::write_at;
@@ -88,7 +88,7 @@ fn state_after(batches: &[Vec<Record>]) -> Persistent {
 }
 
 pub(super) fn scan(bytes: &[u8]) -> Result<Scanned, Corruption> {
-    scan_file(FIRST_FILE, bytes, None, Persistent::default(), None)
+    scan_file(FIRST_FILE, bytes, Persistent::default(), BaseSource::EarlierFiles { previous_base: None })
 }
 
 /// Runs recovery on in-memory snapshots and log files, which are given with their file numbers in any order.
