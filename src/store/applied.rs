@@ -1,7 +1,8 @@
 //! The result of applying an entry to the state machine.
 //!
 //! A client numbers the requests of its *session*, so that the store can recognize a retry. The store caches the last
-//! [`SESSION_ANSWERS`] results of each session.
+//! [`SESSION_ANSWERS`] results of each session. If there are too many sessions, it *evicts* (drops) the least
+//! recently used one.
 
 use std::fmt;
 

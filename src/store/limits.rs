@@ -23,5 +23,6 @@ pub const MAX_SESSIONS: usize = 1024;
 /// flight. All sessions together use at most about 4 MiB.
 pub const SESSION_ANSWERS: usize = 256;
 
-// A single `put` can never exceed the limits of a list.
+// One request carries at most `MAX_VALUES` strings with `MAX_TEXT_BYTES` bytes in total, and these must fit in an empty
+// list. `const _` makes the compiler check the assertion.
 const _: () = assert!(MAX_TEXT_BYTES <= MAX_LIST_BYTES && MAX_VALUES <= MAX_LIST_VALUES);

@@ -1,4 +1,5 @@
-//! Paginated reads of the store. A page is limited by its number of items and its size in bytes.
+//! Reads of the state machine. A client gets a long result in *pages*, and each page says where the next one starts. A
+//! page is limited by its number of items, and by the size of its strings in the response (their *encoded bytes*).
 //!
 //! The store maps keys to lists of strings. The list under [`LOG_KEY`], called the *string log*, holds the strings of
 //! `append` requests. It is stored separately in `Store::strings`, and can also be read by Raft log index.
@@ -69,22 +70,22 @@ impl Store {
     }
 
     /// Moves the end of the page `start..end` of the string log, so that the page does not split an entry.
+    ///
+    /// Suppose that one entry added the strings at the positions 4, 5 and 6. The page `0..5` then shrinks to `0..4`.
+    /// The page `4..5` would shrink to nothing, so it grows to `4..7`.
     fn align_page_end(&self, start: usize, end: usize) -> usize {
+        // Find the entry that added the first string after the page.
         let Some(index) = self.strings.index_at(end) else { return end };
 
         let entry_start = self.strings.position_of(index);
-        if entry_start == start {
-            // The page would be empty without this entry, so include all of it.
-            self.strings.position_of(index + 1)
-        } else {
-            entry_start
-        }
+        if entry_start == start { self.strings.position_of(index + 1) } else { entry_start }
     }
 
     /// Returns a page of the list of `key`, starting at the one-based position `from`, or `None` if the key does not
     /// exist. The page has at most `max_count` strings and `max_bytes` encoded bytes, but the first string is always
     /// included.
     pub fn get(&self, key: &str, from: u64, max_count: usize, max_bytes: usize) -> Option<ListPage> {
+        // Position 0 is treated as 1. A position that does not fit in `usize` is past the end of any list.
         let from = from.max(1);
         let start = usize::try_from(from - 1).unwrap_or(usize::MAX);
 
@@ -105,6 +106,7 @@ impl Store {
     /// Returns up to `max_count` keys in byte order, starting at `from` or at the first key. A `max_count` of 0 is
     /// treated as 1.
     pub fn keys(&self, from: Option<&str>, max_count: usize) -> KeysPage {
+        // The empty string sorts before every key.
         let from = from.unwrap_or("");
 
         // `LOG_KEY` is not in `lists`, so it is inserted between the smaller and the greater keys.
@@ -112,8 +114,10 @@ impl Store {
         let greater_keys = self.list_keys_from(from.max(LOG_KEY));
         let includes_log = from <= LOG_KEY && !self.strings.is_empty();
         let log_key = if includes_log { Some((Arc::from(LOG_KEY), self.strings.len() as u64)) } else { None };
+        // As an iterator, an `Option` yields one item or none.
         let mut all_keys = smaller_keys.chain(log_key).chain(greater_keys);
 
+        // `by_ref` leaves the keys after the page in `all_keys`.
         let keys = all_keys.by_ref().take(max_count.max(1)).collect();
         let next = all_keys.next().map(|(key, _)| key);
         KeysPage { keys, next }
@@ -121,19 +125,21 @@ impl Store {
 
     /// Iterates over the keys of `lists`, starting at `from`. Each comes with the length of its list.
     fn list_keys_from(&self, from: &str) -> impl Iterator<Item = (Arc<str>, u64)> {
+        // This is the range `from..`. That syntax does not work for a `str`, which has no fixed size.
         let bounds = (Bound::Included(from), Bound::Unbounded);
         let lists = self.lists.range::<str, _>(bounds);
         lists.map(|(key, list)| (key.clone(), list.values.len() as u64))
     }
 }
 
-/// Returns how many of `strings` fit on one page. The first string always fits.
+/// Returns how many of `strings` fit on one page. The first string always fits, even if a limit is 0.
 fn count_fitting<'a>(strings: impl Iterator<Item = &'a Arc<str>>, max_count: usize, max_bytes: usize) -> usize {
     let mut count = 0;
     let mut bytes = 0;
     for text in strings.take(max_count.max(1)) {
         bytes += quoted_len(text);
-        if count > 0 && bytes > max_bytes {
+        let is_first = count == 0;
+        if !is_first && bytes > max_bytes {
             break;
         }
         count += 1;

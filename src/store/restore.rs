@@ -1,11 +1,12 @@
-//! Rebuilds a store from the items of a snapshot.
+//! Rebuilds the state machine (a [`Store`]) from a snapshot. `snapshot.rs` parses each line into an *item*, such as a
+//! key or a string, and passes it to [`Restore`].
 //!
 //! Every item is validated, and rejected with a message if no sequence of entries could have produced it. The limits on
 //! the number of keys and on total memory are not checked, because data from old releases may exceed them.
 //!
 //! The *string log* is the list under [`LOG_KEY`], which holds the strings of `append` requests. A *disk* is a node's
 //! data directory, identified by a random id. A *session* holds a client's recent results (`answers`), so that a retry
-//! is not applied twice.
+//! is not applied twice. Beyond `MAX_SESSIONS` sessions, the store *evicts* (drops) the least recently used one.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ pub struct Restore {
     /// The last entry that the snapshot covers.
     last: EntryId,
     store: Store,
-    /// The number of strings that the most recent entry added to the string log.
+    /// The number of strings so far that have the same entry id as the last one. It must not exceed `MAX_VALUES`.
     entry_string_count: usize,
     /// The total length of those strings.
     entry_bytes: usize,
@@ -47,7 +48,7 @@ impl Restore {
         self.store.identity.cluster = Some(cluster);
     }
 
-    /// Registers the trusted disk of `node`. If it replaces a lost disk, `disk.since` is the entry that readmitted the
+    /// Sets the disk that `node` must use. If it replaces a lost disk, `disk.since` is the entry that readmitted the
     /// node. Otherwise `disk.since` is zero.
     pub fn disk(&mut self, node: NodeId, disk: Disk) -> Result<(), String> {
         if disk.since != EntryId::ZERO {
@@ -96,7 +97,7 @@ impl Restore {
         if key.is_empty() || key.len() > MAX_KEY_BYTES {
             return Err(format!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len()));
         }
-        if &*key == LOG_KEY {
+        if key.as_ref() == LOG_KEY {
             return Err(format!("the key {LOG_KEY:?} is reserved for the log"));
         }
 
@@ -145,6 +146,7 @@ impl Restore {
 
         let last_answer = check_answers(client, &state, self.last)?;
 
+        // A retry uses a session without adding an answer, so `last_used` may be later than the last answer.
         let last_used = state.last_used;
         let is_in_range = (last_answer.index..=self.last.index).contains(&last_used);
         let should_be_evicted = last_used <= sessions.evicted_through;
@@ -164,7 +166,8 @@ impl Restore {
         Ok(())
     }
 
-    /// Returns the store. Fails if sessions were evicted although the session table is not full.
+    /// Returns the store. A session is evicted only to make room for another, so after any eviction there must be
+    /// exactly `MAX_SESSIONS`.
     pub fn finish(self) -> Result<Store, String> {
         let count = self.store.session_states().len();
         let has_evicted_sessions = self.store.evicted_through() > 0;
@@ -193,7 +196,8 @@ fn check_answers(client: ClientId, state: &SessionState, last: EntryId) -> Resul
         return Err(format!("session {client} has {actual} answers, through number {last_seq} there are {expected}"));
     }
 
-    // `born` is an index that was committed before the session was created, so it precedes all its entries.
+    // `born` is an index that was committed before the session was created, so all answers must come after it.
+    // Its term is unknown, and term 0 can precede any term.
     let mut previous = EntryId { index: client.born, term: 0 };
     for &id in &state.answers {
         if !can_precede(previous, id) || !is_in_log(id, last) {

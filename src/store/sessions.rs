@@ -7,18 +7,22 @@
 //! preceding request is missing and may still arrive. The store caches the last [`SESSION_ANSWERS`] results of each
 //! session, so a client may have that many requests in flight.
 //!
-//! A write rejected by a size limit still consumes its number: once the client has been told that nothing was written,
+//! A write rejected by a size limit still consumes its number. Once the client has been told that nothing was written,
 //! a delayed duplicate must not succeed.
 //!
 //! # Implicit registration
 //!
-//! In Ongaro's Raft thesis, a separate log entry registers a session. Here the client's first request does, so the
-//! store must distinguish a new session from an evicted one. Otherwise it would apply an evicted session's retry twice.
+//! In Ongaro's Raft thesis, a separate log entry registers a session. Here the client's first request does. But the
+//! store keeps only [`MAX_SESSIONS`] sessions, and *evicts* (drops) the least recently used one. A request number 1
+//! from an unknown session could therefore be new, or a retry from an evicted session, which must not be applied again.
 //!
-//! To tell them apart, a session id contains `born`, a log index that was committed before the session's first request.
-//! The store also tracks `evicted_through`, the highest index at which any evicted session was used. All entries of an
-//! evicted session have indexes in `born + 1..=evicted_through`. An unknown session with `born >= evicted_through` must
-//! therefore be new. One with `born < evicted_through` may have been evicted, and is rejected.
+//! Two log indexes tell these cases apart. A session id contains `born`, an index that was committed before the
+//! session's first request. The store tracks `evicted_through`, the highest index at which an evicted session was used.
+//! Suppose that `evicted_through` is 50, and a request from an unknown session arrives:
+//!
+//! - With `born` = 50 or more, all entries of the session come after index 50. It cannot have been evicted, so it is
+//!   new.
+//! - With `born` = 40, the session may have been used at index 45 and then evicted. The request is rejected.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -31,8 +35,8 @@ use crate::types::{ClientId, EntryId, Index, Session};
 pub struct SessionState {
     /// The sequence number of the last request that was applied, or rejected by a size limit.
     pub last_seq: u64,
-    /// The cached results: for each recent request, the entry that handled it. Oldest first, and at most
-    /// [`SESSION_ANSWERS`].
+    /// The cached results, also called answers: for each recent request, the id of the entry that handled it. Oldest
+    /// first, and at most [`SESSION_ANSWERS`].
     pub answers: VecDeque<EntryId>,
     /// The indexes of the entries in `answers` that were rejected because the key's list or the store was full.
     pub full: BTreeSet<Index>,
@@ -43,8 +47,8 @@ pub struct SessionState {
 impl SessionState {
     /// Returns the result for a retry of request `seq`, which must be at most `last_seq`.
     fn result_of_retry(&self, seq: u64) -> Applied {
-        // The last answer belongs to `last_seq`, so count back from the end.
-        let age = usize::try_from(self.last_seq - seq).unwrap_or(usize::MAX);
+        // Count from the end: if `last_seq` is 9, request 9 has the last answer (age 0), and request 7 has age 2.
+        let Ok(age) = usize::try_from(self.last_seq - seq) else { return Applied::Forgotten };
         match self.answers.iter().rev().nth(age) {
             Some(&id) if self.full.contains(&id.index) => Applied::Full { id },
             Some(&id) => Applied::Repeated(id),
@@ -83,8 +87,8 @@ pub(super) enum Decision {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sessions {
     pub(super) states: BTreeMap<ClientId, SessionState>,
-    /// The sessions keyed by `last_used`, for LRU eviction. The keys are unique, since an entry has at most one
-    /// session.
+    /// The sessions keyed by `last_used`, so that the first one is the next to evict. The keys are unique, since an
+    /// entry has at most one session.
     pub(super) by_last_used: BTreeMap<Index, ClientId>,
     /// The highest `last_used` of any evicted session.
     pub(super) evicted_through: Index,
@@ -105,6 +109,7 @@ impl Sessions {
         if seq == expected {
             Decision::Apply
         } else if seq == 0 || seq > expected {
+            // The request skips a number, or is invalid because numbers start at 1.
             Decision::Skip(Applied::Gap { expected })
         } else {
             Decision::Skip(state.result_of_retry(seq))

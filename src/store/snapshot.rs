@@ -1,4 +1,5 @@
-//! The snapshot format (§7): a whole store as lines of text, used both on disk and on the wire.
+//! The snapshot format (§7): the whole state machine (a [`Store`]) as lines of text. The same text is stored on disk
+//! and sent to followers. Entry ids are written as `index@term`.
 //!
 //! ```text
 //! snapshot 2 last=12@4 sum=0ee83617 evicted=0 clusters=1 disks=2 strings=3 keys=2 sessions=1
@@ -16,9 +17,10 @@
 //! end lines=13 crc=c693b994
 //! ```
 //!
-//! - The header gives the last included entry (`last`), the log's running checksum up to that entry (`sum`), the index
-//!   up to which sessions are evicted (`evicted`), and the number of items of each kind. The items follow in the same
-//!   order, sorted within each kind.
+//! - The header gives the last included entry (`last`), and one checksum over all log entries up to it (`sum`). Client
+//!   sessions last used at or before the index `evicted` have been dropped. The other fields count the *items* of each
+//!   kind. The items follow in the same order, sorted within each kind.
+//! - The `cluster` line gives the cluster's random id. It is absent (`clusters=0`) until an entry has set that id.
 //! - A `disk` line gives the id of the data directory that a node must use. If the node was readmitted after losing its
 //!   data, `since` is the entry that readmitted it. Otherwise it is `0@0`.
 //! - The store maps keys to lists of strings. The `string` lines hold the list of the special key `log`, each string
@@ -53,14 +55,15 @@ const VERSION: &str = "2";
 /// Output is buffered until it reaches this size.
 const WRITE_BYTES: usize = 64 * 1024;
 
-/// Escaping expands a byte to at most this many.
+/// In a quoted string, an escape sequence replaces one byte with at most this many.
 const MAX_ESCAPED_BYTES: usize = 6;
 /// The maximum length of a session's cached result: ` full=` and an id with two 16-digit numbers.
 const MAX_ANSWER_BYTES: usize = 39;
 /// Enough room for the other words and numbers of a line.
 const LINE_OVERHEAD_BYTES: usize = 256;
 
-// Every line must fit in `MAX_LINE_BYTES`.
+// `read` rejects lines longer than `MAX_LINE_BYTES`, so the longest string and the longest session must fit in one.
+// `const _` makes the compiler check an assertion.
 const _: () = assert!(MAX_ESCAPED_BYTES * (MAX_TEXT_BYTES + MAX_KEY_BYTES) + LINE_OVERHEAD_BYTES <= MAX_LINE_BYTES);
 const _: () = assert!(SESSION_ANSWERS * MAX_ANSWER_BYTES + LINE_OVERHEAD_BYTES <= MAX_LINE_BYTES);
 
@@ -170,7 +173,7 @@ struct SnapshotWriter<'a, W> {
 
 impl<W: Write> SnapshotWriter<'_, W> {
     fn write_line(&mut self, text: fmt::Arguments) -> io::Result<()> {
-        // Writing to a String cannot fail.
+        // This is `write!` for a `String`, which cannot fail. The trait is named because `Write` here is `io::Write`.
         _ = fmt::Write::write_fmt(&mut self.buffer, text);
         self.end_line()
     }
@@ -234,6 +237,7 @@ pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, Store), SnapshotE
 
 /// Reads the items that `header` announces, and builds a store from them.
 fn read_items(reader: &mut SnapshotReader<impl BufRead>, header: &Header) -> Result<Store, SnapshotError> {
+    // `Restore` validates each item, and `reader.error` adds the line number to its message.
     let mut restore = Restore::new(header.last, header.evicted).map_err(|why| reader.error(why))?;
 
     if header.clusters > 1 {
@@ -417,7 +421,7 @@ fn read_text(tokens: &mut Tokens) -> Result<Arc<str>, TextError> {
         let bytes = text.len();
         return Err(tokens.error(format_args!("the string has {bytes} bytes, at most {MAX_TEXT_BYTES} are allowed")));
     }
-    Ok(Arc::from(&*text))
+    Ok(Arc::from(text))
 }
 
 fn read_session_line(tokens: &mut Tokens) -> Result<(ClientId, SessionState), TextError> {

@@ -1,13 +1,15 @@
 //! The list of the strings that clients have appended, as `client log` prints it. It is append-only and cheap to clone.
 //!
 //! It is part of the state machine, and distinct from the Raft log. A *position* counts strings, while an *index*
-//! counts Raft entries. One entry can add no string, one, or several.
+//! counts Raft entries. One entry can add no string, one, or several. If entry 1 is a no-op and entry 2 adds "a" and
+//! "b", these strings have the positions 0 and 1, and both have the index 2.
 
 use std::sync::Arc;
 
 use crate::types::{EntryId, Index};
 
-/// The number of strings per chunk. Clones share their chunks, so an append copies at most the last chunk.
+/// The number of strings per chunk. Each snapshot clones the list, so the strings are stored in chunks that clones
+/// share. An append after a clone then copies at most the last chunk.
 const CHUNK_LEN: usize = 1024;
 
 /// A string, and the id of the entry that added it.
@@ -71,7 +73,8 @@ impl LogStrings {
     }
 
     /// Returns whether `earlier` is a prefix of this list. Compares only the last `CHUNK_LEN` strings of `earlier`.
-    /// That is enough, because each string carries its entry id, and Raft logs that have diverged never match again.
+    /// That is enough, because each string carries its entry id. If two Raft logs have an entry with the same id, all
+    /// their earlier entries are the same too (the Log Matching Property, §5.3).
     pub(super) fn starts_with(&self, earlier: &LogStrings) -> bool {
         let count = earlier.len().min(CHUNK_LEN);
         let start = earlier.len() - count;
@@ -90,7 +93,8 @@ impl LogStrings {
     pub fn position_of(&self, index: Index) -> usize {
         let is_before = |(id, _): &Item| id.index < index;
 
-        // Two binary searches: first for the chunk, and then within it.
+        // Two binary searches: first for the chunk, and then within it. `partition_point` returns the number of
+        // leading elements for which the condition holds.
         let chunks_before = self.chunks.partition_point(|chunk| chunk.last().is_some_and(is_before));
         let Some(chunk) = self.chunks.get(chunks_before) else { return self.len() };
         let offset_in_chunk = chunk.partition_point(is_before);
