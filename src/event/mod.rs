@@ -7,17 +7,19 @@
 // # How to add an event
 //
 // 1. Add a variant to `EventKind`, and its text to `line.rs`. The compiler lists the other places to change, except
-//    `order.rs`, `tools/verify/audit.rs` and the web page's scripts.
+//    `cause.rs`, `tools/verify/audit.rs` and the web page's scripts.
 // 2. Describe it in client/docs/log.md. If the algorithm reports it, add a transcript to `tests/transcripts/`.
 //
 // These steps are for a fork. A release of raft-lab itself must not add a variant (see `wire/mod.rs`). It reports free
 // text instead: `Client`, `Disk`, `Snapshot`, `Fault` or `Error`, or `Reason::Other` for a change of role or term. If
 // the web page must interpret the text, add its row to `notice.rs`, and its JSON to `client/page/details.rs`.
 
+mod cause;
 mod days;
 pub(crate) mod line;
 #[doc(hidden)]
 pub mod mark;
+mod merge;
 #[doc(hidden)]
 pub mod notice;
 #[doc(hidden)]

@@ -1,0 +1,139 @@
+//! Which log lines must precede which. [`shows`] returns the cause that a line reports, and [`needs`] returns the
+//! causes that must precede it.
+
+use std::ops::RangeInclusive;
+
+use crate::event::{Event, EventKind, Reason, Source, Span};
+use crate::types::{EntryId, Index, NodeId, Role, Term};
+
+/// An occurrence that one log line reports, and that other lines depend on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// The node requests pre-votes for this term.
+    Asks(NodeId, Term),
+    /// The node has reached this term. For a candidate, this is when it votes for itself.
+    IsAt(NodeId, Term),
+    /// The node is the leader of this term.
+    Leads(NodeId, Term),
+    /// A granted vote or pre-vote.
+    Granted { pre: bool, by: NodeId, to: NodeId, term: Term },
+    /// A denied vote or pre-vote.
+    Denied { by: NodeId, to: NodeId },
+    /// The node has received a vote in its election for this term. The `bool` is true for a pre-vote.
+    Elects(NodeId, Term, bool),
+    /// This leader has sent a heartbeat.
+    Beat(NodeId),
+    /// The node has stored entries. The term is that of the last entry.
+    Has(NodeId, Term),
+    /// This leader has learned that a follower stored entries. The term is that of the last entry.
+    Copied(NodeId, Term),
+    /// The leader of this term commits entries.
+    Commits(Term),
+}
+
+/// A cause, and the range of entries that it applies to, if any.
+#[derive(Clone)]
+pub struct CauseRef {
+    pub cause: Cause,
+    pub entries: Option<RangeInclusive<Index>>,
+}
+
+impl CauseRef {
+    fn without_entries(cause: Cause) -> CauseRef {
+        CauseRef { cause, entries: None }
+    }
+
+    fn for_entry(cause: Cause, entry: &EntryId) -> CauseRef {
+        CauseRef { cause, entries: Some(entry.index..=entry.index) }
+    }
+}
+
+/// Returns the cause that this event reports, or `None` if no other event can depend on it.
+pub fn shows(event: &Event) -> Option<CauseRef> {
+    let Event { node, term, role, .. } = *event;
+    let next_term = term.saturating_add(1);
+
+    let cause = match &event.fact {
+        EventKind::State { .. } if role == Role::PreCandidate => Cause::Asks(node, next_term),
+        EventKind::State { .. } if role == Role::Leader => Cause::Leads(node, term),
+        EventKind::AskedAgain { .. } => Cause::Asks(node, next_term),
+        EventKind::VotedForItself { .. } | EventKind::Term { .. } => Cause::IsAt(node, term),
+
+        EventKind::Granted { pre, to, term } => Cause::Granted { pre: *pre, by: node, to: *to, term: *term },
+        EventKind::Denied { to, .. } => Cause::Denied { by: node, to: *to },
+        EventKind::Received { pre, .. } => Cause::Elects(node, election_term(term, *pre), *pre),
+
+        EventKind::HeartbeatSent { .. } => Cause::Beat(node),
+        EventKind::Append { span, .. } => Cause::Has(node, span.last.term),
+        EventKind::Installed { last, .. } => Cause::Has(node, last.term),
+        EventKind::Replicated { last, .. } => Cause::Copied(node, last.term),
+        EventKind::Commit { .. } if role == Role::Leader => Cause::Commits(term),
+
+        _ => return None,
+    };
+
+    let entries = match &event.fact {
+        EventKind::Append { span, .. } | EventKind::Commit { span } => Some(span.first.index..=span.last.index),
+        EventKind::Installed { last, .. } => Some(0..=last.index),
+        EventKind::Replicated { first, last, .. } => Some(first.index..=last.index),
+        _ => None,
+    };
+    Some(CauseRef { cause, entries })
+}
+
+/// Returns the causes that must precede this event. Each is reported by another event (see [`shows`]).
+pub fn needs(event: &Event) -> Vec<CauseRef> {
+    let Event { node, term, role, .. } = *event;
+    let only = |cause| vec![CauseRef::without_entries(cause)];
+
+    match &event.fact {
+        EventKind::State { why, .. } | EventKind::Term { why, .. } | EventKind::Truncate { why, .. } => match why {
+            Reason::IsAt { node: peer, term: peer_term, .. } => only(Cause::IsAt(*peer, *peer_term)),
+            Reason::Leads { leader, term: leader_term } => only(Cause::Leads(*leader, *leader_term)),
+            Reason::LeaderHas { leader, .. } => only(Cause::Leads(*leader, term)),
+            Reason::PreVotes { .. } => only(Cause::Elects(node, term, true)),
+            Reason::Votes { .. } => only(Cause::Elects(node, term, false)),
+            _ => Vec::new(),
+        },
+
+        // At the voter, an answer needs the candidate's request.
+        EventKind::Granted { pre: true, to, term: asked_term } => only(Cause::Asks(*to, *asked_term)),
+        EventKind::Granted { pre: false, to, .. } => only(Cause::IsAt(*to, term)),
+        EventKind::Denied { pre: false, to, .. } => only(Cause::IsAt(*to, term)),
+
+        // At the candidate, it needs the voter's decision.
+        EventKind::Received { pre, from, .. } => {
+            only(Cause::Granted { pre: *pre, by: *from, to: node, term: election_term(term, *pre) })
+        }
+        EventKind::Refused { by, .. } => only(Cause::Denied { by: *by, to: node }),
+
+        // Whatever a follower receives needs an elected leader.
+        EventKind::HeartbeatReceived { from } => {
+            let is_elected = CauseRef::without_entries(Cause::Leads(*from, term));
+            let has_sent = CauseRef::without_entries(Cause::Beat(*from));
+            vec![is_elected, has_sent]
+        }
+        EventKind::Append { span: Span { last, .. }, source: Source::Leader(leader) } => {
+            let is_elected = CauseRef::without_entries(Cause::Leads(*leader, term));
+            let has_entry = CauseRef::for_entry(Cause::Has(*leader, last.term), last);
+            vec![is_elected, has_entry]
+        }
+        EventKind::Installed { from, .. } => only(Cause::Leads(*from, term)),
+
+        // An entry is stored, then reported as replicated, then committed by the leader, and then by the followers.
+        EventKind::Replicated { last, on, .. } => vec![CauseRef::for_entry(Cause::Has(*on, last.term), last)],
+        EventKind::Commit { span: Span { last, .. } } if role == Role::Leader => {
+            let has_entry = CauseRef::for_entry(Cause::Has(node, last.term), last);
+            let is_replicated = CauseRef::for_entry(Cause::Copied(node, last.term), last);
+            vec![has_entry, is_replicated]
+        }
+        EventKind::Commit { span } => vec![CauseRef::for_entry(Cause::Commits(term), &span.last)],
+
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the term that a node in `current_term` collects votes for. A pre-vote is for the next term.
+fn election_term(current_term: Term, is_pre_vote: bool) -> Term {
+    if is_pre_vote { current_term.saturating_add(1) } else { current_term }
+}
