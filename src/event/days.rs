@@ -1,7 +1,6 @@
 //! Works out on which day a log line was printed. A line shows only the time of day, but a run may go on past midnight.
 //!
-//! A *stream* is the sequence of one node's lines. order.rs merges streams, and re-exports the public items of this
-//! file.
+//! A *stream* is the sequence of one node's lines. The public items of this file are exported by order.rs.
 
 use std::time::Duration;
 

@@ -1,260 +1,142 @@
-//! Merges *streams*, each of which is the sequence of one node's log lines.
+//! Merges the log lines of several nodes by time, keeping each cause before its effects. `order::sort` calls it.
+//!
+//! A *stream* is the sequence of one node's lines. To *merge* a line is to append it to the result. Each step takes the
+//! earliest of the streams' next lines. If that line has a cause in another stream, that stream is first merged up to
+//! the cause. For example:
+//!
+//! ```text
+//! node_1, the leader                 node_2
+//! A  12:00:05  appends entry 2       C  12:00:01  appends entry 2, received from node_1
+//! B  12:00:07  …                     D  12:00:04  …
+//! ```
+//!
+//! C is the earliest line, but A is its cause, so A is merged first. A cause cannot really be later than its effect, so
+//! the clock of node_1 must be at least 4 s ahead. B therefore counts as 12:00:03, and the result is A, C, B, D.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::time::Duration;
 
 use super::Event;
-use super::cause::{Cause, CauseRef, needs, shows};
-use super::days::{DAY, span, start_days, time_after};
-use crate::types::Index;
+use super::cause::needs;
+use super::cause_lines::CauseLines;
+use super::stream::{LineId, Millis, Stream, build_streams};
 
-/// Merges the streams by time, and returns the (stream, position) of each line in merged order.
-///
-/// Each stream keeps its own order, even if its clock was set back. If a cause has a later timestamp than its effect,
-/// the clock of the cause's stream must be ahead. That stream is then merged up to the cause, and the difference is
-/// subtracted from its later timestamps.
-///
-/// Causes that appear in no stream are ignored. A dependency cycle is broken by merging its first line.
-pub(super) fn merge_causally(streams: &[Vec<&Event>]) -> Vec<(usize, usize)> {
-    let mut merger = Merger::new(streams);
-    for stream in 0..streams.len() {
+/// Returns all lines in merged order. Each stream keeps its own order. A cause that no line reports is ignored.
+pub(super) fn merge_causally(lines_by_node: &[Vec<&Event>]) -> Vec<LineId> {
+    let mut merger = Merger::new(lines_by_node);
+    for stream in 0..lines_by_node.len() {
         merger.queue_next_line(stream);
     }
 
     while let Some(Reverse(earliest)) = merger.queue.pop() {
-        merger.merge_after_its_causes(earliest.stream, earliest.position);
+        merger.merge_after_its_causes(earliest.line);
     }
-    merger.order
+    merger.result
 }
 
-/// The state of [`merge_causally`]. A `stream` is an index into `streams`, and a `position` is the index of a line
-/// within its stream.
+/// The state of [`merge_causally`]. A `stream` is an index into `streams`.
 struct Merger<'a> {
     streams: Vec<Stream<'a>>,
-    /// All lines that report a cause, sorted.
-    cause_lines: Vec<CauseLine>,
-    /// The next line of each stream, earliest first. A line that is merged ahead of its turn stays in the queue.
+    cause_lines: CauseLines,
+    /// For each stream, the number of lines merged so far. This is also the position of its next line.
+    merged_counts: Vec<usize>,
+    /// The lines to merge next. `Reverse` makes the heap return the earliest first.
     queue: BinaryHeap<Reverse<QueuedLine>>,
-    /// The (stream, position) of the lines merged so far.
-    order: Vec<(usize, usize)>,
+    /// The streams that have a line for which `merge_after_its_causes` is in progress.
+    waiting_streams: Vec<usize>,
+    result: Vec<LineId>,
 }
 
-/// A line that waits to be merged. Ordered by time.
+/// A line in the queue. Ordered by time.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct QueuedLine {
-    time: i128,
-    stream: usize,
-    position: usize,
+    time: Millis,
+    line: LineId,
 }
 
 impl<'a> Merger<'a> {
-    fn new(events: &'a [Vec<&'a Event>]) -> Merger<'a> {
-        let streams = build_streams(events);
-        let cause_lines = sorted_cause_lines(&streams);
-        let line_count = events.iter().map(Vec::len).sum();
-        Merger { streams, cause_lines, queue: BinaryHeap::new(), order: Vec::with_capacity(line_count) }
-    }
-
-    /// Merges a line, unless it is already merged. Before it, merges other streams up to the causes that it needs.
-    fn merge_after_its_causes(&mut self, stream: usize, position: usize) {
-        // Each line on the stack waits for a cause in the stream of the line above it.
-        let mut stack = vec![(stream, position)];
-
-        while let Some((stream, position)) = stack.pop() {
-            self.streams[stream].is_blocked = false;
-            let is_merged = position < self.streams[stream].merged_count;
-            if is_merged {
-                continue;
-            }
-
-            let Some(cause) = self.blocking_cause(stream, position) else {
-                self.merge_next_line(stream);
-                continue;
-            };
-
-            // Come back to this line after the cause's stream has advanced by one line.
-            self.streams[stream].is_blocked = true;
-            stack.push((stream, position));
-
-            if self.streams[cause.stream].is_blocked {
-                // The streams wait for each other. Break the cycle.
-                self.merge_next_line(cause.stream);
-            } else {
-                let effect_time = self.streams[stream].time(position);
-                let cause_stream = &mut self.streams[cause.stream];
-                cause_stream.correct_clock(cause.position, effect_time);
-                stack.push((cause.stream, cause_stream.merged_count));
-            }
+    fn new(lines_by_node: &'a [Vec<&'a Event>]) -> Merger<'a> {
+        let streams = build_streams(lines_by_node);
+        let line_count = lines_by_node.iter().map(Vec::len).sum();
+        Merger {
+            cause_lines: CauseLines::new(&streams),
+            merged_counts: vec![0; streams.len()],
+            streams,
+            queue: BinaryHeap::new(),
+            waiting_streams: Vec::new(),
+            result: Vec::with_capacity(line_count),
         }
     }
 
-    fn merge_next_line(&mut self, stream: usize) {
-        let position = self.streams[stream].merged_count;
-        self.order.push((stream, position));
-        self.streams[stream].merged_count += 1;
-        self.queue_next_line(stream);
-    }
-
-    /// Queues the first unmerged line of a stream, if there is one.
-    fn queue_next_line(&mut self, stream: usize) {
-        let position = self.streams[stream].merged_count;
-        if position < self.streams[stream].lines.len() {
-            let time = self.streams[stream].time(position);
-            self.queue.push(Reverse(QueuedLine { time, stream, position }));
+    /// Merges the causes of `line`, and then `line` itself. Does nothing if `line` is already merged. In the example
+    /// above, that happens when the queue returns A.
+    fn merge_after_its_causes(&mut self, line: LineId) {
+        self.waiting_streams.push(line.stream);
+        while !self.is_merged(line) {
+            match self.find_unmerged_cause(line) {
+                None => self.merge_next_line(line.stream),
+                Some(cause) => self.advance_towards(cause, self.time(line)),
+            }
         }
+        self.waiting_streams.pop();
     }
 
-    /// Returns an unmerged cause in another stream that must precede this line, if any.
-    fn blocking_cause(&self, stream: usize, position: usize) -> Option<CauseLine> {
-        let effect = self.streams[stream].lines[position];
-        let effect_time = self.streams[stream].time(position);
+    /// Returns a line of another stream that must precede `effect`, but is not merged yet.
+    fn find_unmerged_cause(&self, effect: LineId) -> Option<LineId> {
+        let event = self.streams[effect.stream].lines[effect.position];
 
-        for needed in needs(effect) {
+        for needed in needs(event) {
             let found = match needed.entries {
-                Some(entries) => self.find_cause_by_entry(needed.cause, *entries.end()),
-                None => self.find_cause_by_time(needed.cause, effect_time),
+                Some(entries) => self.cause_lines.find_by_entry(needed.cause, *entries.end()),
+                None => self.cause_lines.find_by_time(needed.cause, self.time(effect), &self.streams),
             };
             let Some(cause) = found else { continue };
 
-            let is_merged = cause.position < self.streams[cause.stream].merged_count;
-            if cause.stream != stream && !is_merged {
+            if cause.stream != effect.stream && !self.is_merged(cause) {
                 return Some(cause);
             }
         }
         None
     }
 
-    /// Returns the line that reports `cause` for the entry at `index`.
-    fn find_cause_by_entry(&self, cause: Cause, index: Index) -> Option<CauseLine> {
-        let index = i128::from(index);
-        let lines = self.lines_reporting(cause);
-
-        let earlier_count = lines.partition_point(|line| line.last < index);
-        let line = *lines.get(earlier_count)?;
-        if line.first <= index { Some(line) } else { None }
-    }
-
-    /// Returns the latest line up to `effect_time` that reports `cause`, or else the first later one.
-    fn find_cause_by_time(&self, cause: Cause, effect_time: i128) -> Option<CauseLine> {
-        let lines = self.lines_reporting(cause);
-        let first_line = *lines.first()?;
-
-        // The times in `lines` are uncorrected, so convert the effect's time to the clock of their stream.
-        let latest_time = effect_time + self.streams[first_line.stream].clock_offset;
-        let earlier_count = lines.partition_point(|line| line.last <= latest_time);
-        if earlier_count > 0 {
-            return Some(lines[earlier_count - 1]);
+    /// Merges the next line of the stream that contains `cause`. That line is `cause` itself, or a line before it.
+    fn advance_towards(&mut self, cause: LineId, effect_time: Millis) {
+        if self.waiting_streams.contains(&cause.stream) {
+            // The streams wait for each other in a cycle. Break it by merging a line without its causes.
+            self.merge_next_line(cause.stream);
+            return;
         }
 
-        // Heartbeats and denials repeat, so a later one is probably not the cause.
-        let repeats = matches!(cause, Cause::Beat(_) | Cause::Denied { .. });
-        if repeats { None } else { Some(first_line) }
+        self.streams[cause.stream].correct_clock(cause.position, effect_time);
+
+        // The next line may have causes of its own. Thanks to the check above, this recurses at most once per stream.
+        self.merge_after_its_causes(self.next_line(cause.stream));
     }
 
-    /// Returns the lines that report `cause`, sorted by `last`.
-    fn lines_reporting(&self, cause: Cause) -> &[CauseLine] {
-        let start = self.cause_lines.partition_point(|line| line.cause < cause);
-        let end = self.cause_lines.partition_point(|line| line.cause <= cause);
-        &self.cause_lines[start..end]
+    fn merge_next_line(&mut self, stream: usize) {
+        self.result.push(self.next_line(stream));
+        self.merged_counts[stream] += 1;
+        self.queue_next_line(stream);
     }
-}
 
-/// A line that reports a cause. The fields are ordered so that a sorted list can be searched by cause, then by `last`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct CauseLine {
-    cause: Cause,
-    /// The search key: the index of the cause's last entry, or the line's time in ms if the cause has no entries.
-    last: i128,
-    stream: usize,
-    /// The index of the line within its stream.
-    position: usize,
-    /// Like `last`, but for the first entry.
-    first: i128,
-}
-
-fn sorted_cause_lines(streams: &[Stream]) -> Vec<CauseLine> {
-    let mut cause_lines = Vec::new();
-    for (stream, Stream { lines, times, .. }) in streams.iter().enumerate() {
-        for (position, event) in lines.iter().enumerate() {
-            let Some(CauseRef { cause, entries }) = shows(event) else { continue };
-
-            let time = millis(times[position]);
-            let (first, last) = match entries {
-                Some(entries) => (i128::from(*entries.start()), i128::from(*entries.end())),
-                None => (time, time),
-            };
-            cause_lines.push(CauseLine { cause, last, stream, position, first });
+    /// Queues the next line of a stream, unless the stream has ended.
+    fn queue_next_line(&mut self, stream: usize) {
+        let line = self.next_line(stream);
+        if line.position < self.streams[stream].lines.len() {
+            let time = self.time(line);
+            self.queue.push(Reverse(QueuedLine { time, line }));
         }
     }
 
-    cause_lines.sort_unstable();
-    cause_lines
-}
-
-/// The lines of one process, or of consecutive runs of one node.
-struct Stream<'a> {
-    lines: &'a [&'a Event],
-    /// The time of each line, measured from the midnight before the first line. Never decreases.
-    times: Vec<Duration>,
-    /// The number of lines merged so far, which is also the position of the next line.
-    merged_count: usize,
-    /// An estimate of how far this stream's clock is ahead of the others, in milliseconds.
-    clock_offset: i128,
-    /// True while a line of this stream waits for a cause in another stream.
-    is_blocked: bool,
-}
-
-impl<'a> Stream<'a> {
-    fn new(lines: &'a [&'a Event]) -> Stream<'a> {
-        Stream { lines, times: monotonic_times(lines), merged_count: 0, clock_offset: 0, is_blocked: false }
+    fn next_line(&self, stream: usize) -> LineId {
+        LineId { stream, position: self.merged_counts[stream] }
     }
 
-    /// Returns the time of a line in milliseconds, corrected by the clock offset.
-    fn time(&self, position: usize) -> i128 {
-        millis(self.times[position]) - self.clock_offset
+    fn is_merged(&self, line: LineId) -> bool {
+        line.position < self.merged_counts[line.stream]
     }
 
-    /// Raises the clock offset if needed, so that the cause at `position` is no later than its effect.
-    fn correct_clock(&mut self, position: usize, effect_time: i128) {
-        let cause_time = self.time(position);
-        if cause_time > effect_time {
-            self.clock_offset += cause_time - effect_time;
-        }
+    fn time(&self, line: LineId) -> Millis {
+        self.streams[line.stream].time(line.position)
     }
-}
-
-fn build_streams<'a>(events: &'a [Vec<&'a Event>]) -> Vec<Stream<'a>> {
-    let mut streams: Vec<Stream> = events.iter().map(|lines| Stream::new(lines)).collect();
-
-    // Streams may start on different days. One that starts a day later is treated as if its clock were a day behind.
-    let time_ranges = streams.iter().map(|stream| span(stream.times.iter().copied()));
-    let days = start_days(time_ranges);
-    for (stream, day) in streams.iter_mut().zip(days) {
-        stream.clock_offset = -millis(DAY * day);
-    }
-    streams
-}
-
-/// Returns the time of each line, measured from the midnight before the first line. The times never decrease.
-fn monotonic_times(lines: &[&Event]) -> Vec<Duration> {
-    let mut times = Vec::with_capacity(lines.len());
-    let mut clock_time = Duration::ZERO;
-    let mut monotonic_time = Duration::ZERO;
-    let mut total_setback = Duration::ZERO;
-
-    for event in lines {
-        // Add whole days, so that the time keeps growing after midnight.
-        clock_time = time_after(event.at, clock_time);
-
-        // If the clock was set back, shift the following times so that they never decrease.
-        monotonic_time = monotonic_time.max(clock_time + total_setback);
-        total_setback = monotonic_time - clock_time;
-        times.push(monotonic_time);
-    }
-    times
-}
-
-fn millis(time: Duration) -> i128 {
-    time.as_millis() as i128
 }

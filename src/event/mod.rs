@@ -15,6 +15,7 @@
 // the web page must interpret the text, add its row to `notice.rs`, and its JSON to `client/page/details.rs`.
 
 mod cause;
+mod cause_lines;
 mod days;
 pub(crate) mod line;
 #[doc(hidden)]
@@ -35,6 +36,7 @@ pub mod repeats;
 mod settings;
 mod span;
 mod start;
+mod stream;
 mod template;
 pub(crate) mod writer;
 

@@ -1,21 +1,30 @@
-//! Merges the log lines of several processes by time, keeping each cause before its effects. For example, a vote is
-//! granted before it is received, even if the clocks of the two nodes disagree.
+//! Sorts the log lines of several nodes by time, keeping each cause before its effects. For example, a vote is granted
+//! before it is received, even if the clocks of the two nodes disagree. The client and `verify` call [`sort`] to show
+//! the lines of a whole cluster as one sequence.
 //!
-//! Each line is an [`Event`]. [`shows`] returns the cause that a line reports, and [`needs`] returns the causes that
-//! must precede it. [`sort`] uses both to merge the *streams*, each of which is the sequence of one node's lines.
+//! The work is done in private modules. This file exports the parts of them that are also useful on their own.
 
 use std::collections::BTreeMap;
 
 use super::Event;
-pub use super::cause::{Cause, CauseRef, needs, shows};
-pub use super::days::{DAY, continuous_time, span, start_days, time_after};
 use super::merge::merge_causally;
+use super::stream::LineId;
 use crate::types::NodeId;
 
+// Which lines depend on which. The web page draws its arrows from these.
+pub use super::cause::{Cause, CauseRef, needs, shows};
+
+// On which day a line was printed, given that it shows only the time of day.
+pub use super::days::{DAY, continuous_time, span, start_days, time_after};
+
+// Earlier releases had other names for two of those functions. Programs that use these names must still compile.
+#[doc(hidden)]
+pub use super::days::{continuous_time as on_its_day, start_days as days_later};
+
 /// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
-/// order. Does nothing if `event_of` returns `None` for any line.
+/// order. `event_of` returns the parsed form of a line. If it returns `None` for any line, nothing is sorted.
 pub fn sort<T>(lines: &mut Vec<T>, event_of: impl Fn(&T) -> Option<&Event>) {
-    // Split the lines into one stream per node, and remember the index of each in `lines`.
+    // Split the lines into one *stream* (sequence of events) per node. For each event, remember its index in `lines`.
     let mut events_by_node: BTreeMap<NodeId, Vec<&Event>> = BTreeMap::new();
     let mut indexes_by_node: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
     for (index, line) in lines.iter().enumerate() {
@@ -28,19 +37,15 @@ pub fn sort<T>(lines: &mut Vec<T>, event_of: impl Fn(&T) -> Option<&Event>) {
 
     let order = merge_causally(&streams);
 
-    // Wrapping the lines in `Option` allows moving them out in any order.
+    // Refill `lines` in that order. Wrapping the lines in `Option` allows moving them out one by one.
     let mut unsorted: Vec<Option<T>> = lines.drain(..).map(Some).collect();
-    for (stream, position) in order {
+    for LineId { stream, position } in order {
         let index = indexes[stream][position];
         if let Some(line) = unsorted[index].take() {
             lines.push(line);
         }
     }
 }
-
-// The names in earlier releases.
-#[doc(hidden)]
-pub use self::{continuous_time as on_its_day, start_days as days_later};
 
 #[cfg(test)]
 mod tests {
@@ -54,7 +59,8 @@ mod tests {
     }
 
     fn merge(streams: &[Vec<Event>]) -> Vec<(usize, usize)> {
-        merge_causally(&streams.iter().map(|lines| lines.iter().collect()).collect::<Vec<_>>())
+        let order = merge_causally(&streams.iter().map(|lines| lines.iter().collect()).collect::<Vec<_>>());
+        order.iter().map(|line| (line.stream, line.position)).collect()
     }
 
     const FOLLOWER: &str = "\
