@@ -1,5 +1,15 @@
-//! Which log lines must precede which. [`shows`] returns the cause that a line reports, and [`needs`] returns the
-//! causes that must precede it.
+//! Says which log lines must precede which. merge.rs orders the lines of all nodes accordingly, and the web page draws
+//! arrows between them.
+//!
+//! Each line is an [`Event`], whose field `fact` holds its [`EventKind`]. A line *shows* at most one [`Cause`], and
+//! *needs* any number of causes. A line that shows a cause must precede the lines that need it. For example:
+//!
+//! ```text
+//! node_2 t1  VOTE  granted to node_1       shows  Granted { pre: false, by: node_2, to: node_1, term: 1 }
+//! node_1 t1  VOTE  received from node_2    needs  the same value
+//! ```
+//!
+//! Throughout this file, `pre` is true for a pre-vote: a trial vote for the next term, before the real election.
 
 use std::ops::RangeInclusive;
 
@@ -31,7 +41,7 @@ pub enum Cause {
     Commits(Term),
 }
 
-/// A cause, and the range of entries that it applies to, if any.
+/// A cause, and the indexes of the entries that it is about. Only `Has`, `Copied` and `Commits` have entries.
 #[derive(Clone)]
 pub struct CauseRef {
     pub cause: Cause,
@@ -54,18 +64,26 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
     let next_term = term.saturating_add(1);
 
     let cause = match &event.fact {
+        // The node asks for pre-votes, becomes the leader, or reaches a new term. `role` is the role after the event.
         EventKind::State { .. } if role == Role::PreCandidate => Cause::Asks(node, next_term),
         EventKind::State { .. } if role == Role::Leader => Cause::Leads(node, term),
         EventKind::AskedAgain { .. } => Cause::Asks(node, next_term),
         EventKind::VotedForItself { .. } | EventKind::Term { .. } => Cause::IsAt(node, term),
 
-        EventKind::Granted { pre, to, term } => Cause::Granted { pre: *pre, by: node, to: *to, term: *term },
+        // The node answers a request for its vote, or counts a vote for its own election.
+        EventKind::Granted { pre, to, term: asked_term } => {
+            Cause::Granted { pre: *pre, by: node, to: *to, term: *asked_term }
+        }
         EventKind::Denied { to, .. } => Cause::Denied { by: node, to: *to },
         EventKind::Received { pre, .. } => Cause::Elects(node, election_term(term, *pre), *pre),
 
         EventKind::HeartbeatSent { .. } => Cause::Beat(node),
+
+        // The node stores entries (a `span` is a range of them), or installs a snapshot of the entries up to `last`.
         EventKind::Append { span, .. } => Cause::Has(node, span.last.term),
         EventKind::Installed { last, .. } => Cause::Has(node, last.term),
+
+        // The leader learns that a follower has stored entries, or commits them.
         EventKind::Replicated { last, .. } => Cause::Copied(node, last.term),
         EventKind::Commit { .. } if role == Role::Leader => Cause::Commits(term),
 
@@ -87,21 +105,30 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
     let only = |cause| vec![CauseRef::without_entries(cause)];
 
     match &event.fact {
+        // The node changes its role or its term, or truncates its log. The reason `why` names the cause.
         EventKind::State { why, .. } | EventKind::Term { why, .. } | EventKind::Truncate { why, .. } => match why {
+            // The node has heard of a peer's term. The peer must have reached that term, or must lead it.
             Reason::IsAt { node: peer, term: peer_term, .. } => only(Cause::IsAt(*peer, *peer_term)),
             Reason::Leads { leader, term: leader_term } => only(Cause::Leads(*leader, *leader_term)),
+
+            // The leader of the node's current term has sent a conflicting entry.
             Reason::LeaderHas { leader, .. } => only(Cause::Leads(*leader, term)),
+
+            // The node has a majority, so it must have received pre-votes (`true`) or votes (`false`).
             Reason::PreVotes { .. } => only(Cause::Elects(node, term, true)),
             Reason::Votes { .. } => only(Cause::Elects(node, term, false)),
             _ => Vec::new(),
         },
 
-        // At the voter, an answer needs the candidate's request.
+        // A voter grants a pre-vote only after the candidate has asked for it. A denied pre-vote has the same cause,
+        // but is left out, because its line does not show the requested term.
         EventKind::Granted { pre: true, to, term: asked_term } => only(Cause::Asks(*to, *asked_term)),
+
+        // The request for a real vote has no line. The candidate sends it when it reaches the term, so use that line.
         EventKind::Granted { pre: false, to, .. } => only(Cause::IsAt(*to, term)),
         EventKind::Denied { pre: false, to, .. } => only(Cause::IsAt(*to, term)),
 
-        // At the candidate, it needs the voter's decision.
+        // The candidate receives an answer only after the voter has decided.
         EventKind::Received { pre, from, .. } => {
             only(Cause::Granted { pre: *pre, by: *from, to: node, term: election_term(term, *pre) })
         }

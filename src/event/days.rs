@@ -9,7 +9,8 @@ pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const MAX_CLOCK_SETBACK: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// Converts the time of day `at` to a time that continues across midnight, by adding whole days. `previous` is the
-/// converted time of the preceding line.
+/// converted time of the preceding line. For example, after 23:59, the time 00:01 becomes 24:01. But 23:30 stays as it
+/// is, because the clock may have been set back.
 #[doc(hidden)]
 pub fn time_after(at: Duration, previous: Duration) -> Duration {
     let earliest = previous.saturating_sub(MAX_CLOCK_SETBACK);
@@ -18,31 +19,17 @@ pub fn time_after(at: Duration, previous: Duration) -> Duration {
     at + DAY * days as u32
 }
 
-/// Adds whole days to the time of day `at`, until it is at most two hours before `previous`. The last parameter has no
-/// effect, and remains for programs written against earlier releases.
+/// Adds whole days to the time of day `at`, until it is at most two hours before `previous`. This is `time_after` with
+/// an unused parameter, and remains for programs written against earlier releases.
 pub fn continuous_time(at: Duration, previous: Duration, _is_start: bool) -> Duration {
     time_after(at, previous)
 }
 
-/// Returns the first and the last of these times.
+/// Returns the first and the last of these times, or two zeros if there are none.
 pub fn span(mut times: impl DoubleEndedIterator<Item = Duration>) -> (Duration, Duration) {
     let first = times.next().unwrap_or_default();
     let last = times.next_back().unwrap_or(first);
     (first, last)
-}
-
-/// Returns the day on which each stream starts, counted from 0, given the first and last time of each stream. Log lines
-/// have no date, so this picks the day that puts a stream closest to the longest stream.
-pub fn start_days(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32> {
-    let ranges: Vec<TimeRange> = ranges.map(|(first, last)| TimeRange { first, last }).collect();
-    let Some(longest) = ranges.iter().max_by_key(|range| range.length()) else { return Vec::new() };
-
-    // Put the longest stream on day 1, so that the others can start a day earlier or later.
-    let reference = longest.on_day(1);
-    let days: Vec<u32> = ranges.iter().map(|range| range.day_closest_to(reference)).collect();
-
-    let earliest_day = days.iter().copied().min().unwrap_or(0);
-    days.into_iter().map(|day| day - earliest_day).collect()
 }
 
 /// The times of a stream's first and last line.
@@ -76,4 +63,20 @@ impl TimeRange {
         let closest = candidates.into_iter().min_by_key(|day| self.on_day(*day).gap_to(reference));
         closest.unwrap_or(1)
     }
+}
+
+/// Returns the day on which each stream starts, counted from 0, given the first and last time of each stream. Log lines
+/// have no date, so this picks the day that puts a stream closest to the longest stream. For example, if the longest
+/// lasts from 22:00 to 23:50, a stream from 00:10 to 00:20 most likely ran on the next day. The result is `[0, 1]`.
+pub fn start_days(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32> {
+    let ranges: Vec<TimeRange> = ranges.map(|(first, last)| TimeRange { first, last }).collect();
+    let Some(longest) = ranges.iter().max_by_key(|range| range.length()) else { return Vec::new() };
+
+    // Put the longest stream on day 1, so that the others can start a day earlier or later.
+    let reference = longest.on_day(1);
+    let days: Vec<u32> = ranges.iter().map(|range| range.day_closest_to(reference)).collect();
+
+    // Renumber the days, so that the earliest is day 0.
+    let earliest_day = days.iter().copied().min().unwrap_or(0);
+    days.into_iter().map(|day| day - earliest_day).collect()
 }

@@ -1,9 +1,15 @@
-//! Formats and parses log lines: `TIME NODE TERM ROLE TOPIC text`. The parser is strict, and accepts only lines that
-//! the formatter can produce.
+//! Formats and parses log lines. The parser is strict, and accepts only lines that the formatter can produce.
 //!
-//! The *topic* is the event type, such as VOTE. A line's [`EventKind`] determines its topic and its text. The `facts!`
-//! table defines both, in the template syntax that template.rs describes. See [`EventKind`] for the meaning of the
-//! fields, such as `why` (the reason) and `sum` (a checksum). A *disk* is a node's data directory.
+//! ```text
+//! time         node   term role     topic      text
+//! 12:00:07.416 node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1
+//! ```
+//!
+//! The parts before the text are the *columns*. An [`Event`] has them as fields, except for the topic. Its field `fact`
+//! is an [`EventKind`], which determines the topic and the text according to the `event_kinds!` table below. See
+//! [`EventKind`] for the meaning of its fields, such as `why` (the reason) and `disk` (the id of a data directory).
+//!
+//! Each parser takes the unread input as `&mut &str`, and *consumes* what it recognizes by advancing past it.
 
 use std::fmt::{self, Write};
 use std::str::FromStr;
@@ -22,6 +28,7 @@ const TERM_DIGITS: usize = 2;
 const TERM_WIDTH: usize = "t".len() + TERM_DIGITS;
 const ROLE_WIDTH: usize = 9;
 const TOPIC_WIDTH: usize = 10;
+/// The width to pass for a column whose values are not padded.
 const NO_PADDING: usize = 0;
 
 /// The columns of a log line that its text can refer to.
@@ -39,13 +46,16 @@ struct Columns {
 /// "HEARTBEAT" HeartbeatReceived { from } = ["received from leader " from];
 /// ```
 ///
+/// `$( … )+` repeats for each row, or for each element of a template. template.rs defines `write_element!`, and
+/// `parse_element!`, which declares a variable for each field that it parses.
+///
 /// START has no row, because it has optional parts: see start.rs.
-macro_rules! facts {
+macro_rules! event_kinds {
     ($($topic:literal $variant:ident $fields:tt = [$($element:tt)+];)+) => {
         impl EventKind {
             /// Returns the event type, as printed in the TOPIC column.
             pub fn topic(&self) -> &'static str {
-                #[allow(unreachable_patterns, reason = "some facts have several texts")]
+                #[allow(unreachable_patterns, reason = "some variants have several rows")]
                 match self {
                     EventKind::Start { .. } => "START",
                     $(EventKind::$variant { .. } => $topic,)+
@@ -63,15 +73,15 @@ macro_rules! facts {
                 Ok(())
             }
 
-            /// Parses a fact, using the first row that matches. Also returns the row number, where START is row 0.
+            /// Parses the text with the first row that matches. For tests, also returns the row number (0 for START).
             fn parse(topic: &str, text: &str, columns: Columns) -> Option<(usize, EventKind)> {
                 let mut row = 0;
                 if topic == "START" {
-                    let fact = parse_start(text, columns.node)?;
-                    return Some((row, fact));
+                    let kind = parse_start(text, columns.node)?;
+                    return Some((row, kind));
                 }
 
-                // This block is repeated for each row.
+                // This block is repeated for each row. In the closure, a mismatch ends only the attempt with that row.
                 $(
                     row += 1;
                     let parse_row = |rest: &mut &str| {
@@ -79,8 +89,8 @@ macro_rules! facts {
                         if rest.is_empty() { Some(EventKind::$variant $fields) } else { None }
                     };
                     let mut unread = text;
-                    if topic == $topic && let Some(fact) = parse_row(&mut unread) {
-                        return Some((row, fact));
+                    if topic == $topic && let Some(kind) = parse_row(&mut unread) {
+                        return Some((row, kind));
                     }
                 )+
                 None
@@ -93,7 +103,12 @@ macro_rules! facts {
     };
 }
 
-facts! {
+// Besides strings and fields, a template can have these elements:
+//
+// - `[role]` repeats a column of the line.
+// - `{term}` prints nothing. The parser takes this field from the column of the same name.
+// - `(votes size)` formats two fields together, here as `2 of 3`.
+event_kinds! {
     "STATE" State { from, why } = [from " -> " [role] ": " why];
     "TERM" Term { from, why } = ["t" from " -> t" [term] ": " why];
 
@@ -131,6 +146,8 @@ facts! {
     "ERROR" Error { text } = [text];
 }
 
+// The trait `TemplateField` formats and parses a field according to its type. template.rs implements it for the common
+// types, and the others follow here. This macro implements it from a format string and a parser.
 template_fields! {
     PeerState: "{}", |text| consume_one_of(text, &PeerState::ALL, PeerState::name);
 }
@@ -147,6 +164,7 @@ impl TemplateField for bool {
     }
 }
 
+/// The rest of the line, escaped like any free text.
 impl TemplateField for Reason {
     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.to_string().write_to(f)
@@ -198,7 +216,7 @@ impl TemplateField for (EntryId, DiskId) {
     }
 }
 
-/// The rest of the line, which may end with `, disk 9f3a01c2d4e5f607`.
+/// The rest of a PEER line: a reason, optionally followed by the peer's disk, as in `, disk 9f3a01c2d4e5f607`.
 impl TemplateField for (Reason, Option<DiskId>) {
     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (reason, disk) = self;
@@ -233,11 +251,12 @@ impl fmt::Display for Event {
 impl Event {
     /// Formats the columns that precede the text.
     pub(super) fn columns(&self) -> impl fmt::Display {
-        let Event { at, node, term, role, fact } = self;
+        let Event { at, node, term, role, fact: kind } = self;
         let time = TimeOfDay(*at);
         let role = role.column();
-        let topic = fact.topic();
+        let topic = kind.topic();
 
+        // `from_fn` creates a value that runs the closure when it is displayed. This avoids allocating a string.
         fmt::from_fn(move |f| {
             write!(f, "{time} {node} t{term:<TERM_DIGITS$} {role:<ROLE_WIDTH$} {topic:<TOPIC_WIDTH$} ")
         })
@@ -263,7 +282,7 @@ impl FromStr for Event {
         let error = || TextError(format!("no line of a node: {}", shorten(line)));
         let event = parse_event(line).ok_or_else(error)?;
 
-        // Reject all non-canonical spellings by formatting the event again and comparing.
+        // Reject any spelling other than the formatter's, by formatting the event again and comparing.
         let mut formatted = String::with_capacity(line.len());
         write!(formatted, "{event}").map_err(|_| error())?;
         if formatted != line {
@@ -328,11 +347,11 @@ fn parse_event(mut line: &str) -> Option<Event> {
     let role = Role::ALL.into_iter().find(|role| role.column() == role_text)?;
 
     let topic = consume_column(&mut line, TOPIC_WIDTH)?;
-    let (_row, fact) = EventKind::parse(topic, line, Columns { node, term, role })?;
-    if is_truncated_snapshot(&fact) {
+    let (_row, kind) = EventKind::parse(topic, line, Columns { node, term, role })?;
+    if is_truncated_snapshot(&kind) {
         return None;
     }
-    Some(Event { at, node, term, role, fact })
+    Some(Event { at, node, term, role, fact: kind })
 }
 
 /// Consumes one column, including its padding and the separating space, and returns its value.
@@ -349,8 +368,8 @@ fn consume_column<'a>(line: &mut &'a str, width: usize) -> Option<&'a str> {
 
 /// Returns whether this is a truncated SNAPSHOT line. A complete `made …` or `installed …` line parses as its own
 /// variant. If such a line was parsed as free text instead, part of it must be missing.
-fn is_truncated_snapshot(fact: &EventKind) -> bool {
-    let EventKind::Snapshot { text } = fact else { return false };
+fn is_truncated_snapshot(kind: &EventKind) -> bool {
+    let EventKind::Snapshot { text } = kind else { return false };
     text.starts_with("made ") || text.starts_with("installed ")
 }
 

@@ -12,7 +12,7 @@ use crate::text::random::Random;
 use crate::text::round_trip_tests::{assert_canonical, assert_round_trip, random_text};
 use crate::types::{Command, Entry, KeyWrite, WriteKind};
 
-/// Example lines. There is at least one for each line format, that is, for each row of the `facts!` table in line.rs.
+/// Example lines. There is at least one for each line format, that is, for each row of the table in line.rs.
 pub const SAMPLE: &str = r#"
 12:00:00.001 node_1 t0  FOLLOWER  START      node_1 of 3, election timeout 6-10 s, heartbeat every 2 s, empty log
 12:00:00.001 node_1 t2  FOLLOWER  START      node_1 of 3, election timeout 6-10 s, log through 5@2 sum=1f3c09aa

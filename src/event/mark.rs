@@ -1,5 +1,5 @@
 //! The mark at the end of a log line, such as `#14qztk`. It shows that the line is intact, which process printed it,
-//! and its position in that process's output.
+//! and its position in that process's output. A node adds marks with a [`Marker`], and `verify` checks them.
 //!
 //! `14` is the line number since startup. The letters are a base-24 number, the sum of two checksums:
 //!
@@ -9,7 +9,8 @@
 //!
 //! The letters of the first line (START) encode only its own checksum. To verify a line, subtract its checksum from its
 //! letters. For an intact line, this leaves the checksum of the START line, which serves as the id of the process
-//! ([`RunId`]).
+//! ([`RunId`]). For example, if START has the checksum 500 and line 14 has 70, then line 14 is marked with 570. If that
+//! line is edited later, its checksum changes, and the subtraction no longer leaves 500.
 //!
 //! Whitespace is normalized outside of quoted strings, because web pages and email may collapse it.
 
@@ -70,11 +71,11 @@ impl Mark {
         let (digits, letters) = mark.split_at_checked(digit_count)?;
 
         let letters = decode_letters(letters)?;
-        let number = number(digits)?;
-        if number == 0 {
+        let line_number = number(digits)?;
+        if line_number == 0 {
             return None;
         }
-        Some((text.trim_end(), Mark { number, letters }))
+        Some((text.trim_end(), Mark { number: line_number, letters }))
     }
 
     /// Returns the offset just after the first mark in `text`, ignoring `#` in quoted strings. Used to split lines that
@@ -158,11 +159,13 @@ fn leading_mark_len(text: &[u8]) -> Option<usize> {
 
 /// Returns the checksum of a line and its number. Whitespace is normalized outside of quoted strings.
 fn checksum(number: u64, line: &str) -> u32 {
-    // Checksumming one buffer is faster than checksumming each word. The number and its space take at most 21 bytes.
+    // Build the normalized text in one buffer, which is faster than checksumming each word. The text starts with the
+    // number and a space, which take at most 21 bytes.
     let mut buffer = String::with_capacity(21 + line.len());
     push_number(&mut buffer, number);
     buffer.push(' ');
 
+    // Copy quoted strings unchanged, and collapse the whitespace in the text around them.
     let mut normalized = buffer.into_bytes();
     let mut rest = line;
     while let Some(Range { start, end }) = find_quoted_string(rest) {
@@ -223,7 +226,7 @@ fn push_collapsed(out: &mut Vec<u8>, text: &str) {
     out.truncate(write_at);
 }
 
-// The name in earlier releases.
+// Earlier releases had another name for `RunId`. Programs that use that name must still compile.
 #[doc(hidden)]
 pub use RunId as Life;
 

@@ -1,4 +1,10 @@
-//! Typed events for a node's log output. Each event is printed as one line, and can be parsed from it.
+//! Typed events for a node's log output. Each event is printed as one line, and can be parsed from it:
+//!
+//! ```text
+//! 12:00:07.416 node_1 t1  LEADER    COMMIT     2@1 "SET 5"
+//! ```
+//!
+//! `t1` is term 1, and `2@1` is the entry with index 2 and term 1.
 //!
 //! In this module, a *disk* is a node's data directory, which gets a random id when it is created. The leader
 //! *registers* each node's disk id in a log entry, so that the cluster notices if a node loses its data. Such a node
@@ -6,13 +12,15 @@
 
 // # How to add an event
 //
+// In a fork:
+//
 // 1. Add a variant to `EventKind`, and its text to `line.rs`. The compiler lists the other places to change, except
 //    `cause.rs`, `tools/verify/audit.rs` and the web page's scripts.
 // 2. Describe it in client/docs/log.md. If the algorithm reports it, add a transcript to `tests/transcripts/`.
 //
-// These steps are for a fork. A release of raft-lab itself must not add a variant (see `wire/mod.rs`). It reports free
-// text instead: `Client`, `Disk`, `Snapshot`, `Fault` or `Error`, or `Reason::Other` for a change of role or term. If
-// the web page must interpret the text, add its row to `notice.rs`, and its JSON to `client/page/details.rs`.
+// A release of raft-lab itself must not add a variant (see `wire/mod.rs`). It reports free text instead: `Client`,
+// `Disk`, `Snapshot`, `Fault` or `Error`, or `Reason::Other` for a change of role or term. If the web page must
+// interpret the text, add a template for the text to `notice.rs`, and its JSON form to `client/page/details.rs`.
 
 mod cause;
 mod cause_lines;
@@ -25,6 +33,7 @@ mod merge;
 pub mod notice;
 #[doc(hidden)]
 pub mod order;
+// `pace` is deprecated, and remains under this path for programs written against earlier releases.
 #[doc(hidden)]
 #[path = "../deprecated/pace.rs"]
 pub mod pace;
@@ -73,6 +82,7 @@ pub enum Source {
     Leader(NodeId),
 }
 
+// Defines the enum `PeerState`. Each row has a variant and its text.
 str_enum! {
     /// The state of the connection to a peer, and its name in log lines.
     PeerState:
@@ -82,11 +92,11 @@ str_enum! {
 }
 
 /// The payload of an event: its type and its details. Each variant's comment shows the event type, as printed in the
-/// line, and an example of the details. These fields recur:
+/// line, and an example of the details (`·` separates alternatives). These fields recur:
 ///
 /// - `size`: the number of nodes in the cluster
 /// - `sum`: the running checksum of the replicated log, up to the last entry that the event refers to
-/// - `pre`: true for a pre-vote, false for a real vote
+/// - `pre`: true for a pre-vote (a trial vote before the node increases its term), false for a real vote
 /// - `why`: the reason for the event
 /// - `span`: a range of consecutive entries, with the text of the first and the last
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -165,6 +175,6 @@ impl EventKind {
     }
 }
 
-// The name in earlier releases.
+// Earlier releases had another name for `EventKind`. Programs that use that name must still compile.
 #[doc(hidden)]
 pub use EventKind as Fact;

@@ -1,8 +1,11 @@
-//! The free texts in log lines and answers that a program must interpret, such as the web page.
+//! Messages that are sent as plain text, but that a program, such as the web page, must still recognize.
 //!
-//! The released event types `Client`, `Disk`, `Error` and `Fault` hold only a string. The tables below generate both
-//! the formatter and the parser of such strings, so a reworded message is still recognized. template.rs describes the
-//! syntax of the tables.
+//! Log lines of the types CLIENT, DISK, ERROR and FAULT hold only *free text*, that is, any string. New types would
+//! break programs written against earlier releases. Instead, each enum below has a table of templates (see
+//! template.rs), in which quoted parts are literal and names are fields. The table generates both the formatter and the
+//! parser, so a reworded message is still recognized.
+//!
+//! An [`EntryId`] is printed as `5@3`, for index 5 and term 3.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,16 +14,17 @@ use super::EntryText;
 use super::template::{TemplateField, template_table};
 use crate::types::{EntryId, NodeId};
 
-/// The beginning of a free text. An explanation or a repeat count may follow it.
+/// The beginning of a free text in a log line. An explanation or a repeat count may follow it. Each variant's comment
+/// starts with the type of that line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// CLIENT: the committed entry `id` has no effect, because the entry `first` has applied the same request.
     SkippedRetry { id: EntryId, entry: EntryText, first: EntryId },
-    /// CLIENT: the same, but the session no longer has the id of the first entry.
+    /// CLIENT: like `SkippedRetry`, but the node no longer remembers which entry applied the request.
     SkippedOldRetry { id: EntryId, entry: EntryText },
     /// CLIENT: the committed entry `id` has no effect, for the reason that follows.
     Skipped { id: EntryId, entry: EntryText },
-    /// ERROR: the node has lost a committed entry, and waits for it.
+    /// ERROR: after a restart, the node's log lacks a committed entry. The node waits to receive that entry again.
     EntryMissing { id: EntryId },
     /// DISK: the node has received the missing entry.
     EntryRecovered { id: EntryId },
@@ -36,7 +40,8 @@ pub enum Notice {
     CrashEnded { after: Duration },
 }
 
-// Generates `Display` and `Notice::matching_rows`. `Notice::parse` uses the first row that matches.
+// Generates `Display` and the parser `Notice::matching_rows`. For each row that matches the start of a text, in table
+// order, the parser yields the notice and the remaining text.
 template_table! { Notice:
     SkippedRetry { id, entry, first } = [id " " entry " is skipped: a retry, already applied as " first];
     SkippedOldRetry { id, entry } = [id " " entry " is skipped: a retry, already applied as an earlier entry"];
@@ -87,12 +92,12 @@ template_table! { NotLeader:
 impl NotLeader {
     /// Splits the text of a CLIENT line into the request and its outcome.
     pub fn parse(text: &str) -> Option<(&str, NotLeader)> {
-        // Search only after the request's quoted strings, which can contain anything.
-        let strings_end = text.rfind('"').unwrap_or(0);
+        // The request's quoted strings can contain anything, so search from the last quote, if there is one.
+        let search_start = text.rfind('"').unwrap_or(0);
 
         // The outcome may start after any space.
-        for (offset, _) in text[strings_end..].match_indices(' ') {
-            let space = strings_end + offset;
+        for (offset, _) in text[search_start..].match_indices(' ') {
+            let space = search_start + offset;
             let request = &text[..space];
             let after_request = &text[space + 1..];
             if let Some((outcome, _)) = NotLeader::matching_rows(after_request).next() {
@@ -103,7 +108,8 @@ impl NotLeader {
     }
 }
 
-/// A reason to refuse a local read that `client status` interprets, because the status cannot get a new field.
+/// Why a node refuses a *local read*, which it would answer from its own state without asking the leader.
+/// `client status` attempts such a read to learn which entry is missing, because the status has no field for that.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotReady {

@@ -1,6 +1,7 @@
 //! Terminal colours for log output. Important lines are bright, and heartbeats are dim.
 //!
-//! A [`Mark`] is the checksum tag at the end of a line.
+//! A line's colour depends on the node's role, and on the kind of event (the field `fact` of an [`Event`]). A [`Mark`]
+//! is the checksum tag at the end of a line, such as `#14qztk`.
 
 use std::env;
 use std::fmt::Write;
@@ -24,12 +25,13 @@ const YELLOW: &str = "\x1b[33m";
 const CYAN: &str = "\x1b[36m";
 
 /// Returns true if colours are unwanted, that is, if the environment has a non-empty `NO_COLOR` or `TERM=dumb`.
+/// `env_var` looks up an environment variable.
 pub fn is_color_disabled(env_var: impl Fn(&str) -> Option<String>) -> bool {
     env_var("NO_COLOR").is_some_and(|value| !value.is_empty()) || env_var("TERM").is_some_and(|term| term == "dumb")
 }
 
-/// Returns true if `stream` is a terminal that interprets escape codes. The classic Windows console prints them as
-/// text. It sets neither `TERM` nor `WT_SESSION`, the variable of Windows Terminal.
+/// Returns true if `stream` is a terminal that interprets colour codes. Such a terminal sets `TERM` or, in the case of
+/// Windows Terminal, `WT_SESSION`. The classic Windows console sets neither, and would print the codes as text.
 #[doc(hidden)]
 pub fn is_ansi_terminal(stream: &impl IsTerminal) -> bool {
     if !stream.is_terminal() {
@@ -50,19 +52,19 @@ pub fn of_role(role: Role) -> &'static str {
     }
 }
 
-/// Returns the colour code for lines with this payload, or `None` for the default style.
-pub fn of_fact(fact: &EventKind) -> Option<&'static str> {
-    match fact {
+/// Returns the colour code for lines with this kind of event, or `None` for the default style.
+pub fn of_fact(kind: &EventKind) -> Option<&'static str> {
+    match kind {
         EventKind::Error { .. } => Some(BOLD_RED),
         EventKind::State { .. } => Some(BOLD),
-        fact if fact.is_heartbeat() => Some(DIM),
+        kind if kind.is_heartbeat() => Some(DIM),
         EventKind::Truncate { .. } | EventKind::Fault { .. } => Some(RED),
         _ => None,
     }
 }
 
-/// Appends a coloured line, its dimmed mark, and a newline. Colour codes surround the text and never interrupt it, so
-/// `grep 't2  LEADER'` works on saved output.
+/// Appends `line`, the printed form of `event`, in colour, followed by its dimmed mark and a newline. Colour codes
+/// surround the text and never interrupt it, so `grep 't2  LEADER'` works on saved output.
 pub fn push_line(out: &mut String, event: &Event, line: &str) {
     let line = line.trim_end_matches('\n');
     match Mark::split(line) {
@@ -74,11 +76,11 @@ pub fn push_line(out: &mut String, event: &Event, line: &str) {
 /// Like [`push_line`], but for a line whose mark is passed separately.
 pub(super) fn push_with_mark(out: &mut String, event: &Event, line: &str, mark: Option<Mark>) {
     let role_code = of_role(event.role);
-    let fact_code = of_fact(&event.fact).unwrap_or_default();
-    let is_colored = !role_code.is_empty() || !fact_code.is_empty();
+    let kind_code = of_fact(&event.fact).unwrap_or_default();
+    let is_colored = !role_code.is_empty() || !kind_code.is_empty();
 
     out.push_str(role_code);
-    out.push_str(fact_code);
+    out.push_str(kind_code);
     out.push_str(line);
     if is_colored {
         out.push_str(RESET);
@@ -120,7 +122,7 @@ fn skip_code(code_and_text: &str) -> &str {
     chars.as_str()
 }
 
-// The name in earlier releases.
+// Earlier releases had another name for `is_color_disabled`. Programs that use that name must still compile.
 #[doc(hidden)]
 pub use is_color_disabled as unwanted;
 

@@ -1,4 +1,6 @@
 //! The reasons given in log lines, as typed values for the algorithm and the checkers, and as text for people.
+//!
+//! In the texts, `t3` is term 3, and `5@2` is the entry with index 5 and term 2.
 
 use std::fmt;
 use std::time::Duration;
@@ -18,7 +20,7 @@ pub enum Reason {
     NoHeartbeat { quiet: Duration },
     /// `no majority for 1.204 s`. `since` is the time elapsed in this round of votes or pre-votes.
     NoMajority { since: Duration },
-    /// `2 of 3 would vote for it`
+    /// `2 of 3 would vote for it`. The node has won the pre-vote, a trial vote before it increases its term.
     PreVotes { votes: usize, size: u64 },
     /// `2 of 3 votes`
     Votes { votes: usize, size: u64 },
@@ -39,8 +41,8 @@ pub enum Reason {
     VotedForItself { node: NodeId },
     /// `its log ends at 3@1, mine at 5@2`. The candidate's log (`its`) is less up to date than the voter's (`mine`).
     ShorterLog { its: EntryId, mine: EntryId },
-    /// `this node's disk is not the one that the log names`. This node's own log records a different disk id for it, or
-    /// its readmission is still pending.
+    /// `this node's disk is not the one that the log names`. The node's own log records another disk id for the node,
+    /// or the node's readmission is still pending.
     OtherDisk,
     /// `this node's disk is new, node_2 knows another one`. That peer remembers an earlier disk of this node.
     NewDisk { peer: NodeId },
@@ -72,6 +74,7 @@ impl TemplateField for Address {
         f.write_str(&self.0)
     }
 
+    /// Takes the address from the start of `text`, and leaves the rest. In every reason, `: ` follows the address.
     fn parse_from(text: &mut &str) -> Option<Address> {
         let address_len = text.find(": ")?;
         let (address, rest) = text.split_at(address_len);
@@ -80,7 +83,9 @@ impl TemplateField for Address {
     }
 }
 
-// Generates `Display` and the parser `Reason::matching_rows`. template.rs describes the syntax.
+// Generates `Display` and the parser `Reason::matching_rows`. For each row that matches the start of a text, the parser
+// yields the reason and the remaining text. Quoted parts are literal, names are fields, and `(votes size)` is printed
+// as `2 of 3`. template.rs has the details.
 template_table! { Reason:
     NoHeartbeat { quiet } = ["no heartbeat for " quiet];
     NoMajority { since } = ["no majority for " since];
@@ -110,6 +115,7 @@ template_table! { Reason:
     Reset {} = ["connection reset by peer"];
     ConnectedAgain {} = ["it has connected again"];
 
+    // Printed unchanged.
     _ = Other;
 }
 

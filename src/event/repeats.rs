@@ -1,4 +1,8 @@
 //! Rate limiting for repeated errors. An error is logged once, and then at growing intervals with a count.
+//!
+//! For example, an error that occurs every second is logged at 0 s, at 10 s with the count 10, at 30 s with the count
+//! 20, and so on. In between, it is *suppressed*. A node passes such errors through an [`ErrorLimiter`], along with the
+//! current time `now`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,6 +12,13 @@ const INITIAL_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_INTERVAL: Duration = Duration::from_secs(600);
 /// The maximum number of distinct errors to track. The least recently logged one is evicted.
 const MAX_TRACKED_ERRORS: usize = 64;
+
+/// When an error was logged, and how long it is suppressed after that. Ordered by time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Logged {
+    at: Duration,
+    interval: Duration,
+}
 
 /// The rate limit state of one error.
 #[derive(Clone, Debug, Default)]
@@ -20,15 +31,9 @@ struct ErrorState {
     count: u64,
 }
 
-/// When an error was logged, and how long it is suppressed after that. Ordered by time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Logged {
-    at: Duration,
-    interval: Duration,
-}
-
 impl ErrorState {
-    /// If the error is due to be logged, starts a new interval and returns the occurrences since it was last logged.
+    /// Returns and resets `count`, and starts a new interval. Returns `None` instead if there is nothing to log, or if
+    /// the error is still suppressed.
     fn take_if_due(&mut self, now: Duration) -> Option<u64> {
         if self.count == 0 {
             return None;
@@ -48,7 +53,7 @@ impl ErrorState {
             return None;
         }
 
-        // Reset the backoff after a long quiet period.
+        // After a long quiet period, start again with the shortest interval.
         if now >= suppressed_until + MAX_INTERVAL {
             return Some(INITIAL_INTERVAL);
         }
@@ -79,6 +84,7 @@ impl ErrorLimiter {
 
         let error = self.tracked.entry(key.to_owned()).or_default();
         error.count += 1;
+        // Stores a copy of `text`, reusing the memory of the previous message.
         text.clone_into(&mut error.text);
 
         let count = error.take_if_due(now)?;
@@ -111,7 +117,7 @@ impl ErrorLimiter {
     }
 }
 
-// The name in earlier releases.
+// Earlier releases had another name for `ErrorLimiter`. Programs that use that name must still compile.
 #[doc(hidden)]
 pub use ErrorLimiter as Complaints;
 

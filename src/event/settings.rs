@@ -6,6 +6,7 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StartSettings {
     /// `election timeout 6-10 s, heartbeat every 2 s`, followed by `, pre-vote off` and `, faults on` if they apply.
+    /// `election_timeout` is the minimum and the maximum. `faults` says whether clients may inject faults.
     Known { election_timeout: (Duration, Duration), heartbeat_interval: Duration, pre_vote: bool, faults: bool },
     /// Unrecognized text, from a truncated line or from another program.
     Other(String),
@@ -62,9 +63,12 @@ impl From<String> for StartSettings {
     }
 }
 
+/// Parses leniently, and ignores unknown flags. The caller checks the exact spelling.
 fn parse_settings(text: &str) -> Option<StartSettings> {
-    let parts: Vec<&str> = text.split(", ").collect();
-    let [timeout_part, heartbeat_part, flags @ ..] = parts.as_slice() else { return None };
+    let mut parts = text.split(", ");
+    let timeout_part = parts.next()?;
+    let heartbeat_part = parts.next()?;
+    let flags: Vec<&str> = parts.collect();
 
     // `election timeout 6-10 s`
     let timeout = timeout_part.strip_prefix("election timeout ")?;

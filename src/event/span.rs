@@ -1,4 +1,12 @@
-//! Formats and parses spans. A *span* is one entry or a range of consecutive entries, as a log line shows it.
+//! Formats and parses spans. A *span* is one entry or a range of consecutive entries, as a log line shows it:
+//!
+//! ```text
+//! 2@1 "SET 5"                                               the entry with index 2 and term 1
+//! 102@3..165@3 64 entries "first" … "last" sum=1f3c09aa     a range, and the log's checksum up to its end
+//! ```
+//!
+//! Each parser takes the unread input as `text: &mut &str`, and *consumes* what it recognizes by advancing past it.
+//! `parse_template!(text, [bytes " bytes"])` consumes input such as `12 bytes`, and declares the variable `bytes`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,9 +23,9 @@ const PREFIX_CHARS: usize = 64;
 /// The text of an entry, as a log line shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryText {
-    /// A no-op, or an entry that registers the nodes' disk ids. The ids are not shown.
+    /// A no-op, or an entry that registers the ids of the nodes' data directories (disks). The ids are not shown.
     Noop,
-    /// The complete string of an append.
+    /// The complete string that a client has appended.
     Text(Arc<str>),
     /// A string that is too long to show: its prefix, and its full length in bytes.
     Long { start: String, bytes: usize },
@@ -133,7 +141,7 @@ impl TemplateField for EntryText {
     }
 }
 
-/// Parses `readmit node_3 disk=9f3a01c2d4e5f607`.
+/// Parses `readmit node_3 disk=9f3a01c2d4e5f607`, the command that lets a node vote again after it lost its data.
 fn parse_readmit(text: &mut &str) -> Option<EntryText> {
     let input = *text;
     consume_literal(text, "readmit ")?;
@@ -176,7 +184,7 @@ fn parse_write(text: &mut &str) -> Option<EntryText> {
     Some(consumed_words(input, text))
 }
 
-/// Returns the part of `input` that a parser has consumed, given the `rest` that it has left.
+/// Returns the part of `input` that a parser has consumed, as [`EntryText::Words`]. `rest` is the unconsumed part.
 fn consumed_words(input: &str, rest: &str) -> EntryText {
     let consumed_len = input.len() - rest.len();
     EntryText::Words(input[..consumed_len].to_owned())
@@ -190,7 +198,7 @@ impl fmt::Display for Span {
         f.write_str(" ")?;
 
         if self.first != self.last {
-            // Unlike `count`, this cannot overflow, even if `last` comes before `first`.
+            // Formatting must not panic, so this avoids `Span::count`, which overflows if `last` comes before `first`.
             let count = self.last.index.saturating_sub(self.first.index).saturating_add(1);
             write!(f, "{count} entries {} … ", self.opening)?;
         }
@@ -217,6 +225,7 @@ impl TemplateField for Span {
             closing = EntryText::parse_from(text)?;
             opening = closing.clone();
         } else {
+            // The count is skipped, because it follows from `first` and `last`.
             let _count = u64::parse_from(text)?;
             consume_literal(text, " entries ")?;
             opening = EntryText::parse_from(text)?;

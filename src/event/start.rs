@@ -1,26 +1,31 @@
-//! Formats and parses the text of START, the first line that a node prints. It has optional parts, so no template can
-//! describe it. [`EventKind::Start`] lists the parts. For example:
+//! Formats and parses the text of START, the first line that a node prints. line.rs handles all other lines with a
+//! table, which cannot describe the optional parts of this one. [`EventKind::Start`] lists the parts. For example:
 //!
 //! ```text
 //! node_1 of 3, election timeout 6-10 s, heartbeat every 2 s, log through 5@2 sum=1f3c09aa, disk 9f3a01c2d4e5f607
 //! ```
+//!
+//! `5@2` is the last entry (index 5, term 2), and `sum` is the checksum of the log up to it. `disk` is the random id of
+//! the node's data directory. An entry id with index 0 ([`EntryId::ZERO`]) stands for no entry or no snapshot.
+//!
+//! The `consume_…` and `parse_from` functions read from the start of a `&mut &str`, and advance it past what they read.
 
 use std::fmt;
 
-use super::EventKind;
 use super::template::{TemplateField, consume_literal, consume_value};
+use super::{EventKind, StartSettings};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 
 /// Formats the text of `node`'s START line: the settings, then the contents of the data directory. Absent parts are
-/// omitted. Writes nothing if `fact` is another variant.
-pub(super) fn write_start(fact: &EventKind, node: NodeId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let EventKind::Start { size, ref settings, new_disk, snapshot, last, sum, disk } = *fact else { return Ok(()) };
+/// omitted. Writes nothing if `kind` is another variant.
+pub(super) fn write_start(kind: &EventKind, node: NodeId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk } = kind else { return Ok(()) };
 
     write!(f, "{node} of {size}, ")?;
-    // As a `String`, the settings are escaped like any free text.
+    // `String::write_to` escapes control characters, so that the settings cannot break the line.
     settings.to_string().write_to(f)?;
 
-    if new_disk {
+    if *new_disk {
         f.write_str(", new disk")?;
         if let Some(disk) = disk {
             write!(f, " {disk}")?;
@@ -33,11 +38,12 @@ pub(super) fn write_start(fact: &EventKind, node: NodeId, f: &mut fmt::Formatter
 
     if last.index > 0 {
         write!(f, ", log through {last} sum={sum:08x}")?;
-    } else if !new_disk {
+    } else if !*new_disk {
         f.write_str(", empty log")?;
     }
 
-    if !new_disk && let Some(disk) = disk {
+    // The id of a new disk is already written above.
+    if !*new_disk && let Some(disk) = disk {
         write!(f, ", disk {disk}")?;
     }
     Ok(())
@@ -57,7 +63,7 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
     let mut last = EntryId::ZERO;
     let mut sum = 0;
 
-    // Parse the optional parts from the end, until only the settings remain.
+    // The settings also contain commas, so parse the optional parts from the end, until only the settings remain.
     while let Some((before, part)) = text.rsplit_once(", ") {
         if let Some(rest) = part.strip_prefix("new disk") {
             new_disk = true;
@@ -78,7 +84,7 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
         }
         text = before;
     }
-    let settings = String::parse_from(&mut text)?.into();
+    let settings = StartSettings::from(String::parse_from(&mut text)?);
 
     let is_valid_size = (1..=MAX_CLUSTER_SIZE).contains(&size);
     if !is_valid_size || snapshot > last {

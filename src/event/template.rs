@@ -19,8 +19,9 @@
 //! - a string literal
 //! - a field, such as `leader`. Its type determines its format: see [`TemplateField`].
 //! - a pair of fields that is formatted as a unit, such as `(first last)`
-//! - `[term]`: repeats one of the line's leading columns (node, term or role). The parser checks that the two match.
-//! - `{term}`: prints nothing. The parser copies the field's value from that column.
+//! - `[term]`: repeats a *column*, that is, the node, term or role with which every log line starts. The parser checks
+//!   that the text has the same value as the column.
+//! - `{term}`: prints nothing. The parser copies the field's value from the column of the same name.
 //!
 //! A parser takes `text: &mut &str`, the input that is still unread. It *consumes* what it recognizes, by advancing
 //! `text` past it, and returns `None` on a mismatch.
@@ -41,7 +42,8 @@ pub(super) trait TemplateField: Sized {
     fn parse_from(text: &mut &str) -> Option<Self>;
 }
 
-/// Formats one element of a template. `$columns` holds the line's leading columns, or is `()` if none is needed.
+/// Formats one element of a template, with one rule for each kind of element. `$columns` is a struct with the line's
+/// columns, or `()` if the template refers to none.
 macro_rules! write_element {
     ($f:ident, $columns:tt, $text:literal) => {
         $f.write_str($text)?
@@ -100,6 +102,8 @@ macro_rules! parse_template {
 /// ```
 ///
 /// The last row is optional. It names a variant whose only field is printed unchanged, and is never parsed.
+///
+/// In the macro, `$( … )+` repeats for each row or element, and `$( … )?` is for the optional row.
 macro_rules! template_table {
     (
         $type:ident:
@@ -122,6 +126,7 @@ macro_rules! template_table {
         }
 
         impl $type {
+            /// The number of rows. A macro cannot count directly, so this is the length of an array of their names.
             #[cfg(test)]
             const ROW_COUNT: usize = [$(stringify!($variant)),+].len();
 
@@ -129,7 +134,7 @@ macro_rules! template_table {
             fn matching_rows(input: &str) -> impl Iterator<Item = ($type, &str)> {
                 use super::template::{consume_literal, parse_template};
 
-                // One parser for each row.
+                // An array with one function for each row. Each function is written as a closure.
                 type Parser = fn(&mut &str) -> Option<$type>;
                 const PARSERS: &[Parser] = &[$(
                     |text| {
@@ -172,13 +177,14 @@ fn consume_word<'a>(text: &mut &'a str) -> &'a str {
 
 /// Consumes a quoted string. Rejects unescaped control and invisible characters, because a node always escapes them.
 pub(super) fn consume_string<'a>(text: &mut &'a str) -> Option<Cow<'a, str>> {
+    // `Tokens` parses and unescapes the string. "the text" is only a label for its error, which is discarded.
     let mut tokens = Tokens::new(text);
     let string = tokens.string("the text").ok()?;
     let rest = tokens.rest();
     let quoted = &text[..text.len() - rest.len()];
     *text = rest;
 
-    // `Tokens` has already rejected the control characters of ASCII.
+    // `Tokens` has already rejected the control characters of ASCII, so only other text needs this check.
     let has_hidden_char = !quoted.is_ascii() && quoted.contains(is_hidden);
     if has_hidden_char { None } else { Some(string) }
 }
@@ -207,6 +213,7 @@ macro_rules! template_fields {
             }
 
             fn parse_from(text: &mut &str) -> Option<$type> {
+                // The type annotation lets a row omit the type of its closure's parameter.
                 let parse: fn(&mut &str) -> Option<$type> = $parse;
                 parse(text)
             }
@@ -214,6 +221,7 @@ macro_rules! template_fields {
     )+};
 }
 
+// This lets the other files of this directory import the macros.
 pub(super) use {parse_element, parse_template, template_fields, template_table, write_element};
 
 template_fields! {
@@ -224,6 +232,7 @@ template_fields! {
     NodeId: "{}", |text| node_id(consume_word(text));
     // `parse_entry_id` requires an index and a term of at least 1.
     EntryId: "{}", |text| parse_entry_id(consume_word(text));
+    // The id of a data directory has 16 hexadecimal digits.
     DiskId: "{}", |text| hex(consume_word(text), 16).map(DiskId);
     Role: "{}", |text| consume_one_of(text, &Role::ALL, Role::name);
 }

@@ -1,4 +1,10 @@
 //! Formats the log lines that a node prints, including their colours and marks (the checksum tags at their ends).
+//!
+//! ```text
+//! 12:00:07.416 node_1 t1  LEADER    COMMIT     2@1 "SET 5" #14qztk
+//! ```
+//!
+//! This line has five *columns* (time, node, term, role, and the *topic* COMMIT), then its text, and then its mark.
 
 use std::fmt::Write;
 
@@ -10,11 +16,13 @@ use crate::types::{Role, Term};
 /// reused, and the columns are formatted only when they change.
 pub(crate) struct LineWriter {
     use_colors: bool,
+    /// Computes the marks.
     marker: Marker,
     /// The values in the previous line's columns. `None` before the first line.
     column_values: Option<ColumnValues>,
     /// The text of the previous line's columns.
     column_text: String,
+    /// The buffer for the current line.
     line: String,
 }
 
