@@ -1,5 +1,8 @@
-//! CRC-32 as in IEEE 802.3 (Ethernet), gzip and PNG: polynomial 0x04C11DB7, reflected, with initial value and final XOR
-//! of all ones. It detects all burst errors of up to 32 bits, but does not protect against tampering.
+//! The checksum CRC-32, as in IEEE 802.3 (Ethernet), gzip and PNG. It detects any damage within 32 consecutive bits,
+//! but does not protect against tampering. Callers need only [`crc32`].
+//!
+//! A CRC is the remainder of dividing the input, read as a polynomial with one coefficient per bit, by a fixed
+//! polynomial. In this variant, each byte starts with its lowest bit, and the initial and final values are inverted.
 //!
 //! The basic algorithm keeps a 32-bit *state*, and advances it over each byte with one table lookup. Two techniques
 //! make it faster. Both work because the CRC is *linear*: the contribution of each part of the input can be computed
@@ -13,7 +16,7 @@
 //!
 //! Measured on 64 KiB: 2.5 GB/s with one lane, 8 GB/s with four.
 
-/// 0x04C11DB7 with its bits reversed.
+/// The divisor, 0x04C11DB7, with its bits reversed.
 const POLYNOMIAL: u32 = 0xedb8_8320;
 
 const BYTES_PER_BLOCK: usize = 8;
@@ -35,6 +38,7 @@ static SHIFT: [Table; 4] = build_shift_tables();
 /// `crc32(crc32(0, a), b)` is the checksum of `a` followed by `b`.
 pub fn crc32(initial: u32, bytes: &[u8]) -> u32 {
     // Split the input into whole groups, then the blocks that fill no group, then the bytes that fill no block.
+    // `as_chunks::<N>` views a slice as arrays of `N` items, and also returns the items that are left over.
     let (blocks, last_bytes) = bytes.as_chunks::<BYTES_PER_BLOCK>();
     let (lanes, _) = blocks.as_chunks::<BLOCKS_PER_LANE>();
     let (groups, _) = lanes.as_chunks::<LANES_PER_GROUP>();
@@ -81,7 +85,9 @@ fn update_group(state: u32, lanes: &[Lane; LANES_PER_GROUP]) -> u32 {
 
 /// Advances the state over eight bytes.
 #[inline(always)]
-fn update_block(state: u32, [a, b, c, d, e, f, g, h]: Block) -> u32 {
+fn update_block(state: u32, block: Block) -> u32 {
+    let [a, b, c, d, e, f, g, h] = block;
+
     // The old state enters the result by being XORed into the first four bytes.
     let first_half = state ^ u32::from_le_bytes([a, b, c, d]);
     let [a, b, c, d] = first_half.to_le_bytes();
@@ -171,6 +177,7 @@ const fn build_shift_tables() -> [Table; 4] {
         }
 
         // Fill in the bytes whose highest set bit is this one. The entries for all smaller bytes are already known.
+        // For example, the entry for 0b101 is `state` (the entry for 0b100) XOR the entry for 0b001.
         let table = &mut tables[bit / 8];
         let high_bit = 1 << (bit % 8);
         let mut low_bits = 0;

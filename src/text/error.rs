@@ -1,3 +1,5 @@
+//! The error type of the parsers for text formats.
+
 use std::fmt;
 
 /// A parse error that states the location, what was expected, and what was found. It is a single line, so it can be

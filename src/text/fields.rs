@@ -1,7 +1,8 @@
 //! Looks up the `name=value` fields of a response by name, in any order. This lets a client ignore fields that newer
 //! versions add, and tolerate fields that older versions lack.
 //!
-//! A value can have any type that implements [`Word`], the trait for parsing a single token.
+//! A value can have any type that implements [`Word`], the trait for values that are written without spaces. [`Tokens`]
+//! is a cursor in the line that is being parsed.
 
 use super::error::TextError;
 use super::token::Tokens;
@@ -10,7 +11,9 @@ use super::value::Word;
 /// The remainder of a line, viewed as named fields.
 #[derive(Debug)]
 pub struct Fields<'a> {
+    /// The part of the line that `tokens` has not consumed.
     rest: &'a str,
+    /// Serves only to create errors.
     tokens: &'a Tokens<'a>,
 }
 

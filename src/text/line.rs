@@ -9,6 +9,8 @@
 //! A row starts with the line's keywords, followed by the enum variant. The brackets list the fields, each preceded by
 //! its label in the line (`""` for none). A field is encoded according to its type. To override that, replace the label
 //! with a constant of type [`FieldCodec`]. `PAST` above is such a constant.
+//!
+//! Here, to *push* is to append to the output, and to *take* is to parse from [`Tokens`], a cursor in the input line.
 
 use super::error::TextError;
 use super::fields::Fields;
@@ -23,6 +25,7 @@ pub trait Field: Sized {
     fn take_field(tokens: &mut Tokens, name: &str) -> Result<Self, TextError>;
 }
 
+/// A [`Word`] is a value that is written without spaces, such as a number. As a field, it looks like ` term=5`.
 impl<T: Word> Field for T {
     fn push_field(&self, name: &str, out: &mut String) {
         out.push(' ');
@@ -31,7 +34,8 @@ impl<T: Word> Field for T {
     }
 
     fn take_field(tokens: &mut Tokens, name: &str) -> Result<T, TextError> {
-        // A field without a label can only be found by its position.
+        // If the fields may be in any order, as in a response to a client, search them for the label. Otherwise, or if
+        // there is no label to search for, the field must come next.
         let has_label = !name.is_empty();
         if has_label && let Some(unordered) = tokens.unordered_fields() {
             return Fields::new(&unordered).read(name);
@@ -66,7 +70,7 @@ macro_rules! line_codec {
             /// The keywords of each row.
             const ROWS: &[&str] = &[$($keywords),+];
 
-            /// Returns the words that a line may start with.
+            /// Returns the words that a line may start with. A row without keywords adds none.
             pub fn kinds() -> Vec<&'static str> {
                 let first_words = $type::ROWS.iter().filter_map(|keywords| keywords.split(' ').next());
                 let mut kinds: Vec<&str> = first_words.filter(|word| !word.is_empty()).collect();
@@ -94,8 +98,10 @@ macro_rules! line_codec {
 
             /// Parses the rest of a line whose first word is already consumed. The caller checks for trailing input.
             fn take_fields(first_word: &str, tokens: &mut Tokens) -> Result<$type, TextError> {
-                // The error of the failed row that left the least input unparsed. The sender most likely meant that
-                // row.
+                // Several rows may have the same keywords. The sender most likely meant the one that gets furthest.
+                // Suppose that one row has the fields `a=` and `b=`, and a later row only `a=`. For `a=1 b=oops`, the
+                // later row succeeds, but leaves input unparsed. The first row's error about `b=` is more helpful.
+                // So keep the error of the row that left the least input unparsed.
                 let mut best_error = None;
                 let mut least_unparsed = usize::MAX;
 

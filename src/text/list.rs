@@ -14,9 +14,9 @@ pub fn one_of(words: &[&str]) -> String {
 /// Puts `conjunction` before the last item, and commas between the others.
 fn join(items: &[impl ToString], conjunction: &str) -> String {
     let words: Vec<String> = items.iter().map(ToString::to_string).collect();
-    match words.as_slice() {
-        [] => String::new(),
-        [only] => only.clone(),
-        [others @ .., last] => format!("{} {conjunction} {last}", others.join(", ")),
+    let Some((last, others)) = words.split_last() else { return String::new() };
+    if others.is_empty() {
+        return last.clone();
     }
+    format!("{} {conjunction} {last}", others.join(", "))
 }

@@ -1,8 +1,8 @@
 //! Text encoding and parsing, and small utilities for checksums, random numbers and locks.
 //!
-//! All formats (wire, disk, log output) are line-based text with a canonical encoding: `decode(encode(x)) == x`, and
-//! every line that decodes is the encoding of its value. A checksum of the text is therefore also a checksum of the
-//! value.
+//! All formats (network, disk, log output) are line-based text with a *canonical* encoding: each value has exactly one
+//! valid spelling, and `decode(encode(x)) == x`. For example, `5` is a number, but `05` is an error. A checksum of the
+//! text is therefore also a checksum of the value.
 //!
 //! There are two exceptions, for compatibility between versions. Responses to clients may have extra or missing
 //! [`Fields`], and strings may contain invisible characters that the encoder would escape.
@@ -47,6 +47,6 @@ pub use token::Tokens;
 pub use value::Word;
 pub(crate) use value::impl_word;
 
-// The names in earlier releases.
+// Earlier releases had other names for these two items. Programs that use those names must still compile.
 #[doc(hidden)]
 pub use self::{FieldCodec as Form, format_duration as lasting};

@@ -1,4 +1,9 @@
-//! Spelling suggestions for mistyped words.
+//! Spelling suggestions for mistyped words, such as `status` for `stauts`.
+
+/// Longer words are not compared, because that takes quadratic time.
+const MAX_LEN: usize = 40;
+/// The distance of words that are not compared. It is larger than any real distance.
+const TOO_FAR: usize = usize::MAX;
 
 /// Returns the candidate that is most similar to `word`, or `None` if none is close enough.
 pub fn nearest<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
@@ -6,19 +11,18 @@ pub fn nearest<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Opt
     close_candidates.min_by_key(|candidate| edit_distance(word, candidate))
 }
 
-/// Returns whether `candidate` starts with `word`, or differs from it by at most one edit per three letters.
+/// Returns whether `candidate` starts with `word`, or differs from it by at most one *edit* per three letters. An edit
+/// substitutes, inserts or deletes a letter, or swaps two adjacent letters.
 fn is_close(word: &str, candidate: &str) -> bool {
     let is_abbreviation = word.len() >= 2 && candidate.starts_with(word);
     let max_distance = word.len().div_ceil(3);
     is_abbreviation || edit_distance(word, candidate) <= max_distance
 }
 
-/// Returns the number of substitutions, insertions, deletions and adjacent swaps that turn `from` into `to`, or
-/// `usize::MAX` if one of them is too long to compare.
+/// Returns the number of edits that turn `from` into `to`.
 fn edit_distance(from: &str, to: &str) -> usize {
-    const MAX_LEN: usize = 40;
     if from.len() > MAX_LEN || to.len() > MAX_LEN {
-        return usize::MAX;
+        return TOO_FAR;
     }
 
     let from = from.as_bytes();
@@ -53,6 +57,11 @@ fn edit_distance(from: &str, to: &str) -> usize {
 
 /// Returns whether `a` and `b` end with the same two bytes in opposite order.
 fn ends_with_swapped_pair(a: &[u8], b: &[u8]) -> bool {
-    let [.., second_last, last] = *a else { return false };
+    if a.len() < 2 {
+        return false;
+    }
+
+    let last = a[a.len() - 1];
+    let second_last = a[a.len() - 2];
     b.ends_with(&[last, second_last])
 }

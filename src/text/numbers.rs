@@ -52,7 +52,9 @@ pub fn push_number(out: &mut String, mut number: u64) {
     out.extend(digits.iter().map(|digit| char::from(*digit)));
 }
 
+/// [`Word`] is the trait for values that a line holds as one word, such as the 5 in `term=5`.
 impl Word for u64 {
+    /// What a valid word looks like, for error messages. The number is [`MAX_NUMBER`].
     const LIKE: &'static str = "a whole number from 0 to 9007199254740991 without leading zeros";
 
     fn push_value(&self, out: &mut String) {
@@ -63,9 +65,6 @@ impl Word for u64 {
         number(word)
     }
 }
-
-// Checks at compile time that `LIKE` above spells out the right number.
-const _: () = assert!(MAX_NUMBER == 9_007_199_254_740_991);
 
 /// Parses exactly `digits` lowercase hexadecimal digits. `digits` must be at most 16.
 pub fn hex(text: &str, digits: usize) -> Option<u64> {
@@ -109,6 +108,7 @@ mod tests {
             assert_eq!(number(bad), None, "{bad}");
         }
         assert_eq!((number("0"), number("9007199254740991")), (Some(0), Some(MAX_NUMBER)));
+        assert!(u64::LIKE.contains(&format!(" {MAX_NUMBER} ")));
         let mut random = Random::from_seed(1);
         for _ in 0..case_count(1_000) {
             let value = random.next_u64() >> random.below(64);

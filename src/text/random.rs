@@ -73,9 +73,12 @@ impl Random {
             let high_half = (product >> 64) as u64;
             let low_half = product as u64;
 
-            // The 2^64 possible draws do not divide evenly among `n` results. The surplus draws are those whose low
-            // half is less than `2^64 % n`, which equals `n.wrapping_neg() % n`. The first comparison only avoids that
-            // division: it is slow, and impossible if `n` is 0.
+            // The 2^64 possible draws do not divide evenly among `n` results, so `2^64 % n` surplus draws are retried:
+            // those whose low half is less than that number. For example, with 3-bit draws and `n = 3`, the draws 0 to
+            // 7 would give 0, 0, 0, 1, 1, 1, 2, 2. Rejecting the draws 0 and 3 leaves two for each result.
+            //
+            // 2^64 does not fit in a `u64`, but `n.wrapping_neg()` is `2^64 - n`, which has the same remainder. The
+            // first comparison only avoids the division, which is slow, and impossible if `n` is 0.
             let is_surplus = low_half < n && low_half < n.wrapping_neg() % n;
             if !is_surplus {
                 return high_half;

@@ -1,4 +1,7 @@
-/// Defines an enum with one string per variant, and generates `ALL`, `name` and `Display` for it.
+//! A macro for enums whose variants have names in text, such as the values of a command-line option.
+
+/// Defines an enum with one string per variant. Also generates `ALL` (an array of the variants), `name` (which returns
+/// the string) and `Display`. For example, this defines `enum Color { Auto, Never }`:
 ///
 /// ```text
 /// str_enum! {
@@ -11,7 +14,7 @@
 /// ```
 macro_rules! str_enum {
     (
-        // The attributes include doc comments.
+        // `$( … )*` and `$( … )+` repeat. `#[$…:meta]` matches an attribute, and a doc comment counts as one.
         $(#[$enum_attr:meta])*
         $type:ident:
         $(

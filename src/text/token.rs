@@ -1,7 +1,8 @@
-//! A strict tokenizer for one line. Tokens are separated by exactly one space, numbers must be in canonical form, and
-//! no input is skipped.
+//! A strict tokenizer for one line. Tokens are separated by exactly one space, numbers have no sign or leading zeros,
+//! and no input is skipped. The parsers of the network and disk formats are built on it.
 //!
-//! A token is a quoted string or a *word* (text without spaces). A [`Word`] is a type that is encoded as one word.
+//! A token is a quoted string or a *word* (text without spaces). A [`Word`] is a type that is encoded as one word, and
+//! its constant `LIKE` describes the valid words for error messages. A *field* is a word of the form `name=value`.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -64,12 +65,13 @@ impl<'a> Tokens<'a> {
         TextError(format!("{}: {message}", self.context))
     }
 
+    /// Returns whether there is a space where the next token should start, or a space at the end of the line.
     fn is_at_extra_space(&self) -> bool {
         let is_trailing_space = self.rest == " ";
         is_trailing_space || self.begins(" ")
     }
 
-    /// Creates an "expected …, found …" error for the token called `name`.
+    /// Creates an error such as `term= expected a number, found "x"`. `name` is empty if the token has none.
     pub fn expected(&self, name: &str, expected: impl Display, found: &str) -> TextError {
         if name.is_empty() {
             return self.wanted(expected, found);
@@ -82,14 +84,15 @@ impl<'a> Tokens<'a> {
         self.error(format_args!("expected {expected}, found {}", shorten(found)))
     }
 
-    /// Creates the error for a token that should be a quoted string. Every error puts quotes around the token that it
-    /// found, so this one must state that the input had none.
+    /// Creates the error for a token that should be a quoted string. Errors show the input `x` as `found "x"`, which
+    /// looks like a quoted string. This error therefore adds "without double quotes".
     pub(crate) fn expected_string(&self, name: &str) -> TextError {
         let found = self.peek_for_error();
         if found.is_empty() {
             return self.expected(name, "a quoted string", found);
         }
         if found.starts_with('"') {
+            // The string is there, but it directly follows the previous token.
             return self.expected(name, "a space before the string", found);
         }
         self.error(format_args!("{name} expected a quoted string, found {} without double quotes", shorten(found)))
@@ -177,7 +180,8 @@ impl<'a> Tokens<'a> {
     }
 
     /// Returns a cursor positioned after the space-separated `keywords`, or `None` if the line does not start with
-    /// them. The caller has already consumed the line's first word, and passes it as `first`.
+    /// them. The caller has already consumed the line's first word, and passes it as `first`. For example,
+    /// `after_words("ok", "ok watching")` checks that `watching` comes next, and skips it in the returned cursor.
     pub fn after_words(&self, first: &str, keywords: &str) -> Option<Tokens<'a>> {
         let after_first = keywords.strip_prefix(first)?;
         let mut cursor = self.clone();
@@ -185,7 +189,7 @@ impl<'a> Tokens<'a> {
             return Some(cursor);
         }
 
-        // Without a space here, `first` is only a prefix of the first keyword.
+        // `first` must be the whole first keyword, so a space must follow. This rejects `o` for `ok watching`.
         let other_keywords = after_first.strip_prefix(' ')?;
         for keyword in other_keywords.split(' ') {
             let is_present = cursor.take(keyword);
@@ -206,7 +210,7 @@ impl<'a> Tokens<'a> {
         true
     }
 
-    /// Consumes and parses `name=value`. `name` includes the `=`. Errors describe the expected format with `T::LIKE`.
+    /// Consumes and parses `name=value`. `name` includes the `=`.
     pub fn field<T: Word>(&mut self, name: &str) -> Result<T, TextError> {
         let word = self.peek();
         let Some(value) = word.strip_prefix(name) else {

@@ -19,7 +19,7 @@ pub enum ByteOrder {
 }
 
 impl ByteOrder {
-    /// Detects the byte order mark at the start of a file. Returns `None` if there is no UTF-16 mark.
+    /// Detects the *byte order mark*, the two bytes with which a UTF-16 file starts. Returns `None` if they are absent.
     pub fn of(head: &[u8]) -> Option<ByteOrder> {
         match head {
             [0xff, 0xfe, ..] => Some(ByteOrder::Little),
@@ -41,7 +41,7 @@ impl ByteOrder {
 pub fn in_utf8<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
     let mut input = BufReader::new(input);
 
-    // Look at the first bytes without consuming them.
+    // Look at the first bytes without consuming them. If that fails, assume UTF-8.
     let head = input.fill_buf().unwrap_or_default();
     match ByteOrder::of(head) {
         Some(order) => {
@@ -70,6 +70,7 @@ impl<R: BufRead> Utf8<R> {
 
     /// Converts as much of `undecoded` as possible, and appends it to `output`.
     fn decode(&mut self, at_eof: bool) {
+        // Take the bytes in pairs. An odd byte at the end stays in `undecoded`.
         let (byte_pairs, _) = self.undecoded.as_chunks::<2>();
         let mut units: Vec<u16> = byte_pairs.iter().map(|pair| self.order.code_unit(*pair)).collect();
 

@@ -34,6 +34,8 @@ impl Word for bool {
 ///     Percent: "a percentage", |out, percent| push_number(out, percent.0), |word| number(word).map(Percent);
 /// }
 /// ```
+///
+/// In the macro, `$( … )+` repeats for each row.
 macro_rules! impl_word {
     ($($type:ty: $description:literal, $push:expr, $parse:expr;)+) => {$(
         impl Word for $type {
