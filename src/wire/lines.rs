@@ -1,6 +1,12 @@
-//! Reads lines from an untrusted stream. A line must be UTF-8 without control characters, and is limited to
-//! [`MAX_LINE_BYTES`] or a lower limit. A shared [`Budget`] bounds the total memory for long lines on untrusted
-//! connections. Slow senders are limited by the stream's own timeouts.
+//! Reads lines from a connection, with limits against a hostile sender. A line must be UTF-8 without control
+//! characters, and is limited to [`MAX_LINE_BYTES`] or a lower limit. Slow senders are limited by the stream's own
+//! timeouts.
+//!
+//! A [`LineReader`] starts with a small buffer, and enlarges it for a long line. There are two kinds of reader:
+//!
+//! - With a [`Budget`], for a node's clients. All these readers share one limit on the memory for long lines, and each
+//!   gives its share back between lines.
+//! - Without a budget, for a trusted stream, such as that from another node (a *peer*).
 
 use std::fmt;
 use std::io::{self, Read};
@@ -17,10 +23,11 @@ const LONG_BUFFER_BYTES: usize = 128 * 1024;
 /// The maximum number of long buffers kept for reuse. Without reuse, allocation would take a third of the time spent
 /// reading long lines.
 const MAX_SPARE_BUFFERS: usize = 16;
-/// The buffer size of a busy connection. A buffer that has grown larger for a long line shrinks back to this size.
+/// The size up to which a buffer grows because many short lines arrive at once. In a reader without a budget, a larger
+/// buffer shrinks back to this size between lines.
 const BUSY_BUFFER_BYTES: usize = 256 * 1024;
 
-/// The explanation of a timeout within a line. The reader cannot tell the two causes apart.
+/// For the error message of a read that times out in the middle of a line. The two causes cannot be told apart.
 pub(crate) const UNFINISHED_LINE_CAUSES: &str = "the final newline is missing, or the link has stalled";
 
 /// The result of a read.
@@ -40,7 +47,7 @@ pub enum LineError {
     /// The stream ended in the middle of a line. The partial line is not returned as a [`Line`], because truncation
     /// could have changed its meaning. [`LineReader::buffered`] still has its bytes.
     Cut,
-    /// The line exceeds this limit, in bytes.
+    /// The line is too long. The value is the limit, in bytes.
     TooLong(usize),
     /// The line needs a larger buffer, but the shared [`Budget`] is exhausted.
     NoRoom,
@@ -86,7 +93,7 @@ impl Budget {
 
     /// Reserves `bytes`. Returns false if not enough are available.
     pub fn take(&self, bytes: usize) -> bool {
-        // The update fails, and changes nothing, if `checked_sub` returns `None`.
+        // Checks and subtracts in one atomic step. If `checked_sub` returns `None`, the update changes nothing.
         let update = self.available.try_update(Ordering::AcqRel, Ordering::Acquire, |free| free.checked_sub(bytes));
         update.is_ok()
     }
@@ -115,6 +122,9 @@ impl Budget {
 }
 
 /// A buffered reader that splits a stream into validated lines.
+///
+/// For example, if `ab\ncd` has arrived and the line `ab` has just been returned, `start` and `searched` are 3, and
+/// `end` is 5. A search for the next `\n` finds none, and moves `searched` to 5.
 #[derive(Debug)]
 pub struct LineReader<R> {
     stream: R,
@@ -134,6 +144,7 @@ pub struct LineReader<R> {
 }
 
 impl<R: Read> LineReader<R> {
+    /// Creates a reader without a budget.
     pub fn new(stream: R) -> LineReader<R> {
         LineReader::with_limits(stream, MAX_LINE_BYTES, None)
     }
@@ -149,8 +160,7 @@ impl<R: Read> LineReader<R> {
 
     /// Marks the stream as a peer's: lines may be up to [`MAX_LINE_BYTES`], and no longer use the budget.
     pub fn use_peer_limits(&mut self) {
-        // The reader keeps its buffer, so only the reserved bytes go back to the budget.
-        self.release_buffer(Vec::new());
+        self.release_reserved_bytes();
         self.budget = None;
         self.max_len = MAX_LINE_BYTES;
     }
@@ -164,8 +174,8 @@ impl<R: Read> LineReader<R> {
         self.find_newline().is_some()
     }
 
-    /// Reads once from the stream, unless a complete line is already buffered. Returns true if a line is complete, the
-    /// line is too long, or the stream has ended.
+    /// Reads once from the stream, unless a complete line is already buffered. Returns true if there is nothing more
+    /// to wait for: a line is complete, the line is too long, or the stream has ended.
     pub fn advance(&mut self) -> Result<bool, LineError> {
         let is_too_long = self.end - self.start >= self.max_len;
         if self.has_line() || is_too_long {
@@ -204,6 +214,7 @@ impl<R: Read> LineReader<R> {
         self.start = newline + 1;
         self.searched = self.start;
 
+        // `max_len` includes the `\n`, which `line` lacks.
         if line.len() >= self.max_len {
             return Err(LineError::TooLong(self.max_len));
         }
@@ -244,7 +255,7 @@ impl<R: Read> LineReader<R> {
         let was_full = self.end == size;
         self.move_input_to_front();
 
-        // Between lines, a large buffer shrinks. A reader with a budget releases its long buffer for other readers.
+        // If no input is left, a large buffer shrinks. A reader with a budget releases the memory for other readers.
         let is_between_lines = self.end == 0;
         let idle_size = if self.budget.is_some() { INITIAL_BUFFER_BYTES } else { BUSY_BUFFER_BYTES };
         if is_between_lines && size > idle_size {
@@ -253,12 +264,13 @@ impl<R: Read> LineReader<R> {
             return Ok(());
         }
 
-        // If the buffer is still full, it is too small for the current line.
+        // If the buffer is still full, it is too small for the current line. A new reader's buffer has size 0.
         if self.end == size {
             return self.grow();
         }
 
-        // If it was full, the connection is busy. A larger buffer saves reads, but the reader can do without one.
+        // If the last read filled the buffer, more input is probably waiting. A larger buffer saves reads, but there
+        // is room without one, so an exhausted budget is no error.
         if was_full && size < BUSY_BUFFER_BYTES {
             let _ = self.grow();
         }
@@ -284,15 +296,15 @@ impl<R: Read> LineReader<R> {
             return Ok(());
         };
 
-        // The sizes are 4, 32 and 128 KiB. From there on, they double.
+        // With a budget, the sizes are 4, 32 and 128 KiB. From there on, they double.
         let new_size = match size {
             0 => INITIAL_BUFFER_BYTES,
             1..LONG_BUFFER_BYTES => (size * 8).min(LONG_BUFFER_BYTES),
             _ => size * 2,
         };
 
-        // The first `INITIAL_BUFFER_BYTES` do not count against the budget.
-        let extra_bytes = new_size - size.max(INITIAL_BUFFER_BYTES);
+        // The initial buffer does not count against the budget.
+        let extra_bytes = if size == 0 { 0 } else { new_size - size };
         if !budget.take(extra_bytes) {
             return Err(LineError::NoRoom);
         }
@@ -309,11 +321,18 @@ impl<R: Read> LineReader<R> {
     }
 }
 
+// `drop` calls these methods, so they cannot require `R: Read`.
 impl<R> LineReader<R> {
     /// Returns a long buffer and the reserved bytes to the budget.
     fn release_buffer(&mut self, buffer: Vec<u8>) {
         if let Some(budget) = &self.budget {
             budget.recycle(buffer);
+        }
+        self.release_reserved_bytes();
+    }
+
+    fn release_reserved_bytes(&mut self) {
+        if let Some(budget) = &self.budget {
             budget.give_back(self.reserved);
             self.reserved = 0;
         }
@@ -337,8 +356,8 @@ fn validate(line: &[u8]) -> Result<&str, LineError> {
 
 /// Returns the offset of the first control character: a byte below 0x20, or 0x7f (DEL).
 fn find_control_character(line: &[u8]) -> Option<usize> {
-    // Almost no line has one, so check that first. With `fold` and `|`, there is no early exit, so the compiler can
-    // vectorize the check.
+    // Almost no line has one, so check that first. Unlike `any` and `||`, `fold` and `|` never stop early, so the
+    // compiler can test many bytes with one instruction.
     let has_control = line.iter().fold(false, |found, &byte| found | (byte < 0x20) | (byte == 0x7f));
     if !has_control {
         return None;

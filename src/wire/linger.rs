@@ -1,4 +1,8 @@
 //! Closes a connection without losing the last response.
+//!
+//! Suppose a server rejects a long request after reading only its start. If it closed the socket with the rest unread,
+//! the system would reset the connection, and the client could lose the error response. So the server *lingers*: it
+//! reads on until the client has closed too.
 
 use std::io::Read;
 use std::net::{Shutdown, TcpStream};
@@ -10,8 +14,7 @@ use super::socket;
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 4 * 1024 * 1024;
 
-/// Shuts down the write half, then discards any remaining input. Closing a socket with unread input would reset the
-/// connection, and the client could lose the last response.
+/// Tells the client that no more output follows, and then discards any remaining input.
 pub fn linger(mut stream: &TcpStream) {
     let _ = stream.shutdown(Shutdown::Write);
 

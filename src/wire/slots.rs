@@ -1,6 +1,9 @@
-//! Limits the number of a server's open connections. Each connection holds a slot. When all slots are in use, a new
-//! connection evicts the one that has been idle longest. Without eviction, a client whose machine has disappeared would
-//! hold its slot forever.
+//! Limits the number of a server's open connections. Each connection holds a *slot*, one of a fixed number of places.
+//! When all slots are in use, a new connection *evicts* the one that has been idle longest: it closes that connection,
+//! and takes its slot. Without eviction, a client whose machine has disappeared would hold its slot forever.
+//!
+//! The thread that accepts connections gets a [`Slot`] for each from the pool, [`Slots`]. The connection's own thread
+//! then marks the slot as idle while it waits for a request, and as busy while it handles one.
 
 use std::collections::BTreeMap;
 use std::net::{Shutdown, TcpStream};
@@ -21,28 +24,34 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct Slots {
     /// The total number of slots.
     capacity: usize,
-    /// A counter that provides slot ids, and orders the connections by the time at which they became idle.
+    /// The next sequence number. A connection draws one each time that it becomes idle, so a lower number means idle
+    /// for longer. The first number that it draws is also the id of its slot.
     next_seq: AtomicU64,
     state: Mutex<Occupancy>,
+    /// Wakes [`Slots::wait_for_slot`] when a [`Slot`] is dropped.
     slot_freed: Condvar,
 }
 
+/// Which slots are in use.
 #[derive(Debug)]
 struct Occupancy {
+    /// The connections, by the id of their slot.
     connections: BTreeMap<u64, Connection>,
     /// When a slot was last acquired.
     last_acquired: Instant,
 }
 
+/// The pool's record of a connection. It shares `activity` and `unanswered` with the connection's [`Slot`].
 #[derive(Debug)]
 struct Connection {
     stream: Arc<TcpStream>,
     activity: Arc<Mutex<Activity>>,
-    /// The number of requests in flight. A connection is not evicted while its client is waiting for a response.
+    /// The number of requests that have no response yet. A connection can be idle and still owe a response: its
+    /// thread has passed a request on, and is waiting for the next one. Such a connection is not evicted.
     unanswered: Arc<AtomicUsize>,
 }
 
-/// The state of a connection. It changes twice per request, so each connection has its own lock for it.
+/// What a connection is doing. This changes twice per request, so each connection has its own lock for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Activity {
     /// Waiting for the client. The connection with the lowest `seq` has been idle longest.
@@ -80,12 +89,15 @@ impl Slots {
     /// all slots are in use and no connection is idle.
     pub fn take(self: &Arc<Slots>, stream: &Arc<TcpStream>) -> Option<Slot> {
         let mut state = self.lock();
-        self.acquire(&mut state, stream, Duration::ZERO)
+        let min_idle = Duration::ZERO;
+        self.acquire(&mut state, stream, min_idle)
     }
 
     /// Like [`Slots::take`], but waits for a slot, and never evicts a connection that has only just become idle. This
-    /// suits many short-lived connections. Returns `None` on timeout. The timeout counts from the last time that any
-    /// connection acquired a slot.
+    /// suits many short-lived connections. Returns `None` on timeout.
+    ///
+    /// The timeout counts from the last time that any connection acquired a slot, not from this call. If all slots
+    /// stay busy, a queue of new connections is thus rejected together, instead of each waiting in turn.
     pub fn wait_for_slot(self: &Arc<Slots>, stream: &Arc<TcpStream>, timeout: Duration) -> Option<Slot> {
         let mut state = self.lock();
         loop {
@@ -98,9 +110,10 @@ impl Slots {
                 return None;
             }
 
-            // Waiting releases the lock, and returns it afterwards.
+            // Waiting releases the lock, and returns it afterwards. `unpoisoned` unwraps the result of locking.
             let wait_result = self.slot_freed.wait_timeout(state, remaining.min(POLL_INTERVAL));
-            (state, _) = unpoisoned(wait_result);
+            let (relocked_state, _timed_out) = unpoisoned(wait_result);
+            state = relocked_state;
         }
     }
 
@@ -117,7 +130,6 @@ impl Slots {
         let now = Instant::now();
         state.last_acquired = now;
 
-        // The pool and the slot share these two values.
         let activity = Arc::new(Mutex::new(Activity::Idle { seq: id, since: now }));
         let unanswered = Arc::new(AtomicUsize::new(0));
 
@@ -165,6 +177,7 @@ impl Occupancy {
     fn close_longest_idle(&mut self, min_idle: Duration) -> bool {
         let Some(Candidate { id, mut activity, .. }) = self.find_longest_idle(min_idle) else { return false };
         *activity = Activity::Closed;
+        // The lock guard borrows from `self.connections`, so it must be dropped before the removal.
         drop(activity);
 
         let Some(evicted) = self.connections.remove(&id) else { return false };
@@ -185,7 +198,10 @@ impl Occupancy {
                 continue;
             }
 
-            let is_best_so_far = best.as_ref().is_none_or(|best| seq < best.idle_seq);
+            let is_best_so_far = match &best {
+                Some(best) => seq < best.idle_seq,
+                None => true,
+            };
             if is_best_so_far {
                 best = Some(Candidate { id, idle_seq: seq, activity });
             }
@@ -207,7 +223,7 @@ impl Slot {
         self.set(Activity::Busy)
     }
 
-    /// Sets the state, unless the connection has been evicted. Returns true on success.
+    /// Sets the activity, unless the connection has been evicted. Returns true on success.
     fn set(&self, next: Activity) -> bool {
         let mut activity = unpoisoned(self.activity.lock());
         if *activity == Activity::Closed {

@@ -3,6 +3,7 @@
 //! The setters ignore errors. macOS rejects every option with "Invalid argument" once the connection is reset. The next
 //! read or write then does not block: it returns the data that arrived earlier, or the real error.
 
+// `.clippy.toml` makes all other code use these setters instead of those of std.
 #![allow(clippy::disallowed_methods)]
 
 use std::env;
@@ -10,7 +11,7 @@ use std::net::TcpStream;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-/// Sockets reject a timeout of zero.
+/// Sockets reject a timeout of zero, so the setters raise a shorter timeout to this one.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// Returns whether a socket must be closed once a blocking read or write has timed out. Windows leaves it "in an
@@ -19,6 +20,7 @@ const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 ///
 /// In a build with debug assertions, tests set `RAFT_LAB_WINDOWS_SOCKETS` to run the code for Windows on Linux.
 pub fn is_timeout_fatal() -> bool {
+    // A `LazyLock` reads the variable only once, on first use.
     static IS_IMITATED: LazyLock<bool> = LazyLock::new(|| env::var_os("RAFT_LAB_WINDOWS_SOCKETS").is_some());
     cfg!(windows) || (cfg!(debug_assertions) && *IS_IMITATED)
 }
@@ -28,6 +30,7 @@ pub fn set_nodelay(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
 }
 
+/// Limits how long a read blocks. `None` means no limit.
 pub fn set_read_timeout(stream: &TcpStream, timeout: Option<Duration>) {
     let timeout = timeout.map(|timeout| timeout.max(MIN_TIMEOUT));
     let _ = stream.set_read_timeout(timeout);

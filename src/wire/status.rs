@@ -1,17 +1,18 @@
-//! The response to `status`, which describes a node's state.
+//! The response to `status`, which describes a node's state in one line: `status node=node_1 role=… term=4 …`.
 //!
-//! Do not add fields, because a released client rejects unknown ones. Add a separate request instead, like `faults`.
+//! Do not add fields. The current client ignores unknown ones, but the client of the second release rejects them. Add
+//! a separate request instead, like `faults`.
 
 use std::str::Split;
 use std::time::Duration;
 
-use crate::text::{Field, FieldCodec, Fields, TextError, Word, number};
+use crate::text::{Field, FieldCodec, Fields, TextError, Tokens, Word, number};
 use crate::types::field::node_id;
 use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
 /// Generates `NodeStatus` and its wire format from a list of fields. Each has a label on the wire, a name in the
-/// struct, and a type, which determines the format of the value. The fields after `later:` were added after the first
-/// release, and are therefore optional.
+/// struct, and a type, which determines the format of the value. The fields after `later:` are optional, because a node
+/// of the first release does not send them.
 ///
 /// For example, `status! { "term=" term: Term, later: "queue=" queue: u64, }` expands to:
 ///
@@ -31,6 +32,8 @@ use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Ter
 ///     Ok(NodeStatus { term, queue })
 /// }
 /// ```
+///
+/// In the macro, `$( … )+` repeats for each field, and `$(#[$doc])*` copies the field's doc comment.
 macro_rules! status {
     (
         $($(#[$doc:meta])* $label:literal $field:ident: $type:ty,)+
@@ -63,8 +66,10 @@ status! {
     "role=" role: Role,
     "term=" term: Term,
     "leader=" leader: Option<NodeId>,
+    /// The last entry in the log, as `index@term`.
     "last=" last: EntryId,
-    /// After a restart, `commit` and `applied` start at the snapshot, although a `local` read may show later entries.
+    /// After a restart, `commit` and `applied` start at the snapshot, although a read from the node's own
+    /// copy (a `local` read) may show later entries.
     "commit=" commit: Index,
     "applied=" applied: Index,
     /// The highest commit index that this node knows of.
@@ -76,7 +81,7 @@ status! {
     /// The size on disk of the log that no snapshot covers yet.
     "log-bytes=" log_bytes: u64,
     "snapshot-bytes=" snapshot_bytes: u64,
-    /// The number of keys in the key/value store. The string log counts as one key, unless it is empty.
+    /// The number of keys in the key/value store. The list that `append` writes to counts as one, unless empty.
     "keys=" keys: u64,
     /// Each peer, and whether this node is connected to it.
     "peers=" peers: Vec<(NodeId, bool)>,
@@ -96,8 +101,9 @@ status! {
 
     // The first released version does not send the following fields.
     later:
-    /// The nodes that this node does not trust, for example because they have lost their data. Each has a reason: the
-    /// name of a [`Distrust`] variant, `missing-entry` (only for this node), or a reason from a newer version.
+    /// The nodes that this node does not trust, for example because they have lost their data. A node lists itself
+    /// to report a problem with its own data. Each node has a reason: the name of a [`Distrust`] variant,
+    /// `missing-entry` (only for this node), or a reason from a newer version.
     "untrusted=" untrusted: Vec<(NodeId, String)>,
     /// The number of entries written to the log since startup. All entries from one iteration of the Raft loop are
     /// written as one batch, with one sync.
@@ -110,10 +116,11 @@ status! {
     "queue=" queue: u64,
 }
 
-/// The encoder (`push`) and the parser (`take`) of all fields.
+/// The encoder (`push`) and the parser (`take`) of all fields, for `Answer::Status` in `client.rs`. That variant holds
+/// the status in a `Box`, so the two closures convert from and to one.
 pub(super) const STATUS: FieldCodec<Box<NodeStatus>> = FieldCodec {
-    push: |status, out| push_status(status, out),
-    take: |tokens| {
+    push: |boxed_status, out: &mut String| push_status(boxed_status, out),
+    take: |tokens: &mut Tokens| {
         let status = read_status(&Fields::new(tokens))?;
         Ok(Box::new(status))
     },
@@ -131,7 +138,7 @@ impl NodeStatus {
     /// Returns true if the node reports that its log conflicts with the leader's.
     #[doc(hidden)]
     pub fn has_conflicting_log(&self) -> bool {
-        // A node reports such a conflict by listing itself with the reason `OtherCluster`.
+        // `Distrust` has no variant for a conflict, so the node lists itself with `OtherCluster` instead.
         self.distrusts_itself_for(Distrust::OtherCluster.name())
     }
 
@@ -146,6 +153,41 @@ impl NodeStatus {
         untrusted.iter().any(|(node, reason)| *node == self.node && reason == expected)
     }
 }
+
+/// Appends a comma-separated list, or `none` if it is empty.
+fn push_list<T>(out: &mut String, items: &[T], format_item: impl Fn(&T) -> String) {
+    if items.is_empty() {
+        out.push_str("none");
+        return;
+    }
+
+    let texts: Vec<String> = items.iter().map(format_item).collect();
+    out.push_str(&texts.join(","));
+}
+
+/// Parses a list written by [`push_list`]. Each item is a node id and more parts, separated by colons. For the item
+/// `node_2:8:7`, `parse_item` gets node 2 and an iterator over `8` and `7`. It may ignore trailing parts, which a newer
+/// version may add.
+fn parse_list<T>(word: &str, parse_item: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> Option<Vec<T>> {
+    if word == "none" {
+        return Some(Vec::new());
+    }
+    if word.split(',').count() > MAX_CLUSTER_SIZE as usize {
+        return None;
+    }
+
+    let mut items = Vec::new();
+    for text in word.split(',') {
+        let mut parts = text.split(':');
+        let node = node_id(parts.next()?)?;
+        let item = parse_item(node, &mut parts)?;
+        items.push(item);
+    }
+    Some(items)
+}
+
+// The trait `Word` defines the format of a value: `push_value` writes it, `read` parses it, and `LIKE` describes it in
+// error messages.
 
 /// The value of `peers=`.
 impl Word for Vec<(NodeId, bool)> {
@@ -232,37 +274,6 @@ impl Word for Option<Duration> {
         let time = parse_seconds(word, 3)?;
         Some(Some(time))
     }
-}
-
-/// Appends a comma-separated list, or `none` if it is empty.
-fn push_list<T>(out: &mut String, items: &[T], format_item: impl Fn(&T) -> String) {
-    if items.is_empty() {
-        out.push_str("none");
-        return;
-    }
-
-    let texts: Vec<String> = items.iter().map(format_item).collect();
-    out.push_str(&texts.join(","));
-}
-
-/// Parses a list written by [`push_list`]. Each item is a node id and more parts, separated by colons. `parse_item`
-/// gets the node and the other parts. It may ignore trailing parts, which a newer version may add.
-fn parse_list<T>(word: &str, parse_item: impl Fn(NodeId, &mut Split<char>) -> Option<T>) -> Option<Vec<T>> {
-    if word == "none" {
-        return Some(Vec::new());
-    }
-    if word.split(',').count() > MAX_CLUSTER_SIZE as usize {
-        return None;
-    }
-
-    let mut items = Vec::new();
-    for text in word.split(',') {
-        let mut parts = text.split(':');
-        let node = node_id(parts.next()?)?;
-        let item = parse_item(node, &mut parts)?;
-        items.push(item);
-    }
-    Some(items)
 }
 
 /// Parses a number of seconds with exactly `decimal_places` digits after the point, at most 3.

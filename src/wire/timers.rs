@@ -1,7 +1,7 @@
 //! The `timers` request, which asks a node for the range of its election timeout. The response looks like
 //! `timers election-timeout-ms=6000-10000`.
 //!
-//! It is not a variant of the public enum `Request`, because a new variant would break code that matches on the enum.
+//! The request is not a variant of the public enum `Request`, because a new variant would break a `match` on it.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ pub const REQUEST: &str = "timers";
 const RESPONSE_PREFIX: &str = "timers election-timeout-ms=";
 
 /// Returns the response line for the minimum and maximum election timeout.
-pub(crate) fn response((min, max): (Duration, Duration)) -> String {
+pub(crate) fn response(election_timeout: (Duration, Duration)) -> String {
+    let (min, max) = election_timeout;
     format!("{RESPONSE_PREFIX}{}-{}\n", min.as_millis(), max.as_millis())
 }
 
