@@ -1,12 +1,13 @@
-//! Rejects cross-site requests, so that only non-browser clients and the server's own pages can use the server.
+//! Checks who is calling an HTTP server, so that only non-browser clients and the server's own pages can use it.
 //!
-//! Any web page can make a browser send requests to a server on the local machine. Three checks block them:
+//! Any web page can make a browser send requests to a server on the local machine. Three checks of the headers block
+//! such *cross-site* requests:
 //!
 //! - Host must be an IP address or a known name. Otherwise an attacker could point the name of their own site at this
 //!   server, and the browser would treat the requests as same-origin (DNS rebinding).
 //! - Origin, if present, must be this server. Browsers set it to the requesting page, and other programs omit it.
-//! - A POST must have a Content-Type that HTML forms cannot send. A script on another site then needs a CORS preflight
-//!   request, which this server does not approve.
+//! - A POST must have a Content-Type that HTML forms cannot send. Before a browser sends such a POST for another site's
+//!   script, it asks the server for permission (a CORS preflight request), which this server does not give.
 //!
 //! A plain cross-site GET passes these checks, so GET must have no side effects.
 
@@ -21,10 +22,11 @@ use crate::text::shorten;
 const MAX_PORT_DIGITS: usize = 5;
 
 /// Checks the Host and Origin headers. `names` are the server's host names besides localhost, and `help` is the hint in
-/// the error for an unknown host.
+/// the error for an unknown host. `Borrow<str>` allows the names to be `String` or `&str`.
 pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), HttpError> {
     if !has_allowed_host(head, names) {
         let host = shorten(&head.host);
+        // `reject` returns an `Err` with this HTTP status.
         return reject(421, format!("unknown host name {host} in the Host header; help: {help}"));
     }
 
@@ -33,14 +35,15 @@ pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), 
 
 /// Returns true if Host is an IP address, localhost or one of `names`, with an optional port.
 fn has_allowed_host(head: &Head, names: &[impl Borrow<str>]) -> bool {
-    // Host is optional in HTTP/1.0 (`head.old`), which no browser uses.
-    if head.old && head.host.is_empty() {
+    // Host is optional in HTTP/1.0, which no browser uses.
+    let is_http_1_0 = head.old;
+    if is_http_1_0 && head.host.is_empty() {
         return true;
     }
 
     let (name, port) = match head.host.rsplit_once(':') {
-        // The colons in `[::1]` do not separate a port.
         Some((name, port)) if !port.ends_with(']') => (name, port),
+        // There is no port, as in `localhost` or `[::1]`. The empty port passes the check below.
         _ => (head.host.as_str(), ""),
     };
     let is_valid_port = port.len() <= MAX_PORT_DIGITS && port.bytes().all(|byte| byte.is_ascii_digit());

@@ -7,7 +7,8 @@ pub struct HttpError {
     pub why: String,
 }
 
-/// Returns an `Err` with an [`HttpError`], converted to the error type of the caller.
+/// Returns an `Err` with an [`HttpError`], converted to the error type of the caller. That type is `HttpError` itself,
+/// or one that wraps it, such as the reader's `ReadError`.
 pub(super) fn reject<T, E: From<HttpError>>(status: u16, reason: impl Into<String>) -> Result<T, E> {
     let error = HttpError { status, why: reason.into() };
     Err(E::from(error))

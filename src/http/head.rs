@@ -1,37 +1,50 @@
-//! Parses and validates the head of a request: the request line and the headers.
+//! Parses and validates the *head* of a request: the request line and the headers. `reader.rs` finds the end of the
+//! head, and passes its bytes to [`parse_head`].
+//!
+//! ```text
+//! GET /keys?from=a HTTP/1.1     the request line: method, target and version
+//! Host: localhost:8080          a header, which the RFCs call a field
+//! ```
+//!
+//! `reject` returns an `Err` with the given HTTP status, and `bad_request` one with the status 400.
 
 use super::error::{HttpError, bad_request, reject};
 use super::limits::{MAX_BODY, MAX_FIELDS, MAX_REQUEST_LINE};
 use crate::text::shorten;
 
-/// The recognized methods (RFC 9110, RFC 5789). A resource may reject them with a 405; any other method gets a 501.
+/// The recognized methods (RFC 9110, RFC 5789). Any other method gets a 501. A recognized one reaches the service,
+/// which may still reject it with a 405.
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH"];
 
 const REQUEST_LINE_ERROR: &str = "expected a request line like GET /keys HTTP/1.1";
+
+/// How the length of the body is determined (RFC 9112 §6.3).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Framing {
+    /// The head states the length, in bytes.
+    Length(usize),
+    /// The body arrives in chunks, each preceded by its own length.
+    Chunked,
+}
 
 /// A parsed request head: the request line and the headers.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Head {
     pub method: String,
-    /// The path without the query, not percent-decoded. It starts with `/`, or is `*`.
+    /// The path without the query, not percent-decoded. It starts with `/`, or is the `*` of `OPTIONS *`.
     pub path: String,
     pub query: Option<String>,
-    /// The `host[:port]` from the request target if it has one, and otherwise from the Host header.
+    /// The `host[:port]` from the request target if it has one, and otherwise from the Host header. Empty if an
+    /// HTTP/1.0 request has neither.
     pub host: String,
-    /// True for HTTP/1.0, false for HTTP/1.1. In 1.0, Host is optional, and keep-alive must be requested.
+    /// True for HTTP/1.0, false for HTTP/1.1. In 1.0, Host is optional, and the connection closes after the response
+    /// unless the client requests keep-alive.
     pub old: bool,
     /// True if the client waits for `100 Continue` before it sends the body.
     pub(super) expects_continue: bool,
     /// The headers, with lowercase names and trimmed values.
     fields: Vec<(String, String)>,
     pub(super) framing: Framing,
-}
-
-/// How the length of the body is determined (RFC 9112 §6.3).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Framing {
-    Length(usize),
-    Chunked,
 }
 
 impl Head {
@@ -57,13 +70,14 @@ impl Head {
         parts.any(|part| part.trim().eq_ignore_ascii_case(token))
     }
 
+    /// Returns true if the client expects the connection to close after the response.
     pub(super) fn wants_close(&self) -> bool {
-        let closes_by_default = self.old && !self.wants_keep_alive();
+        let closes_by_default = self.old && !self.is_http_1_0_keep_alive();
         closes_by_default || self.has_token("connection", "close")
     }
 
     /// Returns true if an HTTP/1.0 client requests keep-alive, which the response must then confirm.
-    pub(super) fn wants_keep_alive(&self) -> bool {
+    pub(super) fn is_http_1_0_keep_alive(&self) -> bool {
         self.old && self.has_token("connection", "keep-alive")
     }
 
@@ -76,7 +90,8 @@ impl Head {
     }
 }
 
-/// Returns true if `bytes` starts with a complete HTTP request line.
+/// Returns true if `bytes` starts with a complete HTTP request line. A node uses this to tell HTTP from its own
+/// protocol on the same port.
 pub fn begins(bytes: &[u8]) -> bool {
     let Some(line_end) = bytes.iter().position(|byte| *byte == b'\n') else { return false };
     let line = &bytes[..line_end];
@@ -152,6 +167,7 @@ fn parse_request_line(line: &[u8]) -> Result<RequestLine, HttpError> {
     let method = String::from_utf8_lossy(method).into_owned();
     let target = String::from_utf8_lossy(target).into_owned();
     if !METHODS.contains(&method.as_str()) {
+        // The message names only the most common methods.
         return reject(501, format!("expected GET, HEAD or POST, got {}", shorten(&method)));
     }
 
@@ -159,6 +175,7 @@ fn parse_request_line(line: &[u8]) -> Result<RequestLine, HttpError> {
 }
 
 fn parse_version(version: &[u8]) -> Result<Version, HttpError> {
+    // The pattern matches exactly three bytes with a dot in the middle, such as `1.1`.
     let Some(&[major, b'.', minor]) = version.strip_prefix(b"HTTP/") else { return bad_request(REQUEST_LINE_ERROR) };
     if !major.is_ascii_digit() || !minor.is_ascii_digit() {
         return bad_request(REQUEST_LINE_ERROR);
@@ -191,7 +208,7 @@ pub(super) fn parse_field(line: &[u8]) -> Result<(String, String), HttpError> {
         return bad_request("control character in a header");
     }
 
-    // Non-ASCII bytes are opaque (RFC 9110 §5.5), so a lossy conversion is fine.
+    // HTTP gives non-ASCII bytes no meaning (RFC 9110 §5.5), so invalid UTF-8 may be replaced.
     let name = String::from_utf8_lossy(name).to_ascii_lowercase();
     let value = String::from_utf8_lossy(value).trim_matches([' ', '\t']).to_string();
     Ok((name, value))
@@ -203,7 +220,8 @@ fn is_token(text: &[u8]) -> bool {
     !text.is_empty() && text.iter().all(|byte| byte.is_ascii_alphanumeric() || PUNCTUATION.contains(byte))
 }
 
-/// Determines how the body is delimited. Rejects ambiguous framing, which would allow request smuggling.
+/// Determines how the body is delimited. Rejects ambiguous framing: if a proxy saw a different end of the body than
+/// this server, an attacker could hide a second request in it.
 fn body_framing(head: &Head) -> Result<Framing, HttpError> {
     let content_length = head.single_header("content-length")?;
     let transfer_encoding = head.single_header("transfer-encoding")?;
@@ -264,6 +282,7 @@ fn expects_continue(head: &Head) -> Result<bool, HttpError> {
 /// Sets the path and query of `head` from the request target. An absolute target, such as `http://host/keys`, also sets
 /// the host (RFC 9112 §3.2).
 fn resolve_target(head: &mut Head, target: &str) -> Result<(), HttpError> {
+    // `OPTIONS *` asks about the server as a whole.
     let is_server_wide_options = head.method == "OPTIONS" && target == "*";
 
     let path_and_query = if let Some(after_scheme) = strip_http_scheme(target) {

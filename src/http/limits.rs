@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// The maximum number of open connections, across all listeners. A further connection evicts the longest-idle one. If
-/// none is idle and none closes soon, the client gets a 503.
+/// The maximum number of open connections, across all listeners. To make room for another, the server closes the
+/// one that has been idle longest. If none is idle and none closes soon, the new client gets the status 503.
 pub const MAX_CONNECTIONS: usize = 128;
 /// The maximum length of the request line, in bytes. A longer one gets a 414.
 pub const MAX_REQUEST_LINE: usize = 8 * 1024;

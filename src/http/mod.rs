@@ -1,18 +1,19 @@
 //! A small HTTP/1.1 server (RFC 9110, RFC 9112). It handles connections and parses requests, and a [`Service`] produces
-//! the responses.
+//! the responses. A node uses it for XML-RPC calls, and the client program for its web page and API.
 //!
-//! To prevent request smuggling, ambiguous input gets a 400 and closes the connection: two Content-Length headers,
-//! Content-Length with Transfer-Encoding, a bare CR or LF, a folded header, a space before a colon, a malformed chunk,
-//! and a missing or duplicate Host.
+//! If a proxy and this server disagreed on where a request ends, an attacker could hide a second request in the first
+//! (*request smuggling*). Ambiguous input therefore gets a 400 and closes the connection: two Content-Length headers,
+//! Content-Length with Transfer-Encoding, a CR or LF on its own, a header that continues on the next line, a space
+//! before a colon, a malformed chunk, and a missing or duplicate Host.
 //!
 //! Keep-alive, pipelining (handled sequentially), HEAD, chunked request bodies and `Expect: 100-continue` are
 //! supported. TLS, compression, ranges and upgrades are not.
 //!
 //! - [`server`]: accepts connections, and passes each request to the service
 //! - `reader`: reads a request from a connection
-//! - `head`: parses the request line and the headers
+//! - `head`: parses the *head* of a request, which is the request line and the headers
 //! - `response`: encodes a response
-//! - [`caller`]: rejects cross-site requests
+//! - [`caller`]: rejects requests that another site's web page makes through a browser
 //! - [`xml_rpc`]: encodes and decodes XML-RPC bodies
 
 pub mod caller;
@@ -35,7 +36,7 @@ pub use response::{Response, Stream};
 
 /// The request handler of a server.
 pub trait Service {
-    /// A guard for the resources, such as memory, that the service reserves for a request body.
+    /// What `admit` reserves for a request body, such as memory. The server passes it on to `answer` as `guard`.
     type Admitted;
     /// Checks a request before its body is read. An `Err` is sent as the response.
     fn admit(&self, head: &Head) -> Result<Self::Admitted, Response>;

@@ -1,4 +1,17 @@
-//! Reads requests from a connection. It finds the end of each head and body, and enforces the size and time limits.
+//! Reads HTTP requests from a connection, for `server.rs`. It finds the end of each *head* (the request line and the
+//! headers) and of each body, and enforces the size and time limits.
+//!
+//! Either the head states the length of the body, or the body is *chunked* (RFC 9112 §7.1):
+//!
+//! ```text
+//! 5              a chunk-size line, in hexadecimal
+//! hello          the data of the chunk
+//! 0              the size 0 ends the chunks
+//! Expires: 0     optional trailers, which are headers after the body
+//!                an empty line
+//! ```
+//!
+//! `reject` returns an `Err` with the given HTTP status, and `bad_request` one with the status 400.
 
 use std::io::{self, Read};
 use std::net::TcpStream;
@@ -17,7 +30,8 @@ pub(super) const MAX_CHUNK_OVERHEAD: usize = 64 * 1024;
 const MAX_CHUNK_SIZE_DIGITS: usize = 8;
 /// The maximum number of bytes in one read.
 pub(super) const READ_BYTES: usize = 8 * 1024;
-/// How long after a deadline the result of a read is still accepted.
+/// How long after a deadline the result of a read is still accepted. A late read returns the bytes that have already
+/// arrived instead of timing out, so without this limit a client could keep a request open by always sending more.
 const GRACE_PERIOD: Duration = Duration::from_millis(100);
 
 const CRLF: &[u8] = b"\r\n";
@@ -57,8 +71,7 @@ impl From<HttpError> for ReadError {
 /// Reads requests from a [`ByteSource`].
 pub(super) struct RequestReader<S> {
     pub(super) source: S,
-    /// Unconsumed input. Unless a body is being read, it holds at most one head or chunk-size line, and the extra bytes
-    /// of the last read.
+    /// The input that has been read from `source`, but not consumed yet. It may include the start of the next request.
     pub(super) bytes: Vec<u8>,
 }
 
@@ -74,13 +87,12 @@ impl<S: ByteSource> RequestReader<S> {
         let count = match self.source.read_with_deadline(&mut buffer, deadline) {
             Ok(0) => return Err(ReadError::Closed),
             Ok(count) => count,
+            // Nothing was read. The caller's loop tries again.
             Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
             Err(error) if is_timeout(&error) => return reject(408, timeout_message),
             Err(_) => return Err(ReadError::Closed),
         };
 
-        // A read after the deadline still returns pending bytes. Accept them only for a short grace period, or a client
-        // could keep a request open by sending one byte at a time.
         if Instant::now() >= deadline + GRACE_PERIOD {
             return reject(408, timeout_message);
         }
@@ -97,8 +109,10 @@ impl<S: ByteSource> RequestReader<S> {
                 // Ignore empty lines before a request (RFC 9112 §2.2).
                 self.bytes.drain(..CRLF.len());
             } else if needs_more_for_crlf(&self.bytes) {
-                // An idle connection is closed without a response, so the timeout needs no message.
-                self.fill(deadline, "").map_err(|_| ReadError::Closed)?;
+                // The buffer is empty, or has only a CR. An idle connection is closed without a response, so the
+                // message for a timeout is never sent.
+                let unused_message = "";
+                self.fill(deadline, unused_message).map_err(|_| ReadError::Closed)?;
             } else {
                 return Ok(());
             }
@@ -110,6 +124,7 @@ impl<S: ByteSource> RequestReader<S> {
         self.wait_for_request()?;
 
         let deadline = Instant::now() + HEAD_TIMEOUT;
+        // The number of bytes that earlier iterations have searched for the end of the head.
         let mut scanned = 0;
         loop {
             let length = self.bytes.len().min(MAX_HEAD);
@@ -151,13 +166,15 @@ impl<S: ByteSource> RequestReader<S> {
     /// Removes and returns the first `length` bytes. The result takes over the buffer's allocation, so that a
     /// connection does not keep a large buffer after a large body.
     fn split_front(&mut self, length: usize) -> Vec<u8> {
+        // `split_off` leaves the front in `self.bytes`. `replace` returns the front, and stores the rest instead.
         let rest = self.bytes.split_off(length);
         std::mem::replace(&mut self.bytes, rest)
     }
 
-    /// Reads a chunked body (RFC 9112 §7.1), ignoring extensions and trailers.
+    /// Reads a chunked body, and returns the data of all chunks.
     fn read_chunked(&mut self, deadline: Instant) -> Result<Vec<u8>, ReadError> {
         let mut body = Vec::new();
+        // The total length of the chunk-size lines and trailers so far.
         let mut overhead = 0;
 
         // Each chunk is a line with its size, then the data, then CR LF. The size 0 ends the chunks.
@@ -194,6 +211,7 @@ impl<S: ByteSource> RequestReader<S> {
     fn read_chunk_line(&mut self, deadline: Instant, overhead: &mut usize) -> Result<Vec<u8>, ReadError> {
         loop {
             let line_break = self.bytes.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
+            // Without a line break, the whole buffer counts as the line so far.
             let line_length = line_break.unwrap_or(self.bytes.len());
             if line_length > MAX_CHUNK_LINE || *overhead > MAX_CHUNK_OVERHEAD {
                 return bad_request("too much data between chunks");
@@ -225,7 +243,7 @@ fn needs_more_for_crlf(bytes: &[u8]) -> bool {
     bytes.is_empty() || bytes == b"\r"
 }
 
-/// Parses a chunk-size line, such as `1f3` or `1f3;name=value`.
+/// Parses a chunk-size line, such as `1f3` or `1f3;name=value`. The part after `;` is ignored.
 fn parse_chunk_size(line: &[u8]) -> Result<usize, HttpError> {
     const EXPECTED: &str = "expected the size of a chunk in up to 8 hexadecimal digits";
 
@@ -249,6 +267,7 @@ fn find_head_end(bytes: &[u8], scanned: usize) -> Result<Option<usize>, HttpErro
     let start = scanned.saturating_sub(1);
 
     for at in start..bytes.len() {
+        // CR and LF are allowed only as a pair. A CR at the very end may still get its LF.
         let is_bare_cr = bytes[at] == b'\r' && bytes.get(at + 1).is_some_and(|next| *next != b'\n');
         let is_bare_lf = bytes[at] == b'\n' && !bytes[..at].ends_with(b"\r");
         if is_bare_cr || is_bare_lf {

@@ -7,17 +7,26 @@ use super::date;
 /// The status of a response that has neither a body nor a Content-Length.
 const NO_CONTENT: u16 = 204;
 
+/// A function that produces a streamed body. The server calls it once, and passes it a function that writes bytes to
+/// the client. It returns when the body is complete or a write fails. For example:
+///
+/// ```text
+/// Box::new(|write| {
+///     write(b"first piece")?;
+///     write(b"second piece")
+/// })
+/// ```
+pub type Stream = Box<dyn FnOnce(&mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> + Send>;
+
 pub struct Response {
     pub status: u16,
     /// The headers, as names and values.
     pub fields: Vec<(&'static str, String)>,
     pub body: String,
-    /// If set, streams the body from the connection's thread. The connection closes afterward.
+    /// If set, this function produces the body piece by piece, on the connection's thread. The length of such a body is
+    /// unknown, so closing the connection marks its end.
     pub stream: Option<Stream>,
 }
-
-/// Produces a streamed body by calling the given write function for each chunk, until it is done or a write fails.
-pub type Stream = Box<dyn FnOnce(&mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> + Send>;
 
 /// What happens to the connection after a response.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,7 +65,7 @@ impl Response {
         let mut head = format!("HTTP/1.1 {}\r\nDate: {}\r\n", status_text(self.status), date::now());
 
         for (name, value) in &self.fields {
-            // Replace line breaks and other unprintable characters with spaces, to prevent header injection.
+            // Replace unprintable characters with spaces. A line break in a value could otherwise start a new header.
             let value: String = value.chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect();
             head.push_str(&format!("{name}: {value}\r\n"));
         }
@@ -96,7 +105,8 @@ const STATUS_TEXTS: &[&str] = &[
     "507 Insufficient Storage",
 ];
 
-/// Returns a status code with its reason phrase, such as `404 Not Found`. An unknown code has no phrase.
+/// Returns a status code with its reason phrase, such as `404 Not Found`, or only the code if the table lacks it.
+/// `status` must have three digits, like every HTTP status code.
 fn status_text(status: u16) -> String {
     let code = status.to_string();
     match STATUS_TEXTS.iter().find(|text| text.starts_with(&code)) {

@@ -1,7 +1,11 @@
 //! Accepts HTTP connections, and serves each one on its own thread.
 //!
-//! [`Slots`] limits the number of open connections. Each connection holds one [`Slot`], and may be evicted for a new
-//! connection while it is marked idle.
+//! For each request, the server reads the *head* (the request line and the headers), and asks the [`Service`] to
+//! `admit` the request. It then reads the body, and sends the service's `answer`. If the server itself rejects a
+//! request, the service's `refuse` builds the error response.
+//!
+//! Each connection holds a [`Slot`], one of a fixed number of places. While the connection is marked idle, it may be
+//! *evicted*: closed, so that a new connection can take its slot.
 
 use std::io::{self, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -16,18 +20,19 @@ use crate::wire::linger::linger;
 use crate::wire::slots::{Slot, Slots};
 use crate::wire::socket;
 
-/// How long a new connection waits at [`MAX_CONNECTIONS`]. The timer restarts whenever another one gets a slot.
+/// How long a new connection waits if all slots are in use, counted from the last time that any connection got one.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay after a failed accept, for example when the process is out of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The stack size of a connection's thread, in bytes.
 const STACK_SIZE: usize = 512 * 1024;
-/// The time limit for writing a 503, during which the listener accepts no connection.
+/// The time limit for writing a 503 (Service Unavailable). It is short, because no connection is accepted meanwhile.
 const UNAVAILABLE_TIMEOUT: Duration = Duration::from_millis(10);
 /// The maximum number of bytes in one write to a socket.
 const WRITE_BYTES: usize = 64 * 1024;
 
-/// Runs the accept loop forever, with one thread per connection. All listeners share `slots`.
+/// Runs the accept loop forever, with one thread per connection. A server with several listeners calls this once
+/// for each, with the same `slots`.
 pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 'static>, slots: &Arc<Slots>) {
     loop {
         let Ok((stream, _)) = listener.accept() else {
@@ -60,7 +65,6 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
 /// not block.
 fn reject_unavailable(mut stream: &TcpStream, service: &impl Service, reason: String) -> io::Result<()> {
     let error = HttpError { status: 503, why: reason };
-    // `refuse` only builds the error response.
     let response = service.refuse(&error).with("Retry-After", 1);
     write_with_timeout(stream, &response.encode(Connection::Close), UNAVAILABLE_TIMEOUT)?;
     stream.shutdown(Shutdown::Write)?;
@@ -89,7 +93,8 @@ pub fn talk(stream: &TcpStream, buffered: Vec<u8>, service: &impl Service, slot:
         }
     }
 
-    // Closing with unread input would reset the connection and lose the last response.
+    // `linger` discards the remaining input. Closing with unread input would reset the connection, and could lose the
+    // last response.
     linger(stream);
     Ok(())
 }
@@ -108,7 +113,8 @@ fn serve_next(
     let leaves_body_unread = admission.is_err() && has_body;
 
     let response = match admission {
-        Ok(guard) => {
+        // `reservation` is what the service has set aside for the body, such as memory.
+        Ok(reservation) => {
             let is_body_outstanding = has_body && input.bytes.is_empty();
             if head.expects_continue && is_body_outstanding {
                 // The client waits for this line before it sends the body (RFC 9110 §10.1.1).
@@ -117,7 +123,7 @@ fn serve_next(
             }
 
             let body = input.read_body(head.framing)?;
-            service.answer(&head, body, guard)
+            service.answer(&head, body, reservation)
         }
         Err(refusal) => refusal,
     };
@@ -133,6 +139,7 @@ fn serve_next(
 
 /// Waits for the next request, and reads its head. Until its first byte arrives, the connection may be evicted.
 fn wait_for_head(input: &mut RequestReader<&TcpStream>, slot: &Slot) -> Result<Head, ReadError> {
+    // Buffered input means that the next request has already begun.
     if input.bytes.is_empty() {
         slot.mark_idle();
     }
@@ -152,20 +159,23 @@ fn write_response(
     mut response: Response,
     connection: Connection,
 ) -> io::Result<()> {
-    if connection == Connection::KeepOpen && request.wants_keep_alive() {
+    // An HTTP/1.0 client assumes that the connection closes, unless the response says otherwise.
+    if connection == Connection::KeepOpen && request.is_http_1_0_keep_alive() {
         response = response.with("Connection", "keep-alive");
     }
 
+    // The response to the method HEAD has the usual headers, but no body.
     let omits_body = request.method == "HEAD";
     let bytes = if omits_body { response.encode_head(connection) } else { response.encode(connection) };
-    let stream_body = if omits_body { None } else { response.stream.take() };
-    // Avoid keeping two copies of a large body while a slow client reads it.
+    // For a streamed body, `response.stream` is the function that produces it.
+    let produce_body = if omits_body { None } else { response.stream.take() };
+    // `bytes` has a copy of the body. Free the original, because a slow client may take long to read it.
     drop(response);
 
     write_with_timeout(stream, &bytes, RESPONSE_TIMEOUT)?;
-    if let Some(stream_body) = stream_body {
+    if let Some(produce_body) = produce_body {
         let mut write_chunk = |chunk: &[u8]| write_with_timeout(stream, chunk, RESPONSE_TIMEOUT);
-        stream_body(&mut write_chunk)?;
+        produce_body(&mut write_chunk)?;
     }
     Ok(())
 }

@@ -1,7 +1,12 @@
-//! Encodes and decodes XML-RPC calls and responses (xmlrpc.com/spec.md), compatibly with Python's `xmlrpc`.
+//! Encodes and decodes XML-RPC calls and responses (xmlrpc.com/spec.md), compatibly with Python's `xmlrpc`. XML-RPC
+//! sends a method call as the body of an HTTP request. The call `add(5)` looks like this:
 //!
-//! The parser accepts more than the encoder writes: extension types, and any character in a string. It preserves
-//! strings exactly, whereas an XML library would convert `\r\n` to `\n` and reject `\u{1}`.
+//! ```text
+//! <methodCall><methodName>add</methodName><params><param><value><int>5</int></value></param></params></methodCall>
+//! ```
+//!
+//! The parser accepts more than the encoder writes: the types that other libraries add, and any character in a string.
+//! It preserves strings exactly, whereas an XML library would convert `\r\n` to `\n` and reject `\u{1}`.
 //!
 //! This file has the two messages. `value.rs` has the values in them, and `reader.rs` parses the XML.
 
@@ -33,6 +38,7 @@ pub enum MethodResponse {
 impl MethodCall {
     /// Parses a call. The error describes what was expected.
     pub fn read(body: &[u8]) -> Result<MethodCall, String> {
+        // `expect` consumes the tag with this name, or returns an error.
         let mut reader = XmlReader::new(body)?;
         reader.expect("methodCall")?;
 
@@ -68,6 +74,7 @@ impl MethodResponse {
         let mut reader = XmlReader::new(body)?;
         reader.expect("methodResponse")?;
 
+        // `consume` returns false, and consumes nothing, if another tag comes next.
         let response = if reader.consume("fault") {
             let reason = read_fault(&mut reader)?;
             MethodResponse::Fault(reason)
@@ -92,9 +99,11 @@ impl MethodResponse {
     }
 }
 
-/// Reads the rest of a `<fault>` element, and returns its error message.
+/// Reads the rest of a `<fault>` element, and returns its error message. A fault is a struct with the members
+/// `faultCode` and `faultString`.
 fn read_fault(reader: &mut XmlReader) -> Result<String, String> {
-    let Value::Struct(members) = reader.value(0)? else { return Err("expected a struct in <fault>".into()) };
+    let fault = reader.value()?;
+    let Value::Struct(members) = fault else { return Err("expected a struct in <fault>".into()) };
     reader.expect("/fault")?;
 
     let fault_string = members.into_iter().find(|(name, _)| name == "faultString");
@@ -106,6 +115,7 @@ fn read_fault(reader: &mut XmlReader) -> Result<String, String> {
 }
 
 fn encode_fault(reason: &str) -> String {
+    // The format requires a code. All errors here have the same one.
     let code = ("faultCode".to_string(), Value::Int(1));
     let message = ("faultString".to_string(), Value::Text(reason.to_string()));
     let fault = Value::Struct(vec![code, message]);

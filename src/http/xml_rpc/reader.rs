@@ -1,4 +1,13 @@
-//! A recursive-descent parser for the part of XML that XML-RPC uses.
+//! A recursive-descent parser for the part of XML that XML-RPC uses. `mod.rs` parses calls and responses with it.
+//!
+//! The parameters `(5, ["a"])` look like this:
+//!
+//! ```text
+//! <params>
+//!   <param><value><int>5</int></value></param>
+//!   <param><value><array><data><value><string>a</string></value></data></array></value></param>
+//! </params>
+//! ```
 
 use super::value::Value;
 use crate::text::shorten;
@@ -9,12 +18,18 @@ pub(super) const MAX_DEPTH: usize = 16;
 /// message could expand to several times its size.
 pub(super) const MAX_VALUES: usize = 10_000;
 
+/// If `text` starts with `open`, returns the parts before and after the next `close`, without the two delimiters.
+fn split_enclosed<'a>(text: &'a str, open: &str, close: &str) -> Option<(&'a str, &'a str)> {
+    let after_open = text.strip_prefix(open)?;
+    after_open.split_once(close)
+}
+
 /// Reads a message from front to back. A tag is named without its angle brackets, such as `value` or `/value`.
 pub(super) struct XmlReader<'a> {
     /// The input that is not consumed yet.
     rest: &'a str,
-    /// The tag's name if the last consumed tag was self-closing. `<name/>` is treated as `<name></name>`, so the next
-    /// tag to consume is the implied `</name>`.
+    /// The name of the last consumed tag, if that tag was self-closing. `<nil/>` is treated as `<nil></nil>`: once it
+    /// is consumed, this is `Some("nil")` until the implied `</nil>` is consumed too.
     self_closing: Option<&'a str>,
     /// The number of values parsed so far.
     value_count: usize,
@@ -27,11 +42,12 @@ impl<'a> XmlReader<'a> {
             Ok(text) => text,
             Err(error) => return Err(format!("byte {} of the message is not UTF-8", error.valid_up_to())),
         };
+        // A message without a declaration is treated like one with an empty declaration.
         let (declaration, rest) = split_enclosed(text, "<?xml", "?>").unwrap_or(("", text));
 
         let lowercase = declaration.to_ascii_lowercase();
         let declares_other_encoding = lowercase.contains("encoding") && !lowercase.contains("utf-8");
-        // Pure ASCII is accepted with any declared encoding, since it is the same in all likely ones.
+        // Another encoding is a problem only for non-ASCII text, since ASCII is the same in all likely encodings.
         if declares_other_encoding && !text.is_ascii() {
             return Err(format!("expected UTF-8, got {}", shorten(declaration.trim())));
         }
@@ -50,6 +66,7 @@ impl<'a> XmlReader<'a> {
     fn consume_if(&mut self, predicate: impl Fn(&str) -> bool) -> Option<&'a str> {
         self.skip_whitespace_and_comments();
 
+        // For `<nil a="1"/>`, `tag` is `nil a="1"/`, and `name` is `nil`.
         let (tag, after_tag) = self.rest.strip_prefix('<')?.split_once('>')?;
         let name_and_attributes = tag.strip_suffix('/').unwrap_or(tag);
         let name = name_and_attributes.split_whitespace().next()?;
@@ -103,7 +120,7 @@ impl<'a> XmlReader<'a> {
 
         let mut params = Vec::new();
         while self.consume("param") {
-            params.push(self.value(0)?);
+            params.push(self.value()?);
             self.expect("/param")?;
         }
 
@@ -113,14 +130,19 @@ impl<'a> XmlReader<'a> {
         Ok(params)
     }
 
-    /// Parses a value at nesting level `depth`.
-    pub(super) fn value(&mut self, depth: usize) -> Result<Value, String> {
+    /// Parses a `<value>` element that is not inside an array or struct.
+    pub(super) fn value(&mut self) -> Result<Value, String> {
+        self.value_at_depth(0)
+    }
+
+    /// Parses a `<value>` element that is inside `depth` arrays and structs.
+    fn value_at_depth(&mut self, depth: usize) -> Result<Value, String> {
         self.value_count += 1;
         if self.value_count > MAX_VALUES {
             return Err(format!("expected at most {MAX_VALUES} values, got more"));
         }
 
-        // A value without the tag of a type is a string.
+        // A value without the tag of a type, such as `<value>a</value>`, is a string.
         self.expect("value")?;
         let text = self.text()?;
         if self.consume("/value") {
@@ -128,7 +150,8 @@ impl<'a> XmlReader<'a> {
         }
 
         // Otherwise the opening tag of a type must follow, with only whitespace before it.
-        let type_tag = if text.trim().is_empty() { self.consume_if(|tag| !tag.starts_with('/')) } else { None };
+        let is_opening_tag = |name: &str| !name.starts_with('/');
+        let type_tag = if text.trim().is_empty() { self.consume_if(is_opening_tag) } else { None };
         let Some(kind) = type_tag else {
             return Err(format!("expected </value>, got {}", shorten(self.rest)));
         };
@@ -155,7 +178,7 @@ impl<'a> XmlReader<'a> {
         let mut items = Vec::new();
         self.expect("data")?;
         while !self.consume("/data") {
-            items.push(self.value(depth)?);
+            items.push(self.value_at_depth(depth)?);
         }
         Ok(items)
     }
@@ -168,14 +191,15 @@ impl<'a> XmlReader<'a> {
             let name = self.text()?;
             self.expect("/name")?;
 
-            let value = self.value(depth)?;
+            let value = self.value_at_depth(depth)?;
             members.push((name, value));
             self.expect("/member")?;
         }
         Ok(members)
     }
 
-    /// Reads the text up to the next tag. Resolves references such as `&amp;` and CDATA sections, and skips comments.
+    /// Reads the text up to the next tag. Resolves references such as `&amp;`, copies the content of `<![CDATA[…]]>`
+    /// unchanged, and skips comments.
     pub(super) fn text(&mut self) -> Result<String, String> {
         let mut text = String::new();
         if self.self_closing.is_some() {
@@ -211,15 +235,9 @@ impl<'a> XmlReader<'a> {
     }
 }
 
-/// If `text` starts with `open`, returns the parts before and after the next `close`, without the two delimiters.
-fn split_enclosed<'a>(text: &'a str, open: &str, close: &str) -> Option<(&'a str, &'a str)> {
-    let after_open = text.strip_prefix(open)?;
-    after_open.split_once(close)
-}
-
 /// Parses `text` as a scalar value of type `kind`.
 fn parse_scalar(kind: &str, text: String) -> Result<Value, String> {
-    // Apache's library prefixes its extension types with `ex:`.
+    // Apache's XML-RPC library adds types with the prefix `ex:`, such as `ex:nil`.
     let unprefixed_kind = kind.strip_prefix("ex:").unwrap_or(kind);
     let word = text.trim();
     let invalid_value = || format!("expected a value of type {kind}, got {}", shorten(word));

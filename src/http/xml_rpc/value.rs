@@ -1,4 +1,5 @@
-//! An XML-RPC value, with its encoding as XML and its display in the syntax of Python.
+//! An XML-RPC value, with its encoding as XML. The programs at the other end are written in Python, so a value is
+//! displayed in the syntax of Python.
 
 use std::fmt;
 
@@ -14,12 +15,12 @@ pub enum Value {
     Text(String),
     List(Vec<Value>),
     Struct(Vec<(String, Value)>),
-    /// The raw text of a type that is not interpreted here: base64 or dateTime.iso8601.
+    /// The raw text of a type that is not interpreted here: base64 or dateTime.iso8601. It is encoded as a string.
     Other(String),
 }
 
 impl Value {
-    /// Returns true if the value is truthy in Python.
+    /// Returns true if Python's `if` would treat the value as true.
     pub fn is_true(&self) -> bool {
         match self {
             Value::Nil => false,
@@ -37,10 +38,10 @@ impl Value {
         let element = match self {
             Value::Nil => "<nil/>".to_string(),
             Value::Bool(flag) => format!("<boolean>{}</boolean>", u8::from(*flag)),
-            // The standard `int` has 32 bits, and `i8` is an extension with 8 bytes.
+            // XML-RPC's `int` has 32 bits. A larger number needs the extension `i8`: 8 bytes, unlike Rust's `i8`.
             Value::Int(number) if i32::try_from(*number).is_ok() => format!("<int>{number}</int>"),
             Value::Int(number) => format!("<i8>{number}</i8>"),
-            Value::Double(_) => format!("<double>{self}</double>"),
+            Value::Double(number) => format!("<double>{}</double>", python_float(*number)),
             Value::Text(text) | Value::Other(text) => format!("<string>{}</string>", escape(text)),
             Value::List(items) => {
                 let items: String = items.iter().map(Value::encode).collect();
@@ -60,7 +61,7 @@ fn encode_member(name: &str, value: &Value) -> String {
 }
 
 /// Escapes text for XML. `\r` is escaped, because parsers would convert it to `\n`. Characters that XML 1.0 forbids
-/// become `\u{fffd}`, because parsers would reject the whole message.
+/// become U+FFFD (the replacement character), because parsers would reject the whole message.
 pub(super) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
@@ -69,6 +70,7 @@ pub(super) fn escape(text: &str) -> String {
             '<' => escaped.push_str("&lt;"),
             '>' => escaped.push_str("&gt;"),
             '\r' => escaped.push_str("&#13;"),
+            // The codes below 0x20, except for tab, `\n` and `\r`, and two codes that are not characters.
             '\0'..='\u{8}' | '\u{b}'..='\u{1f}' | '\u{fffe}' | '\u{ffff}' => escaped.push('\u{fffd}'),
             _ => escaped.push(c),
         }
@@ -92,6 +94,7 @@ impl fmt::Display for Value {
             }
             Value::Struct(members) => {
                 let members = join_with_commas(members, |(name, value)| format!("{}: {value}", python_string(name)));
+                // `{{` and `}}` print one brace each.
                 write!(f, "{{{members}}}")
             }
         }
@@ -105,6 +108,7 @@ pub(super) fn join_with_commas<T>(items: &[T], format_item: impl Fn(&T) -> Strin
 
 /// Formats a number like Python.
 fn python_float(number: f64) -> String {
+    // Like Python, `{:?}` writes `1.0` rather than `1`, and uses an exponent for very large and very small numbers.
     let rust_text = format!("{number:?}");
     match rust_text.split_once('e') {
         // Python's exponent has a sign and at least two digits: 1e+22 and 1e-05.
@@ -126,6 +130,7 @@ fn python_string(text: &str) -> String {
     let mut quoted = String::from(quote);
     for c in text.chars() {
         let has_short_escape = c == quote || matches!(c, '\\' | '\n' | '\r' | '\t');
+        // `is_hidden` is true for control characters and invisible characters.
         let is_unprintable = is_hidden(c) || (c.is_whitespace() && c != ' ');
 
         if has_short_escape {
