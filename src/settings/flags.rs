@@ -1,4 +1,4 @@
-//! Command-line flag parsing, shared by `node` and `client`.
+//! Command-line flag parsing, shared by the programs `node` and `client`.
 
 /// The name of a flag, and the placeholder for its value if it takes one: `("--id", Some("N"))`.
 pub type Flag = (&'static str, Option<&'static str>);
@@ -6,7 +6,8 @@ pub type Flag = (&'static str, Option<&'static str>);
 /// Parses `--flag value`, `--flag=value`, or a flag without a value. Returns the name and the value, which is empty for
 /// a flag that takes none.
 ///
-/// `next_arg` consumes the next argument, and `unknown_error` formats the error for an unknown flag.
+/// For the form `--flag value`, `argument` is only `--flag`, and `next_arg` is called to consume the value.
+/// `unknown_error` formats the error for a flag that is not among `known_flags`.
 pub fn read(
     mut known_flags: impl Iterator<Item = Flag>,
     argument: &str,

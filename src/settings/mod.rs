@@ -1,5 +1,6 @@
 //! The settings of a node. Each has a flag and, except for `--stop-with-stdin`, an environment variable. The flag takes
-//! precedence.
+//! precedence. At startup, `read_all` collects the values as text (`RawValues`), and `validate` turns them into
+//! `Settings`.
 //!
 //! The `SETTINGS` table in `table.rs` drives parsing, validation and `--help`. To add a setting, add a row to the table
 //! and a field to `ExtraSettings`, set that field in `read_all`, and add it to "Settings" in client/docs/cluster.md.
@@ -39,6 +40,7 @@ pub const HEARTBEAT_LIMITS_MS: RangeInclusive<u64> = 10..=300_000;
 #[doc(hidden)]
 pub const SNAPSHOT_LOG_LIMITS_BYTES: RangeInclusive<u64> = 256..=1024 * 1024 * 1024;
 
+// Defines the enum `Color`. `Color::ALL` lists its variants, and `name` returns the string next to a variant.
 str_enum! {
     /// When to colour the log output.
     #[doc(hidden)]
@@ -81,9 +83,9 @@ pub struct Settings {
     pub stop_with_stdin: bool,
 }
 
-/// The settings that [`Settings`] lacks. That type is released, so a new field would break programs that construct it.
+/// The settings that [`Settings`] lacks. That type is public, so a new field would break programs that construct it.
 pub(crate) struct ExtraSettings {
-    /// Whether the lines on standard output end with their marks (see `event/mark.rs`).
+    /// Whether the lines on standard output end with a *mark*, a checksum such as `#14qztk`.
     pub marks: bool,
 }
 
@@ -104,7 +106,7 @@ pub enum CliAction {
 }
 
 /// Parses the command line (without the program name) and the environment. An empty variable counts as unset, because
-/// Compose passes missing variables as empty.
+/// Docker Compose passes missing variables as empty.
 ///
 /// An error is a one-line message. The caller prints it, and exits with code 2.
 #[doc(hidden)]
@@ -122,7 +124,7 @@ pub(crate) fn read_all(
     let mut stop_with_stdin = false;
     let mut args = args.iter().peekable();
 
-    // `node 1` is short for `node --id 1`.
+    // `node 1` is short for `node --id 1`. `next_if` consumes the first argument only if it passes the test.
     let id = args.next_if(|first| !first.starts_with('-') && *first != "help");
     if let Some(id) = id {
         values.add_flag("--id", id.clone())?;
@@ -155,11 +157,12 @@ pub(crate) fn read_all(
 /// Parses `arg` as the flag of a setting, and returns the flag and its value. Unless `arg` has the form `--flag=value`,
 /// the value is taken from `later_args`.
 fn read_flag(arg: &str, later_args: &mut Peekable<slice::Iter<String>>) -> Result<(&'static str, String), String> {
+    // Each flag comes with the placeholder for its value, such as the `N` in `--id N`.
     let known_flags = SETTINGS.iter().map(|setting| (setting.flag, Some(setting.placeholder)));
     let take_value = || later_args.next_if(|next| !next.starts_with("--")).cloned();
     let (flag, value) = flags::read(known_flags, arg, take_value, unknown_argument_error)?;
 
-    // The shell splits an unquoted list at its spaces, so the next argument may be another part of the list.
+    // For `--peers 1=a:1, 2=b:2`, the shell passes `2=b:2` as a separate argument. Report the space as the mistake.
     if flag == "--peers"
         && let Some(next) = later_args.peek()
     {
@@ -216,6 +219,7 @@ fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result
 
 /// Takes the members from `--peers`, or else from `--cluster-size`. If both are set, they must agree on the size.
 fn resolve_cluster(values: &RawValues) -> Result<Cluster, String> {
+    // `--cluster-size` has a default, so `from_size` exists even if the user has set only `--peers`.
     let from_size = values.parse("--cluster-size", Cluster::parse_size)?;
     let from_peers = values.parse_optional("--peers", Cluster::parse_numbered)?;
     let Some(from_peers) = from_peers else { return Ok(from_size) };
@@ -244,7 +248,8 @@ fn resolve_id(values: &RawValues, cluster_size: u64) -> Result<NodeId, String> {
     id.ok_or_else(|| format!("--id (or NODE_ID) is required: {expected}, for example `node 1`"))
 }
 
-/// Returns the node's own port on all IPv4 addresses, or on all IPv6 addresses if its own address is IPv6.
+/// Returns the address for listening on all interfaces, at the node's own port: `0.0.0.0:7001`, or `[::]:7001` if the
+/// node's address in the cluster is IPv6.
 fn default_listen_address(cluster: &Cluster, id: NodeId) -> String {
     let is_ipv6 = cluster.address(id).is_some_and(|address| address.starts_with('['));
     let wildcard = if is_ipv6 { "[::]" } else { "0.0.0.0" };
@@ -267,12 +272,16 @@ fn resolve_heartbeat_ms(values: &RawValues, min_timeout_ms: u64) -> Result<u64, 
     Ok(heartbeat_ms)
 }
 
-/// Resolves the colour setting. `no_color` is true if the environment has `NO_COLOR` or `TERM=dumb`. These override the
-/// variable `COLOR`, because a Compose file may set `COLOR` for all nodes. Only the flag `--color=always` overrides
-/// them in turn.
+/// Resolves the colour setting. `no_color` is true if the environment has `NO_COLOR` or `TERM=dumb`. The first match
+/// decides:
+///
+/// 1. The flag `--color=always` turns colour on.
+/// 2. `no_color` turns it off, even with the variable `COLOR=always`, which a Compose file may set for all nodes.
+/// 3. Otherwise the setting applies as given.
 fn resolve_color(values: &RawValues, no_color: bool) -> Result<Color, String> {
     let color = values.parse("--color", Color::read)?;
 
+    // The source is `--color` if the flag supplied the value, and `COLOR` if the variable did.
     let is_forced_by_flag = color == Color::Always && values.source("--color") == "--color";
     if no_color && !is_forced_by_flag {
         return Ok(Color::Never);

@@ -34,7 +34,8 @@ impl RawValues {
         Ok(())
     }
 
-    /// Records the values from the environment, for the settings that the command line has not set.
+    /// Records the values from the environment, for the settings that the command line has not set. An empty variable
+    /// counts as unset.
     pub fn add_variables(&mut self, environment: impl Fn(&str) -> Option<String>) {
         for setting in &SETTINGS {
             if self.is_set(setting.flag) {
@@ -85,14 +86,17 @@ impl RawValues {
         }
     }
 
-    /// Parses a setting, or its default from the table if it is unset.
+    /// Parses a setting, or its default from the `SETTINGS` table if it is unset.
     pub fn parse<T>(&self, flag: &str, parser: impl Fn(&str) -> Result<T, String>) -> Result<T, String> {
         if let Some(parsed) = self.parse_optional(flag, &parser)? {
             return Ok(parsed);
         }
 
         let setting = SETTINGS.iter().find(|setting| setting.flag == flag);
-        let default = setting.map_or("", |setting| setting.default);
-        parser(default)
+        match setting {
+            Some(setting) => parser(setting.default),
+            // Only a bug in the caller leads here, because `flag` never comes from the user.
+            None => Err(format!("{flag} is not a setting")),
+        }
     }
 }

@@ -1,12 +1,16 @@
 //! The table of a node's settings, and the text for `--help` that is generated from it.
 
+const REQUIRED: &str = "required";
+
 /// One row of the `SETTINGS` table.
 pub(super) struct Setting {
     pub flag: &'static str,
+    /// The environment variable that applies if the flag is absent.
     pub variable: &'static str,
     /// The placeholder for the value, in `--help` and in errors.
     pub placeholder: &'static str,
-    /// The value if the setting is unset. If there is no fixed default, this is only a description for `--help`.
+    /// The value if the setting is unset, such as `3`. If there is no fixed default, this only describes it for
+    /// `--help`, such as `data/node_<id>`, and is never parsed. It is [`REQUIRED`] if there is no default at all.
     pub default: &'static str,
     help: &'static str,
 }
@@ -16,7 +20,7 @@ pub(super) const SETTINGS: [Setting; 12] = [
         flag: "--id",
         variable: "NODE_ID",
         placeholder: "N",
-        default: "required",
+        default: REQUIRED,
         help: "Number of this node; `node 1` is short for `node --id 1`",
     },
     Setting {
@@ -73,6 +77,7 @@ pub(super) const SETTINGS: [Setting; 12] = [
         variable: "SNAPSHOT_LOG_BYTES",
         placeholder: "BYTES",
         default: "4194304",
+        // The line break and the six spaces continue the text on a second line of `--help`.
         help: "Take a snapshot when the log is larger than BYTES, and more than twice\n      \
                the size of the last snapshot",
     },
@@ -111,7 +116,7 @@ pub(super) const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 /// Formats the lines of one setting in `--help`.
 fn setting_help(setting: &Setting) -> String {
     let Setting { flag, placeholder, variable, default, help } = setting;
-    let default_note = if *default == "required" { "required".to_string() } else { format!("default {default}") };
+    let default_note = if *default == REQUIRED { REQUIRED.to_string() } else { format!("default {default}") };
     format!("  {flag} {placeholder}  [{variable}, {default_note}]\n      {help}\n")
 }
 
