@@ -1,7 +1,9 @@
 //! File operations that retry transient errors.
 //!
-//! Windows cannot rename or remove a file while a virus scanner or an indexer has it open. Go's package `robustio`
-//! retries for the same reason. `.clippy.toml` disallows the functions of `std::fs` that these replace.
+//! Windows cannot rename or remove a file while a virus scanner or an indexer has it open. The functions here retry
+//! for a short time, as Go's package `robustio` does. On other systems, they try only once.
+//!
+//! `.clippy.toml` disallows the functions of `std::fs` that these replace, so only this file may call them.
 #![allow(clippy::disallowed_methods)]
 
 use std::path::Path;
@@ -25,6 +27,7 @@ pub fn remove_dir_all(path: &Path) -> io::Result<()> {
     retry(IN_USE_TIMEOUT, is_in_use, || fs::remove_dir_all(path))
 }
 
+/// Returns true if the error may mean that another program has the file open on Windows.
 pub(crate) fn is_in_use(error: &io::Error) -> bool {
     cfg!(windows) && error.raw_os_error().is_some_and(|code| IN_USE_CODES.contains(&code))
 }
