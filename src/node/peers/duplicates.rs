@@ -1,5 +1,8 @@
-//! Detects two processes that run as the same node, using copies of one data directory. Their handshakes are identical,
-//! so the only symptom is that each process keeps replacing the other's connection to this node.
+//! Detects two processes that run as the same peer, using copies of one data directory.
+//!
+//! Their handshakes are identical, so there is only one symptom. This node keeps one inbound connection per peer. When
+//! process A connects, this node closes the connection of process B. Then B reconnects and replaces A, and so on.
+//! `link` calls [`DuplicatePeers::detect`] at each such replacement.
 
 use std::io::ErrorKind;
 use std::net::TcpStream;
@@ -8,8 +11,8 @@ use std::time::Duration;
 /// Number of consecutive replacements of a still open connection that indicates a second process. One is not enough,
 /// because after a network partition a single process may replace its own connection.
 const REPLACEMENT_THRESHOLD: u32 = 3;
-/// If its FIN packets are lost, a single process also appears to replace open connections. Unlike two competing
-/// processes, it keeps each connection at least this long, so only younger connections are counted.
+/// Only connections younger than this are counted. A single process also appears to replace open connections if the
+/// packets that close them (FIN) are lost. But unlike two competing processes, it keeps each one at least this long.
 const STABLE_AGE: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
@@ -29,6 +32,7 @@ impl DuplicatePeers {
         } else if state == ConnectionState::Open {
             self.replacements += 1;
         }
+        // A young connection in the state `Unknown` proves nothing, and leaves the count as it is.
 
         self.replacements >= REPLACEMENT_THRESHOLD
     }

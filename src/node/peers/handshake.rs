@@ -1,7 +1,9 @@
 //! Opens a connection to a peer and performs the handshake, or describes why a connection failed.
 //!
-//! In the handshake, both nodes send a *hello*: a line with their node ID, cluster ID and disk ID. The disk ID
-//! identifies a node's data directory.
+//! In the handshake, both nodes send a *hello*: a line with their node ID, cluster size, cluster ID and disk ID. The
+//! disk ID identifies a node's data directory. This node sends first, and the line that comes back is the *answer*.
+//!
+//! The peer's sender thread calls this module. `node/connections/handshake.rs` is the other side.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpStream};
@@ -22,7 +24,7 @@ use crate::wire::socket;
 /// A failed attempt to connect to a peer.
 #[derive(Debug)]
 pub struct ConnectError {
-    /// The reason for the PEER line that reports the peer as offline.
+    /// The reason to show in the log line that reports the peer as offline.
     pub reason: Reason,
     /// `None` if nothing has answered, as when the peer is stopped or paused.
     pub answer: Option<WrongAnswer>,
@@ -32,11 +34,12 @@ pub struct ConnectError {
 #[derive(Debug)]
 pub struct WrongAnswer {
     pub kind: AnswerKind,
-    /// The description for an ERROR line, with advice.
+    /// The description, with advice. It is logged as an ERROR line.
     pub text: String,
 }
 
-/// Identifies the repeats of an answer. Their texts can differ, for example in the port of the connection.
+/// The sender logs each kind of wrong answer once. It cannot compare the texts, which may contain a changing port.
+/// A `Rejection` is an `error` line from the peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AnswerKind {
     Rejection(ErrorCode),
@@ -96,6 +99,7 @@ pub fn connect(address: SocketAddr, peer: NodeId, own_hello: &Hello) -> Result<O
         return Err(ConnectError::answered(AnswerKind::OtherCluster, reason, ""));
     }
 
+    // The timeout was only for the handshake. From now on, the peer is normally silent on this connection.
     socket::set_read_timeout(&stream, None);
     Ok(Outbound { stream: Arc::new(stream), hello, address, since: Instant::now() })
 }
@@ -119,6 +123,7 @@ fn read_answer(stream: &TcpStream, address: SocketAddr) -> Result<String, Connec
     match reader.read() {
         Ok(Line::Complete(line)) => Ok(line.to_owned()),
 
+        // The read has timed out.
         Err(LineError::Io(error)) if is_transient(&error) => {
             let reason = format!("{address}: no hello within {} s", HELLO_TIMEOUT.as_secs());
             if reader.buffered().is_empty() {
@@ -129,7 +134,7 @@ fn read_answer(stream: &TcpStream, address: SocketAddr) -> Result<String, Connec
             Err(ConnectError::answered(AnswerKind::UnfinishedLine, reason, &advice))
         }
 
-        // A killed peer may leave a partial line (`Cut`), which is no answer.
+        // The connection has ended. `Cut` means that it ended within a line, as when the peer is killed.
         Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => {
             let reason = format!("{address}: closed before its hello");
             Err(ConnectError::unanswered(reason))
@@ -151,7 +156,7 @@ fn parse_answer(line: &str, address: SocketAddr) -> Result<Hello, ConnectError> 
 
     let reason = format!("{address}: answered {}", describe_answer(line));
     if let Some(code) = error_code(line) {
-        // The peer's own text has the advice.
+        // Add no advice, because the peer's error message in `reason` has its own.
         return Err(ConnectError::answered(AnswerKind::Rejection(code), reason, ""));
     }
 
@@ -166,7 +171,8 @@ fn invalid_hello_advice(error: &dyn std::error::Error) -> String {
     )
 }
 
-/// Returns the code of an `error` line, or `None` for any other line.
+/// Returns the code of an `error` line, or `None` for any other line. A node sends its peers the same `error` lines as
+/// its clients, so this uses [`Answer`], a line of the client protocol.
 pub fn error_code(line: &str) -> Option<ErrorCode> {
     match Answer::decode(line) {
         Ok(Answer::Error { code, .. }) => Some(code),

@@ -1,5 +1,8 @@
-//! Outbound communication with peers: one connection and one sender thread per peer, plus injected link faults. This
-//! module sends messages for the raft loop and never accesses the Raft state.
+//! Sends the raft loop's messages to the peers. This module never accesses the Raft state.
+//!
+//! Each peer has a thread (`sender`) that connects to it (`handshake`) and writes the messages (`send_loop`). That
+//! thread shares a `link` with the raft loop. `faults` and `delayed` implement injected faults, and `duplicates`
+//! detects two processes that run as the same peer.
 
 pub mod delayed;
 mod duplicates;

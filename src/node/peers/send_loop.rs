@@ -1,8 +1,13 @@
-//! Writes the items of a peer's outbox to one connection, until that connection ends. This runs on the sender thread.
+//! The inner loop of a peer's sender thread (see `sender`). It takes messages from the peer's *outbox*, the queue that
+//! the raft loop fills, and writes them to one connection until that connection ends.
+//!
+//! The *reply timer* detects a dead connection. A request starts it, and any message from the peer stops it. If it
+//! reaches `reply_timeout`, this node abandons the connection.
 //!
 //! The loop also reads snapshot chunks, and applies injected faults that drop, delay or hold messages. A held message
-//! stays queued until a client releases or drops it. While the loop is idle, the raft loop writes short messages
-//! directly to save a wake-up (see `link`).
+//! stays queued until a client releases or drops it. A *cut* drops all messages.
+//!
+//! While this loop is idle, the raft loop writes short messages directly to save a wake-up (see `link`).
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -24,16 +29,18 @@ use crate::wire::MAX_LINE_BYTES;
 
 /// The state for one connection. What outlives the connection is borrowed from the `Sender`.
 pub(super) struct SendLoop<'a> {
+    /// The state that other threads share for this peer: the outbox, the faults and the reply timer.
     pub link: &'a Link,
+    /// The raft loop's input queue.
     pub inbox: &'a Inbox,
+    /// Blocks this thread while an injected fault pauses the node.
     pub gate: &'a PauseGate,
     pub random: &'a mut Random,
     pub delayed: &'a mut DelayQueue,
-    /// The loop gives up on the connection if the peer stays silent this long after a request.
     pub reply_timeout: Duration,
 
     pub stream: &'a TcpStream,
-    /// The disk ID in the peer's hello.
+    /// The ID of the peer's data directory, as the peer stated it in the handshake.
     pub peer_disk: DiskId,
     pub connected_at: Instant,
     /// Encoded messages that have not been written yet.
@@ -68,14 +75,13 @@ impl SendLoop<'_> {
                 }
             }
 
-            // While a fault cuts the link, the reply timeout closes the connection, so start the timer even if no
-            // request is in flight. A message received just before the cut may reset the timer, but then the next
-            // iteration starts it again.
+            // A cut must close the connection even if no request is in flight, so let the reply timer run out. If a
+            // message from just before the cut stops the timer, the next iteration starts it again.
             if faults.is_cut() {
                 self.link.start_reply_timer();
             }
 
-            while let Some(message) = self.delayed.pop_due(Instant::now(), faults.effective_delay()) {
+            while let Some(message) = self.delayed.pop_due(Instant::now(), faults) {
                 self.release(message, faults);
             }
             self.flush()?;
@@ -88,8 +94,7 @@ impl SendLoop<'_> {
         let time_left_for_reply = self.reply_timeout.saturating_sub(self.link.reply_timer_elapsed());
         let reply_deadline = now + time_left_for_reply;
 
-        let delay = self.link.faults().effective_delay();
-        match self.delayed.next_due(delay) {
+        match self.delayed.next_due(self.link.faults()) {
             Some(message_due) => message_due.min(reply_deadline),
             None => reply_deadline,
         }
@@ -107,24 +112,27 @@ impl SendLoop<'_> {
     /// Returns whether `item` reports that the peer has closed this connection, and not an earlier one.
     fn ends_this_connection(&self, item: &OutboxItem) -> bool {
         let OutboxItem::Closed(closed_stream) = item else { return false };
+        // `ptr::eq` tests whether both references point to the same `TcpStream`.
         std::ptr::eq(closed_stream.as_ref(), self.stream)
     }
 
-    /// Returns an error if this node abandons the connection.
+    /// Handles one item of the outbox. Returns an error if this node abandons the connection.
     fn handle_item(&mut self, item: OutboxItem, faults: LinkFaults) -> Result<(), Reason> {
         match item {
-            OutboxItem::Message(..) | OutboxItem::Chunk(..) => self.send(item, faults),
+            OutboxItem::Message { .. } | OutboxItem::Chunk(..) => self.send(item, faults),
             OutboxItem::Bytes(bytes) => {
+                // Write the batch first, to keep the order.
                 self.flush()?;
                 self.write(&bytes)?;
             }
 
-            // The watcher of an earlier connection has ended late.
+            // This is late news about an earlier connection. `run` has checked for the current one.
             OutboxItem::Closed(_) => {}
             OutboxItem::PeerSaidHello => {
-                // The peer has reconnected and may have restarted, so reconnect too. Do not reconnect while a fault
-                // holds messages: the peer then reconnects only because this node is silent, and the held messages
-                // would be lost.
+                // The peer has opened a new connection and may have restarted, so reconnect too. There are two
+                // exceptions. If this connection is new as well, the two nodes would keep making each other reconnect.
+                // And if a fault holds messages, the peer has reconnected only because this node is silent, and
+                // reconnecting would lose the held messages.
                 let is_old_enough = self.connected_at.elapsed() > MIN_CONNECTION_AGE;
                 if is_old_enough && !faults.is_held_but_not_cut() {
                     return Err(Reason::ConnectedAgain);
@@ -132,13 +140,13 @@ impl SendLoop<'_> {
             }
 
             OutboxItem::FaultsChanged => {
-                // Any fault change other than a cut resets the reply timer.
+                // The previous faults may explain the peer's silence. Only under a cut must the timer run out.
                 if !faults.is_cut() {
                     self.link.stop_reply_timer();
                 }
             }
-            OutboxItem::HoldAction(action) => {
-                let released = self.delayed.apply(action);
+            OutboxItem::HoldAction(command) => {
+                let released = self.delayed.apply(command);
                 for message in released {
                     self.release(message, faults);
                 }
@@ -157,9 +165,9 @@ impl SendLoop<'_> {
             return;
         }
 
-        let has_delay = !faults.effective_delay().is_zero();
+        let must_wait = faults.on_hold || !faults.delay.is_zero();
         let would_overtake = !self.delayed.is_empty();
-        if has_delay || would_overtake {
+        if must_wait || would_overtake {
             self.delayed.push(Instant::now(), message);
         } else {
             self.add_to_batch(message);
@@ -184,7 +192,7 @@ impl SendLoop<'_> {
 
     fn add_to_batch(&mut self, item: OutboxItem) {
         match item {
-            OutboxItem::Message(message, request_disk) => {
+            OutboxItem::Message { message, request_disk } => {
                 self.link.encode_into(&mut self.batch, &message, request_disk, self.peer_disk);
             }
             OutboxItem::Chunk(file, chunk) => self.add_chunk_to_batch(&file, chunk),
@@ -198,9 +206,9 @@ impl SendLoop<'_> {
     /// Reads a snapshot chunk and encodes it as a message. If the read fails, nothing is sent and the peer requests the
     /// chunk again.
     fn add_chunk_to_batch(&mut self, file: &SnapshotFile, chunk: SendChunk) {
-        let SendChunk { term, meta, offset, bytes, .. } = chunk;
-        let Ok(data) = file.chunk(offset, bytes) else {
-            // The file is corrupt, or the requested offset is not on a character boundary.
+        let SendChunk { term, meta, offset, bytes: max_bytes, .. } = chunk;
+        let Ok(data) = file.chunk(offset, max_bytes) else {
+            // A snapshot is UTF-8 text. The file is corrupt, or the requested offset is inside a character.
             self.inbox.push(Incoming::SnapshotUnreadable(meta));
             return;
         };
@@ -234,10 +242,11 @@ impl SendLoop<'_> {
         Ok(())
     }
 
-    /// A long message on a slow link can stall the socket, so a stall of up to [`MESSAGE_TIMEOUT`] is tolerated while
-    /// messages keep arriving from the peer.
+    /// Decides whether to continue a write that has made no progress for `stalled_for`. A long message on a slow link
+    /// can stall the socket, so a stall of up to [`MESSAGE_TIMEOUT`] is tolerated while the peer keeps sending.
     fn should_retry_write(&self, stalled_for: Duration) -> bool {
         if stalled_for.is_zero() {
+            // The last attempt has written some bytes.
             return true;
         }
         if stalled_for >= MESSAGE_TIMEOUT || self.link.silent_for() >= PEER_WRITE_TIMEOUT {
