@@ -1,8 +1,8 @@
 //! Serves a client connection: forwards its requests to the raft loop and returns the replies in order.
 //!
-//! Write requests are pipelined. The raft loop sends their replies itself while this thread reads the next line, so the
-//! writes that arrive during one disk sync can share the next sync. Any other request may depend on earlier writes.
-//! This thread therefore waits for their replies, and then serves that request synchronously.
+//! Requests that change data (`Append` and `Write`) are *pipelined*: this thread reads the next line at once, and the
+//! raft loop sends the reply itself. The changes that arrive during one disk sync can thus share the next sync. Any
+//! other request may depend on earlier changes, so this thread first waits for their replies, and then for its own.
 //!
 //! A [`Reply`] consists of one or more protocol lines, each of which is an [`Answer`]. A *page* is a reply to a read,
 //! which can be large. A client needs a [`Permit`] for it, which limits the number of pages in memory.
@@ -32,8 +32,9 @@ use crate::wire::{cluster_id, socket, timers};
 
 pub struct Client<'a> {
     conn: &'a Connection,
-    /// Sends the replies to write requests.
+    /// Sends the replies to pipelined requests.
     writer: Arc<ReplyWriter>,
+    /// Receives the replies to the other requests from the raft loop.
     reply_channel: ReplyChannel,
     /// Output not yet written to the socket.
     output: String,
@@ -55,7 +56,7 @@ impl<'a> Client<'a> {
         linger(&self.conn.stream);
     }
 
-    /// Reads and handles one request. An error closes the connection.
+    /// Reads and handles one request. Here and below, `Err` means "close the connection", even if nothing went wrong.
     fn handle_next_line(&mut self, reader: &mut LineReader<DeadlineReader>) -> io::Result<()> {
         let result = reader.read();
         self.conn.node.pause_gate.wait_if_paused();
@@ -91,7 +92,7 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// Answers a *plain* request, which is a single word and needs no raft loop, or else decodes and serves the line.
+    /// Serves one line. The *plain* requests `help`, `timers` and `cluster` need no raft loop, and are answered here.
     fn dispatch(&mut self, line: &str) -> io::Result<()> {
         let node = &self.conn.node;
         match line.trim() {
@@ -114,8 +115,8 @@ impl<'a> Client<'a> {
         match request {
             Request::Append { .. } | Request::Write { .. } => {
                 // Do not wait for the reply. The raft loop sends it through the writer.
-                let number = self.writer.next_request_number()?;
-                let reply = ReplyTo::Writer(number, self.writer.clone());
+                let request_number = self.writer.next_request_number()?;
+                let reply = ReplyTo::Writer { writer: self.writer.clone(), request_number };
                 self.conn.node.inbox.push(Incoming::Request { request, reply });
                 Ok(())
             }
@@ -128,7 +129,7 @@ impl<'a> Client<'a> {
     fn call_and_reply(&mut self, request: Request) -> io::Result<()> {
         self.writer.wait_until_flushed()?;
 
-        // The reply to a read is a page, which needs a permit.
+        // The reply to a read is a page, which needs a permit. A `local` read is answered without asking a majority.
         if let Request::Get { local, .. } | Request::Keys { local, .. } | Request::Log { local, .. } = request {
             let budgets = &self.conn.budgets;
             let permits = if local { &budgets.local_read_permits } else { &budgets.quorum_read_permits };
@@ -142,10 +143,12 @@ impl<'a> Client<'a> {
 
         let mut reply = self.conn.call(request, &self.reply_channel)?;
         let result = self.reply(&mut reply);
+        // Dropping the permit releases it.
         self.permit = None;
 
+        // Before an injected pause or crash, the raft loop waits for a signal that the reply has been written. Sending
+        // fails if the loop has stopped waiting.
         if let Reply::FaultAck(written_tx) = reply {
-            // The raft loop waits for this signal before it pauses or crashes the node, but may have timed out already.
             let _ = written_tx.send(());
         }
         result
@@ -206,9 +209,9 @@ impl<'a> Client<'a> {
         is_overdue && self.permit.as_ref().is_some_and(Permit::has_waiters)
     }
 
-    /// Streams the node's log output until the client disconnects or falls too far behind. `with_history` starts with
-    /// recent lines, and `with_marks` keeps the checksum tag (the mark) at the end of each line. Always returns an error,
-    /// which closes the connection.
+    /// Makes the client a *watcher*: streams the node's printed lines until it disconnects or falls too far behind.
+    /// `with_history` starts with recent lines, and `with_marks` keeps the checksum tag (the mark) at the end of each
+    /// line. Always returns an error, which closes the connection.
     fn watch(&mut self, with_history: bool, with_marks: bool) -> io::Result<()> {
         self.writer.wait_until_flushed()?;
 
@@ -229,7 +232,7 @@ impl<'a> Client<'a> {
             self.flush(Instant::now())?;
         }
 
-        // The watcher has been evicted.
+        // The log output has dropped this watcher. Allow time to tell it, since the usual write timeout is very short.
         socket::set_write_timeout(&self.conn.stream, WRITE_POLL_INTERVAL);
         let text = "this watcher is too slow and has missed lines, or there are too many watchers";
         self.conn.write_error(ErrorCode::Busy, text);

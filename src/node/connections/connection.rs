@@ -36,15 +36,16 @@ use crate::wire::socket;
 
 /// Serves a connection until it closes.
 ///
-/// `slot` is `None` if all client slots are taken. Only a peer is then accepted.
+/// A `slot` is one of a limited number of places for clients. It is `None` if all are taken, and only a peer is then
+/// accepted.
 ///
-/// The listener also limits the number of connection threads, by counting the clones of `client_counter`. Peers are
+/// `client_counter` holds no data. The listener counts its clones to limit the number of connection threads. Peers are
 /// exempt, so this clone is dropped after a peer's handshake.
 pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     socket::set_nodelay(&conn.stream);
     socket::set_write_timeout(&conn.stream, WRITE_POLL_INTERVAL);
 
-    // Copy what is needed from the slot, before it moves into the reader.
+    // Copy what is needed from the slot, before it moves into the reader. `unanswered` counts the requests in flight.
     let has_slot = slot.is_some();
     let unanswered = match &slot {
         Some(slot) => slot.unanswered.clone(),
@@ -57,7 +58,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     // Buffer the first line, which identifies the protocol. `advance` returns `false` while the line is incomplete.
     while let Ok(false) = reader.advance() {}
 
-    // On this port, HTTP means XML-RPC from the assignment's Python client.
+    // On this port, HTTP means XML-RPC from the assignment's Python client. Without a slot, it is refused below.
     if http::begins(reader.buffered()) {
         let slot = reader.stream().take_slot();
         if let Some(slot) = slot {
@@ -94,18 +95,35 @@ fn first_word(input: &[u8]) -> &[u8] {
     words.next().unwrap_or_default()
 }
 
-/// Forwards a peer's messages to the raft loop. Replies are sent on the outbound connection, not on this one.
+/// The reason why this node closes a peer's connection.
+enum PeerError {
+    /// A line is not a valid message. Holds the rule that it breaks.
+    Invalid(String),
+    /// A line was not completed in time.
+    TimedOut,
+}
+
+impl From<TextError> for PeerError {
+    fn from(error: TextError) -> PeerError {
+        PeerError::Invalid(error.to_string())
+    }
+}
+
+/// Forwards a peer's messages to the raft loop. Replies go out on the connection that this node opened, not here.
 fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello: Hello) {
     // A peer needs no slot. It may send longer lines than a client, and take more time for them.
     reader.stream().switch_to_peer();
     reader.use_peer_limits();
 
     let node = &conn.node;
+    // The link holds the state for this peer, including its injected faults and its current connection.
     let Some(link) = node.links.get(&hello.node) else { return };
     match link.peer_connected(conn.id, &conn.stream) {
         ConnectOutcome::Current => {}
+        // The peer already has a newer connection.
         ConnectOutcome::Outdated => return,
-        ConnectOutcome::Duplicate(stream) => reject_duplicate(conn, &hello, stream),
+        // This connection has replaced that of a second process with the same ID. Reject that one, and serve this one.
+        ConnectOutcome::Duplicate(replaced) => reject_duplicate(conn, &hello, replaced),
     }
 
     let result = forward_messages(node, link, reader, hello);
@@ -130,28 +148,15 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello:
             let text = format!("{} sent an incomplete message: {error}; connection closed", hello.node);
             node.inbox.push(Incoming::ClientError { dedup_key: text.clone(), text });
 
-            // On a stalled link, `BadRequest` would make a correct peer conclude that this node runs an older version.
+            // The cause may be the network, so do not send `BadRequest`. A peer takes that code to mean that this node
+            // runs an older version.
             conn.write_error(ErrorCode::Other, &format!("incomplete-message {error}"));
             linger(&conn.stream);
         }
     }
 }
 
-/// The reason why this node closes a peer's connection.
-enum PeerError {
-    /// A line is not a valid message. Holds the rule that it breaks.
-    Invalid(String),
-    /// A line was not completed in time.
-    TimedOut,
-}
-
-impl From<TextError> for PeerError {
-    fn from(error: TextError) -> PeerError {
-        PeerError::Invalid(error.to_string())
-    }
-}
-
-/// Puts the peer's messages into the inbox. Returns `Ok` when the connection has been closed.
+/// Puts the peer's messages into the raft loop's inbox. Returns `Ok` when the connection has been closed.
 fn forward_messages(
     node: &Shared,
     link: &Link,
@@ -160,7 +165,8 @@ fn forward_messages(
 ) -> Result<(), PeerError> {
     let mut last_notice_at = Instant::now();
     loop {
-        // A long message may arrive slowly. Meanwhile, `Input::Arriving` tells the raft loop that the peer is alive.
+        // Read until the line is complete. A leader's long message may arrive slowly. Meanwhile, `Input::Arriving`
+        // tells the raft loop that the leader is alive, so that it starts no election.
         while let Ok(false) = reader.advance() {
             node.pause_gate.wait_if_paused();
 
@@ -168,6 +174,7 @@ fn forward_messages(
             if !is_notice_due || link.faults().inbound_cut {
                 continue;
             }
+            // This finds a term only if the line so far is the start of an AppendEntries or InstallSnapshot.
             if let Some(term) = arriving_term(reader.buffered()) {
                 link.record_received();
                 node.inbox.push(Incoming::Input(Input::Arriving { from: hello, term }));
@@ -186,12 +193,13 @@ fn forward_messages(
 
         node.pause_gate.wait_if_paused();
         if link.faults().inbound_cut {
+            // An injected fault drops the message.
             continue;
         }
         link.record_received();
 
         let input = if line.starts_with("hello ") {
-            // The peer resends its hello when it learns its cluster ID, or is readmitted after losing its disk. Forward
+            // The peer resends its hello when it learns its cluster ID, or may rejoin after losing its data. Forward
             // the new hello at once, because a follower may send nothing else for a long time.
             hello = decode_resent_hello(line, &hello)?;
             Input::Hello { hello }
@@ -212,12 +220,12 @@ fn decode_resent_hello(line: &str, previous: &Hello) -> Result<Hello, PeerError>
     Ok(hello)
 }
 
-/// Rejects one of two processes that run as the same node, by sending an error on `stream` and closing it. The error is
-/// also logged. It gives the addresses of both processes, because only the operator knows which one is legitimate.
-fn reject_duplicate(conn: &Connection, hello: &Hello, stream: Arc<TcpStream>) {
+/// Rejects one of two processes that run as the same node, by sending an error on the `replaced` connection and
+/// closing it. The error is also logged. It gives both addresses, because only the operator knows which is legitimate.
+fn reject_duplicate(conn: &Connection, hello: &Hello, replaced: Arc<TcpStream>) {
     let peer = hello.node;
     let disk = hello.disk.id;
-    let other_address = match stream.peer_addr() {
+    let other_address = match replaced.peer_addr() {
         Ok(address) => address.to_string(),
         Err(_) => "an unknown address".to_owned(),
     };
@@ -230,7 +238,8 @@ fn reject_duplicate(conn: &Connection, hello: &Hello, stream: Arc<TcpStream>) {
     let dedup_key = format!("two processes run as {peer}");
     conn.node.inbox.push(Incoming::Error { dedup_key, text: text.clone() });
 
-    let duplicate = Connection { stream, ..conn.clone() };
+    // `write_error` needs a `Connection`, but uses only its stream.
+    let duplicate = Connection { stream: replaced, ..conn.clone() };
     duplicate.write_error(ErrorCode::OtherIdentity, &text);
     let _ = duplicate.stream.shutdown(Shutdown::Both);
 }

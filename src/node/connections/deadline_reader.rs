@@ -1,4 +1,5 @@
-//! Enforces a deadline on each line read from an inbound connection.
+//! Enforces a deadline on each line read from an inbound connection, so that a sender who stops in the middle of a line
+//! does not occupy the connection's thread forever.
 //!
 //! A client connection holds a [`Slot`], which is one of a limited number of places for clients. When all are taken, a
 //! new connection evicts an idle one. A connection that gets no slot is served only if it comes from a peer.
@@ -31,7 +32,7 @@ impl<'a> DeadlineReader<'a> {
         DeadlineReader { stream, slot, line_timeout: LINE_TIMEOUT, deadline, has_socket_timeout: false }
     }
 
-    /// Takes the connection's slot, for handing the connection over to another handler.
+    /// Takes the connection's slot, for handing the connection over to the HTTP server.
     pub fn take_slot(&mut self) -> Option<Slot> {
         self.slot.take()
     }
@@ -65,7 +66,8 @@ impl<'a> DeadlineReader<'a> {
         Ok(())
     }
 
-    /// Clears the deadline at the end of a line, keeps it within a line, and resets it when a new line starts.
+    /// Updates the deadline after a read. For example, `sta` starts a line and sets a deadline. Then `tu` keeps it,
+    /// `s\nhe` sets a new one for the second line, and `lp\n` clears it.
     fn update_deadline(&mut self, received: &[u8]) {
         if received.ends_with(b"\n") {
             self.deadline = None;
@@ -92,7 +94,8 @@ impl Read for DeadlineReader<'_> {
         let count = match self.stream.read(buffer) {
             Ok(count) => count,
             Err(error) => {
-                // Make a timeout final, because on Windows another read could miss bytes.
+                // After a timeout, let the deadline expire now, so that all later reads fail too. On Windows, they
+                // could otherwise miss bytes.
                 if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) {
                     self.deadline = Some(Instant::now());
                 }

@@ -18,7 +18,8 @@ use crate::wire::peer::decode_hello;
 pub struct HelloRefusal {
     code: ErrorCode,
     text: String,
-    /// The key under which repeats are counted. It must not contain the remote port, which changes with each attempt.
+    /// Refusals with the same key are logged once, and then only counted. The key must not contain the remote port,
+    /// which changes with each attempt.
     dedup_key: String,
 }
 
@@ -28,7 +29,8 @@ impl HelloRefusal {
         HelloRefusal { code, dedup_key: text.clone(), text }
     }
 
-    /// Creates the refusal of a `hello` from `address`, when the process `other` already runs as the same node.
+    /// Creates the refusal of a `hello` from `address`, when a second process runs as the same node. `other` is this
+    /// node's connection to that process.
     fn second_process(hello: &Hello, address: SocketAddr, other: &Outbound) -> HelloRefusal {
         let node = hello.node;
         let disk = hello.disk.id;
@@ -43,8 +45,8 @@ impl HelloRefusal {
     }
 }
 
-/// Validates the peer's hello and replies with this node's. Returns `None` if the peer has disconnected or a fault has
-/// cut the link.
+/// Validates the peer's hello and replies with this node's. Returns the peer's hello, or `None` if the peer has
+/// disconnected or an injected fault blocks all traffic with it.
 pub fn accept(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Result<Option<Hello>, HelloRefusal> {
     let bad_request = |text| HelloRefusal::new(ErrorCode::BadRequest, text);
 
@@ -73,7 +75,7 @@ pub fn accept(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Res
     Ok(Some(hello))
 }
 
-/// Returns the link to the sender of `hello`, or the reason why it is not a peer of this node.
+/// Returns the *link* (this node's state for one peer) for the sender of `hello`, or the reason why it is not a peer.
 fn find_link<'a>(node: &'a Shared, hello: &Hello) -> Result<&'a Link, String> {
     let own_id = node.id;
     let own_size = node.cluster.size();
@@ -98,6 +100,7 @@ fn find_link<'a>(node: &'a Shared, hello: &Hello) -> Result<&'a Link, String> {
 /// Logs the refusal of a hello, and sends it to the peer.
 pub fn reject(conn: &Connection, refusal: HelloRefusal) {
     let text = format!("hello from {} refused: {}", conn.address, refusal.text);
+    // A conflict of cluster IDs or processes is logged as an ERROR line, and any other refusal as a CLIENT line.
     let log_line = if refusal.code == ErrorCode::OtherIdentity {
         Incoming::Error { dedup_key: refusal.dedup_key, text }
     } else {
@@ -106,5 +109,6 @@ pub fn reject(conn: &Connection, refusal: HelloRefusal) {
     conn.node.inbox.push(log_line);
 
     conn.write_error(refusal.code, &refusal.text);
+    // Drain the input, because closing a socket with unread input could make the peer lose the error line.
     linger(&conn.stream);
 }

@@ -1,4 +1,5 @@
-//! The state of an inbound connection, and the resource budgets shared by all clients.
+//! [`Connection`], through which the thread of an inbound connection calls the raft loop and writes errors. Also the
+//! resource budgets shared by all clients.
 //!
 //! A [`Reply`] is the complete response to a request. It consists of one or more protocol lines, each an [`Answer`].
 
@@ -27,8 +28,8 @@ pub const NO_SLOT_MESSAGE: &str = "too many active client connections";
 pub struct ClientBudgets {
     /// Memory for reading long lines.
     pub line_memory: Arc<Budget>,
-    /// Limits the replies in flight for local reads. These reads have their own permits, so that reads waiting for a
-    /// majority cannot block them.
+    /// Limits the replies in flight for local reads, which this node answers without asking others. Each reply takes
+    /// one permit. These reads have their own permits, so that reads waiting for a majority cannot block them.
     pub local_read_permits: Arc<Permits>,
     /// Limits the replies in flight for reads that a majority must confirm.
     pub quorum_read_permits: Arc<Permits>,
@@ -38,7 +39,6 @@ impl ClientBudgets {
     pub fn new() -> Arc<ClientBudgets> {
         Arc::new(ClientBudgets {
             line_memory: Budget::new(LINE_BUDGET_BYTES),
-            // Each reply to a read is one page of results, and takes one permit.
             local_read_permits: Permits::new(PAGE_PERMITS),
             quorum_read_permits: Permits::new(PAGE_PERMITS),
         })
@@ -71,8 +71,11 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Sends a request to the raft loop and waits for the reply. `Disk`, `Status`, `Session` and `Faults` requests get
-    /// a reply even while the loop is blocked in a slow disk sync.
+    /// Sends a request to the raft loop and waits for the reply.
+    ///
+    /// A slow disk can block the loop in a sync (`fsync`). Four requests get a reply even then. `Disk` asks how long
+    /// the sync has lasted, `Status` for the node's state, `Session` for a new client ID, and `Faults` for the active
+    /// injected faults.
     pub fn call(&self, request: Request, reply_channel: &ReplyChannel) -> io::Result<Reply> {
         let result = match request {
             Request::Disk => {
@@ -80,7 +83,7 @@ impl Connection {
                 let syncing = current_sync.elapsed(self.node.clock.now());
                 Ok(Answer::Disk { syncing }.into())
             }
-            Request::Status | Request::Session | Request::Faults => self.call_unless_syncing(&request),
+            Request::Status | Request::Session | Request::Faults => self.call_or_answer_during_sync(&request),
             _ => {
                 let reply = ReplyTo::Thread(reply_channel.sender.clone());
                 self.node.inbox.push(Incoming::Request { request, reply });
@@ -94,7 +97,7 @@ impl Connection {
 
     /// Sends a request to the raft loop and waits for the reply. If the loop is blocked in a disk sync for longer than
     /// [`SYNC_PATIENCE`], builds the reply without it.
-    fn call_unless_syncing(&self, request: &Request) -> io::Result<Reply> {
+    fn call_or_answer_during_sync(&self, request: &Request) -> io::Result<Reply> {
         if let Some(reply) = self.reply_during_sync(request) {
             return Ok(reply);
         }
@@ -117,7 +120,8 @@ impl Connection {
         }
     }
 
-    /// Builds a reply from the status saved before the current sync. Returns `None` unless a slow sync is in progress.
+    /// Builds a reply from the status that the loop saved before it started to sync. Returns `None` unless a slow sync
+    /// is in progress.
     fn reply_during_sync(&self, request: &Request) -> Option<Reply> {
         let current_sync = unpoisoned(self.node.current_sync.lock());
         let status = current_sync.status(self.node.clock.now())?;
@@ -125,10 +129,12 @@ impl Connection {
 
         let reply = match request {
             Request::Session => {
+                // A client ID consists of the last applied index and a random number.
                 let nonce = Random::from_os().next_u64();
                 questions::session(status.applied, nonce).into()
             }
             Request::Faults => faults::list_active(&self.node),
+            // This is `Request::Status`.
             _ => Answer::Status(Box::new(status)).into(),
         };
         Some(reply)
@@ -144,6 +150,7 @@ impl Connection {
 
     /// Writes `text` directly to the socket.
     pub fn write(&self, text: &str) -> io::Result<()> {
+        // `&TcpStream` implements `Write`, so a shared reference is enough.
         let mut stream: &TcpStream = &self.stream;
         stream.write_all(text.as_bytes())
     }

@@ -1,8 +1,8 @@
-//! Serves the two XML-RPC methods used by the assignment's Python client.
+//! Serves the Python client of the lab assignment. It calls two methods over XML-RPC, which is XML in HTTP requests.
 //!
-//! `leader_receive_log` is handled like an `append` request, and `is_leader` like `status`. If the connection closes
-//! without a response, Python resends the call, which could append the string twice. Every call that reaches the raft
-//! loop therefore gets a response.
+//! `leader_receive_log` appends a string to the replicated log, like an `append` request. `is_leader` is handled like
+//! `status`. If the connection closes without a response, Python resends the call, which could append the string twice.
+//! Every call that reaches the raft loop therefore gets a response.
 
 use super::inbound::{Connection, ReplyChannel};
 use crate::http::xml_rpc::{MethodCall, MethodResponse, Value};
@@ -44,6 +44,7 @@ impl Drop for MemoryReservation<'_> {
     }
 }
 
+// For each request, the HTTP server calls `admit`, reads the body, and passes the result of `admit` to `answer`.
 impl<'a> Service for LabClient<'a> {
     type Admitted = MemoryReservation<'a>;
 
@@ -59,6 +60,7 @@ impl<'a> Service for LabClient<'a> {
         }
         caller::check_content_type(head, "text/xml").map_err(|error| self.refuse(&error))?;
 
+        // All clients share one memory budget. The first bytes of each body do not count against it.
         let budget = &self.conn.budgets.line_memory;
         let bytes = head.max_body_len().saturating_sub(XML_RPC_UNCOUNTED_BYTES);
         let is_reserved = budget.take(bytes);
@@ -91,6 +93,7 @@ impl<'a> Service for LabClient<'a> {
         Response::new(200, response.encode()).with("Content-Type", "text/xml")
     }
 
+    /// Logs an invalid request, and builds its error response.
     fn refuse(&self, error: &HttpError) -> Response {
         self.conn.node.pause_gate.wait_if_paused();
         self.conn.log_invalid_request(&error.why);
@@ -120,7 +123,7 @@ fn host_names(cluster: &Cluster) -> Vec<&str> {
 
 /// Converts an XML-RPC call to the equivalent request of the line protocol.
 fn to_request(call: MethodCall) -> Result<Request, String> {
-    match &*call.method {
+    match call.method.as_str() {
         "is_leader" if call.params.is_empty() => Ok(Request::Status),
         "is_leader" => Err(format!("is_leader takes no parameters, got {}", call.params.len())),
         "leader_receive_log" => to_append_request(&call.params),
@@ -141,5 +144,6 @@ fn to_append_request(params: &[Value]) -> Result<Request, String> {
     if text.len() > MAX_TEXT_BYTES {
         return Err(format!("expected a string of at most {MAX_TEXT_BYTES} bytes, got {}", text.len()));
     }
+    // Without a session, the node cannot recognize a repeated call.
     Ok(Request::Append { session: None, text: text.as_str().into() })
 }

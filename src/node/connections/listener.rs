@@ -40,7 +40,8 @@ pub fn start(listener: TcpListener, node: Arc<Shared>) -> Result<(), String> {
 
 fn accept_loop(listener: &TcpListener, node: &Arc<Shared>) {
     let budgets = ClientBudgets::new();
-    // Every connection not yet identified as a peer holds a clone, so the reference count tracks their number.
+    // This `Arc` holds no data, and serves only to count threads. The thread of each connection holds a clone until it
+    // exits, or finds that it serves a peer.
     let client_counter = Arc::new(());
     let mut id = 0;
 
@@ -64,6 +65,7 @@ fn accept_loop(listener: &TcpListener, node: &Arc<Shared>) {
 fn on_accept_error(node: &Shared, error: &io::Error) {
     let is_out_of_files = error.raw_os_error().is_some_and(|code| OUT_OF_FILES_ERRNOS.contains(&code));
     if is_out_of_files {
+        // Evict an idle client, which frees a file descriptor.
         node.client_slots.make_room();
         let text = format!("cannot accept a connection: {error}; help: check ulimit -n");
         node.inbox.try_push(Incoming::Error { dedup_key: "accept".to_string(), text });
@@ -78,9 +80,10 @@ fn admit_or_refuse(conn: &Connection, client_counter: &Arc<()>) {
     let slots = &conn.node.client_slots;
     let slot = slots.take(&conn.stream);
 
+    // The count includes the listener's own reference, which stands for the thread that is about to start.
     let has_too_many_threads = || Arc::strong_count(client_counter) > slots.capacity() + PEER_SLOTS;
     if slot.is_some() && has_too_many_threads() {
-        // The threads of evicted connections still count towards the limit. Give them time to exit.
+        // The threads of evicted connections count until they exit. Give them time to do so, and check again.
         thread::sleep(EVICTION_GRACE_PERIOD);
     }
     if has_too_many_threads() {

@@ -1,6 +1,7 @@
 //! The raft loop's I/O in a real node: the operating system's threads, sockets and files.
 //!
-//! The simulation replaces this module, so decisions belong in `raft_loop`, and the methods here only forward.
+//! [`Os`] implements the traits of `raft_loop/io.rs`, where each method is documented. The simulation tests replace
+//! this module, so decisions belong in `raft_loop`, and the methods here only forward.
 
 mod run;
 mod snapshots;
@@ -34,10 +35,11 @@ const KEPT_ITEM_CAPACITY: usize = 1024;
 pub struct Os {
     node: Arc<Shared>,
     timers: TimerThreads,
+    /// The write-ahead log (WAL): the files that store the term, the vote and the entries.
     wal: Wal,
     /// The current snapshot, for followers that need it.
     snapshot: Option<Arc<SnapshotFile>>,
-    /// The jobs for the snapshot thread.
+    /// The jobs for the snapshot thread, which does slow work for the raft loop.
     jobs: Arc<Queue<Job>>,
     /// The connections with buffered replies.
     unflushed: Vec<Arc<ReplyWriter>>,
@@ -56,6 +58,7 @@ impl Os {
         Ok(Os { node, timers, wal, snapshot, jobs, unflushed: Vec::new() })
     }
 
+    /// Makes `file` the current snapshot. Closing the old file may be slow, so `free` leaves that to another thread.
     fn replace_snapshot(&mut self, file: Arc<SnapshotFile>) {
         let old_file = self.snapshot.replace(file);
         if let Some(old_file) = old_file {
@@ -101,12 +104,14 @@ impl Time for Os {
 }
 
 impl Network for Os {
-    fn send(&mut self, to: NodeId, message: Message, disk: Option<DiskId>) {
+    /// For a reply, `request_disk` identifies the data directory of the process that sent the request.
+    fn send(&mut self, to: NodeId, message: Message, request_disk: Option<DiskId>) {
         if let Some(link) = self.node.links.get(&to) {
-            link.send(message, disk);
+            link.send(message, request_disk);
         }
     }
 
+    /// Updates the *hello*, the line with which this node introduces itself to its peers.
     fn set_hello(&mut self, hello: Hello) {
         if let Some(id) = hello.cluster {
             self.node.cluster_id.get_or_init(|| id);
@@ -133,7 +138,7 @@ impl Replies for Os {
                 // An error only means that the connection's thread has stopped waiting.
                 let _ = sender.send(reply);
             }
-            ReplyTo::Writer(request_number, writer) => {
+            ReplyTo::Writer { writer, request_number } => {
                 let needs_flush = writer.push(request_number, reply);
                 if needs_flush {
                     self.unflushed.push(writer);
@@ -150,6 +155,7 @@ impl Replies for Os {
         connection_count
     }
 
+    /// Records the start (`Some`) or the end (`None`) of a disk sync. During a slow sync, clients get this status.
     fn set_sync_status(&mut self, status: Option<NodeStatus>) {
         let mut sync = unpoisoned(self.node.current_sync.lock());
         if let Some(status) = status {
@@ -175,9 +181,11 @@ impl Disk for Os {
         self.wal.append(records)
     }
 
-    fn rotate(&mut self, opening: &[Record]) -> Result<(), DiskError> {
-        // The WAL also returns a job that would write a snapshot. That job is not run, so an empty store will do.
-        self.wal.rotate(opening, Store::new())?;
+    /// Continues the log in a new file, which starts with `first_records`.
+    fn rotate(&mut self, first_records: &[Record]) -> Result<(), DiskError> {
+        // `Wal::rotate` also takes a state machine (a `Store`), and returns a job that writes a snapshot of it. No
+        // snapshot is wanted here, so pass an empty one and drop the job.
+        self.wal.rotate(first_records, Store::new())?;
         Ok(())
     }
 
@@ -203,12 +211,13 @@ impl Snapshots for Os {
     type Written = WrittenSnapshot;
     type Received = ReceivedSnapshot;
 
-    fn start_snapshot(&mut self, opening: &[Record], store: Store) -> Result<(), DiskError> {
-        let job = self.wal.rotate(opening, store)?;
+    fn start_snapshot(&mut self, first_records: &[Record], store: Store) -> Result<(), DiskError> {
+        let job = self.wal.rotate(first_records, store)?;
         self.jobs.force_push(Job::Write(job));
         Ok(())
     }
 
+    /// Makes `snapshot` the current one, unless a newer one was installed while it was being written.
     fn publish(&mut self, snapshot: WrittenSnapshot) -> Result<Option<SnapshotMeta>, DiskError> {
         let meta = snapshot.meta();
         match self.wal.publish(snapshot)? {

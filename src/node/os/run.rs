@@ -1,4 +1,7 @@
 //! The thread `raft-loop`. It runs the loop's iterations, and between them injects the faults that clients request.
+//!
+//! These methods exist only for a real node, whose I/O is [`Os`]. `self.replica` holds that I/O (`io`) and the Raft
+//! algorithm (`raft`). `io.node` is the state that all threads share.
 
 use std::convert::Infallible;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,8 +20,9 @@ use crate::wire::client::{Answer, Request};
 use crate::wire::fault::Fault;
 
 impl RaftLoop<Os> {
-    /// Runs until the process exits. The arguments are those of [`RaftLoop::start`].
+    /// Runs until the process exits. `first_ready` is the algorithm's first output, and `startup_lines` are printed.
     pub fn run(mut self, first_ready: Ready, startup_lines: Vec<EventKind>) {
+        // `Err` always matches, because the success type `Infallible` has no values.
         let Err(error) = self.run_until_error(first_ready, startup_lines);
 
         self.replica.report_disk_error(&error);
@@ -26,7 +30,6 @@ impl RaftLoop<Os> {
         fatal(&error.to_string());
     }
 
-    /// Never returns `Ok`, because `Infallible` has no values.
     fn run_until_error(&mut self, first_ready: Ready, startup_lines: Vec<EventKind>) -> Result<Infallible, DiskError> {
         self.start(first_ready, startup_lines)?;
         loop {
@@ -42,6 +45,7 @@ impl RaftLoop<Os> {
             if let Request::Fault(fault) = request {
                 self.inject_fault(&fault, reply_to)?;
             } else {
+                // This is `Request::Faults`.
                 let reply = faults::list_active(&self.replica.io.node);
                 self.replica.io.reply(reply_to, reply);
             }
@@ -49,14 +53,15 @@ impl RaftLoop<Os> {
         Ok(())
     }
 
-    /// Injects a fault, or replies with the reason for rejecting it. This method logs the FAULT lines and controls the
+    /// Injects a fault, or replies with the reason for rejecting it. This method prints the log lines and controls the
     /// timers, and `node/faults` does the rest.
     fn inject_fault(&mut self, fault: &Fault, reply_to: ReplyTo) -> Result<(), DiskError> {
         let node = self.replica.io.node.clone();
         if let Some((code, reason)) = faults::rejection(&node, fault) {
             let text = format!("fault {fault} refused: {reason}");
-            // The text is also its own deduplication key.
-            self.clients.report(&text, &text, &mut self.replica);
+            // Repeats of the same text are only counted.
+            let dedup_key = &text;
+            self.clients.report(dedup_key, &text, &mut self.replica);
 
             let answer = Answer::error(code, &reason);
             self.replica.io.reply(reply_to, answer.into());
@@ -77,7 +82,7 @@ impl RaftLoop<Os> {
             self.replica.report(EventKind::Fault { text });
         }
 
-        // Some faults change the limits on the size and number of messages in flight.
+        // The window limits how much the leader sends at once. While a fault holds messages back, it is smaller.
         self.replica.raft.set_window(faults::window(&node));
         Ok(())
     }

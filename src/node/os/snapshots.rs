@@ -15,7 +15,7 @@ pub enum Job {
     /// Writes a snapshot of this node's state. `SnapshotJob` holds a copy of the state machine. At most one such job is
     /// queued at a time.
     Write(SnapshotJob),
-    /// Stores a chunk of a leader's snapshot.
+    /// Stores a chunk (one piece) of a leader's snapshot.
     Store(StoreChunk),
     /// Checks a snapshot file for corruption. At most one such job is queued at a time.
     Verify(Arc<SnapshotFile>),
@@ -31,8 +31,8 @@ impl Job {
     }
 }
 
-/// Starts the thread `snapshots`, and returns its job queue. `chunk_writer` writes a leader's chunks to disk. The
-/// thread sends its results to `inbox`.
+/// Starts the thread `snapshots`, and returns its job queue. `chunk_writer` writes a leader's chunks to disk (this
+/// `Receiver` is not a channel). The thread sends its results to `inbox`, the raft loop's input queue.
 pub fn start(chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
     let jobs = Arc::new(Queue::new(MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES, Job::weight));
 
@@ -48,8 +48,9 @@ fn run_jobs(jobs: &Queue<Job>, mut chunk_writer: Receiver, inbox: &Inbox) {
 
         for job in batch.drain(..) {
             match job {
-                Job::Write(writer) => {
-                    let result = writer.write_temp_file();
+                Job::Write(snapshot_job) => {
+                    // The raft loop later makes the temporary file the current snapshot.
+                    let result = snapshot_job.write_temp_file();
                     inbox.push(SnapshotResult::Written(result).into());
                 }
                 Job::Verify(file) => {
@@ -70,8 +71,11 @@ fn run_jobs(jobs: &Queue<Job>, mut chunk_writer: Receiver, inbox: &Inbox) {
 fn store_chunk(chunk_writer: &mut Receiver, chunk: &StoreChunk) -> Incoming {
     let meta = chunk.meta;
     match chunk_writer.store(chunk) {
-        Ok(Received::Through(through)) => Incoming::Input(Input::ChunkStored { meta, through }),
+        // More chunks are needed.
+        Ok(Received::Through(stored_bytes)) => Incoming::Input(Input::ChunkStored { meta, through: stored_bytes }),
+        // The transfer is aborted, for example because the chunk was out of order.
         Ok(Received::Broken(why)) => Incoming::Input(Input::SnapshotBroken { meta, why }),
+        // This was the last chunk.
         Ok(Received::Whole(snapshot)) => SnapshotResult::Received(meta, Ok(*snapshot)).into(),
         Err(error) => SnapshotResult::Received(meta, Err(error)).into(),
     }

@@ -1,8 +1,9 @@
-//! The election timer and the heartbeat timer. Each is a thread that sleeps until a deadline, and then notifies the
-//! raft loop through its inbox.
+//! The raft loop's three timers. Each is a thread that sleeps until a deadline, and then *ticks*: it adds an item to
+//! the loop's input queue, the inbox.
 //!
-//! `raft_loop/timers.rs` draws the random election deadline. The heartbeat thread ticks on its own while this node is
-//! the leader. A third timer makes the loop check its files, even if the node is idle.
+//! - The election timer ticks once per deadline. `raft_loop/timers.rs` draws these deadlines at random.
+//! - The heartbeat timer ticks at a fixed interval while this node is the leader.
+//! - The file check timer makes the loop check that its files were not deleted or replaced, even if the node is idle.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
@@ -21,7 +22,7 @@ pub struct TimerThreads {
     heartbeat_interval: Duration,
     heartbeat: TimerHandle,
     election: TimerHandle,
-    /// Dropping a handle ends its thread.
+    /// Never used, but kept because dropping a handle ends its thread.
     _file_check: TimerHandle,
 }
 
