@@ -1,7 +1,8 @@
 //! The buffer of log output. Its readers are standard output and the *watchers* (clients that stream the output).
 //!
 //! Each reader has a position, in bytes since startup. The buffer retains all unread lines. It also retains the most
-//! recent lines as *history*, which a new watcher may request. An *offset* is an index into the retained bytes.
+//! recent lines as *history*, which a new watcher may request. An *offset* is an index into the retained bytes. For
+//! example, once the first 1000 bytes have been discarded, position 1200 is at offset 200.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,7 +23,8 @@ pub struct LineBuffer {
     /// The position of the next byte for each reader.
     positions: BTreeMap<ReaderId, u64>,
     last_reader_id: ReaderId,
-    /// The maximum size of the history.
+    /// The maximum size of the history. It is larger at first, so that watchers can connect to a node that has just
+    /// started without missing its first lines.
     history_bytes: usize,
 }
 
@@ -46,6 +48,7 @@ impl LineBuffer {
     pub fn push(&mut self, line: &str) {
         let must_grow = self.text.len() + line.len() > self.text.capacity();
         if must_grow {
+            // Discarding old lines may make enough room.
             self.trim();
         }
         self.text.extend(line.as_bytes());
@@ -54,9 +57,10 @@ impl LineBuffer {
     /// Adds a watcher at the start of the history or at the end of the buffer. Returns its ID and the number of lines
     /// it can already read. Evicts the oldest watcher if there are [`MAX_WATCHERS`].
     pub fn add_watcher(&mut self, with_history: bool) -> (ReaderId, u64) {
-        // `STDOUT` is the first reader. It does not count as a watcher, and the oldest watcher comes after it.
-        let is_full = self.positions.len() > MAX_WATCHERS;
-        if is_full && let Some(&oldest) = self.positions.keys().nth(1) {
+        // The IDs are sorted: first `STDOUT`, which is skipped, and then the watchers from oldest to newest.
+        let mut watchers = self.positions.keys().skip(1);
+        let is_full = watchers.len() >= MAX_WATCHERS;
+        if is_full && let Some(&oldest) = watchers.next() {
             self.remove(oldest);
         }
 
@@ -89,7 +93,8 @@ impl LineBuffer {
 
     /// Appends the bytes between two offsets to `out`.
     fn copy_range(&self, from: usize, to: usize, out: &mut Vec<u8>) {
-        // A `VecDeque` stores its bytes in two slices. The range may lie in either, or span both.
+        // A `VecDeque` stores its bytes in two slices. The range may lie in either, or span both. For example, if
+        // `front` has 10 bytes, the range 7..14 consists of `front[7..10]` and `back[0..4]`.
         let (front, back) = self.text.as_slices();
         let boundary = front.len();
         let range_in_front = from.min(boundary)..to.min(boundary);
