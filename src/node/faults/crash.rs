@@ -1,4 +1,7 @@
 //! Implements the `crash` fault: exits as if by `kill -9`, and optionally restarts.
+//!
+//! To restart, the process starts a new copy of the program at once, and that copy sleeps for the requested downtime.
+//! On Unix, `exec` replaces the process with the copy. Elsewhere, the process spawns a child and exits.
 
 use std::process::exit;
 use std::thread;
@@ -15,8 +18,7 @@ const RESTART_DELAY_VAR: &str = "RAFT_LAB_BACK_AFTER_MS";
 /// Without `exec`, the old process needs time to release its port and its data directory.
 const MIN_DOWNTIME: Duration = Duration::from_millis(if cfg!(unix) { 0 } else { 500 });
 
-/// Exits the process. If `restart_after` is set, replaces the process with a new one instead. That process
-/// sleeps for that long before it starts the node.
+/// Ends this process. If `restart_after` is set, the node comes back after that time.
 pub fn crash(node: &Shared, restart_after: Option<Duration>) -> ! {
     let Some(delay) = restart_after else { exit(KILLED_EXIT_CODE) };
 
@@ -32,7 +34,7 @@ pub fn crash(node: &Shared, restart_after: Option<Duration>) -> ! {
     // Windows has no `exec`. A child inherits the standard streams, and outlives this process.
     #[cfg(not(unix))]
     let Err(error) = program.spawn() else {
-        // It may also inherit the accepted sockets, which would then stay open.
+        // The child has started. It may also have inherited the accepted sockets, which would then stay open.
         for link in node.links.values() {
             link.close_inbound();
         }
@@ -40,6 +42,7 @@ pub fn crash(node: &Shared, restart_after: Option<Duration>) -> ! {
         exit(KILLED_EXIT_CODE)
     };
 
+    // This is reached only if the new process could not be started.
     let path = program.get_program().display();
     fatal(&format!("cannot restart: {path}: {error}"))
 }
