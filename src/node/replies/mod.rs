@@ -1,9 +1,12 @@
-//! Sends the replies to a connection's write requests, in request order.
+//! Sends the replies to a client's requests that change data (`append`, and writes to a key).
+//!
+//! A client may send many such requests without waiting. The connection's thread numbers them, and the replies go out
+//! in that order: if the reply to request 2 is ready first, it waits for the reply to request 1.
 //!
 //! The raft loop writes these replies itself, once per iteration, because handing them to the connection's thread would
 //! cost a wake-up each. A client that does not read must not block the loop. If its socket stays full for a short
 //! timeout, a background thread takes over until everything is written or the client is disconnected. On Windows,
-//! it always takes over (see `sockets`).
+//! that thread does all the writing (see `sockets`).
 //!
 //! An `Answer` is one line of the client protocol. A [`Reply`] is the complete response to a request: one or more
 //! lines.
@@ -59,7 +62,7 @@ struct WriterState {
 impl WriterState {
     /// Encodes the reply to the first request that is not answered yet.
     fn buffer_next_reply(&mut self, mut reply: Reply) {
-        // Writing to a `String` cannot fail, so `Ok` is the only possible result.
+        // Writing to a `String` cannot fail. The error type `Infallible` has no values, so `Ok` always matches.
         let Ok(()) = reply.try_for_each_line::<Infallible>(|line| {
             line.encode(&mut self.buffer);
             self.buffer.push('\n');
@@ -84,8 +87,8 @@ enum WriteOutcome {
 }
 
 impl ReplyWriter {
-    /// Creates a writer, which keeps the number of requests in flight in `unanswered`. The listener reads that counter
-    /// too, so that it never evicts a connection that is waiting for a reply.
+    /// Creates a writer, which keeps the number of requests in flight in `unanswered`. The listener thread reads that
+    /// counter too. When it closes an idle connection to make room, it spares those that are waiting for a reply.
     pub fn new(stream: Arc<TcpStream>, gate: PauseGate, unanswered: Arc<AtomicUsize>) -> Arc<ReplyWriter> {
         socket::set_write_timeout(&stream, LOOP_WRITE_TIMEOUT);
         Arc::new(ReplyWriter { stream, gate, unanswered, state: Mutex::default(), written: Condvar::new() })
@@ -94,6 +97,7 @@ impl ReplyWriter {
     /// Allocates the next request number, blocking while too many requests are in flight. Fails if the connection is
     /// closed.
     pub fn next_request_number(&self) -> io::Result<u64> {
+        // Wait until there is room for one more.
         let mut state = self.wait_until_unanswered_at_most(PIPELINED_REQUESTS - 1)?;
         state.last_request += 1;
         self.unanswered.fetch_add(1, Ordering::AcqRel);
@@ -122,8 +126,8 @@ impl ReplyWriter {
         Ok(state)
     }
 
-    /// Adds the reply to request `number`. Returns `true` if the buffer has become non-empty. In that case, the raft
-    /// loop must pass this writer to [`write_all`] at the end of its iteration.
+    /// Adds the reply to request `number`. Returns `true` if the buffer was empty and no longer is. The raft loop must
+    /// then pass this writer to [`write_all`] at the end of its iteration.
     pub fn push(&self, number: u64, reply: Reply) -> bool {
         let mut state = self.lock();
         if number != state.last_answered + 1 {
@@ -149,7 +153,7 @@ impl ReplyWriter {
             return WriteOutcome::Done;
         }
         if state.writing_in_background {
-            // That thread also writes the new replies.
+            // The background thread will also write the new replies.
             return WriteOutcome::Done;
         }
 
@@ -162,6 +166,7 @@ impl ReplyWriter {
             return WriteOutcome::Done;
         }
 
+        // The socket is full. `unwritten` is a copy of the rest of the buffer.
         state.buffer = String::new();
         state.writing_in_background = true;
         let writer = self.clone();
@@ -242,10 +247,10 @@ pub fn write_all(writers: &[Arc<ReplyWriter>]) {
         if outcome == WriteOutcome::SocketFull && !remaining.is_empty() {
             let remaining = remaining.to_vec();
             let spawned = spawn("late-answers", SMALL_STACK, move || write_all(&remaining));
-            // If no thread can be started, this one has to continue.
             if spawned.is_ok() {
                 return;
             }
+            // No thread could be started, so this one has to continue.
         }
     }
 }

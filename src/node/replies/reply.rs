@@ -9,7 +9,7 @@ use crate::wire::client::Answer;
 pub enum Reply {
     /// A single line.
     Answer(Answer),
-    /// One page of a long result, such as a list of keys. The lines are generated on demand.
+    /// Several lines, such as one part of a long list of keys. `Lines` is an iterator that generates them on demand.
     Page(Lines),
     /// The line `ok fault`, sent before an injected pause or crash. The connection's thread signals on the channel once
     /// it has written the line, so that the fault can start.
@@ -28,7 +28,7 @@ impl Reply {
         Reply::Page(Box::new(lines.chain([end])))
     }
 
-    /// Calls `visit` for each line of the reply. The lines of a `Page` can be visited only once.
+    /// Calls `visit` for each line, and stops at its first error. This consumes the iterator of a `Page`.
     pub fn try_for_each_line<E>(&mut self, mut visit: impl FnMut(&Answer) -> Result<(), E>) -> Result<(), E> {
         match self {
             Reply::Answer(answer) => visit(answer),
