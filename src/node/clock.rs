@@ -1,4 +1,4 @@
-//! The node's clock.
+//! The node's clock, which provides the time for Raft's timeouts and for the timestamps of log lines.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -9,8 +9,9 @@ const MAX_SKEW: Duration = Duration::from_secs(1);
 /// changes of the system clock. Such a change must neither trigger nor delay an election.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
+    /// The moment at which the clock was started.
     started: Instant,
-    /// The time since the epoch that corresponds to `started`.
+    /// The same moment, as a time since the epoch.
     start_time: Duration,
 }
 
@@ -33,8 +34,8 @@ impl Clock {
         self.started + time.saturating_sub(self.start_time)
     }
 
-    /// Adopts the system time if it differs by more than [`MAX_SKEW`], as after a clock change or a suspend. Use this
-    /// only for the timestamps of log lines.
+    /// Adopts the system time if it differs by more than [`MAX_SKEW`], as after a clock change or a suspend. The clock
+    /// is then no longer monotonic, so call this only on the copy that provides the timestamps of log lines.
     pub fn sync_with_system(&mut self) {
         // With this start time, `now` would return the system time.
         let synced_start_time = system_time().saturating_sub(self.uptime());

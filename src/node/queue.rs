@@ -1,8 +1,9 @@
-//! A multi-producer, single-consumer queue, bounded by both item count and total weight (memory usage).
+//! A queue from many writer threads to one reader thread. It limits both the number of items and their total *weight*,
+//! which is their approximate memory usage in bytes.
 //!
-//! `std::sync::mpsc` bounds only the count, but items here range from a byte to 64 KiB. It also yields one item at a
-//! time, whereas the consumers in this node process all queued items at once. The items that arrive during one disk
-//! sync thus form the raft loop's next batch.
+//! `std::sync::mpsc` limits only the number, but items here range from a byte to 64 KiB. It also yields one item at a
+//! time, whereas the readers in this node process all queued items at once. The items that arrive during one disk sync
+//! thus form the raft loop's next batch.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard};
@@ -16,7 +17,7 @@ pub struct Queue<T> {
     not_full: Condvar,
     max_items: usize,
     max_weight: usize,
-    /// Returns an item's weight: its approximate memory usage in bytes.
+    /// Returns an item's weight.
     weigh: fn(&T) -> usize,
 }
 
@@ -41,6 +42,12 @@ impl<T> Queue<T> {
             max_weight,
             weigh,
         }
+    }
+
+    /// Locks the state. `unpoisoned` unwraps the result of a lock or a wait. That result is an error only after another
+    /// thread has panicked, and a panic exits the process anyway.
+    fn lock(&self) -> MutexGuard<'_, QueueState<T>> {
+        unpoisoned(self.state.lock())
     }
 
     /// Adds an item, blocking while the queue is full.
@@ -95,7 +102,6 @@ impl<T> Queue<T> {
     /// Blocks until there is an item or `deadline` passes, and returns the locked state.
     fn wait_for_item(&self, deadline: Option<Instant>) -> MutexGuard<'_, QueueState<T>> {
         let mut state = self.lock();
-        // Other threads can see this flag only while a wait below has released the lock.
         state.reader_idle = true;
 
         while state.items.is_empty() {
@@ -143,7 +149,7 @@ impl<T> Queue<T> {
 
     /// Adds an item, releases the lock, and then wakes the reader.
     fn add(&self, mut state: MutexGuard<QueueState<T>>, item: T, weight: usize) {
-        // A notification costs a system call, so wake the single reader only for the first item.
+        // A notification costs a system call. If the queue has items, the first of them has already woken the reader.
         let must_wake = state.reader_idle && state.items.is_empty();
 
         state.items.push_back(item);
@@ -153,11 +159,6 @@ impl<T> Queue<T> {
         if must_wake {
             self.not_empty.notify_one();
         }
-    }
-
-    /// Ignores poisoning, because a panic exits the process anyway.
-    fn lock(&self) -> MutexGuard<'_, QueueState<T>> {
-        unpoisoned(self.state.lock())
     }
 }
 

@@ -1,7 +1,10 @@
 //! Helpers for writing to sockets whose other end reads slowly or not at all.
 //!
-//! They use short timeouts, and retry. Where a timeout breaks the socket, as on Windows, the raft loop leaves all
-//! writes to other threads. Those use one long timeout, after which the connection is closed.
+//! The raft loop must not block on such a socket. It calls [`try_write`], which gives up after a short timeout, and
+//! leaves the rest to another thread. That thread calls [`write_with_retry`].
+//!
+//! On Windows, a socket cannot be used again after a timeout (`socket::is_timeout_fatal`). There, the raft loop writes
+//! nothing itself, and the other threads use one long timeout, after which the connection is closed.
 //!
 //! A partial write can end inside a character, so these functions take and return bytes, not strings.
 
@@ -15,6 +18,7 @@ use crate::wire::socket;
 /// Writes as much of `bytes` as the socket accepts within [`LOOP_WRITE_TIMEOUT`], and returns the rest.
 pub fn try_write(mut stream: &TcpStream, bytes: &[u8]) -> io::Result<Vec<u8>> {
     if socket::is_timeout_fatal() {
+        // Write nothing, so all bytes are left.
         return Ok(bytes.to_vec());
     }
 
@@ -31,8 +35,8 @@ pub fn try_write(mut stream: &TcpStream, bytes: &[u8]) -> io::Result<Vec<u8>> {
 /// Whenever the write is incomplete, `should_retry` decides whether to continue. It receives the time since the last
 /// progress, which is zero after a partial write.
 ///
-/// The socket's write timeout must be [`LOOP_WRITE_TIMEOUT`] on entry. It is raised for the retries, and restored on
-/// success.
+/// The socket's write timeout must be [`LOOP_WRITE_TIMEOUT`] on entry. Retries need not be that frequent, so
+/// the timeout is raised for them, and restored on success.
 pub fn write_with_retry(
     mut stream: &TcpStream,
     bytes: &[u8],
@@ -78,13 +82,14 @@ pub fn write_with_retry(
 fn write_with_long_timeout(
     mut stream: &TcpStream,
     bytes: &[u8],
-    should_continue: impl Fn(Duration) -> bool,
+    should_retry: impl Fn(Duration) -> bool,
 ) -> io::Result<()> {
     socket::set_write_timeout(stream, CLIENT_WRITE_TIMEOUT);
 
     // Write in pieces, so that the timeout limits a stall and not the whole transfer.
     for piece in bytes.chunks(REPLY_FLUSH_BYTES) {
-        if !should_continue(Duration::ZERO) {
+        // The previous piece has just been written, so the time since the last progress is zero.
+        if !should_retry(Duration::ZERO) {
             return Err(io::ErrorKind::TimedOut.into());
         }
         stream.write_all(piece)?;

@@ -12,16 +12,16 @@ use super::limits::SMALL_STACK;
 pub fn fatal(text: &str) -> ! {
     let line = format!("node: {text}\n");
 
-    // Standard error may share a pipe with standard output, and block if nobody reads it. Write from another thread,
-    // with a timeout.
+    // Standard error may share a pipe with standard output, and block if nobody reads it. That must not prevent
+    // the exit, so write from another thread, and wait for at most a second.
     let (done_tx, done_rx) = channel();
     let line_copy = line.clone();
-    let writer = spawn("last-words", SMALL_STACK, move || {
+    let spawned = spawn("last-words", SMALL_STACK, move || {
         let _ = io::stderr().write_all(line_copy.as_bytes());
         let _ = done_tx.send(());
     });
 
-    if writer.is_ok() {
+    if spawned.is_ok() {
         let _ = done_rx.recv_timeout(Duration::from_secs(1));
     } else {
         // The thread could not be started, so this one has to write.
@@ -52,10 +52,10 @@ pub fn spawn<T: Send + 'static>(
     result.map_err(|error| format!("cannot start a thread: {error}; help: raise the thread or memory limit"))
 }
 
-/// Runs `before_exit` and exits with code 0 when standard input closes. If the parent process holds the other end of
-/// that pipe, the node thus exits with it, even if the parent is killed.
+/// Runs `before_exit` and exits with code 0 when standard input closes. A parent process can use this to stop
+/// the node: the pipe from the parent closes when the parent exits, even if it is killed.
 pub fn exit_on_stdin_close(before_exit: impl FnOnce() + Send + 'static) -> Result<(), String> {
-    spawn::<()>("stdin", SMALL_STACK, || {
+    spawn("stdin", SMALL_STACK, || {
         // Discard all input until the end of the file.
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
 
