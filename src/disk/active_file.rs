@@ -123,7 +123,8 @@ impl ActiveFile {
         Ok(())
     }
 
-    /// Returns whether the header names `owner`, and the text continues without a NUL from `checked_len` to `len`.
+    /// Returns whether the header names `owner`, and the text continues without a NUL from `checked_len`, and ends
+    /// exactly at `len`.
     ///
     /// For example, the text has 900 bytes when someone overwrites the file with an older copy that has 500. The node
     /// goes on appending at byte 900, so the text still ends at `len`. But the bytes 500..900 are NULs.

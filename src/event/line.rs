@@ -147,7 +147,8 @@ event_kinds! {
 }
 
 // The trait `TemplateField` formats and parses a field according to its type. template.rs implements it for the common
-// types, and the others follow here. This macro implements it from a format string and a parser.
+// types, span.rs and reason.rs for theirs, and the others follow here. This macro implements it from a format string
+// and a parser.
 template_fields! {
     PeerState: "{}", |text| consume_one_of(text, &PeerState::ALL, PeerState::name);
 }

@@ -109,7 +109,8 @@ impl<'a> Merger<'a> {
 
         self.streams[cause.stream].correct_clock(cause.position, effect_time);
 
-        // The next line may have causes of its own. Thanks to the check above, this recurses at most once per stream.
+        // The next line may have causes of its own. Thanks to the check above, this recurses at most once per stream,
+        // and a cluster has at most nine nodes.
         self.merge_after_its_causes(self.next_line(cause.stream));
     }
 

@@ -53,7 +53,8 @@ pub(super) fn build_streams<'a>(lines_by_node: &'a [Vec<&'a Event>]) -> Vec<Stre
         streams.push(Stream { lines, times: monotonic_times(lines), clock_ahead_by: 0 });
     }
 
-    // Correction 2. For example, if one stream starts at 23:59 and another at 00:01, the second starts on day 1.
+    // Correction 2. For example, if one stream ends at 23:59 and a short one starts at 00:01, the second starts on day
+    // 1.
     let first_and_last_times = streams.iter().map(|stream| days::span(stream.times.iter().copied()));
     let start_days = days::start_days(first_and_last_times);
     for (stream, start_day) in streams.iter_mut().zip(start_days) {

@@ -19,8 +19,8 @@
 //! - a string literal
 //! - a field, such as `leader`. Its type determines its format: see [`TemplateField`].
 //! - a pair of fields that is formatted as a unit, such as `(first last)`
-//! - `[term]`: repeats a *column*, that is, the node, term or role with which every log line starts. The parser checks
-//!   that the text has the same value as the column.
+//! - `[term]`: repeats a *column*, that is, the node, term or role that every log line shows before its text. The
+//!   parser checks that the text has the same value as the column.
 //! - `{term}`: prints nothing. The parser copies the field's value from the column of the same name.
 //!
 //! A parser takes `text: &mut &str`, the input that is still unread. It *consumes* what it recognizes, by advancing

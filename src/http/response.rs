@@ -7,8 +7,8 @@ use super::date;
 /// The status of a response that has neither a body nor a Content-Length.
 const NO_CONTENT: u16 = 204;
 
-/// A function that produces a streamed body. The server calls it once, and passes it a function that writes bytes to
-/// the client. It returns when the body is complete or a write fails. For example:
+/// A function that produces a streamed body. The server calls it at most once (never for HEAD), and passes it a
+/// function that writes bytes to the client. It returns when the body is complete or a write fails. For example:
 ///
 /// ```text
 /// Box::new(|write| {

@@ -139,7 +139,7 @@ fn serve_next(
 
 /// Waits for the next request, and reads its head. Until its first byte arrives, the connection may be evicted.
 fn wait_for_head(input: &mut RequestReader<&TcpStream>, slot: &Slot) -> Result<Head, ReadError> {
-    // Buffered input means that the next request has already begun.
+    // Buffered input normally means that the next request has already begun.
     if input.bytes.is_empty() {
         slot.mark_idle();
     }

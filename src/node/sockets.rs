@@ -88,7 +88,7 @@ fn write_with_long_timeout(
 
     // Write in pieces, so that the timeout limits a stall and not the whole transfer.
     for piece in bytes.chunks(REPLY_FLUSH_BYTES) {
-        // The previous piece has just been written, so the time since the last progress is zero.
+        // No write is in progress here, so the time without progress is zero.
         if !should_retry(Duration::ZERO) {
             return Err(io::ErrorKind::TimedOut.into());
         }

@@ -27,8 +27,8 @@ pub struct Log {
     checksums: VecDeque<u32>,
     /// Copies of the few registrations in `entries`, by index, so that they are found without a search.
     registrations: DiskEntries,
-    /// The entries up to this index were loaded at startup, and have not been replaced since. When they are committed,
-    /// the node prints one line for all of them, instead of one each (`report.rs`).
+    /// The entries up to this index were loaded at startup, and have not been replaced since. Those that are committed
+    /// in one step share one printed line (`report.rs`).
     recovered_index: Index,
     /// The entries up to this index are synced to disk.
     durable_index: Index,
@@ -195,8 +195,8 @@ impl Log {
         let removed = if keeps_tail { self.compact(last) } else { self.discard_all(last) };
         self.base_checksum = checksum;
 
-        // The log is now durable exactly up to `last`, which may be more or less than before. The snapshot is synced,
-        // but the caller has yet to write the kept entries to a new file, in the next batch.
+        // The log now counts as durable exactly up to `last`, which may be more or less than before. The next batch
+        // puts the synced snapshot in place, and writes the kept entries to a new file.
         self.durable_index = last.index;
         for batch in &mut self.pending_batches {
             batch.last_index = last.index;

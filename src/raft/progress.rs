@@ -183,8 +183,8 @@ impl Progress {
             self.flow.grow_batch_limit();
         }
 
-        // A probe or a snapshot transfer is over once the logs match right up to `next_index`. A late reply to an
-        // earlier request acknowledges less, and changes no mode.
+        // A probe or a snapshot transfer is over once the follower has acknowledged the entry before `next_index`. A
+        // reply that acknowledges less, as a late one may, changes no mode.
         let matches_up_to_next = self.match_index + 1 == self.next_index;
         if matches_up_to_next || matches!(self.mode, Mode::Pipeline) {
             self.mode = Mode::Pipeline;

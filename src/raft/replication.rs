@@ -3,9 +3,9 @@
 //! The functions follow Figure 2 of the Raft paper, and the quotations are from there. The figure's variables are in
 //! `state.rs`, and its conditions (`self.config.rules`) in `rules.rs`. "Extension" marks what is not in the paper.
 //!
-//! The *raft loop* calls `Raft::step` with new inputs, and does all I/O. The functions here only queue that work in
-//! `self.ready`: *records* to write to disk, messages, and lines to print (`report…`). A message from `send` leaves
-//! only after the records are on disk.
+//! The *raft loop* calls `Raft::step` with new inputs, and carries out the I/O that it asks for. The functions here
+//! only queue that work in `self.ready`: *records* to write to disk, messages, and lines to print (`report…`). A
+//! message from `send` leaves only after the records are on disk.
 //!
 //! Extension (`reads.rs`): each AppendEntries carries a counter of the leader, the *round*, and the reply repeats it.
 //! This tells the leader how recent a reply is.

@@ -69,7 +69,7 @@ pub struct Raft {
     // Extensions.
     /// Detects nodes that have lost their data, so that their messages can be ignored (`trust.rs`).
     pub(super) trust: Trust,
-    /// What this node knows about committed entries from before its restart (`saved_commit.rs`).
+    /// What this node knows to be committed, which a file preserves across restarts (`saved_commit.rs`).
     pub(super) saved_commit: SavedCommit,
     /// Set if a leader's log differs from this one at or before this index, in a way that Raft rules out. A restore
     /// from backups can cause that (`divergence.rs`).
@@ -198,7 +198,7 @@ pub struct IncomingSnapshot {
 }
 
 /// Extension (`saved_commit.rs`): a node saves the id of its last committed entry in the file `committed`. This is what
-/// it knows from that file.
+/// it knows to be committed, from that file or since it has caught up with a leader.
 #[derive(Clone, Debug)]
 pub enum SavedCommit {
     /// There is no usable file, and the node has not caught up with a leader yet.
@@ -335,7 +335,7 @@ impl Raft {
         self.voted_for = voted_for;
         self.ready.records.push(Record::Vote { term, voted_for });
 
-        // Drop what this step has queued in an older term. Raft tolerates lost messages.
+        // Drop the messages that this step has queued in an older term. Raft tolerates lost messages.
         self.ready.messages.retain(|(_, message)| message.term == term);
     }
 

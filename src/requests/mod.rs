@@ -163,7 +163,8 @@ impl<C> Requests<C> {
         let pending = self.pending.remove(&token)?;
 
         let answer = match outcome {
-            // `Appended` is the answer to every successful write. A retry gets the id of its first attempt.
+            // `Appended` is the answer to every successful write. If its session has already applied the write, the id
+            // is that of the earlier entry.
             Applied::Ok(id) | Applied::Readmitted(id) | Applied::Repeated(id) => Answer::Appended(id),
             Applied::Full { .. } => Answer::error(ErrorCode::Full, &outcome.to_string()),
             Applied::Gap { expected } => {

@@ -89,8 +89,8 @@ fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
         reasons.push((id, distrust.name().to_owned()));
     }
 
-    // If a disk fault has destroyed a committed entry, this node lists itself until a leader sends the entry again. A
-    // conflicting log is the more important reason, because such a node accepts no entries at all.
+    // If a disk fault has destroyed a committed entry, this node lists itself until it has the entry again, or knows
+    // that it is lost. A conflicting log is the more important reason, because such a node accepts no entries at all.
     if raft.missing_entry().is_some() && !has_conflicting_log {
         reasons.retain(|(id, _)| *id != own_id);
         reasons.push((own_id, MISSING_ENTRY.to_owned()));

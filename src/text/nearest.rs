@@ -19,7 +19,7 @@ fn is_close(word: &str, candidate: &str) -> bool {
     is_abbreviation || edit_distance(word, candidate) <= max_distance
 }
 
-/// Returns the number of edits that turn `from` into `to`.
+/// Returns the number of edits that turn `from` into `to`, or `TOO_FAR` if one of them is too long.
 fn edit_distance(from: &str, to: &str) -> usize {
     if from.len() > MAX_LEN || to.len() > MAX_LEN {
         return TOO_FAR;

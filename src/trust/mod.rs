@@ -142,7 +142,7 @@ impl Trust {
         }
 
         // The last Readmit of the sender that is committed, according to the sender. This node may not know of that
-        // commit yet. A sender without a cluster id has no committed entries, so it can claim none.
+        // commit yet. A sender without a cluster id has committed no registration, so its claim is ignored.
         let claimed_readmit = if hello.cluster.is_some() { hello.disk.since } else { EntryId::ZERO };
 
         // While a Readmit for the sender is pending, the sender is ignored, unless it shows what became of that entry.
@@ -322,8 +322,9 @@ impl Trust {
     /// Returns the command with which a leader registers the unregistered disks, its own and those that it has seen in
     /// hellos. Returns `None` if there are none. The first such command also sets the cluster id.
     pub fn disks_to_register(&self, disk_entries: &DiskEntries) -> Option<Command> {
-        // The cluster id may come from an uncommitted entry. That is safe: a leader's log contains all committed
-        // entries, so no other id can have been committed.
+        // The cluster id may come from an uncommitted entry. That is safe: a leader's log contains all entries that
+        // were committed in earlier terms. If a later leader has committed another id, this leader cannot commit its
+        // own.
         let cluster = self.cluster(disk_entries);
 
         let mut disks = BTreeMap::new();

@@ -43,7 +43,7 @@ pub enum Command {
     /// The first entry of a leader's term. Committing it also commits the entries of earlier terms (§5.4.2, §8).
     Noop,
     /// Registers ("names") the disks of nodes, and is otherwise a no-op. A leader appends it in place of `Noop`, or
-    /// later in its term when a new disk appears.
+    /// later in its term when an unregistered node connects.
     Names(Arc<Names>),
     /// Appends a string to the string log, the list at [`LOG_KEY`]. With a session, it is applied at most once.
     Append { session: Option<Session>, text: Arc<str> },

@@ -76,9 +76,9 @@ impl fmt::Display for EntryId {
 pub struct ClientId {
     /// A log index that was already committed when the session was created. All entries of the session come after it.
     ///
-    /// The state machine evicts old sessions, and uses `born` to tell a new session from an evicted one. If no evicted
-    /// session was used after index 50, an unknown session with `born` 60 must be new. One with `born` 40 may have been
-    /// evicted, and is rejected (`store/sessions.rs`).
+    /// The state machine evicts old sessions, and uses `born` to tell a new session from an evicted one. Suppose that
+    /// the latest use of any evicted session was at index 50. An unknown session with `born` 60 must then be new. One
+    /// with `born` 40 may have been evicted, and is rejected (`store/sessions.rs`).
     pub born: Index,
     /// A random number that distinguishes sessions with the same `born`.
     pub nonce: u64,

@@ -91,7 +91,7 @@ pub enum Body {
     /// Figure 13). Unlike `Rejected`, it echoes nothing. By the time it arrives, the stale leader may have been elected
     /// again in the new term, and would mistake an echo of its old request for the reply to a current one.
     TermIsOver,
-    /// Extension: tells a node that the sender ignores it. `disk` is the disk id that the sender expects the node to
+    /// Extension: tells a node that the sender refuses it. `disk` is the disk id that the sender expects the node to
     /// have, and shows the node the reason:
     ///
     /// - If the node has another disk id, it has lost its data. The sender ignores all its messages.

@@ -118,7 +118,7 @@ impl Persistent {
     }
 
     fn apply_entry(&mut self, entry: Entry) -> Result<(), String> {
-        // An entry must directly follow the last one. Terms in a log never decrease, or exceed the current term.
+        // An entry must directly follow the last one. Terms in a log never decrease, and never exceed the current term.
         let last = self.last();
         let next_index = last.index + 1;
         let allowed_terms = last.term..=self.current_term;

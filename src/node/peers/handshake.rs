@@ -38,8 +38,8 @@ pub struct WrongAnswer {
     pub text: String,
 }
 
-/// The sender logs each kind of wrong answer once. It cannot compare the texts, which may contain a changing port.
-/// A `Rejection` is an `error` line from the peer.
+/// The sender logs each kind of wrong answer once between two successful handshakes. It cannot compare the texts, which
+/// may contain a changing port. A `Rejection` is an `error` line from the peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AnswerKind {
     Rejection(ErrorCode),

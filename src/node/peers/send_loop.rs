@@ -5,7 +5,7 @@
 //! reaches `reply_timeout`, this node abandons the connection.
 //!
 //! The loop also reads snapshot chunks, and applies injected faults that drop, delay or hold messages. A held message
-//! stays queued until a client releases or drops it. A *cut* drops all messages.
+//! stays queued until a client releases or drops it. A *cut* drops all messages in one direction, or in both.
 //!
 //! While this loop is idle, the raft loop writes short messages directly to save a wake-up (see `link`).
 
@@ -75,8 +75,8 @@ impl SendLoop<'_> {
                 }
             }
 
-            // A cut must close the connection even if no request is in flight, so let the reply timer run out. If a
-            // message from just before the cut stops the timer, the next iteration starts it again.
+            // A cut in both directions must close the connection even if no request is in flight, so let the reply
+            // timer run out. If a message from just before the cut stops the timer, the next iteration starts it again.
             if faults.is_cut() {
                 self.link.start_reply_timer();
             }
@@ -140,7 +140,8 @@ impl SendLoop<'_> {
             }
 
             OutboxItem::FaultsChanged => {
-                // The previous faults may explain the peer's silence. Only under a cut must the timer run out.
+                // The previous faults may explain the peer's silence. The timer must run out only if both directions
+                // are cut.
                 if !faults.is_cut() {
                     self.link.stop_reply_timer();
                 }
@@ -246,7 +247,7 @@ impl SendLoop<'_> {
     /// can stall the socket, so a stall of up to [`MESSAGE_TIMEOUT`] is tolerated while the peer keeps sending.
     fn should_retry_write(&self, stalled_for: Duration) -> bool {
         if stalled_for.is_zero() {
-            // The last attempt has written some bytes.
+            // The write is not stalled.
             return true;
         }
         if stalled_for >= MESSAGE_TIMEOUT || self.link.silent_for() >= PEER_WRITE_TIMEOUT {

@@ -166,7 +166,7 @@ impl ReplyWriter {
             return WriteOutcome::Done;
         }
 
-        // The socket is full. `unwritten` is a copy of the rest of the buffer.
+        // The socket is full, or this is Windows. `unwritten` is a copy of the rest of the buffer.
         state.buffer = String::new();
         state.writing_in_background = true;
         let writer = self.clone();

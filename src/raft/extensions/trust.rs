@@ -48,8 +48,8 @@ impl Raft {
         match self.trust.check_sender(from, message, self.log.registrations()) {
             SenderTrust::Trusted => true,
             SenderTrust::Replaced => {
-                // The peer has returned with another disk, and is trusted: that disk was readmitted, or none was
-                // registered yet. Drop the queued replies: a vote for the old process must not elect the new one.
+                // The peer has returned with another disk, and is trusted, for example because that disk was
+                // readmitted. Drop the queued replies: a vote for the old process must not elect the new one.
                 self.ready.messages.retain(|(to, message)| {
                     let is_reply_to_peer = *to == peer && message.body.kind() == Kind::Answer;
                     !is_reply_to_peer
@@ -77,7 +77,7 @@ impl Raft {
         }
     }
 
-    /// Handles a peer's `Refused`: the peer ignores this node, and expects it to have `disk`.
+    /// Handles a peer's `Refused`: the peer refuses this node, and expects it to have `disk`.
     pub(in crate::raft) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
         let outcome = self.trust.on_refusal(from, disk, self.log.registrations());
         // `None` means that the refusal is to be ignored.

@@ -44,7 +44,7 @@ impl Raft {
         }
 
         match message.body {
-            // The peer ignores this node, which has lost its data or has a conflicting log. It names the data directory
+            // The peer refuses this node, which has lost its data or has a conflicting log. It names the data directory
             // that it expects this node to have. This notice is no RPC of Raft, and skips the term check in
             // `on_message`: it matters even if its term is stale, and must not change this node's term.
             Body::Refused { disk: expected_disk } => self.on_refused(from, expected_disk),
