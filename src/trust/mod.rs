@@ -551,7 +551,7 @@ fn registrations(disk_entries: &DiskEntries) -> impl Iterator<Item = &Names> {
     })
 }
 
-// The name in earlier releases.
+// `Standing` is the name in earlier releases.
 #[doc(hidden)]
 pub use SenderTrust as Standing;
 
