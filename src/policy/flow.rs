@@ -1,9 +1,8 @@
-//! Flow control for replication: limits the size of a message, and the data in flight to each follower.
+//! Limits how much a node does at once: the size of a message, the data in flight to each follower, and the number of
+//! entries that it applies.
 //!
 //! The leader keeps one [`Flow`] per follower (`raft/progress.rs`). A message is *in flight* until the follower has
-//! acknowledged it. A *batch* is the entries in one AppendEntries. Its size limit adapts: it shrinks when a message is
-//! lost, and grows again when one is delivered. A *probe* is an AppendEntries that the leader sends to find the last
-//! entry at which the two logs match.
+//! acknowledged it. A *batch* is the entries in one AppendEntries.
 
 use std::collections::VecDeque;
 
@@ -12,19 +11,21 @@ use crate::types::{Entry, Index};
 
 /// The batch size limit never shrinks below this.
 const MIN_BATCH_BYTES: usize = 16 * 1024;
-/// The maximum size of the entries in a probe. If the next batch is larger, the probe is sent empty. The follower may
-/// reject a probe, which wastes its entries, and a large message could make an unreliable connection fail.
+/// The maximum size of the entries in a *probe*, an AppendEntries that tests where the two logs match. If the next
+/// batch is larger, the probe is sent empty. The follower may reject a probe, which wastes its entries, and a large
+/// message could make an unreliable connection fail.
 const MAX_PROBE_BYTES: usize = MIN_BATCH_BYTES;
-/// The limits for unacknowledged data per follower.
+/// The limit on the number of messages in flight to one follower.
 const MAX_INFLIGHT_MESSAGES: usize = 64;
-const MAX_INFLIGHT_BYTES: usize = 4 * 1024 * 1024;
+/// The limit on their total size, in full batches: 4 MiB normally, and less once the batch size limit has shrunk.
+const MAX_INFLIGHT_BATCHES: usize = 8;
 
 /// The maximum number of committed entries to apply per *step*, one call of `Raft::step`. Applying this many takes a
 /// few milliseconds.
-const MAX_APPLIED_PER_STEP: Index = 10_000;
+const MAX_APPLIED_PER_STEP: u64 = 10_000;
 
-/// Size limits for replicating and applying entries. Tests lower them, so that even a few entries need many messages
-/// and many steps of the algorithm.
+/// Four fixed limits for replicating and applying entries. Tests lower them, so that even a few entries need many
+/// messages and many steps of the algorithm.
 #[derive(Clone, Copy, Debug)]
 pub struct Window {
     /// The maximum number of entries per message.
@@ -87,7 +88,7 @@ impl Flow {
 
     /// Clears the in-flight messages. Returns whether there were any.
     pub fn clear_in_flight(&mut self) -> bool {
-        let had_messages = self.inflight_bytes > 0;
+        let had_messages = !self.inflight.is_empty();
         self.inflight.clear();
         self.inflight_bytes = 0;
         had_messages
@@ -105,9 +106,7 @@ impl Flow {
 
     /// Returns whether another message may be sent.
     pub fn has_room(&self, window: Window) -> bool {
-        // The bytes of 8 full batches may be in flight: 4 MiB normally, and less once the batch size limit has shrunk.
-        let max_full_batches = MAX_INFLIGHT_BYTES / MAX_APPEND_BYTES;
-        let byte_limit = max_full_batches * self.batch_limit;
+        let byte_limit = MAX_INFLIGHT_BATCHES * self.batch_limit;
         self.inflight.len() < window.messages && self.inflight_bytes < byte_limit
     }
 
