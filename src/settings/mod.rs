@@ -2,9 +2,15 @@
 //! precedence. At startup, `read_all` collects the values as text (`RawValues`), and `validate` turns them into
 //! `Settings`.
 //!
-//! The `SETTINGS` table in `table.rs` drives parsing, validation and `--help`. To add a setting, add a row to the table
-//! and a field to `ExtraSettings`, set that field in `read_all`, and add it to "Settings" in client/docs/cluster.md.
-//! Each error is one line that states the flag or variable, the given value, and the allowed values.
+//! The `SETTINGS` table in `table.rs` drives parsing, validation and `--help`. Each error is one line that states the
+//! flag or variable, the given value, and the allowed values.
+//!
+//! # How to add a setting
+//!
+//! 1. Add a row to the table.
+//! 2. Leave `Settings` as it is: it is public, so a new field would break programs that construct it. Add the field to
+//!    `ExtraSettings` instead, and set it in `read_all`.
+//! 3. Describe it under "Settings" in client/docs/cluster.md.
 
 pub mod cluster;
 #[doc(hidden)]
@@ -40,11 +46,16 @@ pub const HEARTBEAT_LIMITS_MS: RangeInclusive<u64> = 10..=300_000;
 #[doc(hidden)]
 pub const SNAPSHOT_LOG_LIMITS_BYTES: RangeInclusive<u64> = 256..=1024 * 1024 * 1024;
 
-// Defines the enum `Color`. `Color::ALL` lists its variants, and `name` returns the string next to a variant.
+// The macro takes the name of an enum, a colon, and then the variants, each with a string. This call expands to:
+//
+//     pub enum Color { Auto, Always, Never }
+//
+// It also generates `Color::ALL`, an array of the variants, and the method `name`: `Color::Auto.name()` is "auto".
 str_enum! {
     /// When to colour the log output.
     #[doc(hidden)]
     Color:
+
     /// Only on a terminal.
     Auto "auto",
     Always "always",
@@ -83,9 +94,10 @@ pub struct Settings {
     pub stop_with_stdin: bool,
 }
 
-/// The settings that [`Settings`] lacks. That type is public, so a new field would break programs that construct it.
+/// The settings that were added after the fields of [`Settings`] had become public.
 pub(crate) struct ExtraSettings {
-    /// Whether the lines on standard output end with a *mark*, a checksum such as `#14qztk`.
+    /// Whether each line on standard output ends with a *mark*, such as `#14qztk`. A mark holds the line's number and
+    /// checksum, with which `client verify` detects edited or missing lines in saved output.
     pub marks: bool,
 }
 
@@ -157,10 +169,13 @@ pub(crate) fn read_all(
 /// Parses `arg` as the flag of a setting, and returns the flag and its value. Unless `arg` has the form `--flag=value`,
 /// the value is taken from `later_args`.
 fn read_flag(arg: &str, later_args: &mut Peekable<slice::Iter<String>>) -> Result<(&'static str, String), String> {
-    // Each flag comes with the placeholder for its value, such as the `N` in `--id N`.
+    // `Some` says that the flag takes a value. The placeholder is for error messages: it is the `N` in `--id N`.
     let known_flags = SETTINGS.iter().map(|setting| (setting.flag, Some(setting.placeholder)));
-    let take_value = || later_args.next_if(|next| !next.starts_with("--")).cloned();
-    let (flag, value) = flags::read(known_flags, arg, take_value, unknown_argument_error)?;
+
+    // `flags::read` calls `take_next_arg` only for the form `--flag value`, and `unknown_argument_error` only if
+    // `arg` is none of the known flags.
+    let take_next_arg = || later_args.next_if(|next| !next.starts_with("--")).cloned();
+    let (flag, value) = flags::read(known_flags, arg, take_next_arg, unknown_argument_error)?;
 
     // For `--peers 1=a:1, 2=b:2`, the shell passes `2=b:2` as a separate argument. Report the space as the mistake.
     if flag == "--peers"
@@ -281,8 +296,7 @@ fn resolve_heartbeat_ms(values: &RawValues, min_timeout_ms: u64) -> Result<u64, 
 fn resolve_color(values: &RawValues, no_color: bool) -> Result<Color, String> {
     let color = values.parse("--color", Color::read)?;
 
-    // The source is `--color` if the flag supplied the value, and `COLOR` if the variable did.
-    let is_forced_by_flag = color == Color::Always && values.source("--color") == "--color";
+    let is_forced_by_flag = color == Color::Always && values.is_on_command_line("--color");
     if no_color && !is_forced_by_flag {
         return Ok(Color::Never);
     }
@@ -354,7 +368,7 @@ impl Settings {
     }
 }
 
-// The name in earlier releases.
+// `Wanted` is the name in earlier releases.
 #[doc(hidden)]
 pub use CliAction as Wanted;
 

@@ -65,6 +65,11 @@ impl RawValues {
         self.by_flag.contains_key(flag)
     }
 
+    /// Returns whether the flag supplied the setting, as opposed to its variable or its default.
+    pub fn is_on_command_line(&self, flag: &str) -> bool {
+        self.by_flag.get(flag).is_some_and(|raw| raw.source == flag)
+    }
+
     /// Returns the name of the flag or variable that supplied the setting, or `flag` if it is unset.
     pub fn source(&self, flag: &'static str) -> &'static str {
         match self.by_flag.get(flag) {

@@ -9,8 +9,11 @@ pub(super) struct Setting {
     pub variable: &'static str,
     /// The placeholder for the value, in `--help` and in errors.
     pub placeholder: &'static str,
-    /// The value if the setting is unset, such as `3`. If there is no fixed default, this only describes it for
-    /// `--help`, such as `data/node_<id>`, and is never parsed. It is [`REQUIRED`] if there is no default at all.
+    /// The default, as `--help` shows it. It is one of these:
+    ///
+    /// - a value, such as `3`, which is parsed if the setting is unset
+    /// - a description, such as `data/node_<id>`, if the default depends on other settings
+    /// - [`REQUIRED`], if there is no default
     pub default: &'static str,
     help: &'static str,
 }
