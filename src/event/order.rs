@@ -5,6 +5,7 @@
 //! The work is done in private modules. This file exports the parts of them that are also useful on their own.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::Event;
 use super::merge::merge_causally;
@@ -15,11 +16,7 @@ use crate::types::NodeId;
 pub use super::cause::{Cause, CauseRef, needs, shows};
 
 // On which day a line was printed, given that it shows only the time of day.
-pub use super::days::{DAY, continuous_time, span, start_days, time_after};
-
-// Earlier releases had other names for two of those functions. Programs that use these names must still compile.
-#[doc(hidden)]
-pub use super::days::{continuous_time as on_its_day, start_days as days_later};
+pub use super::days::{DAY, span, start_days, time_after};
 
 /// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
 /// order. `event_of` returns the parsed form of a line. If it returns `None` for any line, nothing is sorted.
@@ -47,10 +44,18 @@ pub fn sort<T>(lines: &mut Vec<T>, event_of: impl Fn(&T) -> Option<&Event>) {
     }
 }
 
+/// Adds whole days to the time of day `at`, until it is at most two hours before `previous`. This is `time_after` with
+/// an unused parameter, and remains for programs written against earlier releases.
+pub fn continuous_time(at: Duration, previous: Duration, _is_start: bool) -> Duration {
+    time_after(at, previous)
+}
+
+// `on_its_day` and `days_later` are the names in earlier releases.
+#[doc(hidden)]
+pub use {continuous_time as on_its_day, start_days as days_later};
+
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::test_util::{assert_linear_time, cpu_time};
 

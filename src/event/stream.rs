@@ -53,8 +53,7 @@ pub(super) fn build_streams<'a>(lines_by_node: &'a [Vec<&'a Event>]) -> Vec<Stre
         streams.push(Stream { lines, times: monotonic_times(lines), clock_ahead_by: 0 });
     }
 
-    // Correction 2. For example, if one stream ends at 23:59 and a short one starts at 00:01, the second starts on day
-    // 1.
+    // Correction 2. For example, next to a stream from 22:00 to 23:59, one from 00:01 to 00:05 is moved to 24:01.
     let first_and_last_times = streams.iter().map(|stream| days::span(stream.times.iter().copied()));
     let start_days = days::start_days(first_and_last_times);
     for (stream, start_day) in streams.iter_mut().zip(start_days) {
