@@ -6,8 +6,7 @@
 //! ```
 //!
 //! The parts before the text are the *columns*. An [`Event`] has them as fields, except for the topic. Its field `fact`
-//! is an [`EventKind`], which determines the topic and the text according to the `event_kinds!` table below. See
-//! [`EventKind`] for the meaning of its fields, such as `why` (the reason) and `disk` (the id of a data directory).
+//! is an [`EventKind`], which determines the topic and the text according to the `event_kinds!` table below.
 //!
 //! Each parser takes the unread input as `&mut &str`, and *consumes* what it recognizes by advancing past it.
 
@@ -46,8 +45,26 @@ struct Columns {
 /// "HEARTBEAT" HeartbeatReceived { from } = ["received from leader " from];
 /// ```
 ///
-/// `$( … )+` repeats for each row, or for each element of a template. template.rs defines `write_element!`, and
-/// `parse_element!`, which declares a variable for each field that it parses.
+/// `$( … )+` repeats for each row, or for each element of a template. With `write_element!` and `parse_element!` from
+/// template.rs, the row above expands to:
+///
+/// ```text
+/// // In `topic`:
+/// EventKind::HeartbeatReceived { .. } => "HEARTBEAT",
+///
+/// // In `write_to`:
+/// EventKind::HeartbeatReceived { from } => {
+///     f.write_str("received from leader ")?;
+///     from.write_to(f)?;
+/// }
+///
+/// // In `parse`:
+/// let parse_row = |rest: &mut &str| {
+///     consume_literal(rest, "received from leader ")?;
+///     let from = TemplateField::parse_from(rest)?;
+///     if rest.is_empty() { Some(EventKind::HeartbeatReceived { from }) } else { None }
+/// };
+/// ```
 ///
 /// START has no row, because it has optional parts: see start.rs.
 macro_rules! event_kinds {
@@ -65,7 +82,6 @@ macro_rules! event_kinds {
             fn write_to(&self, columns: Columns, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
                     EventKind::Start { .. } => write_start(self, columns.node, f)?,
-                    // One arm for each row.
                     $(EventKind::$variant $fields => {
                         $(write_element!(f, columns, $element);)+
                     })+
@@ -146,9 +162,8 @@ event_kinds! {
     "ERROR" Error { text } = [text];
 }
 
-// The trait `TemplateField` formats and parses a field according to its type. template.rs implements it for the common
-// types, span.rs and reason.rs for theirs, and the others follow here. This macro implements it from a format string
-// and a parser.
+// The trait `TemplateField` formats and parses a field according to its type. This macro call expands to
+// `impl TemplateField for PeerState`, in which `write_to` uses the format string, and `parse_from` calls the closure.
 template_fields! {
     PeerState: "{}", |text| consume_one_of(text, &PeerState::ALL, PeerState::name);
 }

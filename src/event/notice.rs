@@ -2,10 +2,7 @@
 //!
 //! Log lines of the types CLIENT, DISK, ERROR and FAULT hold only *free text*, that is, any string. New types would
 //! break programs written against earlier releases. Instead, each enum below has a table of templates (see
-//! template.rs), in which quoted parts are literal and names are fields. The table generates both the formatter and the
-//! parser, so a reworded message is still recognized.
-//!
-//! An [`EntryId`] is printed as `5@3`, for index 5 and term 3.
+//! template.rs). The table generates both the formatter and the parser, so a reworded message is still recognized.
 
 use std::fmt;
 use std::time::Duration;
@@ -40,8 +37,12 @@ pub enum Notice {
     CrashEnded { after: Duration },
 }
 
-// Generates `Display` and the parser `Notice::matching_rows`. For each row that matches the start of a text, in table
-// order, the parser yields the notice and the remaining text.
+// Generates `Display` and a parser. In the brackets, quoted parts are literal, and names are fields. For example:
+//
+//     Notice::EntryRecovered { id: EntryId::new(5, 3) }   is printed as   recovered committed entry 5@3
+//
+// The parser is `Notice::matching_rows(text)`. For each row that matches the start of `text`, in table order, it yields
+// the notice and the remaining text.
 template_table! { Notice:
     SkippedRetry { id, entry, first } = [id " " entry " is skipped: a retry, already applied as " first];
     SkippedOldRetry { id, entry } = [id " " entry " is skipped: a retry, already applied as an earlier entry"];

@@ -11,9 +11,7 @@ use crate::types::{EntryId, NodeId, Term};
 /// The reason for a change of role, term or log, a denied vote, or an unreachable peer. Each variant's comment shows
 /// its text. The texts never quote error messages of the operating system, which differ between machines.
 ///
-/// In the fields, `size` is the number of nodes in the cluster. A *disk* is a node's data directory. Its id is recorded
-/// in the replicated log, so that a loss of data is noticed. A node with a new disk must be *readmitted* by a log
-/// entry.
+/// In the fields, `size` is the number of nodes in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// `no heartbeat for 7.411 s`. `quiet` is the time since the last contact with the leader.
@@ -41,8 +39,10 @@ pub enum Reason {
     VotedForItself { node: NodeId },
     /// `its log ends at 3@1, mine at 5@2`. The candidate's log (`its`) is less up to date than the voter's (`mine`).
     ShorterLog { its: EntryId, mine: EntryId },
-    /// `this node's disk is not the one that the log names`. The node's own log records another disk id for the node,
-    /// or the node's readmission is still pending.
+    /// `this node's disk is not the one that the log names`. A *disk* is a node's data directory. The log records its
+    /// id, so that a loss of data is noticed. A node with a new disk must be *readmitted* by a log entry.
+    ///
+    /// Here, the node's own log records another disk id for the node, or the node's readmission is still pending.
     OtherDisk,
     /// `this node's disk is new, node_2 knows another one`. That peer remembers an earlier disk of this node.
     NewDisk { peer: NodeId },
@@ -83,9 +83,13 @@ impl TemplateField for Address {
     }
 }
 
-// Generates `Display` and the parser `Reason::matching_rows`. For each row that matches the start of a text, the parser
-// yields the reason and the remaining text. Quoted parts are literal, names are fields, and `(votes size)` is printed
-// as `2 of 3`. template.rs has the details.
+// Generates `Display` and a parser. In the brackets, quoted parts are literal, names are fields, and `(votes size)` is
+// printed as `2 of 3`. For example, the row for `Leads` means:
+//
+//     Reason::Leads { leader: NodeId(2), term: 3 }   is printed as   node_2 leads t3
+//
+// The parser is `Reason::matching_rows(text)`. For each row that matches the start of `text`, it yields the reason and
+// the remaining text.
 template_table! { Reason:
     NoHeartbeat { quiet } = ["no heartbeat for " quiet];
     NoMajority { since } = ["no majority for " since];

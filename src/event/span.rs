@@ -6,7 +6,6 @@
 //! ```
 //!
 //! Each parser takes the unread input as `text: &mut &str`, and *consumes* what it recognizes by advancing past it.
-//! `parse_template!(text, [bytes " bytes"])` consumes input such as `12 bytes`, and declares the variable `bytes`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -157,6 +156,7 @@ fn parse_append(text: &mut &str) -> Option<EntryText> {
 
     let is_abbreviated = consume_literal(text, "… ").is_some();
     if is_abbreviated {
+        // Expands to `let bytes = TemplateField::parse_from(text)?; consume_literal(text, " bytes")?;`.
         parse_template!(text, [bytes " bytes"]);
         return Some(EntryText::Long { start: string.into_owned(), bytes });
     }
@@ -217,7 +217,8 @@ impl TemplateField for Span {
     }
 
     fn parse_from(text: &mut &str) -> Option<Span> {
-        parse_template!(text, [(first last) " "]);
+        let (first, last): (EntryId, EntryId) = TemplateField::parse_from(text)?;
+        consume_literal(text, " ")?;
 
         let opening;
         let closing;

@@ -13,18 +13,6 @@
 //! term.write_to(f)?;               let term = TemplateField::parse_from(text)?;
 //!                                  Some(Reason::Leads { leader, term })
 //! ```
-//!
-//! Each element of a template is one of these:
-//!
-//! - a string literal
-//! - a field, such as `leader`. Its type determines its format: see [`TemplateField`].
-//! - a pair of fields that is formatted as a unit, such as `(first last)`
-//! - `[term]`: repeats a *column*, that is, the node, term or role that every log line shows before its text. The
-//!   parser checks that the text has the same value as the column.
-//! - `{term}`: prints nothing. The parser copies the field's value from the column of the same name.
-//!
-//! A parser takes `text: &mut &str`, the input that is still unread. It *consumes* what it recognizes, by advancing
-//! `text` past it, and returns `None` on a mismatch.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -38,12 +26,36 @@ use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role};
 pub(super) trait TemplateField: Sized {
     /// Formats the value.
     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
-    /// Parses a value from the start of `text`, and advances past it.
+    /// Parses a value from the start of `text`, the input that is still unread. It *consumes* the value: it advances
+    /// `text` past it. Returns `None` on a mismatch.
     fn parse_from(text: &mut &str) -> Option<Self>;
 }
 
-/// Formats one element of a template, with one rule for each kind of element. `$columns` is a struct with the line's
-/// columns, or `()` if the template refers to none.
+/// Consumes the prefix `expected`.
+pub(super) fn consume_literal(text: &mut &str, expected: &str) -> Option<()> {
+    *text = text.strip_prefix(expected)?;
+    Some(())
+}
+
+/// Consumes a value, which must equal `expected`.
+pub(super) fn consume_value<T: TemplateField + PartialEq>(text: &mut &str, expected: T) -> Option<()> {
+    let value = T::parse_from(text)?;
+    if value == expected { Some(()) } else { None }
+}
+
+/// Formats one element of a template. There is one rule for each kind of element:
+///
+/// ```text
+/// Element        Kind                           write_element!(f, columns, …) expands to
+/// " leads t"     a literal                      f.write_str(" leads t")?
+/// [term]         repeats a column               columns.term.write_to(f)?
+/// {term}         a field that is not printed    _ = term
+/// (first last)   two fields, as one value       (first.clone(), last.clone()).write_to(f)?
+/// leader         a field                        leader.write_to(f)?
+/// ```
+///
+/// A *column* is the node, term or role that every log line shows before its text. `columns` is a struct with these
+/// three values, or `()` if the template refers to none.
 macro_rules! write_element {
     ($f:ident, $columns:tt, $text:literal) => {
         $f.write_str($text)?
@@ -63,8 +75,18 @@ macro_rules! write_element {
     };
 }
 
-/// Parses one element of a template, and declares a variable for each of its fields. On a mismatch, the calling
-/// function returns `None`. `$columns` is as in `write_element!`.
+/// Parses one element of a template. On a mismatch, `?` makes the calling function return `None`.
+///
+/// ```text
+/// Element        parse_element!(text, columns, …) expands to
+/// " leads t"     consume_literal(text, " leads t")?
+/// [term]         consume_value(text, columns.term)?
+/// {term}         let term = columns.term;
+/// (first last)   let (first, last) = TemplateField::parse_from(text)?;
+/// leader         let leader = TemplateField::parse_from(text)?;
+/// ```
+///
+/// The compiler infers the type of a variable from its later use, and that type selects the `parse_from`.
 macro_rules! parse_element {
     ($text:ident, $columns:tt, $expected:literal) => {
         consume_literal($text, $expected)?
@@ -83,8 +105,14 @@ macro_rules! parse_element {
     };
 }
 
-/// Parses a template that refers to no column. For example, `parse_template!(text, [count " of " size])` consumes
-/// `2 of 3`, and declares the variables `count` and `size`.
+/// Parses a template that refers to no column. `$( … )+` repeats for each element, so
+/// `parse_template!(text, [count " of " size])` expands to:
+///
+/// ```text
+/// let count = TemplateField::parse_from(text)?;
+/// consume_literal(text, " of ")?;
+/// let size = TemplateField::parse_from(text)?;
+/// ```
 macro_rules! parse_template {
     ($text:ident, [$($element:tt)+]) => {
         $($crate::event::template::parse_element!($text, (), $element);)+
@@ -101,9 +129,22 @@ macro_rules! parse_template {
 /// }
 /// ```
 ///
-/// The last row is optional. It names a variant whose only field is printed unchanged, and is never parsed.
+/// The last row is optional (`$( … )?`). It names a variant whose only field is printed unchanged, and is never parsed.
 ///
-/// In the macro, `$( … )+` repeats for each row or element, and `$( … )?` is for the optional row.
+/// For this table, the `match` in `fmt` and the array `PARSERS` expand to:
+///
+/// ```text
+/// match self {
+///     Reason::Leads { leader, term } => { leader.write_to(f)?; f.write_str(" leads t")?; term.write_to(f)?; }
+///     Reason::Closed {} => { f.write_str("closed by it")?; }
+///     Reason::Other(text) => f.write_str(text)?,
+/// }
+///
+/// const PARSERS: &[Parser] = &[
+///     |text| { parse_template!(text, [leader " leads t" term]); Some(Reason::Leads { leader, term }) },
+///     |text| { parse_template!(text, ["closed by it"]); Some(Reason::Closed {}) },
+/// ];
+/// ```
 macro_rules! template_table {
     (
         $type:ident:
@@ -115,7 +156,6 @@ macro_rules! template_table {
                 use super::template::write_element;
 
                 match self {
-                    // One arm for each row.
                     $($type::$variant {$($fields)*} => {
                         $(write_element!(f, (), $element);)+
                     })+
@@ -134,7 +174,6 @@ macro_rules! template_table {
             fn matching_rows(input: &str) -> impl Iterator<Item = ($type, &str)> {
                 use super::template::{consume_literal, parse_template};
 
-                // An array with one function for each row. Each function is written as a closure.
                 type Parser = fn(&mut &str) -> Option<$type>;
                 const PARSERS: &[Parser] = &[$(
                     |text| {
@@ -151,18 +190,6 @@ macro_rules! template_table {
             }
         }
     };
-}
-
-/// Consumes the prefix `expected`.
-pub(super) fn consume_literal(text: &mut &str, expected: &str) -> Option<()> {
-    *text = text.strip_prefix(expected)?;
-    Some(())
-}
-
-/// Consumes a value, which must equal `expected`.
-pub(super) fn consume_value<T: TemplateField + PartialEq>(text: &mut &str, expected: T) -> Option<()> {
-    let value = T::parse_from(text)?;
-    if value == expected { Some(()) } else { None }
 }
 
 /// Consumes a word, a number or an id.
@@ -204,7 +231,15 @@ pub(super) fn consume_one_of<T: Copy>(
     None
 }
 
-/// Implements [`TemplateField`] for several types. Each row is `type: format string, parser;`.
+/// Implements [`TemplateField`] for several types. Each row has a type, a format string and a parser. For example, the
+/// row `u64: "{}", |text| number(consume_word(text));` amounts to:
+///
+/// ```text
+/// impl TemplateField for u64 {
+///     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result { write!(f, "{}", self) }
+///     fn parse_from(text: &mut &str) -> Option<u64> { number(consume_word(text)) }
+/// }
+/// ```
 macro_rules! template_fields {
     ($($type:ty: $format:literal, $parse:expr;)+) => {$(
         impl TemplateField for $type {
