@@ -44,7 +44,7 @@ pub struct Mark {
 /// Generates the marks for the lines of one process, in order.
 #[derive(Debug, Default)]
 pub struct Marker {
-    /// The id of this run. It is zero until the first line is marked.
+    /// The id of this run. It is set when the first line is marked.
     run_id: RunId,
     line_count: u64,
 }
@@ -54,11 +54,14 @@ impl Marker {
     pub fn next(&mut self, line: &str) -> Mark {
         self.line_count += 1;
         let line_checksum = checksum(self.line_count, line);
-        let letters = (line_checksum + self.run_id.0) % MODULUS;
 
-        if self.line_count == 1 {
+        let is_start = self.line_count == 1;
+        if is_start {
             self.run_id = RunId(line_checksum);
+            return Mark { number: 1, letters: line_checksum };
         }
+
+        let letters = (line_checksum + self.run_id.0) % MODULUS;
         Mark { number: self.line_count, letters }
     }
 }
@@ -226,7 +229,7 @@ fn push_collapsed(out: &mut Vec<u8>, text: &str) {
     out.truncate(write_at);
 }
 
-// Earlier releases had another name for `RunId`. Programs that use that name must still compile.
+// `Life` is the name in earlier releases.
 #[doc(hidden)]
 pub use RunId as Life;
 

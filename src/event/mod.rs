@@ -5,10 +5,6 @@
 //! ```
 //!
 //! `t1` is term 1, and `2@1` is the entry with index 2 and term 1.
-//!
-//! In this module, a *disk* is a node's data directory, which gets a random id when it is created. The leader
-//! *registers* each node's disk id in a log entry, so that the cluster notices if a node loses its data. Such a node
-//! may vote again only after another entry has *readmitted* it with its new disk.
 
 // # How to add an event
 //
@@ -33,10 +29,6 @@ mod merge;
 pub mod notice;
 #[doc(hidden)]
 pub mod order;
-// `pace` is deprecated, and remains under this path for programs written against earlier releases.
-#[doc(hidden)]
-#[path = "../deprecated/pace.rs"]
-pub mod pace;
 #[doc(hidden)]
 pub mod paint;
 mod reason;
@@ -76,13 +68,14 @@ pub struct Event {
 pub enum Source {
     /// The leader's own no-op entry at the start of its term.
     OpensTerm,
-    /// The leader's entry that registers the disk of a node that connected during its term.
+    /// The leader's entry that registers the *disk* (the random id of the data directory) of a node that connected
+    /// during its term. The cluster then notices if that node loses its data.
     NamesDisks,
     Client,
     Leader(NodeId),
 }
 
-// Defines the enum `PeerState`. Each row has a variant and its text.
+// Expands to `pub enum PeerState { Connected, Lost, Offline }`. Its `name()` and `Display` give the strings.
 str_enum! {
     /// The state of the connection to a peer, and its name in log lines.
     PeerState:
@@ -153,6 +146,8 @@ pub enum EventKind {
     /// CLIENT, free text: a response to a client other than "ok"
     Client { text: String },
     /// PEER `node_3 readmitted by 12@4 with disk 9f3a01c2d4e5f607: its votes count from t5 on`
+    ///
+    /// The peer had lost its data. The entry `by` lets it vote again, with its new disk.
     Readmitted { peer: NodeId, by: EntryId, disk: DiskId },
     /// SNAPSHOT `made through 100@3 sum=1f3c09aa: 2345 bytes, 96 entries leave the log`
     Compacted { last: EntryId, sum: u32, bytes: u64, entries: u64 },
@@ -175,6 +170,11 @@ impl EventKind {
     }
 }
 
-// Earlier releases had another name for `EventKind`. Programs that use that name must still compile.
+// `Fact` is the name in earlier releases.
 #[doc(hidden)]
 pub use EventKind as Fact;
+
+// `pace` is deprecated, and remains under this path for programs written against earlier releases.
+#[doc(hidden)]
+#[path = "../deprecated/pace.rs"]
+pub mod pace;

@@ -1,7 +1,4 @@
 //! Terminal colours for log output. Important lines are bright, and heartbeats are dim.
-//!
-//! A line's colour depends on the node's role, and on the kind of event (the field `fact` of an [`Event`]). A [`Mark`]
-//! is the checksum tag at the end of a line, such as `#14qztk`.
 
 use std::env;
 use std::fmt::Write;
@@ -63,8 +60,10 @@ pub fn of_fact(kind: &EventKind) -> Option<&'static str> {
     }
 }
 
-/// Appends `line`, the printed form of `event`, in colour, followed by its dimmed mark and a newline. Colour codes
-/// surround the text and never interrupt it, so `grep 't2  LEADER'` works on saved output.
+/// Appends `line`, the printed form of `event`, in colour and with a newline. Its [`Mark`], the checksum tag at its end
+/// such as `#14qztk`, is dimmed.
+///
+/// Colour codes surround the text and never interrupt it, so `grep 't2  LEADER'` works on saved output.
 pub fn push_line(out: &mut String, event: &Event, line: &str) {
     let line = line.trim_end_matches('\n');
     match Mark::split(line) {
@@ -122,7 +121,7 @@ fn skip_code(code_and_text: &str) -> &str {
     chars.as_str()
 }
 
-// Earlier releases had another name for `is_color_disabled`. Programs that use that name must still compile.
+// `unwanted` is the name in earlier releases.
 #[doc(hidden)]
 pub use is_color_disabled as unwanted;
 

@@ -35,31 +35,31 @@ impl ErrorState {
     /// Returns and resets `count`, and starts a new interval. Returns `None` instead if there is nothing to log, or if
     /// the error is still suppressed.
     fn take_if_due(&mut self, now: Duration) -> Option<u64> {
-        if self.count == 0 {
+        if self.count == 0 || self.is_suppressed(now) {
             return None;
         }
 
-        let interval = self.next_interval(now)?;
+        let interval = self.next_interval(now);
         self.last_logged = Some(Logged { at: now, interval });
         Some(std::mem::take(&mut self.count))
     }
 
-    /// Returns how long to suppress the error if it is logged at `now`. Returns `None` if it is still suppressed.
-    fn next_interval(&self, now: Duration) -> Option<Duration> {
-        let Some(logged) = self.last_logged else { return Some(INITIAL_INTERVAL) };
+    fn is_suppressed(&self, now: Duration) -> bool {
+        self.last_logged.is_some_and(|logged| now < logged.at + logged.interval)
+    }
 
-        let suppressed_until = logged.at + logged.interval;
-        if now < suppressed_until {
-            return None;
-        }
+    /// Returns how long to suppress the error if it is logged at `now`.
+    fn next_interval(&self, now: Duration) -> Duration {
+        let Some(logged) = self.last_logged else { return INITIAL_INTERVAL };
 
         // After a long quiet period, start again with the shortest interval.
+        let suppressed_until = logged.at + logged.interval;
         if now >= suppressed_until + MAX_INTERVAL {
-            return Some(INITIAL_INTERVAL);
+            return INITIAL_INTERVAL;
         }
 
         let doubled = 2 * logged.interval;
-        Some(doubled.min(MAX_INTERVAL))
+        doubled.min(MAX_INTERVAL)
     }
 
     fn summary(&self, count: u64) -> String {
@@ -117,7 +117,7 @@ impl ErrorLimiter {
     }
 }
 
-// Earlier releases had another name for `ErrorLimiter`. Programs that use that name must still compile.
+// `Complaints` is the name in earlier releases.
 #[doc(hidden)]
 pub use ErrorLimiter as Complaints;
 

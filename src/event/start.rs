@@ -6,7 +6,7 @@
 //! ```
 //!
 //! `5@2` is the last entry (index 5, term 2), and `sum` is the checksum of the log up to it. `disk` is the random id of
-//! the node's data directory. An entry id with index 0 ([`EntryId::ZERO`]) stands for no entry or no snapshot.
+//! the node's data directory.
 //!
 //! The `consume_…` and `parse_from` functions read from the start of a `&mut &str`, and advance it past what they read.
 
@@ -32,11 +32,13 @@ pub(super) fn write_start(kind: &EventKind, node: NodeId, f: &mut fmt::Formatter
         }
     }
 
-    if snapshot.index > 0 {
+    let has_snapshot = snapshot.index > 0;
+    if has_snapshot {
         write!(f, ", snapshot through {snapshot}")?;
     }
 
-    if last.index > 0 {
+    let has_entries = last.index > 0;
+    if has_entries {
         write!(f, ", log through {last} sum={sum:08x}")?;
     } else if !*new_disk {
         f.write_str(", empty log")?;
@@ -57,6 +59,7 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
     let size = u64::parse_from(&mut text)?;
     consume_literal(&mut text, ", ")?;
 
+    // The values for the parts that are absent.
     let mut new_disk = false;
     let mut disk = None;
     let mut snapshot = EntryId::ZERO;
