@@ -1,10 +1,6 @@
 //! Log entries and their commands, with size limits.
 //!
-//! The state machine maps keys to lists of strings. A write may carry a [`Session`], a client id and a sequence number,
-//! so that a retry is not applied twice. A *disk* is a node's data directory, identified by a random id. The log
-//! *registers* these ids, so that a node that has lost its data is detected.
-//!
-//! An entry is *encoded* as a line of text with quoted strings, both on disk and on the network (the *wire*).
+//! The commands change the state machine, which maps keys to lists of strings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +21,8 @@ pub const LOG_KEY: &str = "log";
 /// change it: it counts toward the size limit of the state machine, which all nodes must compute identically.
 pub const VALUE_BYTES: usize = 64;
 
-/// An upper bound on the encoded size of an entry without its strings: index, term, session and keywords.
+/// An entry is *encoded* as a line of text, both on disk and on the network (the *wire*). This is an upper bound on the
+/// size of that line without its strings: index, term, session and keywords.
 const OVERHEAD_BYTES: usize = 112;
 /// An upper bound on the encoded size of one id in [`Names`]: ` cluster=` or ` node_1=`, followed by 16 digits.
 const ID_FIELD_BYTES: usize = 32;
@@ -42,12 +39,17 @@ pub struct Entry {
 pub enum Command {
     /// The first entry of a leader's term. Committing it also commits the entries of earlier terms (§5.4.2, §8).
     Noop,
-    /// Registers ("names") the disks of nodes, and is otherwise a no-op. A leader appends it in place of `Noop`, or
-    /// later in its term when an unregistered node connects.
+    /// Registers ("names") the *disks* of nodes, that is, the random ids of their data directories. This lets the
+    /// cluster detect a node that has lost its data.
+    ///
+    /// It is otherwise a no-op. A leader appends it in place of `Noop`, or later in its term when an unregistered node
+    /// connects.
     Names(Arc<Names>),
-    /// Appends a string to the string log, the list at [`LOG_KEY`]. With a session, it is applied at most once.
+    /// Appends a string to the string log, the list at [`LOG_KEY`].
+    ///
+    /// A [`Session`] is a client id and a sequence number. With one, a retry of the command is not applied again.
     Append { session: Option<Session>, text: Arc<str> },
-    /// Replaces or extends the list at a key. With a session, it is applied at most once.
+    /// Replaces or extends the list at a key. `session` is as in `Append`.
     Write { session: Option<Session>, write: Arc<KeyWrite> },
     /// Accepts a node again after it has lost its data. Once the entry is committed, `disk` is its registered disk.
     Readmit { node: NodeId, disk: DiskId },

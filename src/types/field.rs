@@ -1,8 +1,6 @@
 //! Formats and parses ids and checksums. The format is the same on the network, on disk and in a node's output.
 //!
-//! Each value is one *word*, a piece of text without spaces, such as `5@2` or `node_1`. A `push_…` function appends a
-//! word to a string. A parser returns `None` for an invalid word. `number` parses a decimal number, and `hex(word, 16)`
-//! parses exactly 16 hexadecimal digits.
+//! Each value is one *word*, a piece of text without spaces, such as `5@2` or `node_1`.
 
 use super::ids::{ClientId, ClusterId, DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 use super::role::Role;
@@ -12,7 +10,7 @@ use crate::text::{TextError, Tokens, Word, hex, impl_word, number, push_hex, pus
 //
 // 1. a description of its format, for error messages
 // 2. the encoder, which appends a value to the string `out`
-// 3. the parser: a closure, or one of the functions below
+// 3. the parser, which returns `None` for an invalid word: a closure, or one of the functions below
 impl_word! {
     EntryId:
         "0@0, or INDEX@TERM with both at least 1 and without leading zeros",
@@ -142,6 +140,6 @@ pub fn checksum(digits: &str) -> Option<u32> {
     u32::try_from(sum).ok()
 }
 
-// The name in earlier releases.
+// `real_id` is the name in earlier releases.
 #[doc(hidden)]
 pub use parse_entry_id as real_id;

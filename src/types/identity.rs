@@ -25,11 +25,8 @@ impl Disk {
     }
 }
 
-/// The cluster id and the registered disks. Like the state machine, they are derived from the committed entries.
-///
-/// There is one exception. Version 1 of the on-disk format had no cluster id and no registration entries, and each node
-/// just stored the disks that it had seen in hellos. After an upgrade, `disks` holds these *provisional* disks until
-/// the first registration is committed.
+/// The cluster id and the registered disks. Like the state machine, they are derived from the committed entries. (For
+/// an exception in old data directories, see `drop_disks_of_format_1`.)
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
     pub cluster: Option<ClusterId>,
@@ -74,12 +71,10 @@ impl Identity {
         merged
     }
 
-    /// Sets the cluster id if it is still unknown. The id comes with the first registration, so this also drops the
-    /// provisional disks. A readmitted disk is not provisional, because it comes from an entry.
     fn set_cluster_if_unknown(&mut self, cluster: Option<ClusterId>) {
         if self.cluster.is_none() && cluster.is_some() {
             self.cluster = cluster;
-            self.disks.retain(|_, disk| disk.was_readmitted());
+            self.drop_disks_of_format_1();
         }
     }
 
@@ -87,9 +82,17 @@ impl Identity {
     pub fn last_readmission(&self, node: NodeId) -> EntryId {
         self.disks.get(&node).map_or(EntryId::ZERO, |disk| disk.since)
     }
+
+    /// Version 1 of the on-disk format had no cluster id and no registration entries. Each node just stored the disks
+    /// that it had seen in hellos. After an upgrade, `disks` holds these *provisional* disks until the first
+    /// registration is committed, which brings the cluster id.
+    fn drop_disks_of_format_1(&mut self) {
+        // A readmitted disk is not provisional, because it comes from an entry.
+        self.disks.retain(|_, disk| disk.was_readmitted());
+    }
 }
 
-// Defines `enum Distrust`. Its `name()` and `Display` give the string next to each variant.
+// Expands to `pub enum Distrust { NotNamed, OtherDisk, … }`. Its `name()` and `Display` give the strings.
 str_enum! {
     /// The reason why the answer to a `status` request lists a node as not trusted.
     Distrust:
@@ -121,10 +124,11 @@ pub struct Hello {
 
 impl Hello {
     /// Returns an error message if the sender of this hello belongs to a different cluster than `local`, the receiver.
-    /// Returns `None` if the ids are equal, or if either is unknown.
     pub fn cluster_mismatch(&self, local: &Hello) -> Option<String> {
-        let theirs = self.cluster?;
-        let ours = local.cluster?;
+        let (Some(theirs), Some(ours)) = (self.cluster, local.cluster) else {
+            // An unknown id is not a mismatch.
+            return None;
+        };
         if theirs == ours {
             return None;
         }

@@ -161,15 +161,6 @@ impl Message {
         }
     }
 
-    /// Returns a copy without the log checksum (`sum`) of an AppendEntries, as older versions would send it.
-    pub fn without_sum(&self) -> Message {
-        let mut message = self.clone();
-        if let Body::AppendEntries { sum, .. } = &mut message.body {
-            *sum = None;
-        }
-        message
-    }
-
     /// Returns the approximate size of the message in memory, in bytes.
     pub fn weight(&self) -> usize {
         let payload_bytes = match &self.body {
@@ -178,6 +169,15 @@ impl Message {
             _ => 0,
         };
         size_of::<Message>() + payload_bytes
+    }
+
+    /// Returns a copy without the log checksum (`sum`) of an AppendEntries, as older versions would send it.
+    pub fn without_sum(&self) -> Message {
+        let mut message = self.clone();
+        if let Body::AppendEntries { sum, .. } = &mut message.body {
+            *sum = None;
+        }
+        message
     }
 }
 

@@ -1,9 +1,6 @@
 //! A node's persistent state (Figure 2), and the records in which the write-ahead log (WAL) stores it.
 //!
 //! The WAL is a series of files to which records are only ever appended. Even the removal of entries is a record.
-//!
-//! Entry ids are written `index@term`. A `sum` is the checksum of all entries of the Raft log up to some index, with
-//! which two nodes can compare their logs.
 
 use super::command::Entry;
 use super::identity::Identity;
@@ -22,7 +19,7 @@ pub enum Record {
     /// Replaces the *identity*: the cluster id, and the id of each node's data directory.
     Identity(Identity),
     /// The first record of a new WAL file. The file continues the Raft log after entry `id`, and `sum` is the checksum
-    /// up to that entry.
+    /// of all entries up to that one.
     ///
     /// A snapshot that ends at `id` can then replace the older files. So that nothing else is lost with them, the term,
     /// the vote, the identity and the entries after `id` are written again, in the same write as this record.
@@ -47,7 +44,7 @@ pub struct SnapshotMeta {
 pub struct Persistent {
     pub current_term: Term,
     pub voted_for: Option<NodeId>,
-    /// The last entry in the snapshot, or `0@0` if there is no snapshot.
+    /// The last entry in the snapshot, or [`EntryId::ZERO`] if there is no snapshot.
     pub base: EntryId,
     /// The running checksum of the log up to and including `base`.
     pub base_sum: u32,

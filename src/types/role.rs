@@ -2,7 +2,7 @@
 
 use crate::text::str_enum;
 
-// Defines `enum Role`. Its `name()` and `Display` give the string next to each variant.
+// Expands to `pub enum Role { Follower, PreCandidate, Candidate, Leader }`. `name()` and `Display` give the strings.
 str_enum! {
     /// A node's current role (§5.1). The pre-candidate is an extension (Ongaro's thesis, §9.6): it asks whether the
     /// others would vote for it, before it increments its term and becomes a candidate.
