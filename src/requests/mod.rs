@@ -256,7 +256,7 @@ fn describe(request: &Request) -> String {
     }
 }
 
-// The name in earlier releases.
+// `Asked` is the name in earlier releases.
 #[doc(hidden)]
 pub use Routing as Asked;
 

@@ -1,8 +1,7 @@
 //! Answers the requests that change nothing: `status`, `session`, and the reads `log`, `get` and `keys`.
 //!
 //! The state machine (`Store`) maps each key to a list of strings. `get` reads one list, `keys` lists the keys, and
-//! `log` reads the strings that clients have added with `append`. A long result is split into *pages*, which the client
-//! requests one by one. An `Answer` is one line of a response.
+//! `log` reads the strings that clients have added with `append`.
 
 use std::iter;
 use std::time::Duration;
@@ -15,7 +14,8 @@ use crate::wire::client::{
 };
 use crate::wire::status::MISSING_ENTRY;
 
-/// The lines of a response. They are generated lazily, because a fully encoded page would use several times the memory.
+/// The lines of a response, one `Answer` each. They are generated lazily, because a fully encoded response would use
+/// several times the memory.
 pub type Lines = Box<dyn Iterator<Item = Answer> + Send>;
 
 /// The fields of [`NodeStatus`] that the process measures itself, since neither the algorithm nor the store has them.
@@ -98,15 +98,17 @@ fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
     reasons
 }
 
-/// Returns the response to `session`: the ID of a new session, under which a client numbers its writes so that retries
-/// are detected. The ID has two parts: `born`, a log index that precedes all writes of the session, and a random number
-/// (`nonce`) that makes the ID unique.
+/// Returns the response to `session`: the id of a new session, under which a client numbers its writes so that retries
+/// are detected. `nonce` is a random number that makes the id unique.
 pub fn session(last_applied: Index, nonce: u64) -> Answer {
+    // `born` is a log index that precedes all writes of the session.
     Answer::Session(ClientId { born: last_applied, nonce })
 }
 
-/// Returns one page for `log`, `get` or `keys`: a line for each item, and a last line that says where the next page
-/// starts. `since_contact` is the time since the last contact with a leader or, on a leader, with a majority.
+/// Answers `log`, `get` or `keys`. A long result is split into *pages*, which the client requests one by one. A page
+/// has a line for each item, and a last line that says where the next page starts.
+///
+/// `since_contact` is the time since the last contact with a leader or, on a leader, with a majority.
 pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -> Lines {
     // Tells the client how up to date the result is.
     let seen = Freshness { applied: store.last_applied(), heard: since_contact };
