@@ -9,8 +9,7 @@
 //! ```
 //!
 //! The first line has the entry, as `index@term`, and the checksum of the log up to that entry. The second line has the
-//! checksum of the first line. Each write overwrites the start of the file without truncating it, so the end of an
-//! earlier, longer text may follow. Versions up to 0.7.0 read and overwrite only the first line.
+//! checksum of the first line.
 //!
 //! The file is written after the log is synced, and is never synced itself. After a crash it may therefore lag behind
 //! the log, but is never ahead of it.
@@ -21,7 +20,7 @@ use std::path::{Path, PathBuf};
 
 use super::directory::DataDir;
 use super::error::{DiskError, IoContext};
-use super::log_text::{LogEnd, checksum_up_to};
+use super::log_text::{LogEnd, has_entry_and_checksum};
 use super::ownership::{CheckError, FileId};
 use crate::text::checksum::crc32;
 use crate::text::{Tokens, find};
@@ -55,8 +54,9 @@ impl CommitFile {
     }
 
     fn open(&self) -> Result<OpenFile, DiskError> {
-        // Fail at once if the directory is inaccessible. `DataDir::open` would wait for it, and so block the node.
-        self.dir.check().map_err(CheckError::into_inner)?;
+        // If the directory is inaccessible, `dir.open` keeps retrying for seconds, which would block the node. So check
+        // the directory first, and fail at once.
+        self.dir.check().map_err(CheckError::into_disk_error)?;
 
         let file = self.dir.open(&self.path, File::options().create(true).truncate(false), "open the file")?;
         let id = FileId::of(&file, &self.path)?;
@@ -71,6 +71,7 @@ impl CommitFile {
             None => self.open()?,
         };
 
+        // The file is not truncated, so the end of an earlier, longer text may remain after this one.
         let text = encode(committed);
         open_file.file.rewind().context("write the file", &self.path)?;
         open_file.file.write_all(text.as_bytes()).context("write the file", &self.path)?;
@@ -79,7 +80,8 @@ impl CommitFile {
         Ok(())
     }
 
-    /// Closes the file if it was deleted or replaced, so that the next write reaches its path.
+    /// Closes the file if it was deleted or replaced, so that the next write opens its path again. Writes to the old
+    /// handle would still succeed, but a restart would not find them.
     pub(super) fn close_if_lost(&mut self) {
         let Some(open_file) = &self.open_file else { return };
         if let Err(CheckError::Lost(_)) = open_file.id.check(&self.path) {
@@ -88,17 +90,39 @@ impl CommitFile {
     }
 }
 
-/// Returns the saved commit if it can be trusted, and a message for the operator if the file is damaged or unreadable.
-pub(super) fn read(dir: &Path, log: &Persistent) -> (Option<LogEnd>, Option<String>) {
+/// The result of reading the file.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct ReadOutcome {
+    /// The saved commit, if there is one that can be trusted.
+    pub(crate) commit: Option<LogEnd>,
+    /// What is wrong with the file, if anything.
+    problem: Option<String>,
+}
+
+impl ReadOutcome {
+    fn trusted(commit: LogEnd) -> ReadOutcome {
+        ReadOutcome { commit: Some(commit), problem: None }
+    }
+
+    fn ignored(reason: &str) -> ReadOutcome {
+        ReadOutcome { commit: None, problem: Some(format!("ignored: {reason}")) }
+    }
+}
+
+/// Returns the saved commit if it can be trusted. If the file is damaged or unreadable, adds a message for the operator
+/// to `notes`.
+pub(super) fn read(dir: &Path, log: &Persistent, notes: &mut Vec<String>) -> Option<LogEnd> {
     let path = dir.join(FILE_NAME);
-    let (saved, problem) = match read_bytes(&path) {
+    let outcome = match read_bytes(&path) {
         Ok(bytes) => decode(&bytes, log),
-        Err(error) if error.kind() == ErrorKind::NotFound => (None, None),
-        Err(error) => (None, Some(format!("ignored: cannot read it: {error}"))),
+        Err(error) if error.kind() == ErrorKind::NotFound => return None,
+        Err(error) => ReadOutcome::ignored(&format!("cannot read it: {error}")),
     };
 
-    let note = problem.map(|problem| format!("{}: {problem}", path.display()));
-    (saved, note)
+    if let Some(problem) = outcome.problem {
+        notes.push(format!("{}: {problem}", path.display()));
+    }
+    outcome.commit
 }
 
 fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
@@ -132,35 +156,27 @@ pub(crate) fn encode(end: LogEnd) -> String {
     format!("{line}\ncrc={crc:08x}\n")
 }
 
-/// Parses the contents of the file. Returns the saved commit if it can be trusted, and a description of any damage.
-pub(crate) fn decode(bytes: &[u8], log: &Persistent) -> (Option<LogEnd>, Option<String>) {
+/// Parses the contents of the file.
+pub(crate) fn decode(bytes: &[u8], log: &Persistent) -> ReadOutcome {
     if bytes.is_empty() {
-        return (None, None);
+        return ReadOutcome::default();
     }
     let Some((saved, rest)) = split_first_line(bytes) else {
-        return (None, Some("ignored: the file is damaged".to_owned()));
+        return ReadOutcome::ignored("the file is damaged");
     };
 
-    // A file from version 0.7.0 has no `crc=` line, and is trusted. Its `rest` is empty, or left over from a longer
-    // first line: writing `5@2 8f912eb4` over `1234@2 8f912eb4` leaves `b4`. Only these characters can occur in it.
-    let has_no_crc_line = rest.iter().all(|byte| byte.is_ascii_hexdigit() || b"@ \n".contains(byte));
-    if has_no_crc_line {
-        return (Some(saved), None);
-    }
-
     let is_intact = bytes.starts_with(encode(saved).as_bytes());
-    if is_intact {
-        return (Some(saved), None);
+    if is_intact || is_old_format_without_crc(rest) {
+        return ReadOutcome::trusted(saved);
     }
 
-    // The `crc=` line does not match. Either the file is damaged, or version 0.7.0 has overwritten only the first line.
-    // Trust the entry only if the log contains it. Otherwise the node could wait for an entry that never existed.
-    let is_in_log = log.has(saved.last) && checksum_up_to(log, None, saved.last) == saved.sum;
-    if is_in_log {
+    // The `crc=` line does not match. Either the file is damaged, or an old release has overwritten only the first
+    // line. Trust the entry only if the log contains it. Otherwise the node could wait for an entry that never existed.
+    if has_entry_and_checksum(log, saved) {
         let problem = format!("wrong checksum, but the log confirms entry {}", saved.last);
-        (Some(saved), Some(problem))
+        ReadOutcome { commit: Some(saved), problem: Some(problem) }
     } else {
-        (None, Some("ignored: wrong checksum".to_owned()))
+        ReadOutcome::ignored("wrong checksum")
     }
 }
 
@@ -178,6 +194,15 @@ fn split_first_line(bytes: &[u8]) -> Option<(LogEnd, &[u8])> {
     Some((LogEnd { last, sum }, rest))
 }
 
+/// Versions up to 0.7.0 read and write only the first line. In their files, the `rest` after it is empty, or left over
+/// from a longer first line: writing `5@2 8f912eb4` over `1234@2 8f912eb4` leaves `b4`.
+///
+/// A search for `crc=` would not do, because a file with damage in that word would then pass as an old one.
+fn is_old_format_without_crc(rest: &[u8]) -> bool {
+    let can_be_in_first_line = |byte: &u8| byte.is_ascii_hexdigit() || b"@ \n".contains(byte);
+    rest.iter().all(can_be_in_first_line)
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -192,7 +217,9 @@ mod tests {
     }
 
     fn read_without_log(dir: &TempDir) -> (Option<LogEnd>, Option<String>) {
-        read(&dir.0, &Persistent::default())
+        let mut notes = Vec::new();
+        let commit = read(&dir.0, &Persistent::default(), &mut notes);
+        (commit, notes.pop())
     }
 
     #[test]
@@ -221,7 +248,7 @@ mod tests {
                 let mut bytes = text.clone().into_bytes();
                 bytes[first / 8] ^= 1 << (first % 8);
                 bytes[second / 8] ^= u8::from(first != second) << (second % 8);
-                let (actual, problem) = decode(&bytes, &history.0);
+                let ReadOutcome { commit: actual, problem } = decode(&bytes, &history.0);
                 let is_line_intact = first / 8 > text.find('\n').unwrap();
                 assert_eq!(actual, is_line_intact.then_some(saved), "bits {first} and {second}");
                 assert!(problem.is_some() || is_line_intact && first != second, "bits {first} and {second}");
@@ -232,7 +259,7 @@ mod tests {
     #[test]
     fn file_without_checksum_counts_even_if_the_log_lacks_its_entry() {
         for text in ["5@2 8f912eb4\n", "5@2 8f912eb4\neb4\n"] {
-            assert_eq!(decode(text.as_bytes(), &Persistent::default()), (Some(end(5, 2)), None));
+            assert_eq!(decode(text.as_bytes(), &Persistent::default()), ReadOutcome::trusted(end(5, 2)));
         }
     }
 

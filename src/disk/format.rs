@@ -19,12 +19,12 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use super::directory::{self, DataDir, Files, snapshot_name};
+use super::directory::{self, DataDir, Listing, snapshot_name};
 use super::error::{DiskError, IoContext, corrupt};
 use super::log_line::{self, RecordPosition};
 use super::log_text::{self, wal_name};
 use super::record::{self, Owner};
-use super::recover::Recovery;
+use super::recover::Replay;
 use crate::store::snapshot;
 use crate::text::checksum::crc32;
 use crate::text::{TextError, Tokens, shorten};
@@ -84,14 +84,14 @@ struct ConvertedFile {
 /// file. If a write fails, some files may already be replaced, and the next startup converts the rest.
 pub(super) fn upgrade(
     dir: &DataDir,
-    files: &Files,
+    listing: &Listing,
     check_owner: impl Fn(&Owner) -> Result<(), DiskError>,
 ) -> Result<bool, DiskError> {
     let mut converted_files = Vec::new();
 
     // Convert and validate the newest snapshot.
     let mut snapshot = None;
-    if let Some(&number) = files.snapshots.iter().max() {
+    if let Some(&number) = listing.snapshots.iter().max() {
         let path = dir.join(snapshot_name(number));
         let original = fs::read(&path).context("read the snapshot", &path)?;
 
@@ -105,25 +105,26 @@ pub(super) fn upgrade(
         }
     }
 
-    // Convert the log files, and validate them by running a recovery.
-    let mut recovery = Recovery::new(snapshot, files.wals.clone()).map_err(|error| corrupt(dir, &error))?;
-    for number in recovery.files() {
+    // Convert the log files, and validate them by replaying them.
+    let mut replay = Replay::new(snapshot, listing.wals.clone()).map_err(|error| corrupt(dir, &error))?;
+    for number in replay.wal_numbers() {
         // In a new directory, `wal.1` does not exist yet.
-        if !files.wals.contains(&number) {
+        if !listing.wals.contains(&number) {
             continue;
         }
 
         let path = dir.join(wal_name(number));
+        // The node pads a file with NULs, to reserve room for later writes.
         let with_trailing_nuls = directory::read_log(&path)?;
         let original = log_text::trim_trailing_nuls(&with_trailing_nuls);
         if let Some(owner) = log_text::owner(original) {
             check_owner(&owner)?;
         }
 
-        let identity_so_far = recovery.recovered.log.persistent.identity.clone();
+        let identity_so_far = replay.result.log.persistent.identity.clone();
         let converted = upgrade_log(original, identity_so_far);
         let current_text = converted.as_deref().unwrap_or(original);
-        recovery.read(number, current_text).map_err(|error| corrupt(dir, &error))?;
+        replay.read(number, current_text).map_err(|error| corrupt(dir, &error))?;
 
         if let Some(bytes) = converted {
             converted_files.push(ConvertedFile { path, bytes });

@@ -49,13 +49,13 @@ pub(super) fn scan_file(
 
     while scanner.offset < bytes.len() {
         if let Err(error) = scanner.scan_line() {
-            return scanner.classify_error(error);
+            return scanner.accept_if_torn_write(error);
         }
     }
 
     if let Some(partial) = &scanner.partial_batch {
         let reason = format!("the log ends after record {} of {}", partial.records.len(), partial.count);
-        return scanner.classify_error(LineError::Damaged(reason));
+        return scanner.accept_if_torn_write(LineError::Damaged(reason));
     }
     Ok(scanner.scanned)
 }
@@ -276,8 +276,8 @@ impl Scanner<'_> {
         self.file > FIRST_FILE && batch == OPENING_BATCH
     }
 
-    /// Classifies an invalid line. Returns `Ok` for a torn write, and `Err` for corruption.
-    fn classify_error(self, error: LineError) -> Result<Scanned, Corruption> {
+    /// Ends the scan at an invalid line. Succeeds if the line is part of a torn write, and fails otherwise.
+    fn accept_if_torn_write(self, error: LineError) -> Result<Scanned, Corruption> {
         let what = match error {
             LineError::Damaged(what) => what,
             LineError::Misplaced(what) => return Err(self.problem_here(what)),

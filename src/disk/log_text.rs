@@ -167,6 +167,11 @@ pub(super) fn checksum_up_to(log: &Persistent, checkpoint: Option<LogEnd>, id: E
     log.entries[start..end].iter().fold(known.sum, chain_entry)
 }
 
+/// Returns whether `log` has the entry `end.last`, and the same checksum up to it.
+pub(super) fn has_entry_and_checksum(log: &Persistent, end: LogEnd) -> bool {
+    log.has(end.last) && checksum_up_to(log, None, end.last) == end.sum
+}
+
 /// Returns the owner in the header of a log file, or `None` if the header is invalid.
 pub(super) fn owner(bytes: &[u8]) -> Option<Owner> {
     let newline = find(bytes, b'\n')?;

@@ -74,7 +74,7 @@ impl CheckError {
         CheckError::Inconclusive(DiskError::new(path, message, help))
     }
 
-    pub(super) fn into_inner(self) -> DiskError {
+    pub(super) fn into_disk_error(self) -> DiskError {
         match self {
             CheckError::Lost(error) | CheckError::Inconclusive(error) => error,
         }

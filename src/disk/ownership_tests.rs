@@ -47,7 +47,8 @@ fn moved_or_replaced_file_fails_the_check() {
 /// A replaced lock may be the first file of a backup that is being copied over the directory.
 #[test]
 fn restart_is_advised_only_for_a_deleted_lock() {
-    let advises_restart = |wal: &mut Wal| wal.check_files().unwrap_err().into_inner().help.contains("start the node");
+    let advises_restart =
+        |wal: &mut Wal| wal.check_files().unwrap_err().into_disk_error().help.contains("start the node");
     let dir = TempDir::new();
     let mut wal = sample_log(&dir).0;
     fs::remove_file(dir.0.join("lock")).unwrap();

@@ -1,13 +1,11 @@
 //! Rebuilds a node's persistent state from the contents of its log files. Performs no I/O: at startup, `open.rs` passes
-//! each file to a [`Recovery`], and then repairs the directory as the result says.
+//! each file to a [`Replay`], and then repairs the directory as the result says.
 //!
 //! The log files are `wal.1`, `wal.2` … The last one is the *active* file, which the node appends to. A snapshot
 //! `snapshot.N` replaces all files before `wal.N`.
 //!
 //! A *batch* is a group of records that is written and synced together. A *torn write* is a batch that a crash left
-//! incomplete. Batch 1 of a file is its header, which names its *owner*: the node and its data directory. In every
-//! file but `wal.1`, batch 2 is the *opening batch*. It names the *base*, the last entry that `snapshot.N` covers, and
-//! repeats the state that the snapshot lacks, such as the term, the vote and the later entries.
+//! incomplete.
 
 use std::ops::RangeInclusive;
 
@@ -17,7 +15,7 @@ use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, Scanned, wal_
 use super::record::Owner;
 use crate::types::SnapshotMeta;
 
-/// Describes a file that ends before its header or its opening batch.
+/// Describes a file that ends before the records that it must start with.
 const FIRST_RECORDS_MISSING: &str = "the first records are missing";
 
 /// The state recovered from all log files of a node.
@@ -39,9 +37,9 @@ pub struct Recovered {
 /// Replays the log files of a directory one at a time, so that only one needs to be in memory.
 ///
 /// The log consists of the newest snapshot, if any, and all log files from its number on. Only the last file may end in
-/// a torn write. If that file's opening batch is incomplete, or refers to a snapshot that was never installed, the file
-/// is discarded and the previous one becomes the active file.
-pub(super) struct Recovery {
+/// a torn write. If a crash has interrupted the creation of that file, it is discarded, and the previous one becomes
+/// the active file. The exception is `wal.1`, which is never discarded as incomplete.
+pub(super) struct Replay {
     /// The newest snapshot, if any. Its number is `first`.
     snapshot_meta: Option<SnapshotMeta>,
     /// The number of the first file to replay.
@@ -49,13 +47,13 @@ pub(super) struct Recovery {
     /// The number of the last file to replay.
     last: u64,
     /// The state recovered from the files read so far.
-    pub(super) recovered: Recovered,
+    pub(super) result: Recovered,
 }
 
-impl Recovery {
-    /// Starts a recovery from the number and the metadata of the newest snapshot, and the numbers of all log files.
+impl Replay {
+    /// Starts a replay from the number and the metadata of the newest snapshot, and the numbers of all log files.
     /// Fails if a file is missing.
-    pub(super) fn new(snapshot: Option<(u64, SnapshotMeta)>, mut numbers: Vec<u64>) -> Result<Recovery, Corruption> {
+    pub(super) fn new(snapshot: Option<(u64, SnapshotMeta)>, mut numbers: Vec<u64>) -> Result<Replay, Corruption> {
         let snapshot_number = snapshot.map(|(number, _)| number);
         let snapshot_meta = snapshot.map(|(_, meta)| meta);
         let first = snapshot_number.unwrap_or(FIRST_FILE);
@@ -70,28 +68,31 @@ impl Recovery {
 
         // A new directory has no log file yet.
         let last = needed.last().copied().unwrap_or(FIRST_FILE);
-        let recovered = Recovered { snapshot: snapshot_number, discard: replaced, ..Recovered::default() };
-        Ok(Recovery { snapshot_meta, first, last, recovered })
+        let result = Recovered { snapshot: snapshot_number, discard: replaced, ..Recovered::default() };
+        Ok(Replay { snapshot_meta, first, last, result })
     }
 
-    /// Returns the numbers of the files to pass to [`Recovery::read`], in order.
-    pub(super) fn files(&self) -> RangeInclusive<u64> {
+    /// Returns the numbers of the files to pass to [`Replay::read`], in order.
+    pub(super) fn wal_numbers(&self) -> RangeInclusive<u64> {
         self.first..=self.last
     }
 
     /// Replays the contents of the next log file.
     pub(super) fn read(&mut self, number: u64, bytes: &[u8]) -> Result<(), Corruption> {
+        // The node pads a file with NULs, to reserve room for later writes.
         let bytes = log_text::trim_trailing_nuls(bytes);
+
+        // Every file but `wal.1` continues the log after some entry, its *base*.
         let base_source = match self.snapshot_meta {
             Some(meta) if number == self.first => BaseSource::Snapshot(meta),
-            _ => BaseSource::EarlierFiles { previous_base: self.recovered.log.base },
+            _ => BaseSource::EarlierFiles { previous_base: self.result.log.base },
         };
-        let prior_state = std::mem::take(&mut self.recovered.log.persistent);
+        let prior_state = std::mem::take(&mut self.result.log.persistent);
         let scanned = scan_file(number, bytes, prior_state, base_source)?;
 
-        // A crash can leave a new file incomplete in two ways: its opening batch is not fully written, or the leader's
-        // snapshot that the file continues was not installed yet.
+        // A crash may have come before the installation of the leader's snapshot that the file continues.
         let is_snapshot_missing = scanned.unfounded;
+        // After its header, every file but `wal.1` has an *opening batch*, with the state that the snapshot lacks.
         let is_opening_batch_missing = number > FIRST_FILE && scanned.last_batch < OPENING_BATCH;
         let is_incomplete = is_opening_batch_missing || is_snapshot_missing;
 
@@ -118,9 +119,9 @@ impl Recovery {
         Ok(())
     }
 
-    /// Fails if the file `number` has another owner than the previous file.
+    /// Fails if the file `number` has another owner (a node and its data directory) than the previous file.
     fn check_same_owner(&self, number: u64, owner: Option<Owner>) -> Result<(), Corruption> {
-        let Some(expected) = self.recovered.log.owner else { return Ok(()) };
+        let Some(expected) = self.result.log.owner else { return Ok(()) };
         let Some(actual) = owner else { return Ok(()) };
 
         if actual != expected {
@@ -140,24 +141,24 @@ impl Recovery {
         } else {
             FIRST_RECORDS_MISSING.to_owned()
         };
-        self.recovered.torn = Some(format!("wal.{number}: removed an incomplete file ({cause})"));
-        self.recovered.discard.push(number);
+        self.result.torn = Some(format!("wal.{number}: removed an incomplete file ({cause})"));
+        self.result.discard.push(number);
 
         // The scan has applied no record of this file, so this is still the state from the earlier files.
-        self.recovered.log.persistent = scanned.persistent;
+        self.result.log.persistent = scanned.persistent;
     }
 
     /// Makes a file the active one. It may end in a torn write.
     fn accept_file(&mut self, number: u64, mut scanned: Scanned, file_len: usize) {
         let torn_write = scanned.torn.take();
-        self.recovered.torn = torn_write.map(|error| {
+        self.result.torn = torn_write.map(|error| {
             let batch = scanned.last_batch + 1;
             let removed_len = file_len - scanned.valid_len;
             format!("wal.{number}: batch {batch} is incomplete ({error}): removed the last {removed_len} bytes")
         });
 
-        self.recovered.log = scanned;
-        self.recovered.active = number;
+        self.result.log = scanned;
+        self.result.active = number;
     }
 }
 

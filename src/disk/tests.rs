@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::log_scan::{BaseSource, scan_file};
 use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_header, trim_trailing_nuls};
-use super::recover::{Recovered, Recovery};
+use super::recover::{Recovered, Replay};
 use super::wal::write_at;
 use super::{DiskError, Opened, Owner, open};
 use crate::test_util::{assert_linear_time, cpu_time};
@@ -95,12 +95,12 @@ pub(super) fn scan(bytes: &[u8]) -> Result<Scanned, Corruption> {
 pub fn recover(snapshots: &[(u64, SnapshotMeta)], logs: &[(u64, &[u8])]) -> Result<Recovered, Corruption> {
     let snapshot = snapshots.iter().copied().max_by_key(|(number, _)| *number);
     let numbers = logs.iter().map(|(number, _)| *number).collect();
-    let mut recovery = Recovery::new(snapshot, numbers)?;
-    for number in recovery.files() {
+    let mut replay = Replay::new(snapshot, numbers)?;
+    for number in replay.wal_numbers() {
         let bytes = logs.iter().find(|(n, _)| *n == number).map_or(&[][..], |(_, bytes)| bytes);
-        recovery.read(number, bytes)?;
+        replay.read(number, bytes)?;
     }
-    Ok(recovery.recovered)
+    Ok(replay.result)
 }
 
 /// Encodes a log file. Also returns the end offset of each batch, starting with the header.

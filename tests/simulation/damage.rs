@@ -80,7 +80,7 @@ impl SimDisk {
             Some(Mutant::IgnoresCommittedCrc) => bytes.truncate(bytes.iter().position(|byte| *byte == b'\n')? + 1),
             _ => {}
         }
-        self.saved_commit = committed::decode(&bytes, log).0;
+        self.saved_commit = committed::decode(&bytes, log).commit;
         self.saved_commit
     }
 }
