@@ -78,7 +78,8 @@ impl Store {
         let Some(index) = self.strings.index_at(end) else { return end };
 
         let entry_start = self.strings.position_of(index);
-        if entry_start == start { self.strings.position_of(index + 1) } else { entry_start }
+        let would_be_empty = entry_start == start;
+        if would_be_empty { self.strings.position_of(index + 1) } else { entry_start }
     }
 
     /// Returns a page of the list of `key`, starting at the one-based position `from`, or `None` if the key does not

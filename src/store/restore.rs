@@ -3,10 +3,6 @@
 //!
 //! Every item is validated, and rejected with a message if no sequence of entries could have produced it. The limits on
 //! the number of keys and on total memory are not checked, because data from old releases may exceed them.
-//!
-//! The *string log* is the list under [`LOG_KEY`], which holds the strings of `append` requests. A *disk* is a node's
-//! data directory, identified by a random id. A *session* holds a client's recent results (`answers`), so that a retry
-//! is not applied twice. Beyond `MAX_SESSIONS` sessions, the store *evicts* (drops) the least recently used one.
 
 use std::sync::Arc;
 
@@ -17,8 +13,8 @@ use crate::types::{
     NodeId, VALUE_BYTES,
 };
 
-/// A builder for a [`Store`]. Items must be added in snapshot order: the cluster id, the disks, the strings of the
-/// string log, each key followed by its values, and the sessions.
+/// A builder for a [`Store`]. Items must be added in snapshot order: the order of the methods below, with each key
+/// followed by its values.
 #[derive(Debug)]
 pub struct Restore {
     /// The last entry that the snapshot covers.
@@ -31,8 +27,8 @@ pub struct Restore {
 }
 
 impl Restore {
-    /// Starts with an empty store whose last applied entry is `last`. All sessions last used at or before the index
-    /// `evicted_through` have been evicted.
+    /// Starts with an empty store whose last applied entry is `last`. All client sessions last used at or before the
+    /// index `evicted_through` have been *evicted*: dropped to make room for others.
     pub fn new(last: EntryId, evicted_through: Index) -> Result<Restore, String> {
         if evicted_through > last.index {
             return Err(format!("sessions used at {evicted_through} are evicted, but the last entry is {last}"));
@@ -48,10 +44,10 @@ impl Restore {
         self.store.identity.cluster = Some(cluster);
     }
 
-    /// Sets the disk that `node` must use. If it replaces a lost disk, `disk.since` is the entry that readmitted the
-    /// node. Otherwise `disk.since` is zero.
+    /// Sets the data directory (the *disk*) that `node` must use.
     pub fn disk(&mut self, node: NodeId, disk: Disk) -> Result<(), String> {
-        if disk.since != EntryId::ZERO {
+        // If the disk replaces a lost one, `since` is the entry that readmitted the node.
+        if disk.was_readmitted() {
             self.check_covered(disk.since)?;
         }
 
@@ -66,7 +62,7 @@ impl Restore {
         Ok(())
     }
 
-    /// Adds the next string of the string log.
+    /// Adds the next string of the list under [`LOG_KEY`], which holds the strings of `append` requests.
     pub fn string(&mut self, id: EntryId, text: Arc<str>) -> Result<(), String> {
         self.check_covered(id)?;
 
@@ -133,7 +129,7 @@ impl Restore {
         Ok(())
     }
 
-    /// Adds the next session.
+    /// Adds the next session. It holds a client's recent results (`answers`), so that a retry is not applied twice.
     pub fn session(&mut self, client: ClientId, state: SessionState) -> Result<(), String> {
         let sessions = &mut self.store.sessions;
         let previous_client = sessions.states.keys().next_back();

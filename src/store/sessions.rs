@@ -16,8 +16,12 @@
 //! store keeps only [`MAX_SESSIONS`] sessions, and *evicts* (drops) the least recently used one. A request number 1
 //! from an unknown session could therefore be new, or a retry from an evicted session, which must not be applied again.
 //!
-//! Two log indexes tell these cases apart. A session id contains `born`, an index that was committed before the
-//! session's first request. The store tracks `evicted_through`, the highest index at which an evicted session was used.
+//! Two log indexes tell these cases apart:
+//!
+//! - `born` is part of the session id. Before its first write, a client asks a node for a new id, and the node sets
+//!   `born` to its last applied index.
+//! - `evicted_through` is the highest index at which an evicted session was used.
+//!
 //! Suppose that `evicted_through` is 50, and a request from an unknown session arrives:
 //!
 //! - With `born` = 50 or more, all entries of the session come after index 50. It cannot have been evicted, so it is
@@ -35,10 +39,10 @@ use crate::types::{ClientId, EntryId, Index, Session};
 pub struct SessionState {
     /// The sequence number of the last request that was applied, or rejected by a size limit.
     pub last_seq: u64,
-    /// The cached results, also called answers: for each recent request, the id of the entry that handled it. Oldest
-    /// first, and at most [`SESSION_ANSWERS`].
+    /// The entries that handled the most recent requests, oldest first, and at most [`SESSION_ANSWERS`]. They serve as
+    /// the cached results, because the answer to a write is the id of its entry.
     pub answers: VecDeque<EntryId>,
-    /// The indexes of the entries in `answers` that were rejected because the key's list or the store was full.
+    /// The indexes of those entries in `answers` whose result was [`Applied::Full`]: a size limit rejected the write.
     pub full: BTreeSet<Index>,
     /// The index of the last entry that used the session.
     pub last_used: Index,
@@ -57,7 +61,7 @@ impl SessionState {
         }
     }
 
-    /// Caches the result of entry `id`. If the cache is full, it replaces the oldest result.
+    /// Caches the result of entry `id`, if necessary in place of the oldest one.
     fn cache_result(&mut self, id: EntryId, result: Applied) {
         if self.answers.len() == SESSION_ANSWERS {
             self.forget_oldest_result();
@@ -136,6 +140,12 @@ impl Sessions {
     /// Records that entry `id` handled the session's next request, with `result`. Evicts the least recently used
     /// session if there are too many.
     pub(super) fn record(&mut self, id: EntryId, session: Session, result: Applied) {
+        // `check` has already marked a known session as used.
+        let is_new_session = !self.states.contains_key(&session.client);
+        if is_new_session {
+            self.by_last_used.insert(id.index, session.client);
+        }
+
         let state = self.states.entry(session.client).or_insert_with(|| SessionState {
             last_seq: 0,
             answers: VecDeque::new(),
@@ -144,7 +154,6 @@ impl Sessions {
         });
         state.last_seq = session.seq;
         state.cache_result(id, result);
-        self.by_last_used.insert(id.index, session.client);
 
         if self.states.len() > MAX_SESSIONS {
             self.evict_least_recently_used();

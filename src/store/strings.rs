@@ -12,6 +12,9 @@ use crate::types::{EntryId, Index};
 /// share. An append after a clone then copies at most the last chunk.
 const CHUNK_LEN: usize = 1024;
 
+/// The most strings that [`LogStrings::starts_with`] compares, so that it stays fast for a long list.
+const MAX_COMPARED_STRINGS: usize = 1024;
+
 /// A string, and the id of the entry that added it.
 type Item = (EntryId, Arc<str>);
 
@@ -72,11 +75,12 @@ impl LogStrings {
         self.iter_from(0)
     }
 
-    /// Returns whether `earlier` is a prefix of this list. Compares only the last `CHUNK_LEN` strings of `earlier`.
-    /// That is enough, because each string carries its entry id. If two Raft logs have an entry with the same id, all
-    /// their earlier entries are the same too (the Log Matching Property, §5.3).
+    /// Returns whether `earlier` is a prefix of this list, judging only by the last strings of `earlier`.
+    ///
+    /// Normally one string would be enough, because it carries its entry id (the Log Matching Property, §5.3). But a
+    /// cluster that was restored from old backups can use an id a second time, so more are compared.
     pub(super) fn starts_with(&self, earlier: &LogStrings) -> bool {
-        let count = earlier.len().min(CHUNK_LEN);
+        let count = earlier.len().min(MAX_COMPARED_STRINGS);
         let start = earlier.len() - count;
 
         let own_strings = self.iter_from(start).take(count);
@@ -91,16 +95,19 @@ impl LogStrings {
 
     /// Returns the position of the first string whose entry index is at least `index`, or the length if there is none.
     pub fn position_of(&self, index: Index) -> usize {
-        let is_before = |(id, _): &Item| id.index < index;
-
         // Two binary searches: first for the chunk, and then within it. `partition_point` returns the number of
         // leading elements for which the condition holds.
-        let chunks_before = self.chunks.partition_point(|chunk| chunk.last().is_some_and(is_before));
+        let chunks_before = self.chunks.partition_point(|chunk| ends_before(chunk, index));
         let Some(chunk) = self.chunks.get(chunks_before) else { return self.len() };
-        let offset_in_chunk = chunk.partition_point(is_before);
+        let offset_in_chunk = chunk.partition_point(|(id, _)| id.index < index);
 
         chunks_before * CHUNK_LEN + offset_in_chunk
     }
+}
+
+/// Returns whether the last string of `chunk` comes from an entry before `index`.
+fn ends_before(chunk: &[Item], index: Index) -> bool {
+    chunk.last().is_some_and(|(id, _)| id.index < index)
 }
 
 #[cfg(test)]
