@@ -54,11 +54,11 @@ pub(super) fn push_owner(out: &mut String, owner: &Owner) {
 // and `take_fields` parses it. For example, the second row says that `Record::Vote` is written as `vote`, then `term=`
 // with the field `term`, then `for=` with the field `voted_for`. A field with the prefix "" has no label.
 line_codec! { Record:
-    "entry" Entry(entry) = ["" entry];
-    "vote" Vote { term, voted_for } = ["term=" term "for=" voted_for];
-    "truncate" Truncate { from } = ["from=" from];
-    "identity" Identity(identity) = ["" identity];
-    "base" Base { id, sum } = ["" id "sum=" sum];
+    "entry" Entry(entry) = ["" => entry];
+    "vote" Vote { term, voted_for } = ["term=" => term, "for=" => voted_for];
+    "truncate" Truncate { from } = ["from=" => from];
+    "identity" Identity(identity) = ["" => identity];
+    "base" Base { id, sum } = ["" => id, "sum=" => sum];
 }
 
 /// Appends the text of `record`.

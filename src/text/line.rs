@@ -1,14 +1,12 @@
 //! The `line_codec!` macro, which generates an enum's encoder and parser from a table. The table has one row per kind
-//! of line. These two rows describe the lines `truncate from=5` and `ok watching node_1 past=5`:
+//! of line. This row describes the line `vote term=3 for=node_2`:
 //!
 //! ```text
-//! "truncate" Truncate { from } = ["from=" from];
-//! "ok watching" Watching { node, past } = ["" node PAST past];
+//! "vote" Vote { term, voted_for } = ["term=" => term, "for=" => voted_for];
 //! ```
 //!
-//! A row starts with the line's keywords, followed by the enum variant. The brackets list the fields, each preceded by
-//! its label in the line (`""` for none). A field is encoded according to its type. To override that, replace the label
-//! with a constant of type [`FieldCodec`]. `PAST` above is such a constant.
+//! A row starts with the line's keywords, followed by the enum variant. The brackets list the rest of the line, as
+//! `format => field`.
 //!
 //! Here, to *push* is to append to the output, and to *take* is to parse from [`Tokens`], a cursor in the input line.
 
@@ -19,29 +17,28 @@ use super::value::Word;
 
 /// A type that has the same encoding in every kind of line.
 pub trait Field: Sized {
-    /// Appends a space, `name`, and the value.
-    fn push_field(&self, name: &str, out: &mut String);
-    /// Consumes and parses the field with the label `name`.
-    fn take_field(tokens: &mut Tokens, name: &str) -> Result<Self, TextError>;
+    /// Appends a space, `label`, and the value.
+    fn push_field(&self, label: &str, out: &mut String);
+    /// Parses the field with this label.
+    fn take_field(tokens: &mut Tokens, label: &str) -> Result<Self, TextError>;
 }
 
 /// A [`Word`] is a value that is written without spaces, such as a number. As a field, it looks like ` term=5`.
 impl<T: Word> Field for T {
-    fn push_field(&self, name: &str, out: &mut String) {
+    fn push_field(&self, label: &str, out: &mut String) {
         out.push(' ');
-        out.push_str(name);
+        out.push_str(label);
         self.push_value(out);
     }
 
-    fn take_field(tokens: &mut Tokens, name: &str) -> Result<T, TextError> {
-        // If the fields may be in any order, as in a response to a client, search them for the label. Otherwise, or if
-        // there is no label to search for, the field must come next.
-        let has_label = !name.is_empty();
-        if has_label && let Some(unordered) = tokens.unordered_fields() {
-            return Fields::new(&unordered).read(name);
+    fn take_field(tokens: &mut Tokens, label: &str) -> Result<T, TextError> {
+        match tokens.unordered_fields() {
+            // The parser of a response to a client has called `tokens.allow_any_field_order()`. Search the fields for
+            // the label, and consume nothing.
+            Some(fields) if !label.is_empty() => Fields::new(&fields).read(label),
+            // The field must come next, and is consumed.
+            _ => tokens.field(label),
         }
-
-        tokens.field(name)
     }
 }
 
@@ -53,16 +50,150 @@ pub struct FieldCodec<T> {
     pub take: fn(&mut Tokens) -> Result<T, TextError>,
 }
 
-/// Generates the encoder and the parser of an enum from a table. If two rows start with the same word, the one with
-/// more keywords must come first. A variant may have several rows, distinguished by field patterns or an `if` guard.
+/// What a row may have on the left of `=>`, for a field of type `T`: either a label or a [`FieldCodec`].
+pub(crate) trait Format<T> {
+    fn push(self, value: &T, out: &mut String);
+    fn take(self, tokens: &mut Tokens) -> Result<T, TextError>;
+}
+
+/// A label, as in `"term=" => term`, or `""` for none. The field's type determines how the value is written.
+impl<T: Field> Format<T> for &str {
+    #[inline]
+    fn push(self, value: &T, out: &mut String) {
+        value.push_field(self, out);
+    }
+
+    #[inline]
+    fn take(self, tokens: &mut Tokens) -> Result<T, TextError> {
+        T::take_field(tokens, self)
+    }
+}
+
+/// A constant with a custom codec, as in `KEY => key`.
+impl<T> Format<T> for FieldCodec<T> {
+    #[inline]
+    fn push(self, value: &T, out: &mut String) {
+        (self.push)(value, out);
+    }
+
+    #[inline]
+    fn take(self, tokens: &mut Tokens) -> Result<T, TextError> {
+        (self.take)(tokens)
+    }
+}
+
+/// Chooses the row that parses a line. The rows are tried from top to bottom.
 ///
-/// In the body of the macro, `$( … )+` repeats for each row, and `$( … )*` for each field of that row.
+/// Several rows may match the start of a line. The sender most likely meant the one that gets furthest, even if that
+/// row fails. Take the line `no-op node_1=oops`. The row with disk ids fails after it has consumed `node_1=oops`. The
+/// row for a bare `no-op` succeeds, but stops before that word. So the result is the error about `oops`.
+pub(crate) struct RowChooser<'a, 'line> {
+    first_word: &'a str,
+    /// The line after `first_word`.
+    tokens: &'a mut Tokens<'line>,
+    /// Of the rows that have failed so far, the one that got furthest.
+    best_failure: Option<Failure>,
+}
+
+struct Failure {
+    error: TextError,
+    /// The number of bytes that the row left unparsed.
+    unparsed: usize,
+}
+
+impl<'a, 'line> RowChooser<'a, 'line> {
+    pub(crate) fn new(first_word: &'a str, tokens: &'a mut Tokens<'line>) -> Self {
+        RowChooser { first_word, tokens, best_failure: None }
+    }
+
+    /// Tries one row. If it is chosen, consumes its input and returns its value. `None` means: try the next row.
+    #[inline]
+    pub(crate) fn try_row<T>(
+        &mut self,
+        keywords: &str,
+        parse_fields: impl FnOnce(&mut Tokens) -> Result<T, TextError>,
+    ) -> Option<T> {
+        // Skip the row unless the line starts with its keywords. `cursor` is a copy of `tokens`.
+        let mut cursor = self.tokens.after_words(self.first_word, keywords)?;
+        let result = parse_fields(&mut cursor);
+        let unparsed = cursor.peek_rest().len();
+
+        if let Some(best) = &self.best_failure {
+            let got_further = unparsed < best.unparsed;
+            // If two rows get equally far, a success beats a failure, and an earlier failure beats a later one.
+            let wins_tie = unparsed == best.unparsed && result.is_ok();
+            if !got_further && !wins_tie {
+                return None;
+            }
+        }
+
+        match result {
+            Ok(value) => {
+                *self.tokens = cursor;
+                Some(value)
+            }
+            Err(error) => {
+                self.best_failure = Some(Failure { error, unparsed });
+                None
+            }
+        }
+    }
+
+    /// Returns the error for a line for which no row was chosen. `rows` has the keywords of each row.
+    pub(crate) fn into_error(self, rows: &[&str]) -> TextError {
+        match self.best_failure {
+            Some(failure) => failure.error,
+            None => self.tokens.unknown(&first_words(rows), self.first_word),
+        }
+    }
+}
+
+/// Returns the words that a line may start with, given the keywords of each row. A row without keywords adds none.
+pub(crate) fn first_words<'a>(rows: &[&'a str]) -> Vec<&'a str> {
+    let mut words: Vec<&str> = rows.iter().filter_map(|keywords| keywords.split_whitespace().next()).collect();
+    words.dedup();
+    words
+}
+
+/// Generates the encoder and the parser of an enum from a table. For the enum `Record`, the row
+///
+/// ```text
+/// "truncate" Truncate { from } = ["from=" => from];
+/// ```
+///
+/// expands to one piece of code in each of three methods:
+///
+/// ```text
+/// // in `keywords`
+/// Record::Truncate { from } => "truncate",
+///
+/// // in `push_fields`
+/// Record::Truncate { from } => {
+///     Format::push("from=", from, out);
+/// }
+///
+/// // in `take_fields`
+/// let parse_fields = |cursor: &mut Tokens| {
+///     let from = Format::take("from=", cursor)?;
+///     Ok(Record::Truncate { from })
+/// };
+/// if let Some(value) = chooser.try_row("truncate", parse_fields) {
+///     return Ok(value);
+/// }
+/// ```
+///
+/// The order of the rows matters:
+///
+/// - `"watch past"` must come before `"watch"`, which would otherwise accept the start of the line `watch past`.
+/// - A variant may have several rows, such as `Keys { from: Some(from), local }` and `Keys { from: None, local }`. A
+///   row may also have a guard, such as `if (is_put(write))`. As in any `match`, the encoder uses the first that fits.
 macro_rules! line_codec {
     (
         $type:ident:
+        // `$( … )+` repeats for each row, `$( … )*` for each field, and `$( … )?` is optional.
         $(
-            // One row. `$contents`, such as `{ node, past }`, serves both to match the variant and to construct it.
-            $keywords:literal $variant:ident $contents:tt $(if $guard:tt)? = [$($label:tt $field:ident)*];
+            // `tt` matches a pair of brackets with all that is inside, such as `{ from }`.
+            $keywords:literal $variant:ident $contents:tt $(if ($guard:expr))? = [$($format:expr => $field:ident),*];
         )+
     ) => {
         #[allow(unused, reason = "not every table needs all of this")]
@@ -70,12 +201,9 @@ macro_rules! line_codec {
             /// The keywords of each row.
             const ROWS: &[&str] = &[$($keywords),+];
 
-            /// Returns the words that a line may start with. A row without keywords adds none.
+            /// Returns the words that a line may start with.
             pub fn kinds() -> Vec<&'static str> {
-                let first_words = $type::ROWS.iter().filter_map(|keywords| keywords.split(' ').next());
-                let mut kinds: Vec<&str> = first_words.filter(|word| !word.is_empty()).collect();
-                kinds.dedup();
-                kinds
+                $crate::text::line::first_words($type::ROWS)
             }
 
             /// Returns the keywords that start this value's line.
@@ -87,10 +215,12 @@ macro_rules! line_codec {
 
             /// Appends the fields that follow the keywords.
             fn push_fields(&self, out: &mut String) {
+                use $crate::text::line::Format;
+
                 match self {
                     $(
                         $type::$variant $contents $(if $guard)? => {
-                            $(line_codec!(@push $label $field out);)*
+                            $(Format::push($format, $field, out);)*
                         }
                     )+
                 }
@@ -98,53 +228,22 @@ macro_rules! line_codec {
 
             /// Parses the rest of a line whose first word is already consumed. The caller checks for trailing input.
             fn take_fields(first_word: &str, tokens: &mut Tokens) -> Result<$type, TextError> {
-                // Several rows may have the same keywords. The sender most likely meant the one that gets furthest.
-                // Suppose that one row has the fields `a=` and `b=`, and a later row only `a=`. For `a=1 b=oops`, the
-                // later row succeeds, but leaves input unparsed. The first row's error about `b=` is more helpful.
-                // So keep the error of the row that left the least input unparsed.
-                let mut best_error = None;
-                let mut least_unparsed = usize::MAX;
+                use $crate::text::line::{Format, RowChooser};
 
-                // Try each row whose keywords start the line, each on its own copy of `tokens`.
+                let mut chooser = RowChooser::new(first_word, tokens);
                 $(
-                    if let Some(mut cursor) = tokens.after_words(first_word, $keywords) {
-                        // In a closure, `?` ends only the attempt with this row.
-                        let mut parse_row = || {
-                            $(let $field = line_codec!(@take $label cursor)?;)*
-                            Ok($type::$variant $contents)
-                        };
-                        let result = parse_row();
-                        let unparsed = cursor.peek_rest().len();
-
-                        match result {
-                            Ok(value) if unparsed <= least_unparsed => {
-                                *tokens = cursor;
-                                return Ok(value);
-                            }
-                            Err(error) if unparsed < least_unparsed => {
-                                best_error = Some(error);
-                                least_unparsed = unparsed;
-                            }
-                            // The error of an earlier row fits the line better.
-                            _ => {}
-                        }
+                    let parse_fields = |cursor: &mut Tokens| {
+                        $(let $field = Format::take($format, cursor)?;)*
+                        Ok($type::$variant $contents)
+                    };
+                    if let Some(value) = chooser.try_row($keywords, parse_fields) {
+                        return Ok(value);
                     }
                 )+
-
-                match best_error {
-                    Some(error) => Err(error),
-                    None => Err(tokens.unknown(&$type::kinds(), first_word)),
-                }
+                Err(chooser.into_error($type::ROWS))
             }
         }
     };
-
-    // Internal rules that encode (`@push`) or parse (`@take`) one field. If its label is a string, they use the `Field`
-    // trait. Otherwise the label names a `FieldCodec`.
-    (@push $name:literal $field:ident $out:ident) => { Field::push_field($field, $name, $out) };
-    (@push $codec:ident $field:ident $out:ident) => { ($codec.push)($field, $out) };
-    (@take $name:literal $tokens:ident) => { Field::take_field(&mut $tokens, $name) };
-    (@take $codec:ident $tokens:ident) => { ($codec.take)(&mut $tokens) };
 }
 
 pub(crate) use line_codec;

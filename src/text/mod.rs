@@ -10,7 +10,7 @@
 pub mod checksum;
 mod error;
 mod fields;
-mod line;
+pub(crate) mod line;
 mod list;
 mod lock;
 mod nearest;
