@@ -212,13 +212,24 @@ impl<'a> Tokens<'a> {
 
     /// Consumes and parses `name=value`. `name` includes the `=`.
     pub fn field<T: Word>(&mut self, name: &str) -> Result<T, TextError> {
+        self.read_field(name, T::LIKE, T::read)
+    }
+
+    /// Consumes `name=value`, and parses the value with `parse`. `expected` describes the valid values in errors.
+    #[inline]
+    pub(crate) fn read_field<T>(
+        &mut self,
+        name: &str,
+        expected: &str,
+        parse: impl FnOnce(&str) -> Option<T>,
+    ) -> Result<T, TextError> {
         let word = self.peek();
         let Some(value) = word.strip_prefix(name) else {
             return Err(self.wanted(name, self.peek_for_error()));
         };
 
         self.skip_word(word);
-        T::read(value).ok_or_else(|| self.expected(name, T::LIKE, value))
+        parse(value).ok_or_else(|| self.expected(name, expected, value))
     }
 
     /// Like [`Tokens::field`], for an optional field. Returns `None` at the end of the line.
