@@ -16,16 +16,20 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use super::MAX_LINE_BYTES;
 use crate::text::{find, unpoisoned};
 
-/// The buffer size of an idle connection. Ten thousand idle connections need 40 MiB.
+/// The size of a reader's first buffer. Ten thousand idle connections need 40 MiB.
 const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
-/// The buffer size for a long line. A client's longest string (64 KiB) fits in it, unless it has many escapes.
+/// The second size of a client's buffer.
+const MEDIUM_BUFFER_BYTES: usize = 32 * 1024;
+/// The third size, that of a *long buffer*. A client's longest string (64 KiB) fits in it, unless it has many escapes.
 const LONG_BUFFER_BYTES: usize = 128 * 1024;
 /// The maximum number of long buffers kept for reuse. Without reuse, allocation would take a third of the time spent
 /// reading long lines.
 const MAX_SPARE_BUFFERS: usize = 16;
-/// The size up to which a buffer grows because many short lines arrive at once. In a reader without a budget, a larger
-/// buffer shrinks back to this size between lines.
-const BUSY_BUFFER_BYTES: usize = 256 * 1024;
+
+/// A buffer also grows if many short lines arrive at once, but only up to this size.
+const MAX_READ_AHEAD_BYTES: usize = 256 * 1024;
+/// The most that a reader without a budget keeps of its buffer once all input is consumed.
+const TRUSTED_IDLE_BYTES: usize = MAX_READ_AHEAD_BYTES;
 
 /// For the error message of a read that times out in the middle of a line. The two causes cannot be told apart.
 pub(crate) const UNFINISHED_LINE_CAUSES: &str = "the final newline is missing, or the link has stalled";
@@ -121,6 +125,18 @@ impl Budget {
     }
 }
 
+/// How far the next line has arrived.
+#[derive(PartialEq, Eq)]
+enum Progress {
+    Incomplete,
+    /// The line's `\n` is at this position in the buffer.
+    Complete {
+        newline: usize,
+    },
+    TooLong,
+    StreamEnded,
+}
+
 /// A buffered reader that splits a stream into validated lines.
 ///
 /// For example, if `ab\ncd` has arrived and the line `ab` has just been returned, `start` and `searched` are 3, and
@@ -149,7 +165,7 @@ impl<R: Read> LineReader<R> {
         LineReader::with_limits(stream, MAX_LINE_BYTES, None)
     }
 
-    /// Creates a reader for lines of at most `max_len` bytes. Buffers for long lines count against `budget`.
+    /// Creates a reader that stays within two limits: `max_len` bytes per line, and `budget` for its buffer.
     pub fn within(stream: R, max_len: usize, budget: &Arc<Budget>) -> LineReader<R> {
         LineReader::with_limits(stream, max_len, Some(budget.clone()))
     }
@@ -174,18 +190,31 @@ impl<R: Read> LineReader<R> {
         self.find_newline().is_some()
     }
 
-    /// Reads once from the stream, unless a complete line is already buffered. Returns true if there is nothing more
-    /// to wait for: a line is complete, the line is too long, or the stream has ended.
+    /// Reads at most once from the stream. Returns false if the caller must wait for more of the next line.
     pub fn advance(&mut self) -> Result<bool, LineError> {
-        let is_too_long = self.end - self.start >= self.max_len;
-        if self.has_line() || is_too_long {
-            return Ok(true);
+        let progress = self.read_more()?;
+        Ok(progress != Progress::Incomplete)
+    }
+
+    /// Reads once from the stream, unless the buffered line is already complete or too long.
+    fn read_more(&mut self) -> Result<Progress, LineError> {
+        if let Some(newline) = self.find_newline() {
+            return Ok(Progress::Complete { newline });
+        }
+        if self.buffered().len() >= self.max_len {
+            return Ok(Progress::TooLong);
         }
 
         self.prepare_buffer()?;
         let count = self.fill().map_err(LineError::Io)?;
-        let has_ended = count == 0;
-        Ok(has_ended || self.has_line())
+        if count == 0 {
+            return Ok(Progress::StreamEnded);
+        }
+
+        match self.find_newline() {
+            Some(newline) => Ok(Progress::Complete { newline }),
+            None => Ok(Progress::Incomplete),
+        }
     }
 
     /// Returns the buffered input, starting at the next line.
@@ -195,18 +224,16 @@ impl<R: Read> LineReader<R> {
 
     /// Returns the next line, blocking until it is complete. Any error other than `Io` makes the stream unusable.
     pub fn read(&mut self) -> Result<Line<'_>, LineError> {
-        let mut is_done = false;
-        while !is_done {
-            is_done = self.advance()?;
-        }
+        let newline = loop {
+            match self.read_more()? {
+                Progress::Incomplete => continue,
+                Progress::Complete { newline } => break newline,
 
-        let Some(newline) = self.find_newline() else {
-            // Without a newline, `advance` is done only if the stream has ended or the line is too long.
-            return match self.buffered().len() {
-                0 => Ok(Line::End),
-                length if length >= self.max_len => Err(LineError::TooLong(self.max_len)),
-                _ => Err(LineError::Cut),
-            };
+                // No complete line will come. That is an error only if a line has begun.
+                _ if self.buffered().is_empty() => return Ok(Line::End),
+                Progress::TooLong => return Err(LineError::TooLong(self.max_len)),
+                Progress::StreamEnded => return Err(LineError::Cut),
+            }
         };
 
         // Consume the line and its `\n`.
@@ -252,26 +279,25 @@ impl<R: Read> LineReader<R> {
     /// Compacts and resizes the buffer before a read. Fails if it must grow, but the budget is exhausted.
     fn prepare_buffer(&mut self) -> Result<(), LineError> {
         let size = self.buffer.len();
-        let was_full = self.end == size;
+        let last_read_filled_buffer = self.end == size;
         self.move_input_to_front();
 
         // If no input is left, a large buffer shrinks. A reader with a budget releases the memory for other readers.
-        let is_between_lines = self.end == 0;
-        let idle_size = if self.budget.is_some() { INITIAL_BUFFER_BYTES } else { BUSY_BUFFER_BYTES };
-        if is_between_lines && size > idle_size {
-            let long_buffer = std::mem::replace(&mut self.buffer, vec![0; idle_size]);
-            self.release_buffer(long_buffer);
+        let idle_size = if self.budget.is_some() { INITIAL_BUFFER_BYTES } else { TRUSTED_IDLE_BYTES };
+        if self.buffered().is_empty() && size > idle_size {
+            let large_buffer = std::mem::replace(&mut self.buffer, vec![0; idle_size]);
+            self.release_buffer(large_buffer);
             return Ok(());
         }
 
-        // If the buffer is still full, it is too small for the current line. A new reader's buffer has size 0.
-        if self.end == size {
+        // There is no room if an incomplete line takes the whole buffer, or if a new reader has no buffer yet.
+        let room = size - self.buffered().len();
+        if room == 0 {
             return self.grow();
         }
 
-        // If the last read filled the buffer, more input is probably waiting. A larger buffer saves reads, but there
-        // is room without one, so an exhausted budget is no error.
-        if was_full && size < BUSY_BUFFER_BYTES {
+        // More input is probably waiting, so a larger buffer saves reads. It is optional, so failure is no error.
+        if last_read_filled_buffer && size < MAX_READ_AHEAD_BYTES {
             let _ = self.grow();
         }
         Ok(())
@@ -287,20 +313,24 @@ impl<R: Read> LineReader<R> {
         }
     }
 
+    /// Returns the size to which the buffer grows next.
+    fn next_size(&self) -> usize {
+        let has_budget = self.budget.is_some();
+        match self.buffer.len() {
+            0 => INITIAL_BUFFER_BYTES,
+            INITIAL_BUFFER_BYTES if has_budget => MEDIUM_BUFFER_BYTES,
+            MEDIUM_BUFFER_BYTES if has_budget => LONG_BUFFER_BYTES,
+            size => size * 2,
+        }
+    }
+
     /// Enlarges the buffer. Fails if the budget is exhausted.
     fn grow(&mut self) -> Result<(), LineError> {
         let size = self.buffer.len();
+        let new_size = self.next_size();
         let Some(budget) = &self.budget else {
-            let new_size = (size * 2).max(INITIAL_BUFFER_BYTES);
             self.buffer.resize(new_size, 0);
             return Ok(());
-        };
-
-        // With a budget, the sizes are 4, 32 and 128 KiB. From there on, they double.
-        let new_size = match size {
-            0 => INITIAL_BUFFER_BYTES,
-            1..LONG_BUFFER_BYTES => (size * 8).min(LONG_BUFFER_BYTES),
-            _ => size * 2,
         };
 
         // The initial buffer does not count against the budget.
@@ -356,13 +386,12 @@ fn validate(line: &[u8]) -> Result<&str, LineError> {
 
 /// Returns the offset of the first control character: a byte below 0x20, or 0x7f (DEL).
 fn find_control_character(line: &[u8]) -> Option<usize> {
-    // Almost no line has one, so check that first. Unlike `any` and `||`, `fold` and `|` never stop early, so the
-    // compiler can test many bytes with one instruction.
-    let has_control = line.iter().fold(false, |found, &byte| found | (byte < 0x20) | (byte == 0x7f));
-    if !has_control {
-        return None;
-    }
-    line.iter().position(u8::is_ascii_control)
+    // Unlike `any` and `||`, `fold` and `|` never stop early, so the compiler can test many bytes with one instruction.
+    let is_control = |byte: &u8| (*byte < 0x20) | (*byte == 0x7f);
+    let has_control = line.iter().fold(false, |found, byte| found | is_control(byte));
+
+    // Almost no line has one, so the slower search for its position is rarely needed.
+    if has_control { line.iter().position(is_control) } else { None }
 }
 
 #[cfg(test)]
@@ -520,6 +549,6 @@ mod tests {
         let text = "x".repeat(MAX_LINE_BYTES - 1) + "\ny\n";
         let mut reader = LineReader::new(text.as_bytes());
         while !matches!(reader.read(), Ok(Line::End)) {}
-        assert!(reader.buffer.capacity() <= BUSY_BUFFER_BYTES);
+        assert!(reader.buffer.capacity() <= TRUSTED_IDLE_BYTES);
     }
 }
