@@ -126,7 +126,7 @@ impl Slots {
             }
         }
 
-        let id = self.next_seq();
+        let id = self.draw_seq();
         let now = Instant::now();
         state.last_acquired = now;
 
@@ -139,7 +139,7 @@ impl Slots {
         Some(Slot { slots: self.clone(), id, activity, unanswered })
     }
 
-    fn next_seq(&self) -> u64 {
+    fn draw_seq(&self) -> u64 {
         self.next_seq.fetch_add(1, Ordering::Relaxed)
     }
 
@@ -213,7 +213,7 @@ impl Occupancy {
 impl Slot {
     /// Marks the connection as waiting for its client, which allows it to be evicted.
     pub fn mark_idle(&self) {
-        let seq = self.slots.next_seq();
+        let seq = self.slots.draw_seq();
         self.set(Activity::Idle { seq, since: Instant::now() });
     }
 

@@ -11,10 +11,9 @@ use crate::types::field::node_id;
 use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
 /// Generates `NodeStatus` and its wire format from a list of fields. Each has a label on the wire, a name in the
-/// struct, and a type, which determines the format of the value. The fields after `later:` are optional, because a node
-/// of the first release does not send them.
+/// struct, and a type, which determines the format of the value. The fields after `optional:` may be missing.
 ///
-/// For example, `status! { "term=" term: Term, later: "queue=" queue: u64, }` expands to:
+/// For example, `status! { "term=" term: Term, optional: "queue=" queue: u64, }` expands to:
 ///
 /// ```text
 /// pub struct NodeStatus { pub term: Term, pub queue: Option<u64> }
@@ -37,26 +36,27 @@ use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Ter
 macro_rules! status {
     (
         $($(#[$doc:meta])* $label:literal $field:ident: $type:ty,)+
-        later: $($(#[$later_doc:meta])* $later_label:literal $later_field:ident: $later_type:ty,)+
+        optional:
+        $($(#[$optional_doc:meta])* $optional_label:literal $optional_field:ident: $optional_type:ty,)+
     ) => {
         /// The state of a node.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct NodeStatus {
             $($(#[$doc])* pub $field: $type,)+
-            $($(#[$later_doc])* pub $later_field: Option<$later_type>,)+
+            $($(#[$optional_doc])* pub $optional_field: Option<$optional_type>,)+
         }
 
         fn push_status(status: &NodeStatus, out: &mut String) {
             $(status.$field.push_field($label, out);)+
-            $(if let Some(value) = &status.$later_field {
-                value.push_field($later_label, out);
+            $(if let Some(value) = &status.$optional_field {
+                value.push_field($optional_label, out);
             })+
         }
 
         fn read_status(fields: &Fields) -> Result<NodeStatus, TextError> {
             $(let $field = fields.read($label)?;)+
-            $(let $later_field = fields.find($later_label)?;)+
-            Ok(NodeStatus { $($field,)+ $($later_field,)+ })
+            $(let $optional_field = fields.find($optional_label)?;)+
+            Ok(NodeStatus { $($field,)+ $($optional_field,)+ })
         }
     };
 }
@@ -100,7 +100,7 @@ status! {
     "sent=" sent: u64,
 
     // The first released version does not send the following fields.
-    later:
+    optional:
     /// The nodes that this node does not trust, for example because they have lost their data. A node lists itself
     /// to report a problem with its own data. Each node has a reason: the name of a [`Distrust`] variant,
     /// `missing-entry` (only for this node), or a reason from a newer version.
