@@ -47,6 +47,6 @@ pub use token::Tokens;
 pub use value::Word;
 pub(crate) use value::impl_word;
 
-// Earlier releases had other names for these two items. Programs that use those names must still compile.
+// `Form` and `lasting` are the names in earlier releases.
 #[doc(hidden)]
 pub use self::{FieldCodec as Form, format_duration as lasting};

@@ -8,13 +8,11 @@ const SCAN_WIDTH: usize = 32;
 
 /// Returns the index of the first occurrence of `needle`.
 pub fn find(bytes: &[u8], needle: u8) -> Option<usize> {
-    let at = first_match(bytes, |byte| u8::from(byte == needle));
-    if at < bytes.len() { Some(at) } else { None }
+    first_match(bytes, |byte| u8::from(byte == needle))
 }
 
-/// Returns the index of the first byte for which `predicate` is nonzero, or the length if there is none. The predicate
-/// returns a number to avoid branches.
-pub(super) fn first_match(bytes: &[u8], predicate: impl Fn(u8) -> u8) -> usize {
+/// Returns the index of the first byte for which `predicate` is nonzero. It returns a number to avoid branches.
+pub(super) fn first_match(bytes: &[u8], predicate: impl Fn(u8) -> u8) -> Option<usize> {
     // This loop tests every byte of the chunk, even after a match. Without an early exit it has no branch, so the
     // compiler can vectorize it. `chunk` is a double reference, because `take_while` passes a reference to each item.
     let has_no_match = |chunk: &&[u8; SCAN_WIDTH]| {
@@ -32,6 +30,6 @@ pub(super) fn first_match(bytes: &[u8], predicate: impl Fn(u8) -> u8) -> usize {
 
     // Continue byte by byte, either in that chunk or in the bytes after the last whole chunk.
     let rest = &bytes[skipped_len..];
-    let index_in_rest = rest.iter().position(|byte| predicate(*byte) != 0);
-    skipped_len + index_in_rest.unwrap_or(rest.len())
+    let index_in_rest = rest.iter().position(|byte| predicate(*byte) != 0)?;
+    Some(skipped_len + index_in_rest)
 }
