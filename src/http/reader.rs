@@ -72,13 +72,13 @@ impl From<HttpError> for ReadError {
 pub(super) struct RequestReader<S> {
     pub(super) source: S,
     /// The input that has been read from `source`, but not consumed yet. It may include the start of the next request.
-    pub(super) bytes: Vec<u8>,
+    pub(super) buffered: Vec<u8>,
 }
 
 impl<S: ByteSource> RequestReader<S> {
-    /// Creates a reader. `bytes` is the input that has already been read from `source`.
-    pub(super) fn new(source: S, bytes: Vec<u8>) -> RequestReader<S> {
-        RequestReader { source, bytes }
+    /// Creates a reader. `buffered` is the input that has already been read from `source`.
+    pub(super) fn new(source: S, buffered: Vec<u8>) -> RequestReader<S> {
+        RequestReader { source, buffered }
     }
 
     /// Reads once into the buffer. If the deadline passes, fails with a 408 and `timeout_message`.
@@ -97,7 +97,7 @@ impl<S: ByteSource> RequestReader<S> {
             return reject(408, timeout_message);
         }
 
-        self.bytes.extend_from_slice(&buffer[..count]);
+        self.buffered.extend_from_slice(&buffer[..count]);
         Ok(())
     }
 
@@ -105,10 +105,10 @@ impl<S: ByteSource> RequestReader<S> {
     pub(super) fn wait_for_request(&mut self) -> Result<(), ReadError> {
         let deadline = Instant::now() + IDLE_TIMEOUT;
         loop {
-            if self.bytes.starts_with(CRLF) {
+            if self.buffered.starts_with(CRLF) {
                 // Ignore empty lines before a request (RFC 9112 §2.2).
-                self.bytes.drain(..CRLF.len());
-            } else if needs_more_for_crlf(&self.bytes) {
+                self.buffered.drain(..CRLF.len());
+            } else if needs_more_for_crlf(&self.buffered) {
                 // The buffer is empty, or has only a CR. An idle connection is closed without a response, so the
                 // message for a timeout is never sent.
                 let unused_message = "";
@@ -127,9 +127,9 @@ impl<S: ByteSource> RequestReader<S> {
         // The number of bytes that earlier iterations have searched for the end of the head.
         let mut scanned = 0;
         loop {
-            let length = self.bytes.len().min(MAX_HEAD);
-            let buffered = &self.bytes[..length];
-            if let Some(end) = find_head_end(buffered, scanned)? {
+            let length = self.buffered.len().min(MAX_HEAD);
+            let prefix = &self.buffered[..length];
+            if let Some(end) = find_head_end(prefix, scanned)? {
                 let head_bytes = self.split_front(end);
                 let head = parse_head(&head_bytes)?;
                 return Ok(head);
@@ -137,7 +137,7 @@ impl<S: ByteSource> RequestReader<S> {
             scanned = length;
 
             // The head is incomplete. Read more, unless it is already too long.
-            let is_first_line_too_long = length > MAX_REQUEST_LINE && !buffered[..=MAX_REQUEST_LINE].contains(&b'\r');
+            let is_first_line_too_long = length > MAX_REQUEST_LINE && !prefix[..=MAX_REQUEST_LINE].contains(&b'\r');
             if is_first_line_too_long {
                 return reject(414, format!("expected a request line of at most {MAX_REQUEST_LINE} bytes, got more"));
             }
@@ -157,7 +157,7 @@ impl<S: ByteSource> RequestReader<S> {
     }
 
     fn read_exact(&mut self, length: usize, deadline: Instant) -> Result<Vec<u8>, ReadError> {
-        while self.bytes.len() < length {
+        while self.buffered.len() < length {
             self.fill(deadline, BODY_TIMEOUT_ERROR)?;
         }
         Ok(self.split_front(length))
@@ -166,9 +166,9 @@ impl<S: ByteSource> RequestReader<S> {
     /// Removes and returns the first `length` bytes. The result takes over the buffer's allocation, so that a
     /// connection does not keep a large buffer after a large body.
     fn split_front(&mut self, length: usize) -> Vec<u8> {
-        // `split_off` leaves the front in `self.bytes`. `replace` returns the front, and stores the rest instead.
-        let rest = self.bytes.split_off(length);
-        std::mem::replace(&mut self.bytes, rest)
+        // `split_off` leaves the front in `self.buffered`. `replace` returns the front, and stores the rest instead.
+        let rest = self.buffered.split_off(length);
+        std::mem::replace(&mut self.buffered, rest)
     }
 
     /// Reads a chunked body, and returns the data of all chunks.
@@ -210,18 +210,19 @@ impl<S: ByteSource> RequestReader<S> {
     /// Reads a chunk-size line or trailer, without its CR LF, and adds its length to `overhead`.
     fn read_chunk_line(&mut self, deadline: Instant, overhead: &mut usize) -> Result<Vec<u8>, ReadError> {
         loop {
-            let line_break = self.bytes.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
+            let line_break =
+                self.buffered.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
             // Without a line break, the whole buffer counts as the line so far.
-            let line_length = line_break.unwrap_or(self.bytes.len());
+            let line_length = line_break.unwrap_or(self.buffered.len());
             if line_length > MAX_CHUNK_LINE || *overhead > MAX_CHUNK_OVERHEAD {
                 return bad_request("too much data between chunks");
             }
 
-            let (line, after_line) = self.bytes.split_at(line_length);
+            let (line, after_line) = self.buffered.split_at(line_length);
             if after_line.starts_with(CRLF) {
                 let line = line.to_vec();
                 let consumed = line_length + CRLF.len();
-                self.bytes.drain(..consumed);
+                self.buffered.drain(..consumed);
                 *overhead += consumed;
                 return Ok(line);
             } else if needs_more_for_crlf(after_line) {

@@ -115,7 +115,7 @@ fn serve_next(
     let response = match admission {
         // `reservation` is what the service has set aside for the body, such as memory.
         Ok(reservation) => {
-            let is_body_outstanding = has_body && input.bytes.is_empty();
+            let is_body_outstanding = has_body && input.buffered.is_empty();
             if head.expects_continue && is_body_outstanding {
                 // The client waits for this line before it sends the body (RFC 9110 §10.1.1).
                 let line = b"HTTP/1.1 100 Continue\r\n\r\n";
@@ -140,7 +140,7 @@ fn serve_next(
 /// Waits for the next request, and reads its head. Until its first byte arrives, the connection may be evicted.
 fn wait_for_head(input: &mut RequestReader<&TcpStream>, slot: &Slot) -> Result<Head, ReadError> {
     // Buffered input normally means that the next request has already begun.
-    if input.bytes.is_empty() {
+    if input.buffered.is_empty() {
         slot.mark_idle();
     }
     input.wait_for_request()?;
