@@ -19,7 +19,7 @@ const RESTART_DELAY_VAR: &str = "RAFT_LAB_BACK_AFTER_MS";
 const MIN_DOWNTIME: Duration = Duration::from_millis(if cfg!(unix) { 0 } else { 500 });
 
 /// Ends this process. If `restart_after` is set, the node comes back after that time.
-pub fn crash(node: &Shared, restart_after: Option<Duration>) -> ! {
+pub fn end_process(node: &Shared, restart_after: Option<Duration>) -> ! {
     let Some(delay) = restart_after else { exit(KILLED_EXIT_CODE) };
 
     // The new process gets the same arguments as this one.
