@@ -12,7 +12,7 @@ use std::io::{self, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use super::limits::{CLIENT_WRITE_TIMEOUT, LOOP_WRITE_TIMEOUT, REPLY_FLUSH_BYTES, WRITE_POLL_INTERVAL};
+use super::limits::{CLIENT_STALL_TIMEOUT, LOOP_WRITE_TIMEOUT, REPLY_FLUSH_BYTES, WRITE_POLL_INTERVAL};
 use crate::wire::socket;
 
 /// Writes as much of `bytes` as the socket accepts within [`LOOP_WRITE_TIMEOUT`], and returns the rest.
@@ -84,7 +84,7 @@ fn write_with_long_timeout(
     bytes: &[u8],
     should_retry: impl Fn(Duration) -> bool,
 ) -> io::Result<()> {
-    socket::set_write_timeout(stream, CLIENT_WRITE_TIMEOUT);
+    socket::set_write_timeout(stream, CLIENT_STALL_TIMEOUT);
 
     // Write in pieces, so that the timeout limits a stall and not the whole transfer.
     for piece in bytes.chunks(REPLY_FLUSH_BYTES) {

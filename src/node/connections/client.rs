@@ -4,9 +4,6 @@
 //! raft loop sends the reply itself. The changes that arrive during one disk sync can thus share the next sync. Any
 //! other request may depend on earlier changes, so this thread first waits for their replies, and then for its own.
 //!
-//! A [`Reply`] consists of one or more protocol lines, each of which is an [`Answer`]. A *page* is a reply to a read,
-//! which can be large. A client needs a [`Permit`] for it, which limits the number of pages in memory.
-//!
 //! On malformed input, the client gets one `error` line that states what was expected, and the connection is closed.
 
 use std::io;
@@ -20,7 +17,8 @@ use crate::event::mark::Mark;
 use crate::event::paint;
 use crate::node::inbox::{Incoming, ReplyTo};
 use crate::node::limits::{
-    CLIENT_WRITE_TIMEOUT, LINE_TIMEOUT, PAGE_PERMIT_TIMEOUT, PAGE_WRITE_TIMEOUT, REPLY_FLUSH_BYTES, WRITE_POLL_INTERVAL,
+    CLIENT_STALL_TIMEOUT, LINE_TIMEOUT, PAGE_PERMIT_TIMEOUT, PAGE_WRITE_TIMEOUT, REPLY_FLUSH_BYTES,
+    SINGLE_WRITE_TIMEOUT,
 };
 use crate::node::replies::reply::Reply;
 use crate::node::replies::{IDLE_BUFFER_BYTES, ReplyWriter};
@@ -32,44 +30,55 @@ use crate::wire::{cluster_id, socket, timers};
 
 pub struct Client<'a> {
     conn: &'a Connection,
-    /// Sends the replies to pipelined requests.
-    writer: Arc<ReplyWriter>,
-    /// Receives the replies to the other requests from the raft loop.
+    /// The raft loop writes the replies to pipelined requests through this. This thread only numbers the requests, and
+    /// waits for their replies to be written.
+    pipelined_replies: Arc<ReplyWriter>,
+    /// Brings the reply to any other request from the raft loop to this thread.
     reply_channel: ReplyChannel,
-    /// Output not yet written to the socket.
+    /// The text that this thread is about to write to the socket.
     output: String,
-    /// Held while a page is being requested and sent.
-    permit: Option<Permit>,
+    /// Held during a read. The reply can be large, so only a limited number of clients get a permit at a time.
+    read_permit: Option<Permit>,
+}
+
+/// What to do after a line has been handled.
+#[derive(PartialEq)]
+enum Next {
+    ReadLine,
+    Close,
 }
 
 impl<'a> Client<'a> {
-    pub fn new(conn: &'a Connection, writer: Arc<ReplyWriter>) -> Client<'a> {
-        Client { conn, writer, reply_channel: ReplyChannel::new(), output: String::new(), permit: None }
+    pub fn new(conn: &'a Connection, pipelined_replies: Arc<ReplyWriter>) -> Client<'a> {
+        Client { conn, pipelined_replies, reply_channel: ReplyChannel::new(), output: String::new(), read_permit: None }
     }
 
-    /// Serves the client until the connection closes. Then drains the input (`linger`), so that closing the socket does
-    /// not reset the connection and lose the last reply.
+    /// Serves the client until the connection must be closed, or fails.
     pub fn serve(mut self, reader: &mut LineReader<DeadlineReader>) {
-        while self.handle_next_line(reader).is_ok() {}
+        while let Ok(next) = self.handle_next_line(reader) {
+            if next == Next::Close {
+                break;
+            }
+        }
 
-        let _ = self.writer.wait_until_flushed();
+        let _ = self.pipelined_replies.wait_until_flushed();
+        // Drain the input, because closing a socket with unread input could make the client lose the last reply.
         linger(&self.conn.stream);
     }
 
-    /// Reads and handles one request. Here and below, `Err` means "close the connection", even if nothing went wrong.
-    fn handle_next_line(&mut self, reader: &mut LineReader<DeadlineReader>) -> io::Result<()> {
+    /// Reads and handles one request.
+    fn handle_next_line(&mut self, reader: &mut LineReader<DeadlineReader>) -> io::Result<Next> {
         let result = reader.read();
+        // An injected `pause` fault may have started during the read. A paused node must not react.
         self.conn.node.pause_gate.wait_if_paused();
 
         match result {
             Ok(Line::Complete(line)) => self.dispatch(line),
-            Ok(Line::End) => Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(Line::End) => Ok(Next::Close),
 
             // The client has stalled, or has closed the stream, in the middle of a line.
             Err(LineError::Io(error)) if is_transient(&error) => {
-                let seconds = LINE_TIMEOUT.as_secs();
-                let reason = format!("{UNFINISHED_LINE_CAUSES}: timed out after {seconds} s {UNFINISHED_LINE}");
-                self.handle_unfinished_line(reader.buffered(), &reason)
+                self.handle_unfinished_line(reader.buffered(), &line_timeout_message())
             }
             Err(LineError::Cut) => self.handle_unfinished_line(reader.buffered(), &LineError::Cut.to_string()),
 
@@ -78,73 +87,79 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// Handles a line that lacks its newline, as with `echo -n`. Always returns an error, which closes the connection.
+    /// Handles a last line that lacks its newline, as with `echo -n`.
     ///
     /// A read-only request is served anyway. Any other line is rejected with `reason`, because it may be truncated and
     /// then have a different meaning.
-    fn handle_unfinished_line(&mut self, bytes: &[u8], reason: &str) -> io::Result<()> {
+    fn handle_unfinished_line(&mut self, bytes: &[u8], reason: &str) -> io::Result<Next> {
         match str::from_utf8(bytes) {
             Ok(line) if is_read_only(line) => {
                 self.dispatch(line)?;
-                Err(io::ErrorKind::UnexpectedEof.into())
+                Ok(Next::Close)
             }
             _ => self.reject(Answer::error(ErrorCode::BadRequest, reason)),
         }
     }
 
     /// Serves one line. The *plain* requests `help`, `timers` and `cluster` need no raft loop, and are answered here.
-    fn dispatch(&mut self, line: &str) -> io::Result<()> {
+    fn dispatch(&mut self, line: &str) -> io::Result<Next> {
         let node = &self.conn.node;
         match line.trim() {
             // Ignore blank lines from interactive users.
-            "" => Ok(()),
-            "help" => self.reply(&mut Reply::Answer(Answer::Help)),
-            timers::REQUEST => self.reply_with_line(timers::response(node.election_timeout)),
+            "" => {}
+            "help" => self.write_answer(Answer::Help)?,
+            timers::REQUEST => self.write_text(timers::response(node.election_timeout))?,
             cluster_id::REQUEST => {
                 let id = node.cluster_id.get().copied();
-                self.reply_with_line(cluster_id::response(id))
+                self.write_text(cluster_id::response(id))?;
             }
-            _ => match Request::decode(line) {
-                Ok(request) => self.serve_request(request),
-                Err(error) => self.reject(Answer::for_invalid_request(line, &error)),
-            },
+            _ => return self.serve_request(line),
         }
+        Ok(Next::ReadLine)
     }
 
-    fn serve_request(&mut self, request: Request) -> io::Result<()> {
+    fn serve_request(&mut self, line: &str) -> io::Result<Next> {
+        let request = match Request::decode(line) {
+            Ok(request) => request,
+            Err(error) => return self.reject(Answer::for_invalid_request(line, &error)),
+        };
+
         match request {
             Request::Append { .. } | Request::Write { .. } => {
-                // Do not wait for the reply. The raft loop sends it through the writer.
-                let request_number = self.writer.next_request_number()?;
-                let reply = ReplyTo::Writer { writer: self.writer.clone(), request_number };
+                // Do not wait for the reply. The raft loop writes it.
+                let request_number = self.pipelined_replies.next_request_number()?;
+                let reply = ReplyTo::Writer { writer: self.pipelined_replies.clone(), request_number };
                 self.conn.node.inbox.push(Incoming::Request { request, reply });
-                Ok(())
             }
-            Request::Watch { past: with_history, marks: with_marks } => self.watch(with_history, with_marks),
-            _ => self.call_and_reply(request),
+            Request::Watch { past: with_history, marks: with_marks } => {
+                self.watch(with_history, with_marks)?;
+                return Ok(Next::Close);
+            }
+            _ => self.call_and_reply(request)?,
         }
+        Ok(Next::ReadLine)
     }
 
     /// Sends a non-pipelined request to the raft loop and writes the reply.
     fn call_and_reply(&mut self, request: Request) -> io::Result<()> {
-        self.writer.wait_until_flushed()?;
+        self.pipelined_replies.wait_until_flushed()?;
 
-        // The reply to a read is a page, which needs a permit. A `local` read is answered without asking a majority.
+        // A read needs a permit. A `local` read is answered without asking a majority.
         if let Request::Get { local, .. } | Request::Keys { local, .. } | Request::Log { local, .. } = request {
             let budgets = &self.conn.budgets;
             let permits = if local { &budgets.local_read_permits } else { &budgets.quorum_read_permits };
-            self.permit = permits.acquire(PAGE_PERMIT_TIMEOUT);
-            if self.permit.is_none() {
+            self.read_permit = permits.acquire(PAGE_PERMIT_TIMEOUT);
+            if self.read_permit.is_none() {
                 let text = "too many large reads at the same time; try again later";
                 let error = Answer::error(ErrorCode::Busy, text);
-                return self.reply(&mut Reply::Answer(error));
+                return self.write_answer(error);
             }
         }
 
         let mut reply = self.conn.call(request, &self.reply_channel)?;
-        let result = self.reply(&mut reply);
+        let result = self.write_reply(&mut reply);
         // Dropping the permit releases it.
-        self.permit = None;
+        self.read_permit = None;
 
         // Before an injected pause or crash, the raft loop waits for a signal that the reply has been written. Sending
         // fails if the loop has stopped waiting.
@@ -154,29 +169,36 @@ impl<'a> Client<'a> {
         result
     }
 
-    /// Logs an invalid request and sends the error reply. Always returns an error, which closes the connection.
-    fn reject(&mut self, error: Answer) -> io::Result<()> {
+    /// Logs an invalid request and sends the error reply.
+    fn reject(&mut self, error: Answer) -> io::Result<Next> {
         if let Answer::Error { text, .. } = &error {
             self.conn.log_invalid_request(&format!("{text}; connection closed"));
         }
 
-        self.reply(&mut Reply::Answer(error))?;
-        Err(io::ErrorKind::InvalidData.into())
+        self.write_answer(error)?;
+        Ok(Next::Close)
     }
 
-    /// Writes a reply after all earlier replies.
-    fn reply(&mut self, reply: &mut Reply) -> io::Result<()> {
-        self.writer.wait_until_flushed()?;
+    /// Writes a one-line reply after all earlier replies.
+    fn write_answer(&mut self, answer: Answer) -> io::Result<()> {
+        self.write_reply(&mut Reply::Answer(answer))
+    }
+
+    /// Writes a reply after all earlier replies. A `Reply::Page` is an iterator over many lines, which this uses up.
+    fn write_reply(&mut self, reply: &mut Reply) -> io::Result<()> {
+        self.pipelined_replies.wait_until_flushed()?;
 
         let started = Instant::now();
-        reply.try_for_each_line::<io::Error>(|line| {
-            line.encode(&mut self.output);
-            self.output.push('\n');
-            if self.output.len() >= REPLY_FLUSH_BYTES {
-                self.flush(started)?;
+        match reply {
+            Reply::Answer(line) => self.push_line(line, started)?,
+            Reply::Page(lines) => {
+                for line in lines {
+                    self.push_line(&line, started)?;
+                }
             }
-            Ok(())
-        })?;
+            // This is the line `ok fault`.
+            Reply::FaultAck(_) => self.push_line(&Answer::Faulted, started)?,
+        }
         self.flush(started)?;
 
         // Release the memory of a large reply, since the client may now stay idle.
@@ -184,36 +206,52 @@ impl<'a> Client<'a> {
         Ok(())
     }
 
+    /// Adds one line of a reply to `output`, and writes `output` once it is large enough.
+    fn push_line(&mut self, line: &Answer, reply_started: Instant) -> io::Result<()> {
+        line.encode(&mut self.output);
+        self.output.push('\n');
+
+        if self.output.len() >= REPLY_FLUSH_BYTES {
+            self.flush(reply_started)?;
+        }
+        Ok(())
+    }
+
     /// Writes an encoded line after all earlier replies.
-    fn reply_with_line(&mut self, line: String) -> io::Result<()> {
-        self.writer.wait_until_flushed()?;
+    fn write_text(&mut self, line: String) -> io::Result<()> {
+        self.pipelined_replies.wait_until_flushed()?;
         self.output = line;
         self.flush(Instant::now())
     }
 
-    /// Writes the buffered part of a reply that was started at `started`.
-    fn flush(&mut self, started: Instant) -> io::Result<()> {
-        let should_retry = |stalled_for| !self.is_too_slow(started, stalled_for);
+    /// Writes and clears `output`.
+    fn flush(&mut self, reply_started: Instant) -> io::Result<()> {
+        let should_retry = |stalled_for| self.should_retry_write(reply_started, stalled_for);
         write_with_retry(&self.conn.stream, self.output.as_bytes(), should_retry)?;
         self.output.clear();
         Ok(())
     }
 
-    /// Returns whether the client has stopped reading, or reads a page too slowly while others wait for a permit.
-    fn is_too_slow(&self, reply_started: Instant, stalled_for: Duration) -> bool {
-        if stalled_for >= CLIENT_WRITE_TIMEOUT {
-            return true;
+    /// Decides whether to continue a write that has made no progress for `stalled_for`.
+    fn should_retry_write(&self, reply_started: Instant, stalled_for: Duration) -> bool {
+        if stalled_for >= CLIENT_STALL_TIMEOUT {
+            // The client has stopped reading.
+            return false;
         }
 
-        let is_overdue = reply_started.elapsed() > PAGE_WRITE_TIMEOUT;
-        is_overdue && self.permit.as_ref().is_some_and(Permit::has_waiters)
+        // A client may read slowly, unless it holds a permit that another client is waiting for.
+        let is_slow = reply_started.elapsed() > PAGE_WRITE_TIMEOUT;
+        if is_slow && self.read_permit.as_ref().is_some_and(Permit::has_waiters) {
+            return false;
+        }
+        true
     }
 
     /// Makes the client a *watcher*: streams the node's printed lines until it disconnects or falls too far behind.
-    /// `with_history` starts with recent lines, and `with_marks` keeps the checksum tag (the mark) at the end of each
-    /// line. Always returns an error, which closes the connection.
+    ///
+    /// `with_history` starts with recent lines. `with_marks` keeps the checksum tag (the mark) at the end of each line.
     fn watch(&mut self, with_history: bool, with_marks: bool) -> io::Result<()> {
-        self.writer.wait_until_flushed()?;
+        self.pipelined_replies.wait_until_flushed()?;
 
         let node = &self.conn.node;
         let (mut watcher, history_lines) = node.event_log.watch(with_history);
@@ -232,12 +270,19 @@ impl<'a> Client<'a> {
             self.flush(Instant::now())?;
         }
 
-        // The log output has dropped this watcher. Allow time to tell it, since the usual write timeout is very short.
-        socket::set_write_timeout(&self.conn.stream, WRITE_POLL_INTERVAL);
+        // The log output has dropped this watcher. Tell it why. `write_error` gives up at the first timeout.
+        socket::set_write_timeout(&self.conn.stream, SINGLE_WRITE_TIMEOUT);
         let text = "this watcher is too slow and has missed lines, or there are too many watchers";
         self.conn.write_error(ErrorCode::Busy, text);
-        Err(io::ErrorKind::ConnectionAborted.into())
+        Ok(())
     }
+}
+
+/// Returns the error "the final newline is missing, or the link has stalled: timed out after 10 s waiting for the end
+/// of the line".
+fn line_timeout_message() -> String {
+    let seconds = LINE_TIMEOUT.as_secs();
+    format!("{UNFINISHED_LINE_CAUSES}: timed out after {seconds} s {UNFINISHED_LINE}")
 }
 
 /// Returns whether `line` is a valid request that changes no state.

@@ -18,7 +18,7 @@ use super::inbound::{Connection, NO_SLOT_MESSAGE};
 use super::lab_client;
 use crate::http;
 use crate::node::inbox::Incoming;
-use crate::node::limits::{PROGRESS_NOTICE_INTERVAL, WRITE_POLL_INTERVAL};
+use crate::node::limits::{PROGRESS_NOTICE_INTERVAL, SINGLE_WRITE_TIMEOUT};
 use crate::node::peers::link::{ConnectOutcome, Link};
 use crate::node::replies::ReplyWriter;
 use crate::node::shared::Shared;
@@ -43,7 +43,7 @@ use crate::wire::socket;
 /// exempt, so this clone is dropped after a peer's handshake.
 pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     socket::set_nodelay(&conn.stream);
-    socket::set_write_timeout(&conn.stream, WRITE_POLL_INTERVAL);
+    socket::set_write_timeout(&conn.stream, SINGLE_WRITE_TIMEOUT);
 
     // Copy what is needed from the slot, before it moves into the reader. `unanswered` counts the requests in flight.
     let has_slot = slot.is_some();
@@ -55,8 +55,8 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     let deadline_reader = DeadlineReader::new(&conn.stream, slot);
     let mut reader = LineReader::within(deadline_reader, MAX_REQUEST_BYTES, &conn.budgets.line_memory);
 
-    // Buffer the first line, which identifies the protocol. `advance` returns `false` while the line is incomplete.
-    while let Ok(false) = reader.advance() {}
+    // The first line identifies the protocol.
+    buffer_first_line(&mut reader);
 
     // On this port, HTTP means XML-RPC from the assignment's Python client. Without a slot, it is refused below.
     if http::begins(reader.buffered()) {
@@ -87,6 +87,15 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     } else {
         conn.refuse(NO_SLOT_MESSAGE);
         linger(&conn.stream);
+    }
+}
+
+/// Reads until the first line is complete, or cannot be completed. The line stays in the reader's buffer.
+fn buffer_first_line(reader: &mut LineReader<DeadlineReader>) {
+    while let Ok(is_done) = reader.advance() {
+        if is_done {
+            break;
+        }
     }
 }
 
@@ -167,7 +176,10 @@ fn forward_messages(
     loop {
         // Read until the line is complete. A leader's long message may arrive slowly. Meanwhile, `Input::Arriving`
         // tells the raft loop that the leader is alive, so that it starts no election.
-        while let Ok(false) = reader.advance() {
+        while let Ok(is_done) = reader.advance() {
+            if is_done {
+                break;
+            }
             node.pause_gate.wait_if_paused();
 
             let is_notice_due = last_notice_at.elapsed() >= PROGRESS_NOTICE_INTERVAL;

@@ -1,7 +1,5 @@
 //! [`Connection`], through which the thread of an inbound connection calls the raft loop and writes errors. Also the
 //! resource budgets shared by all clients.
-//!
-//! A [`Reply`] is the complete response to a request. It consists of one or more protocol lines, each an [`Answer`].
 
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -73,16 +71,16 @@ pub struct Connection {
 impl Connection {
     /// Sends a request to the raft loop and waits for the reply.
     ///
-    /// A slow disk can block the loop in a sync (`fsync`). Four requests get a reply even then. `Disk` asks how long
-    /// the sync has lasted, `Status` for the node's state, `Session` for a new client ID, and `Faults` for the active
-    /// injected faults.
+    /// A slow disk can block the loop in a sync (`fsync`). The four requests named below get a reply even then.
     pub fn call(&self, request: Request, reply_channel: &ReplyChannel) -> io::Result<Reply> {
         let result = match request {
+            // This asks how long the sync has lasted.
             Request::Disk => {
                 let current_sync = unpoisoned(self.node.current_sync.lock());
                 let syncing = current_sync.elapsed(self.node.clock.now());
                 Ok(Answer::Disk { syncing }.into())
             }
+            // These ask for the node's state, a new client ID, and the active injected faults.
             Request::Status | Request::Session | Request::Faults => self.call_or_answer_during_sync(&request),
             _ => {
                 let reply = ReplyTo::Thread(reply_channel.sender.clone());

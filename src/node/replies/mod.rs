@@ -7,24 +7,21 @@
 //! cost a wake-up each. A client that does not read must not block the loop. If its socket stays full for a short
 //! timeout, a background thread takes over until everything is written or the client is disconnected. On Windows,
 //! that thread does all the writing (see `sockets`).
-//!
-//! An `Answer` is one line of the client protocol. A [`Reply`] is the complete response to a request: one or more
-//! lines.
 
 pub mod reply;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io;
 use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 use crate::node::gate::PauseGate;
-use crate::node::limits::{CLIENT_WRITE_TIMEOUT, LOOP_WRITE_TIMEOUT, PIPELINED_REQUESTS, SMALL_STACK};
+use crate::node::limits::{CLIENT_STALL_TIMEOUT, LOOP_WRITE_TIMEOUT, PIPELINED_REQUESTS, SMALL_STACK};
 use crate::node::sockets::{try_write, write_with_retry};
 use crate::node::threads::spawn;
 use crate::text::unpoisoned;
+use crate::wire::client::Answer;
 use crate::wire::socket;
 use reply::Reply;
 
@@ -61,14 +58,23 @@ struct WriterState {
 
 impl WriterState {
     /// Encodes the reply to the first request that is not answered yet.
-    fn buffer_next_reply(&mut self, mut reply: Reply) {
-        // Writing to a `String` cannot fail. The error type `Infallible` has no values, so `Ok` always matches.
-        let Ok(()) = reply.try_for_each_line::<Infallible>(|line| {
-            line.encode(&mut self.buffer);
-            self.buffer.push('\n');
-            Ok(())
-        });
+    fn buffer_next_reply(&mut self, reply: Reply) {
+        match reply {
+            Reply::Answer(line) => self.buffer_line(&line),
+            Reply::Page(lines) => {
+                for line in lines {
+                    self.buffer_line(&line);
+                }
+            }
+            // This is the line `ok fault`.
+            Reply::FaultAck(_) => self.buffer_line(&Answer::Faulted),
+        }
         self.last_answered += 1;
+    }
+
+    fn buffer_line(&mut self, line: &Answer) {
+        line.encode(&mut self.buffer);
+        self.buffer.push('\n');
     }
 
     /// Removes the reply that is next in order from `out_of_order`, if it is there.
@@ -181,7 +187,7 @@ impl ReplyWriter {
     fn write_in_background(&self, mut bytes: Vec<u8>) {
         let should_retry = |stalled_for| {
             self.gate.wait_if_paused();
-            stalled_for < CLIENT_WRITE_TIMEOUT
+            stalled_for < CLIENT_STALL_TIMEOUT
         };
 
         loop {
@@ -259,7 +265,6 @@ pub fn write_all(writers: &[Arc<ReplyWriter>]) {
 mod tests {
     use super::*;
     use crate::types::EntryId;
-    use crate::wire::client::Answer;
     use std::io::{BufRead, BufReader};
     use std::net::TcpListener;
     use std::thread;

@@ -27,19 +27,4 @@ impl Reply {
     pub fn list(lines: impl Iterator<Item = Answer> + Send + 'static, end: Answer) -> Reply {
         Reply::Page(Box::new(lines.chain([end])))
     }
-
-    /// Calls `visit` for each line, and stops at its first error. This consumes the iterator of a `Page`.
-    pub fn try_for_each_line<E>(&mut self, mut visit: impl FnMut(&Answer) -> Result<(), E>) -> Result<(), E> {
-        match self {
-            Reply::Answer(answer) => visit(answer),
-            Reply::Page(lines) => {
-                for line in lines {
-                    visit(&line)?;
-                }
-                Ok(())
-            }
-            // `Faulted` is the line `ok fault`, not an error.
-            Reply::FaultAck(_) => visit(&Answer::Faulted),
-        }
-    }
 }
