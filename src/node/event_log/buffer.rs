@@ -1,8 +1,7 @@
 //! The buffer of log output. Its readers are standard output and the *watchers* (clients that stream the output).
 //!
-//! Each reader has a position, in bytes since startup. The buffer retains all unread lines. It also retains the most
-//! recent lines as *history*, which a new watcher may request. An *offset* is an index into the retained bytes. For
-//! example, once the first 1000 bytes have been discarded, position 1200 is at offset 200.
+//! The buffer retains all unread lines. It also retains the most recent lines as *history*, which a new watcher may
+//! request.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,10 +14,18 @@ pub const STDOUT: ReaderId = 0;
 /// Room for the history, and for as many bytes of new lines.
 const USUAL_CAPACITY: usize = 2 * HISTORY_BYTES;
 
+/// Where a reader stands after a read.
+#[derive(PartialEq)]
+pub enum Progress {
+    CaughtUp,
+    Behind,
+}
+
 pub struct LineBuffer {
     /// The buffered output. Contains only complete lines.
     text: VecDeque<u8>,
-    /// The position of the first byte of `text`.
+    /// The position of the first byte of `text`. A *position* counts the bytes since startup, whereas an *offset* is an
+    /// index into `text`. For example, if `start` is 1000, position 1200 is at offset 200.
     start: u64,
     /// The position of the next byte for each reader.
     positions: BTreeMap<ReaderId, u64>,
@@ -77,18 +84,18 @@ impl LineBuffer {
         self.positions.remove(&watcher);
     }
 
-    /// Copies up to about `max_bytes` of the reader's next lines to `out`. Returns whether the reader has reached the
-    /// end of the buffer, or `None` if the reader has been removed.
-    pub fn read(&mut self, reader: ReaderId, max_bytes: usize, out: &mut Vec<u8>) -> Option<bool> {
+    /// Copies up to about `max_bytes` of the reader's next lines to `out`. Returns `None` if the reader has been
+    /// removed.
+    pub fn read(&mut self, reader: ReaderId, max_bytes: usize, out: &mut Vec<u8>) -> Option<Progress> {
         let position = *self.positions.get(&reader)?;
         let from = self.offset_of(position);
         let to = self.next_line_start(from + max_bytes);
         self.copy_range(from, to, out);
 
         self.positions.insert(reader, self.position_at(to));
-        let is_at_end = to == self.text.len();
+        let progress = if to == self.text.len() { Progress::CaughtUp } else { Progress::Behind };
         self.trim();
-        Some(is_at_end)
+        Some(progress)
     }
 
     /// Appends the bytes between two offsets to `out`.
@@ -157,7 +164,7 @@ mod tests {
 
     fn read_all(buffer: &mut LineBuffer, reader: ReaderId) -> Option<String> {
         let mut text = Vec::new();
-        while !buffer.read(reader, 100_000, &mut text)? {}
+        while buffer.read(reader, 100_000, &mut text)? == Progress::Behind {}
         String::from_utf8(text).ok()
     }
 
