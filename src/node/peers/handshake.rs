@@ -27,7 +27,7 @@ pub struct ConnectError {
     /// The reason to show in the log line that reports the peer as offline.
     pub reason: Reason,
     /// `None` if nothing has answered, as when the peer is stopped or paused.
-    pub answer: Option<WrongAnswer>,
+    pub wrong_answer: Option<WrongAnswer>,
 }
 
 /// An answer to this node's hello that is not the hello of the expected peer.
@@ -39,19 +39,23 @@ pub struct WrongAnswer {
 }
 
 /// The sender logs each kind of wrong answer once between two successful handshakes. It cannot compare the texts, which
-/// may contain a changing port. A `Rejection` is an `error` line from the peer.
+/// may contain a changing port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AnswerKind {
+    /// An `error` line from the peer.
     Rejection(ErrorCode),
     InvalidHello,
     UnfinishedLine,
-    OtherNode { node: NodeId, size: u64 },
+    OtherNode {
+        node: NodeId,
+        size: u64,
+    },
     OtherCluster,
 }
 
 impl ConnectError {
     pub fn unanswered(reason: impl Into<Reason>) -> ConnectError {
-        ConnectError { reason: reason.into(), answer: None }
+        ConnectError { reason: reason.into(), wrong_answer: None }
     }
 
     /// Creates the error for a failure to connect to `address`, or to send the hello.
@@ -69,12 +73,12 @@ impl ConnectError {
     fn answered(kind: AnswerKind, reason: String, advice: &str) -> ConnectError {
         let text = format!("{reason}{advice}");
         let answer = WrongAnswer { kind, text };
-        ConnectError { reason: reason.into(), answer: Some(answer) }
+        ConnectError { reason: reason.into(), wrong_answer: Some(answer) }
     }
 
     /// Returns the error code if the peer has answered with an `error` line.
     pub fn rejection_code(&self) -> Option<ErrorCode> {
-        let answer = self.answer.as_ref()?;
+        let answer = self.wrong_answer.as_ref()?;
         match answer.kind {
             AnswerKind::Rejection(code) => Some(code),
             _ => None,

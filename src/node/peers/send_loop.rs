@@ -4,8 +4,7 @@
 //! The *reply timer* detects a dead connection. A request starts it, and any message from the peer stops it. If it
 //! reaches `reply_timeout`, this node abandons the connection.
 //!
-//! The loop also reads snapshot chunks, and applies injected faults that drop, delay or hold messages. A held message
-//! stays queued until a client releases or drops it. A *cut* drops all messages in one direction, or in both.
+//! The loop also reads snapshot chunks, and applies injected faults that drop, delay or hold back messages.
 //!
 //! While this loop is idle, the raft loop writes short messages directly to save a wake-up (see `link`).
 
@@ -54,7 +53,7 @@ impl SendLoop<'_> {
         self.link.stop_reply_timer();
 
         loop {
-            // While a fault holds the requests (and perhaps the replies), silence is expected and must not time out.
+            // While a fault holds back the requests (and perhaps the replies), the peer's silence must not time out.
             if self.link.faults().is_held_but_not_cut() {
                 self.link.stop_reply_timer();
             }
@@ -75,8 +74,9 @@ impl SendLoop<'_> {
                 }
             }
 
-            // A cut in both directions must close the connection even if no request is in flight, so let the reply
-            // timer run out. If a message from just before the cut stops the timer, the next iteration starts it again.
+            // A *cut* is a fault that drops all messages in a direction. If both directions are cut, the connection
+            // must close even if no request is in flight, so let the reply timer run out. If a message from just before
+            // the cut stops the timer, the next iteration starts it again.
             if faults.is_cut() {
                 self.link.start_reply_timer();
             }
