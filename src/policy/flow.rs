@@ -86,12 +86,12 @@ impl Flow {
         }
     }
 
-    /// Clears the in-flight messages. Returns whether there were any.
+    /// Clears the in-flight messages. Returns whether any bytes were in flight.
     pub fn clear_in_flight(&mut self) -> bool {
-        let had_messages = !self.inflight.is_empty();
+        let had_bytes = self.inflight_bytes > 0;
         self.inflight.clear();
         self.inflight_bytes = 0;
-        had_messages
+        had_bytes
     }
 
     /// Doubles the batch size limit, after a message was delivered.
