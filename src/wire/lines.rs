@@ -230,7 +230,7 @@ impl<R: Read> LineReader<R> {
                 Progress::Complete { newline } => break newline,
 
                 // No complete line will come. That is an error only if a line has begun.
-                _ if self.buffered().is_empty() => return Ok(Line::End),
+                Progress::TooLong | Progress::StreamEnded if self.buffered().is_empty() => return Ok(Line::End),
                 Progress::TooLong => return Err(LineError::TooLong(self.max_len)),
                 Progress::StreamEnded => return Err(LineError::Cut),
             }
