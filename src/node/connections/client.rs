@@ -33,7 +33,7 @@ pub struct Client<'a> {
     /// The raft loop writes the replies to pipelined requests through this. This thread only numbers the requests, and
     /// waits for their replies to be written.
     pipelined_replies: Arc<ReplyWriter>,
-    /// Brings the reply to any other request from the raft loop to this thread.
+    /// Brings the replies to most other requests from the raft loop to this thread.
     reply_channel: ReplyChannel,
     /// The text that this thread is about to write to the socket.
     output: String,

@@ -217,9 +217,9 @@ impl<I: Io> Compaction<I> {
     }
 
     /// Keeps a leader's snapshot for `install`, and returns the input that offers it to the algorithm. The input says
-    /// whether the snapshot contains everything that this node has committed. That is false if this node has meanwhile
-    /// committed more than the snapshot covers, or if the logs have diverged, as after a restore from backups of
-    /// different ages.
+    /// whether the snapshot contains everything that this node has committed. That can be false if this node has
+    /// meanwhile committed more than the snapshot covers, or if the logs have diverged, as after a restore from backups
+    /// of different ages.
     fn on_received(&mut self, meta: SnapshotMeta, snapshot: I::Received, replica: &Replica<I>) -> Input {
         let state = I::state_of(&snapshot);
         let unapplied_entries = replica.raft.committed_after(replica.store.last_applied());
