@@ -11,7 +11,8 @@ pub fn find(bytes: &[u8], needle: u8) -> Option<usize> {
     first_match(bytes, |byte| u8::from(byte == needle))
 }
 
-/// Returns the index of the first byte for which `predicate` is nonzero. It returns a number to avoid branches.
+/// Returns the index of the first byte for which `predicate` is nonzero. The predicate returns a number to avoid
+/// branches.
 pub(super) fn first_match(bytes: &[u8], predicate: impl Fn(u8) -> u8) -> Option<usize> {
     // This loop tests every byte of the chunk, even after a match. Without an early exit it has no branch, so the
     // compiler can vectorize it. `chunk` is a double reference, because `take_while` passes a reference to each item.

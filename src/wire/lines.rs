@@ -28,7 +28,7 @@ const MAX_SPARE_BUFFERS: usize = 16;
 
 /// A buffer also grows if many short lines arrive at once, but only up to this size.
 const MAX_READ_AHEAD_BYTES: usize = 256 * 1024;
-/// The most that a reader without a budget keeps of its buffer once all input is consumed.
+/// The most that a reader without a budget keeps of its buffer when it waits for a new line.
 const TRUSTED_IDLE_BYTES: usize = MAX_READ_AHEAD_BYTES;
 
 /// For the error message of a read that times out in the middle of a line. The two causes cannot be told apart.
@@ -165,7 +165,8 @@ impl<R: Read> LineReader<R> {
         LineReader::with_limits(stream, MAX_LINE_BYTES, None)
     }
 
-    /// Creates a reader that stays within two limits: `max_len` bytes per line, and `budget` for its buffer.
+    /// Creates a reader for lines of at most `max_len` bytes. Buffer space beyond the first 4 KiB counts against
+    /// `budget`.
     pub fn within(stream: R, max_len: usize, budget: &Arc<Budget>) -> LineReader<R> {
         LineReader::with_limits(stream, max_len, Some(budget.clone()))
     }
