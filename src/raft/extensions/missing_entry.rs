@@ -20,7 +20,7 @@ use crate::types::{EntryId, NodeId, Term};
 
 /// How many terms the saved entry may be ahead of this node's term. Release 0.7.0 wrote the file `committed` without a
 /// checksum, so the term in it may be corrupt. The node would adopt that term, and spread it to the cluster.
-const MAX_TERM_LAG: Term = 1_000_000;
+pub(super) const MAX_TERM_LAG: Term = 1_000_000;
 
 impl Raft {
     /// Returns the committed entry that this node is waiting for, if any.

@@ -27,3 +27,6 @@ mod saved_commit;
 mod slow_link;
 mod trust;
 mod validation;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,155 @@
+//! Tests rare cases of the extensions, each on a single node that starts from a prepared state. The node is node_1, and
+//! all messages come from node_2.
+
+use std::time::Duration;
+
+use super::missing_entry::MAX_TERM_LAG;
+use crate::event::EventKind;
+use crate::raft::ready::{Effect, Input};
+use crate::raft::rules::Paper;
+use crate::raft::{Config, Raft};
+use crate::types::message::{Body, Conflict, Message};
+use crate::types::{
+    ClusterId, Command, Disk, DiskId, Entry, EntryId, Hello, Identity, MAX_NUMBER, NodeId, Persistent, Role,
+    SnapshotMeta, Term,
+};
+
+const PEER: NodeId = NodeId(2);
+
+fn start(persistent: Persistent) -> Raft {
+    let config = Config {
+        id: NodeId(1),
+        size: 3,
+        disk: DiskId(1),
+        new_disk: false,
+        pre_vote: false,
+        election_timeout: (Duration::from_secs(6), Duration::from_secs(10)),
+        heartbeat_interval: Duration::from_secs(2),
+        settings: String::new().into(),
+        rules: &Paper,
+    };
+    let snapshot = SnapshotMeta { last: persistent.base, sum: 0, bytes: 1, crc: 0 };
+    let snapshot = if persistent.base == EntryId::ZERO { None } else { Some(snapshot) };
+
+    let (raft, _) = Raft::new(config, persistent, snapshot, Duration::ZERO);
+    raft
+}
+
+fn entry(index: u64, term: Term, text: &str) -> Entry {
+    Entry { id: EntryId::new(index, term), command: Command::Append { session: None, text: text.into() } }
+}
+
+/// Starts a node in term 1 with the entries 1@1 and 2@1.
+fn start_with_two_entries() -> Raft {
+    let entries = vec![entry(1, 1, "eins"), entry(2, 1, "grüße")];
+    start(Persistent { current_term: 1, entries, ..Persistent::default() })
+}
+
+fn from_peer(term: Term, body: Body) -> Input {
+    let from = Hello { node: PEER, size: 3, cluster: None, disk: Disk { id: DiskId(2), since: EntryId::ZERO } };
+    Input::Message { from, message: Message { term, body } }
+}
+
+fn append_entries(prev: EntryId, entries: Vec<Entry>) -> Body {
+    Body::AppendEntries { prev, commit: 0, heartbeat: false, round: 0, entries, sum: None }
+}
+
+#[derive(Default)]
+struct Output {
+    sent_to_peer: Vec<Body>,
+    errors: Vec<String>,
+}
+
+fn step(raft: &mut Raft, input: Input) -> Output {
+    let (mut messages, unsynced) = raft.step(Duration::ZERO, vec![input]).split_at_sync();
+
+    let mut output = Output::default();
+    for effect in unsynced.after_sync() {
+        match effect {
+            Effect::Send(to, message) => messages.push((to, message)),
+            Effect::Log(event) => {
+                if let EventKind::Error { text } = event.fact {
+                    output.errors.push(text);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    output.sent_to_peer = messages.into_iter().filter(|(to, _)| *to == PEER).map(|(_, message)| message.body).collect();
+    output
+}
+
+#[test]
+fn leader_continues_after_a_snapshot_that_ends_at_its_last_entry() {
+    let mut raft = start_with_two_entries();
+    step(&mut raft, Input::ElectionTimeout);
+    step(&mut raft, from_peer(2, Body::RequestVoteReply { granted: true }));
+    assert_eq!(raft.log().last(), EntryId::new(3, 2));
+
+    let rejection = Body::Rejected { prev: EntryId::new(2, 1), conflict: Conflict::Lacks(4), round: 0 };
+    let sent = step(&mut raft, from_peer(2, rejection)).sent_to_peer;
+
+    let [Body::AppendEntries { prev, .. }] = sent[..] else { panic!("{sent:?}") };
+    assert_eq!(prev, EntryId::new(3, 2));
+}
+
+#[test]
+fn follower_refuses_an_entry_that_contradicts_a_committed_one() {
+    for (leader_entry, description) in [
+        (entry(2, 2, "grüße"), "2@1 is committed here, but the leader has 2@2"),
+        (entry(2, 1, "anders"), "both have 2@1, but with different strings"),
+    ] {
+        let mut raft = start_with_two_entries();
+        raft.restore_committed(EntryId::new(2, 1), raft.log().checksum(2));
+
+        let request = append_entries(EntryId::new(1, 1), vec![leader_entry]);
+        let output = step(&mut raft, from_peer(2, request));
+
+        assert_eq!(raft.log().entry(2), Some(&entry(2, 1, "grüße")));
+        assert_eq!(output.sent_to_peer, [Body::Refused { disk: DiskId(2) }]);
+        assert!(output.errors[0].contains(description), "{:?}", output.errors);
+    }
+}
+
+#[test]
+fn node_waits_only_for_an_entry_with_a_plausible_term() {
+    let highest_plausible = EntryId::new(3, 1 + MAX_TERM_LAG);
+    let implausible = EntryId::new(3, 2 + MAX_TERM_LAG);
+
+    for (saved, expected) in [(highest_plausible, Some(highest_plausible)), (implausible, None)] {
+        let mut raft = start_with_two_entries();
+        raft.restore_committed(saved, 0);
+        assert_eq!(raft.missing_entry(), expected);
+    }
+}
+
+#[test]
+fn node_with_a_lost_disk_forgets_a_silent_leader() {
+    let lost_disk = Disk { id: DiskId(99), since: EntryId::ZERO };
+    let identity = Identity { cluster: Some(ClusterId(7)), disks: [(NodeId(1), lost_disk)].into() };
+    let mut raft = start(Persistent { identity, ..Persistent::default() });
+    step(&mut raft, from_peer(1, append_entries(EntryId::ZERO, Vec::new())));
+    assert_eq!(raft.leader(), Some(PEER));
+
+    step(&mut raft, Input::ElectionTimeout);
+
+    assert_eq!(raft.role(), Role::Follower);
+    assert_eq!(raft.leader(), None);
+}
+
+#[test]
+fn no_election_starts_at_the_highest_term_or_index() {
+    let at_highest_term = Persistent { current_term: MAX_NUMBER, ..Persistent::default() };
+    let at_highest_index = Persistent { current_term: 1, base: EntryId::new(MAX_NUMBER, 1), ..Persistent::default() };
+
+    for (persistent, reason) in
+        [(at_highest_term, "highest possible term"), (at_highest_index, "highest possible index")]
+    {
+        let mut raft = start(persistent);
+        let output = step(&mut raft, Input::ElectionTimeout);
+
+        assert_eq!(raft.role(), Role::Follower);
+        assert!(output.errors[0].contains(reason), "{:?}", output.errors);
+    }
+}
