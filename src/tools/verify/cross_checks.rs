@@ -1,239 +1,203 @@
-//! Checks each node's claims about a peer against the peer's own log output. A claim is a line that says that the peer
-//! voted for the node (§5.2), or that the peer stored an entry (§5.3).
+//! Compares the votes and copies that a node has counted with the log output of the peers that it has counted.
+//!
+//! A candidate logs `VOTE received from node_2` (§5.2), and a leader logs `REPLICATED 1@1 on node_2` (§5.3). After the
+//! last line of all nodes, this module checks that the lines of node_2 do not rule that out.
 //!
 //! The peer's output may have gaps, or end early. A missing vote is therefore a violation only if the peer's lines of
 //! that term are complete up to one that shows the end of the election: a line of a later term, or one that names the
 //! winner. A missing entry is a violation only once the peer has reached a later term.
 //!
-//! A disk is a node's data directory, which has a random ID. A node logs its own disk ID in its START line, and a
-//! peer's disk ID in a PEER line when they connect.
+//! Votes and entries are persistent state, so the tables identify a node by its disk (its data directory).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use super::property::{Property, SharedEvent, Violation};
-use super::terms::{Terms, contradiction};
-use crate::types::{DiskId, EntryId, NodeId, Term};
+use super::disks::{DiskKey, NodeDisks, PeerDisk};
+use super::evidence::{Logged, SharedEvent, contradiction};
+use super::property::{Property, Violation};
+use super::terms::Terms;
+use super::votes::{Vote, Votes};
+use crate::types::{EntryId, NodeId, Term};
 
-/// Identifies the disk of a process. Votes and entries are persistent, so they are tracked per disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DiskKey {
-    /// The disk ID from the process's START line.
-    Named(DiskId),
-    /// A number assigned by the checker, for a process whose lines contain no disk ID.
-    Unnamed(u64),
-}
-
-/// A vote. A candidate's own vote also serves as the record of its candidacy.
+/// A vote that a candidate has counted.
 #[derive(Debug)]
-struct Vote {
-    candidate: NodeId,
-    /// The candidate's disk according to the voter's PEER line, if known.
-    candidate_disk: Option<DiskId>,
-    /// The voter's last entry, if known.
-    log_end: Option<EntryId>,
-    line: SharedEvent,
+pub struct CountedVote {
+    /// The candidate's line, which also gives the candidate's ID and the term.
+    pub line: SharedEvent,
+    pub candidate_disk: DiskKey,
+    pub voter: NodeId,
+    pub voter_disk: PeerDisk,
 }
 
-/// A process's transition to a later term.
+/// A follower, as the leader of one term knows it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Follower {
+    pub term: Term,
+    pub node: NodeId,
+    pub disk: PeerDisk,
+}
+
+/// How a node has moved from one term to a later one.
 #[derive(Debug)]
 pub struct TermChange {
+    /// The node's last line in the old term.
+    pub last_line: SharedEvent,
     /// Whether no line of the old term is missing.
     pub has_all_term_lines: bool,
-    pub new_term: Term,
-    /// The last entry at the end of the old term.
+    /// The node's last entry at the end of the old term, if known.
     pub log_end: Option<EntryId>,
-    /// The last line of the old term.
-    pub line: SharedEvent,
+    pub new_term: Term,
 }
 
-/// The peer's disk that a claim refers to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PeerDisk {
-    /// The disk ID from the connection's PEER line.
-    Named(DiskId),
-    /// Older releases logged no disk ID. The disk can be inferred only if the peer never had a second one.
-    Unspecified,
-}
-
-/// A node's claim that a peer has voted for it or stored an entry.
-#[derive(Debug)]
-struct Claim {
-    peer: NodeId,
-    disk: PeerDisk,
-    line: SharedEvent,
-}
-
-/// Maps each node to its only disk, or to `None` if it has had several.
-pub type OnlyDiskByNode = BTreeMap<NodeId, Option<DiskKey>>;
-
-impl Claim {
-    fn disk(&self, only_disks: &OnlyDiskByNode) -> Option<DiskKey> {
-        match self.disk {
-            PeerDisk::Named(disk) => Some(DiskKey::Named(disk)),
-            PeerDisk::Unspecified => only_disks.get(&self.peer).copied().flatten(),
-        }
-    }
-}
-
-/// The votes, term changes and claims of all nodes.
+/// What the nodes have counted, and the facts that can contradict it.
 #[derive(Debug, Default)]
 pub struct CrossChecks {
-    votes: BTreeMap<(DiskKey, Term), Vote>,
-    /// Each candidate's disk, and its vote for itself.
-    candidates: BTreeMap<(NodeId, Term), (DiskKey, Vote)>,
-    /// Keyed by the disk and the old term.
+    counted_votes: Vec<CountedVote>,
+    /// The last entry that a leader has counted as replicated on each follower.
+    counted_copies: BTreeMap<Follower, Logged<EntryId>>,
+
+    /// Keyed by the node's disk and the old term.
     term_changes: BTreeMap<(DiskKey, Term), TermChange>,
     /// The disk of each elected leader, and its term.
     winners: BTreeSet<(DiskKey, Term)>,
     /// The first line in which a node names a leader although it has not voted in that term yet. Keyed by the node's
     /// disk, the term and the leader.
     followers_without_vote: BTreeMap<(DiskKey, Term, NodeId), SharedEvent>,
-    /// Each claim has the disk of the candidate that made it.
-    vote_claims: Vec<(DiskKey, Claim)>,
-    /// The last entry that a leader counts as replicated on a peer. Keyed by the leader's term, the peer and its disk.
-    replica_claims: BTreeMap<(Term, NodeId, PeerDisk), (EntryId, Claim)>,
 }
 
 impl CrossChecks {
-    /// Records a vote, and checks that it is the voter's only one in this term and that the candidate is up-to-date.
-    pub fn record_vote(
-        &mut self,
-        line: &SharedEvent,
-        disk: DiskKey,
-        candidate: NodeId,
-        candidate_disk: Option<DiskId>,
-        log_end: Option<EntryId>,
-    ) -> Option<Violation> {
-        if candidate == line.node {
-            let candidacy = Vote { candidate, candidate_disk, log_end, line: line.clone() };
-            // If the node was a candidate with two different disks in this term, no line shows which of the two logs a
-            // voter compared. Clear `log_end`, which disables the up-to-date check.
-            let recorded = self.candidates.entry((candidate, line.term)).or_insert((disk, candidacy));
-            recorded.1.log_end = recorded.1.log_end.filter(|_| recorded.0 == disk);
-        }
-        let vote = self.votes.entry((disk, line.term)).or_insert_with(|| Vote {
-            candidate,
-            candidate_disk,
-            log_end,
-            line: line.clone(),
-        });
-        if vote.candidate != candidate {
-            let reason =
-                format!("{} voted for both {} and {candidate} in term {}", line.node, vote.candidate, line.term);
-            return Some(contradiction(&vote.line, Property::OneVote, line, reason));
-        }
-        let vote = &self.votes[&(disk, line.term)];
-        self.check_up_to_date(vote, line.term).filter(|_| Arc::ptr_eq(&vote.line, line))
+    pub fn record_counted_vote(&mut self, vote: CountedVote) {
+        self.counted_votes.push(vote);
     }
 
-    /// Checks that the candidate's log is at least as up-to-date as the voter's (§5.4.1).
-    fn check_up_to_date(&self, vote: &Vote, term: Term) -> Option<Violation> {
-        let (disk, candidacy) = self.candidates.get(&(vote.candidate, term))?;
-        // A node can be a candidate twice in one term, if it is killed before logging its candidacy and restarts with
-        // an empty disk. The vote may then be for the other candidacy, so check it only if the voter was connected to
-        // the disk of the recorded candidacy.
-        if matches!(disk, DiskKey::Named(disk) if vote.candidate_disk != Some(*disk)) {
-            return None;
-        }
-        let (candidate_end, voter_end) = (candidacy.log_end?, vote.log_end?);
-        let reason = format!(
-            "{} voted for {}, whose log ended at {candidate_end}, although its own log ended at {voter_end}",
-            vote.line.node, vote.candidate
-        );
-        let is_older = (candidate_end.term, candidate_end.index) < (voter_end.term, voter_end.index);
-        is_older.then(|| contradiction(&candidacy.line, Property::UpToDateVote, &vote.line, reason))
+    /// Records a leader's `line` which says that `follower` has stored the entries through `last`.
+    pub fn record_counted_copy(&mut self, line: &SharedEvent, follower: Follower, last: EntryId) {
+        self.counted_copies.insert(follower, Logged::new(last, line));
     }
 
-    pub fn record_received_vote(&mut self, line: &SharedEvent, candidate_disk: DiskKey, peer: NodeId, disk: PeerDisk) {
-        self.vote_claims.push((candidate_disk, Claim { peer, disk, line: line.clone() }));
+    pub fn record_term_change(&mut self, disk: DiskKey, term_change: TermChange) {
+        let old_term = term_change.last_line.term;
+        self.term_changes.insert((disk, old_term), term_change);
     }
 
     pub fn record_winner(&mut self, disk: DiskKey, term: Term) {
         self.winners.insert((disk, term));
     }
 
-    /// Records that `line` names `leader`. All earlier lines of its term on `disk` must have been observed.
-    pub fn record_follower(&mut self, line: &SharedEvent, disk: DiskKey, leader: NodeId) {
-        if !self.votes.contains_key(&(disk, line.term)) {
-            self.followers_without_vote.entry((disk, line.term, leader)).or_insert_with(|| line.clone());
+    /// Records that the node with `disk` names `leader` in `line`, and has certainly not voted in that term so far.
+    pub fn record_follower_without_vote(&mut self, line: &SharedEvent, disk: DiskKey, leader: NodeId) {
+        self.followers_without_vote.entry((disk, line.term, leader)).or_insert_with(|| line.clone());
+    }
+
+    /// Checks everything that was counted. Call it after the last line. Peers whose disk is unknown are skipped.
+    pub fn finish(&self, terms: &Terms, votes: &Votes, disks: &NodeDisks) -> Vec<Violation> {
+        let mut violations = Vec::new();
+
+        for counted in &self.counted_votes {
+            let Some(voter_disk) = disks.resolve(counted.voter, counted.voter_disk) else { continue };
+            violations.extend(self.check_counted_vote(counted, voter_disk, votes));
         }
-    }
 
-    pub fn record_received_ack(&mut self, line: &SharedEvent, peer: NodeId, disk: PeerDisk, last: EntryId) {
-        self.replica_claims.insert((line.term, peer, disk), (last, Claim { peer, disk, line: line.clone() }));
-    }
-
-    pub fn record_term_change(&mut self, disk: DiskKey, term_change: TermChange) {
-        self.term_changes.insert((disk, term_change.line.term), term_change);
-    }
-
-    /// Returns the change that took the node with `disk` past `term`, which it may have skipped.
-    fn term_change(&self, disk: DiskKey, term: Term) -> Option<&TermChange> {
-        let (_, term_change) = self.term_changes.range((disk, 0)..=(disk, term)).next_back()?;
-        (term_change.new_term > term).then_some(term_change)
-    }
-
-    /// Returns the violations that can only be detected once all lines have been observed.
-    pub fn finish(&self, terms: &Terms, only_disks: &OnlyDiskByNode) -> Vec<Violation> {
-        let stale_log_violations = self.votes.iter().filter_map(|((_, term), vote)| self.check_up_to_date(vote, *term));
-        let vote_violations = self.vote_claims.iter().filter_map(|(candidate_disk, claim)| {
-            let disk = claim.disk(only_disks)?;
-            self.check_vote_claim(disk, claim).or_else(|| self.check_vote_precedes_win(*candidate_disk, disk, claim))
-        });
-        let replica_violations = self
-            .replica_claims
-            .values()
-            .filter_map(|(last, claim)| self.check_replica_claim(terms, claim.disk(only_disks)?, claim, *last));
-        stale_log_violations.chain(vote_violations).chain(replica_violations).collect()
-    }
-
-    /// Checks that the voter's own lines do not rule out the claimed vote.
-    fn check_vote_claim(&self, disk: DiskKey, Claim { peer: voter, line, .. }: &Claim) -> Option<Violation> {
-        let term = line.term;
-        if let Some(vote) = self.votes.get(&(disk, term)) {
-            let reason =
-                format!("{voter} voted for {} in term {term}, but {} also got its vote", vote.candidate, line.node);
-            let is_for_other = vote.candidate != line.node;
-            return is_for_other.then(|| contradiction(&vote.line, Property::OneVote, line, reason));
+        for (follower, copy) in &self.counted_copies {
+            let Some(follower_disk) = disks.resolve(follower.node, follower.disk) else { continue };
+            violations.extend(self.check_counted_copy(copy, follower.node, follower_disk, terms));
         }
-        let change =
-            self.term_change(disk, term).filter(|change| change.has_all_term_lines || change.line.term < term)?;
-        let reason = format!("{} counted a vote from {voter}, which granted none in term {term}", line.node);
-        Some(contradiction(&change.line, Property::ElectedByMajority, line, reason))
+
+        violations
+    }
+
+    /// Checks that the voter's own lines do not rule out the counted vote.
+    fn check_counted_vote(&self, counted: &CountedVote, voter_disk: DiskKey, votes: &Votes) -> Option<Violation> {
+        let violation = match votes.get(voter_disk, counted.line.term) {
+            Some(cast) => check_cast_for_candidate(counted, cast),
+            None => self.check_vote_may_be_unlogged(counted, voter_disk),
+        };
+        if violation.is_some() {
+            return violation;
+        }
+
+        self.check_vote_precedes_win(counted, voter_disk)
+    }
+
+    /// The voter has logged no vote in this term. Checks that the vote can be among lines that are missing.
+    fn check_vote_may_be_unlogged(&self, counted: &CountedVote, voter_disk: DiskKey) -> Option<Violation> {
+        let term = counted.line.term;
+        let change = self.term_change_past(voter_disk, term)?;
+
+        let has_skipped_term = change.last_line.term < term;
+        if has_skipped_term || change.has_all_term_lines {
+            let candidate = counted.line.node;
+            let voter = counted.voter;
+            let reason = format!("{candidate} counted a vote from {voter}, which granted none in term {term}");
+            return Some(contradiction(Property::ElectedByMajority, &change.last_line, &counted.line, reason));
+        }
+        None
     }
 
     /// Checks that a vote which a winner has counted was granted before the voter knew that winner. A delayed request
     /// can still get a vote afterwards, but the winner cannot have counted that one.
-    fn check_vote_precedes_win(&self, candidate_disk: DiskKey, disk: DiskKey, claim: &Claim) -> Option<Violation> {
-        let (candidate, term) = (claim.line.node, claim.line.term);
-        let evidence = self.followers_without_vote.get(&(disk, term, candidate))?;
-        let reason = format!(
-            "{candidate} counted a vote from {}, which granted none before {candidate} won term {term}",
-            claim.peer
-        );
+    fn check_vote_precedes_win(&self, counted: &CountedVote, voter_disk: DiskKey) -> Option<Violation> {
+        let candidate = counted.line.node;
+        let term = counted.line.term;
+        let voter_line = self.followers_without_vote.get(&(voter_disk, term, candidate))?;
+
         // A leader that has lost its disk can be a candidate in the same term again, and can then count a late vote.
-        let has_won = self.winners.contains(&(candidate_disk, term));
-        has_won.then(|| contradiction(evidence, Property::ElectedByMajority, &claim.line, reason))
+        let has_won_with_this_disk = self.winners.contains(&(counted.candidate_disk, term));
+        if !has_won_with_this_disk {
+            return None;
+        }
+
+        let voter = counted.voter;
+        let reason =
+            format!("{candidate} counted a vote from {voter}, which granted none before {candidate} won term {term}");
+        Some(contradiction(Property::ElectedByMajority, voter_line, &counted.line, reason))
     }
 
-    /// Checks that the follower's own lines do not rule out that it stored `last` in the leader's term.
-    fn check_replica_claim(
+    /// Checks that the follower's own lines do not rule out that it stored the entry in the leader's term.
+    fn check_counted_copy(
         &self,
+        copy: &Logged<EntryId>,
+        follower: NodeId,
+        follower_disk: DiskKey,
         terms: &Terms,
-        disk: DiskKey,
-        Claim { peer: follower, line, .. }: &Claim,
-        last: EntryId,
     ) -> Option<Violation> {
-        let change = self.term_change(disk, line.term)?;
-        let detail = match change.log_end {
-            _ if change.line.term < line.term => format!("which never reached term {}", line.term),
-            Some(log_end) if terms.log_contains(log_end, last) == Some(false) => {
-                format!("whose log ended at {log_end} in term {}", line.term)
+        let entry = copy.value;
+        let leader = copy.line.node;
+        let term = copy.line.term;
+        let change = self.term_change_past(follower_disk, term)?;
+
+        let has_skipped_term = change.last_line.term < term;
+        let detail = if has_skipped_term {
+            format!("which never reached term {term}")
+        } else {
+            let log_end = change.log_end?;
+            let has_entry = terms.log_contains(log_end, entry)?;
+            if has_entry {
+                return None;
             }
-            _ => return None,
+            format!("whose log ended at {log_end} in term {term}")
         };
-        let reason = format!("{} counted a copy of {last} on {follower}, {detail}", line.node);
-        Some(contradiction(&change.line, Property::CommitByMajority, line, reason))
+
+        let reason = format!("{leader} counted a copy of {entry} on {follower}, {detail}");
+        Some(contradiction(Property::CommitByMajority, &change.last_line, &copy.line, reason))
     }
+
+    /// Returns the change that took the node with `disk` from `term`, or from an earlier term, to a later one.
+    fn term_change_past(&self, disk: DiskKey, term: Term) -> Option<&TermChange> {
+        let mut changes_until_term = self.term_changes.range((disk, 0)..=(disk, term));
+        let (_, latest) = changes_until_term.next_back()?;
+        if latest.new_term > term { Some(latest) } else { None }
+    }
+}
+
+/// Checks that the vote which the voter has `cast` is for the candidate that has counted it.
+fn check_cast_for_candidate(counted: &CountedVote, cast: &Vote) -> Option<Violation> {
+    let candidate = counted.line.node;
+    if cast.candidate == candidate {
+        return None;
+    }
+
+    let voter = counted.voter;
+    let term = counted.line.term;
+    let reason = format!("{voter} voted for {} in term {term}, but {candidate} also got its vote", cast.candidate);
+    Some(contradiction(Property::OneVote, &cast.line, &counted.line, reason))
 }

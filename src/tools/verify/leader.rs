@@ -1,16 +1,16 @@
 //! Checks a leader's own log output: it must send heartbeats (§5.2), and commit only entries that a majority has stored
 //! (§5.3, §5.4.2).
 //!
-//! A `Span` is the range of entries that a line shows.
+//! Each check also updates the leader's state from the line, and returns the violation that the line shows, if any.
 
 use std::collections::BTreeMap;
 
-use super::property::{Property, SharedEvent, Violation};
-use super::terms::contradiction;
-use crate::event::{EventKind, Span};
-use crate::types::{DiskId, Index, NodeId, majority};
+use super::evidence::{SharedEvent, contradiction};
+use super::property::{Property, Violation};
+use crate::event::EventKind;
+use crate::types::{DiskId, EntryId, Index, NodeId, Term, majority};
 
-/// Maps each connected peer to the id of the peer's data directory, if the PEER line shows one.
+/// Maps each connected peer to the ID of the peer's data directory, if that is known.
 pub type ConnectedPeers = BTreeMap<NodeId, Option<DiskId>>;
 
 /// The state of a leader, reconstructed from its lines since the election.
@@ -19,80 +19,137 @@ pub struct LeaderState {
     /// Each follower's match index, according to the REPLICATED lines.
     match_indexes: BTreeMap<NodeId, Index>,
     /// The index of the leader's first entry in its own term.
-    term_start: Option<Index>,
+    first_own_index: Option<Index>,
     /// Whether the leader had connected peers when elected and has not sent a heartbeat yet.
     owes_heartbeat: bool,
-    /// The line to cite in a violation: the latest REPLICATED line, or else the election.
+    /// The line to quote in a violation: the latest REPLICATED line, or else the election.
     evidence: SharedEvent,
 }
 
 impl LeaderState {
     pub fn new(election: &SharedEvent, connected: &ConnectedPeers) -> LeaderState {
-        let (owes_heartbeat, evidence) = (!connected.is_empty(), election.clone());
-        LeaderState { match_indexes: BTreeMap::new(), term_start: None, owes_heartbeat, evidence }
+        LeaderState {
+            match_indexes: BTreeMap::new(),
+            first_own_index: None,
+            owes_heartbeat: !connected.is_empty(),
+            evidence: election.clone(),
+        }
     }
 
-    /// Checks the leader's next line, in a cluster of `size` nodes. `snapshot_index` is the last index in the leader's
-    /// snapshot. If it is unknown, gaps between REPLICATED lines are not checked.
+    /// Checks the leader's next line. `snapshot_index` is the last index in the leader's snapshot, if known.
     pub fn observe(
         &mut self,
         line: &SharedEvent,
-        size: u64,
+        cluster_size: u64,
         connected: &ConnectedPeers,
         snapshot_index: Option<Index>,
     ) -> Option<Violation> {
-        let violation = |property, reason| Some(contradiction(&self.evidence, property, line, reason));
+        let shows_replication = matches!(line.fact, EventKind::Replicated { .. } | EventKind::Commit { .. });
+        if shows_replication && self.owes_heartbeat {
+            self.owes_heartbeat = false;
+            let reason = format!("{} became the leader of term {}, but sent no heartbeat", line.node, line.term);
+            return Some(contradiction(Property::Heartbeats, &self.evidence, line, reason));
+        }
+
         match &line.fact {
+            EventKind::HeartbeatSent { to: recipients } => self.check_heartbeat(line, recipients, connected),
+            EventKind::Replicated { first, last, on: follower, .. } => {
+                self.check_replicated(line, *follower, *first, *last, snapshot_index)
+            }
+            EventKind::Commit { span } => self.check_commit(line, span.last, cluster_size),
+            EventKind::Append { span, .. } => {
+                if span.last.term == line.term && self.first_own_index.is_none() {
+                    self.first_own_index = Some(span.last.index);
+                }
+                None
+            }
             // The last connection was lost, so no heartbeat can be sent.
-            EventKind::Peer { .. } if connected.is_empty() => self.owes_heartbeat = false,
-            EventKind::HeartbeatSent { to } => {
+            EventKind::Peer { .. } if connected.is_empty() => {
                 self.owes_heartbeat = false;
-                let omitted_peer = connected.keys().find(|peer| !to.contains(peer))?;
-                let reason = format!("{} sent no heartbeat to {omitted_peer}, although they were connected", line.node);
-                return violation(Property::Heartbeats, reason);
+                None
             }
-            EventKind::Replicated { .. } | EventKind::Commit { .. } if self.owes_heartbeat => {
-                self.owes_heartbeat = false;
-                let reason = format!("{} became the leader of term {}, but sent no heartbeat", line.node, line.term);
-                return violation(Property::Heartbeats, reason);
+            _ => None,
+        }
+    }
+
+    /// Checks that a heartbeat went to every connected peer.
+    fn check_heartbeat(
+        &mut self,
+        line: &SharedEvent,
+        recipients: &[NodeId],
+        connected: &ConnectedPeers,
+    ) -> Option<Violation> {
+        self.owes_heartbeat = false;
+
+        for peer in connected.keys() {
+            if !recipients.contains(peer) {
+                let reason = format!("{} sent no heartbeat to {peer}, although they were connected", line.node);
+                return Some(contradiction(Property::Heartbeats, &self.evidence, line, reason));
             }
-            EventKind::Append { span, .. } if span.last.term == line.term => {
-                self.term_start.get_or_insert(span.last.index);
-            }
-            EventKind::Replicated { first, last, on, .. } => {
-                // `on` is the follower that has stored the entries.
-                let match_index = self.match_indexes.entry(*on).or_default();
-                let next_index = snapshot_index.map(|snapshot_index| snapshot_index.max(*match_index) + 1);
-                *match_index = last.index.max(*match_index);
-                let earlier = std::mem::replace(&mut self.evidence, line.clone());
-                let missing_index = next_index.filter(|next_index| first.index > *next_index)?;
-                let reason = format!(
-                    "{} counted a copy of {first} on {on}, but not of the earlier entry {missing_index}",
-                    line.node
-                );
-                return Some(contradiction(&earlier, Property::CommitByMajority, line, reason));
-            }
-            EventKind::Commit { span } => return self.check_commit(line, span, size),
-            _ => {}
         }
         None
     }
 
-    fn check_commit(&self, line: &SharedEvent, Span { last, .. }: &Span, size: u64) -> Option<Violation> {
-        // An entry from an earlier term can only be committed along with one from the leader's term (§5.4.2).
-        let min_index =
-            if last.term < line.term { self.term_start.map(|start| start.max(last.index)) } else { Some(last.index) };
-        let has_entry = |match_index: &&Index| min_index.is_some_and(|min_index| **match_index >= min_index);
-        let replicas = 1 + self.match_indexes.values().filter(has_entry).count();
-        let (node, term) = (line.node, line.term);
-        let reason = match last.term < term {
-            false => format!("{node} committed {last} when it knew of copies on only {replicas} of {size} nodes"),
-            true => format!(
-                "{node} committed {last}, an entry from an earlier term, when it knew of only {replicas} of {size} \
-                 nodes with an entry from its current term {term}"
-            ),
+    /// The line says that `follower` has stored the entries from `first` to `last`. Checks that earlier lines, or the
+    /// leader's snapshot, cover all entries before `first`.
+    fn check_replicated(
+        &mut self,
+        line: &SharedEvent,
+        follower: NodeId,
+        first: EntryId,
+        last: EntryId,
+        snapshot_index: Option<Index>,
+    ) -> Option<Violation> {
+        let old_match_index = self.match_indexes.get(&follower).copied().unwrap_or(0);
+        self.match_indexes.insert(follower, old_match_index.max(last.index));
+        let earlier_line = std::mem::replace(&mut self.evidence, line.clone());
+
+        let Some(snapshot_index) = snapshot_index else {
+            // The snapshot may cover any number of entries.
+            return None;
         };
-        (replicas < majority(size as usize))
-            .then(|| contradiction(&self.evidence, Property::CommitByMajority, line, reason))
+        let next_index = old_match_index.max(snapshot_index) + 1;
+        if first.index <= next_index {
+            return None;
+        }
+
+        let leader = line.node;
+        let reason =
+            format!("{leader} counted a copy of {first} on {follower}, but not of the earlier entry {next_index}");
+        Some(contradiction(Property::CommitByMajority, &earlier_line, line, reason))
+    }
+
+    /// Checks that the leader knew of enough copies to commit `entry`.
+    fn check_commit(&self, line: &SharedEvent, entry: EntryId, cluster_size: u64) -> Option<Violation> {
+        let leader = line.node;
+        let term = line.term;
+
+        // The leader's own copy counts too.
+        let copies = 1 + self.count_supporting_followers(entry, term);
+        if copies >= majority(cluster_size as usize) {
+            return None;
+        }
+
+        let reason = if entry.term < term {
+            format!(
+                "{leader} committed {entry}, an entry from an earlier term, when it knew of only {copies} of \
+                 {cluster_size} nodes with an entry from its current term {term}"
+            )
+        } else {
+            format!("{leader} committed {entry} when it knew of copies on only {copies} of {cluster_size} nodes")
+        };
+        Some(contradiction(Property::CommitByMajority, &self.evidence, line, reason))
+    }
+
+    /// Returns how many followers count toward committing `entry`. If it is from an earlier term, a follower must also
+    /// have an entry from the leader's term (§5.4.2).
+    fn count_supporting_followers(&self, entry: EntryId, leader_term: Term) -> usize {
+        let mut required_index = entry.index;
+        if entry.term < leader_term {
+            let Some(first_own_index) = self.first_own_index else { return 0 };
+            required_index = required_index.max(first_own_index);
+        }
+
+        self.match_indexes.values().filter(|match_index| **match_index >= required_index).count()
     }
 }

@@ -6,9 +6,6 @@ use std::sync::Arc;
 use crate::event::Event;
 use crate::text::str_enum;
 
-/// A parsed line of log output, shared between the checker's tables.
-pub(super) type SharedEvent = Arc<Event>;
-
 str_enum! {
     /// A property that the log output is checked for. The string after each variant is its description in reports.
     Property:

@@ -1,45 +1,69 @@
-//! Checks that each logged event is possible in the node's role (Figure 2).
+//! What a line of log output implies about roles: the role of its own node (Figure 2), and who the leader is.
 
 use crate::event::{Event, EventKind, Reason, Source};
+use crate::types::Role::{Candidate, Follower, Leader, PreCandidate};
 use crate::types::{NodeId, Role};
 
-/// Returns an error message if a node in the event's role cannot log this event.
-pub fn check_role(event: &Event) -> Option<String> {
-    use Role::{Candidate, Follower, Leader, PreCandidate};
-    let valid_roles: &[Role] = match &event.fact {
-        EventKind::Start { .. } | EventKind::HeartbeatReceived { .. } | EventKind::Installed { .. } => &[Follower],
-        EventKind::Append { source: Source::Leader(_), .. } => &[Follower],
-        EventKind::Append { .. } | EventKind::Replicated { .. } | EventKind::HeartbeatSent { .. } => &[Leader],
-        // A candidate logs a yes vote as `Received`, and a no vote as `Refused`. `pre` means pre-vote.
-        EventKind::VotedForItself { .. }
-        | EventKind::Received { pre: false, .. }
-        | EventKind::Refused { pre: false, .. } => &[Candidate],
-        // `AskedAgain` starts another round of pre-votes.
-        EventKind::Received { pre: true, .. } | EventKind::Refused { pre: true, .. } | EventKind::AskedAgain { .. } => {
-            &[PreCandidate]
-        }
-        // The voter logs `Granted`.
-        EventKind::Granted { pre: false, .. } => &[Follower, PreCandidate],
-        EventKind::State { from, .. } if event.role == Leader && *from != Candidate => {
-            return Some(format!("a {from} became leader without an election"));
-        }
-        _ => return None,
-    };
-    (!valid_roles.contains(&event.role))
-        .then(|| format!("a {} cannot log this {} line", event.role, event.fact.topic()))
+/// Returns an explanation if a node in the line's role cannot log this line.
+pub fn why_impossible(line: &Event) -> Option<String> {
+    if let EventKind::State { from: old_role, .. } = line.fact
+        && line.role == Leader
+        && old_role != Candidate
+    {
+        return Some(format!("a {old_role} became leader without an election"));
+    }
+
+    if !possible_roles(&line.fact).contains(&line.role) {
+        return Some(format!("a {} cannot log this {} line", line.role, line.fact.topic()));
+    }
+    None
 }
 
-/// Returns the node that `fact` identifies as the leader of its term, if any.
-pub fn named_leader(fact: &EventKind) -> Option<NodeId> {
-    match fact {
+/// Returns the roles in which a node can log this kind of event. `pre` tells a pre-vote from a vote.
+fn possible_roles(kind: &EventKind) -> &'static [Role] {
+    match kind {
+        EventKind::Start { .. } => &[Follower],
+
+        // The receiving side of replication.
+        EventKind::HeartbeatReceived { .. } => &[Follower],
+        EventKind::Append { source: Source::Leader(_), .. } => &[Follower],
+        EventKind::Installed { .. } => &[Follower],
+
+        // The sending side of replication.
+        EventKind::HeartbeatSent { .. } | EventKind::Append { .. } | EventKind::Replicated { .. } => &[Leader],
+
+        // A node that asks for votes logs each yes as `Received`, and each no as `Refused`.
+        EventKind::VotedForItself { .. } => &[Candidate],
+        EventKind::Received { pre: false, .. } | EventKind::Refused { pre: false, .. } => &[Candidate],
+        EventKind::Received { pre: true, .. } | EventKind::Refused { pre: true, .. } => &[PreCandidate],
+        // Another round of pre-votes.
+        EventKind::AskedAgain { .. } => &[PreCandidate],
+
+        // The voter's side.
+        EventKind::Granted { pre: false, .. } => &[Follower, PreCandidate],
+
+        _ => &[Follower, PreCandidate, Candidate, Leader],
+    }
+}
+
+/// Returns the node that the event names as the leader of its term, if any.
+pub fn named_leader(kind: &EventKind) -> Option<NodeId> {
+    match kind {
         EventKind::HeartbeatReceived { from } | EventKind::Installed { from, .. } => Some(*from),
         EventKind::Append { source: Source::Leader(leader), .. } => Some(*leader),
-        // `why` is the reason given in the line, such as `node_2 leads t3` or `leader node_1 has 5@3 there`.
-        EventKind::State { why, .. } | EventKind::Denied { why, .. } | EventKind::Truncate { why, .. } => match why {
-            Reason::Leads { leader, .. } | Reason::HeardLeader { leader, .. } => Some(*leader),
-            Reason::LeaderHas { leader, .. } => Some(*leader),
-            _ => None,
-        },
+        EventKind::State { why: reason, .. }
+        | EventKind::Denied { why: reason, .. }
+        | EventKind::Truncate { why: reason, .. } => leader_in_reason(reason),
+        _ => None,
+    }
+}
+
+/// Returns the leader in a reason such as `node_2 leads t3` or `leader node_1 has 5@3 there`.
+fn leader_in_reason(reason: &Reason) -> Option<NodeId> {
+    match reason {
+        Reason::Leads { leader, .. } => Some(*leader),
+        Reason::HeardLeader { leader, .. } => Some(*leader),
+        Reason::LeaderHas { leader, .. } => Some(*leader),
         _ => None,
     }
 }

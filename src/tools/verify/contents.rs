@@ -1,0 +1,114 @@
+//! Checks that entries with the same index and term have the same content on all nodes (§5.3).
+//!
+//! An APPEND or COMMIT line covers a *span* of entries, but shows the texts of only the first and the last one. The
+//! other entries are compared through a checksum, which covers the whole log through a given entry.
+
+use std::collections::HashMap;
+
+use super::evidence::{Logged, SharedEvent, contradiction};
+use super::property::{Property, Violation};
+use super::terms::Terms;
+use crate::event::{EntryText, Event, EventKind, Span};
+use crate::types::EntryId;
+use crate::types::sum::{Content, chain};
+
+const EMPTY_LOG_CHECKSUM: u32 = 0;
+
+/// The texts and checksums that the lines of all nodes have shown.
+#[derive(Debug, Default)]
+pub struct Contents {
+    /// The first line that shows each entry's text.
+    first_lines: HashMap<EntryId, SharedEvent>,
+    /// The checksum of the log through each entry.
+    checksums: HashMap<EntryId, Logged<u32>>,
+}
+
+impl Contents {
+    /// Records the texts and the checksum of `span`, and returns a violation if an earlier line has different ones. A
+    /// different text is reported as a violation of `text_property`.
+    pub fn record_span(
+        &mut self,
+        line: &SharedEvent,
+        span: &Span,
+        text_property: Property,
+        terms: &Terms,
+    ) -> Option<Violation> {
+        for entry in [span.first, span.last] {
+            let mismatch = self.record_text(line, entry, text_property);
+            if mismatch.is_some() {
+                return mismatch;
+            }
+        }
+
+        let checksum = match span.sum {
+            Some(logged_checksum) => logged_checksum,
+            None => self.compute_checksum(span, terms)?,
+        };
+        self.record_checksum(line, span.last, checksum)
+    }
+
+    /// Records the checksum of the log through `entry`, and returns a violation if an earlier line has a different one.
+    pub fn record_checksum(&mut self, line: &SharedEvent, entry: EntryId, checksum: u32) -> Option<Violation> {
+        let earlier = self.checksums.entry(entry).or_insert_with(|| Logged::new(checksum, line));
+        if earlier.value == checksum {
+            return None;
+        }
+
+        let reason = format!(
+            "the checksum of the log through {entry} is {checksum:08x} on {}, but {:08x} on {}",
+            line.node, earlier.value, earlier.line.node
+        );
+        Some(contradiction(Property::LogMatching, &earlier.line, line, reason))
+    }
+
+    fn record_text(&mut self, line: &SharedEvent, entry: EntryId, property: Property) -> Option<Violation> {
+        let earlier_line = self.first_lines.entry(entry).or_insert_with(|| line.clone());
+        let earlier_text = text_of(earlier_line, entry)?;
+        let text = text_of(line, entry)?;
+        if text == earlier_text {
+            return None;
+        }
+
+        let reason = format!("entry {entry} is {text} on {}, but {earlier_text} on {}", line.node, earlier_line.node);
+        Some(contradiction(property, earlier_line, line, reason))
+    }
+
+    /// Computes the checksum for a line that shows none, because its span is a single entry. Returns `None` unless the
+    /// line shows that entry in full and the checksum of the log before it is known.
+    fn compute_checksum(&self, span: &Span, terms: &Terms) -> Option<u32> {
+        let prev_checksum = self.checksum_before(span.first, terms)?;
+
+        let last_text = &span.closing;
+        let content = match last_text {
+            EntryText::Noop => Content::Noop,
+            EntryText::Text(text) => Content::Text(text),
+            // `Words` is any other command, such as a key/value write. Its checksum covers the escaped text. If that
+            // has a Unicode escape, the checksum depends on the writer's version: the first release escaped fewer
+            // characters.
+            EntryText::Words(command) if command.contains("\\u{") => return None,
+            EntryText::Words(command) => Content::Words(command),
+            // The line shows only a part of the text.
+            EntryText::Long { .. } | EntryText::LongWrite { .. } => return None,
+        };
+        Some(chain(prev_checksum, span.last, content))
+    }
+
+    /// Returns the checksum of all entries that precede `entry`, if known.
+    fn checksum_before(&self, entry: EntryId, terms: &Terms) -> Option<u32> {
+        if entry.index == 1 {
+            return Some(EMPTY_LOG_CHECKSUM);
+        }
+
+        let prev_entry = terms.id_at(entry, entry.index - 1)?;
+        let checksum = self.checksums.get(&prev_entry)?;
+        Some(checksum.value)
+    }
+}
+
+/// Returns the text that an APPEND or COMMIT line shows for `entry`, which must be the first or last of its span.
+fn text_of(line: &Event, entry: EntryId) -> Option<&EntryText> {
+    let (EventKind::Append { span, .. } | EventKind::Commit { span }) = &line.fact else { return None };
+    let Span { opening: first_text, closing: last_text, .. } = span;
+
+    if entry == span.last { Some(last_text) } else { Some(first_text) }
+}
