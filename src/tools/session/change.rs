@@ -1,5 +1,8 @@
-//! A *change* is a write as the user requests it. It does not yet have the client id and sequence number (together a
-//! [`Session`]) that let the cluster detect duplicates.
+//! A *change* is one write as the user requests it, such as `put "a" "cat"`.
+//!
+//! The cluster stores a list of strings under each key. A change adds strings to one list, or replaces the list. To
+//! send a change, `changes.rs` adds a [`Session`]: the client id and sequence number by which the nodes detect a
+//! duplicate.
 
 use std::sync::Arc;
 
@@ -21,7 +24,8 @@ impl Change {
     pub fn write<'a>(kind: WriteKind, key: &str, values: impl IntoIterator<Item = &'a str>) -> Change {
         let values = values.into_iter().map(Arc::from).collect();
         // `plain` selects a legacy quoting format, which new writes do not use.
-        Change::Write(Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }))
+        let write = KeyWrite { kind, key: key.into(), values, plain: false };
+        Change::Write(Arc::new(write))
     }
 
     /// Appends the change to `out`, formatted as in the nodes' log output: `"SET 5"` or `put "a" "cat" "dog"`.
@@ -40,9 +44,15 @@ impl Change {
     pub fn check(&self) -> Result<(), String> {
         let mut line = String::new();
         self.request(None).encode(&mut line);
-        Request::decode(&line).map(|_| ()).map_err(|error| error.to_string())
+
+        // Parse the request as a node would.
+        match Request::decode(&line) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(error.to_string()),
+        }
     }
 
+    /// Returns the request that performs the change. Without a session, the nodes cannot detect a duplicate of it.
     pub fn request(&self, session: Option<Session>) -> Request {
         match self {
             Change::Append(text) => Request::Append { session, text: text.clone() },

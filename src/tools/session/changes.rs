@@ -1,55 +1,67 @@
 //! Exactly-once writes. A [`Change`] is one write, and [`Changes`] is the queue of a client's unanswered writes.
 //!
-//! The client opens a session and numbers its requests (thesis §6.3). On each new connection it resends all unanswered
-//! changes, in order and with the same sequence numbers. The *store*, the nodes' state machine, applies each number
-//! once, and answers a duplicate from its reply cache.
+//! The client opens a *session* and numbers its requests (§6.3 of Ongaro's thesis on Raft):
+//!
+//! ```text
+//! request                             reply
+//! session                             session 1-fb7e34673560bcaf
+//! append 1-fb7e34673560bcaf 1 "x"     ok 2@1
+//! append 1-fb7e34673560bcaf 2 "y"     ok 3@1
+//! ```
+//!
+//! On each new connection it resends all unanswered changes, in order and with the same sequence numbers. The *store*,
+//! the nodes' state machine, applies each number once, and answers a duplicate from its reply cache.
 //!
 //! The store rejects a session that it has evicted. It also does so after the cluster's data was replaced or restored
-//! from a backup. Retrying cannot fix that. The client opens a new session only if it is certain that no unanswered
-//! change was applied, and the cluster still has the client's last committed change. Kafka's idempotent producer has
-//! the same two conditions (KIP-360).
+//! from a backup. Retrying cannot fix that. Like Kafka's idempotent producer (KIP-360), the client then continues in a
+//! new session only if
 //!
-//! A restore is noticed only at the next change, so it goes unnoticed if the input ends first. Once the session is
-//! gone, only the last committed change is checked: a log that differs only before it passes, and so does a key that
-//! another client has since written at a higher index.
+//! - it is certain that no unanswered change was applied, and
+//! - the cluster still has the client's last committed change. The *loss check*, a read, finds that out.
+//!
+//! The client notices a restore only when it sends its next change, so not at all if it has no further changes.
 
 use std::collections::VecDeque;
 
 use super::change::Change;
 use super::exchange::{Exchange, ReplyProgress, is_rejection};
-use super::question::{IdempotentRequest, Page, item_text};
-use crate::types::{ClientId, EntryId, LOG_KEY, MAX_NUMBER, Session};
+use super::loss_check::{CommittedEntry, LossCheck, Verdict};
+use crate::types::{ClientId, EntryId, Session};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
 /// The maximum number of unanswered changes in a session. The store caches more replies than this (`SESSION_ANSWERS`),
 /// so it can answer every duplicate.
 pub const WINDOW: usize = 64;
 
-const EXPIRED: &str = "the session had expired";
+/// The sequence number of the first change in a session.
+const FIRST_SEQ: u64 = 1;
+
+const EXPIRED_MESSAGE: &str = "the session had expired";
 
 /// The unanswered changes of one session.
 #[derive(Default)]
 pub struct Changes {
-    /// The session and the sequence number of the oldest unanswered change, or `None` if no session is open yet.
+    /// The session id and the sequence number of the oldest pending change, or `None` if no session is open.
     session: Option<Session>,
+    /// The unanswered changes, oldest first. Replies arrive in the same order.
     pending: VecDeque<Pending>,
     /// The number of unanswered requests on the current connection.
     in_flight: usize,
-    /// An earlier client process may have sent the changes before this sequence number.
-    first_unsent_seq: u64,
+    /// Set if the session was resumed: an earlier client process may have sent the changes before this sequence number.
+    maybe_sent_before_seq: Option<u64>,
     /// If set, the changes do not depend on each other, so losing an earlier one does not block later ones.
     are_independent: bool,
-    /// The last committed change and its entry id. Not tracked if the changes are independent.
-    last_committed: Option<(EntryId, Change)>,
-    /// A read request that checks whether the cluster still has `last_committed`. No change is sent until it completes.
-    loss_check: Option<IdempotentRequest>,
+    /// The last committed change. Always `None` if the changes are independent.
+    last_committed: Option<CommittedEntry>,
+    /// The running check whether the cluster still has `last_committed`. No change is sent until it has passed.
+    loss_check: Option<LossCheck>,
     has_lost_writes: bool,
 }
 
 struct Pending {
     change: Change,
-    /// The number of copies of the request that may reach a log: those sent, minus those rejected.
-    copies: u32,
+    /// The number of copies of the request that may reach a node's log: those sent, minus those rejected.
+    live_copies: u32,
 }
 
 /// A change that the leader has reported as committed.
@@ -70,20 +82,27 @@ pub enum Outcome {
     SessionExpired(Change, String),
 }
 
+// Creating, filling and inspecting the queue.
 impl Changes {
     /// Resumes an existing session at `next`. An earlier client process may already have sent any of the changes.
     pub fn resume(next: Session) -> Changes {
-        Changes { session: Some(next), first_unsent_seq: u64::MAX, ..Changes::default() }
+        Changes { session: Some(next), maybe_sent_before_seq: Some(u64::MAX), ..Changes::default() }
     }
 
-    /// Resumes a session in which the store expects the sequence number `expected`. The last [`WINDOW`] changes before
-    /// it are resent, because the earlier process may have missed their replies. Also returns how many changes at the
-    /// start of its input the caller must not push again.
+    /// Resumes the session of an earlier client process that had the same input. `expected` has the sequence number
+    /// that the store expects next.
+    ///
+    /// Returns the queue, and the number of changes that the caller must skip at the start of its input. The last
+    /// [`WINDOW`] applied changes are not skipped but resent, because the earlier process may have missed the replies.
     #[doc(hidden)]
-    pub fn resume_with_replay(Session { client, seq: expected }: Session) -> (Changes, u64) {
-        let skipped = expected.saturating_sub(1 + WINDOW as u64);
-        let first_unsent_seq = expected.saturating_add(WINDOW as u64);
-        (Changes { first_unsent_seq, ..Changes::resume(Session { client, seq: skipped + 1 }) }, skipped)
+    pub fn resume_with_replay(expected: Session) -> (Changes, u64) {
+        let applied_count = expected.seq.saturating_sub(FIRST_SEQ);
+        let skipped_count = applied_count.saturating_sub(WINDOW as u64);
+        let mut changes = Changes::resume(Session { client: expected.client, seq: FIRST_SEQ + skipped_count });
+
+        // The earlier process was at most one window ahead of the store.
+        changes.maybe_sent_before_seq = Some(expected.seq.saturating_add(WINDOW as u64));
+        (changes, skipped_count)
     }
 
     /// Creates a queue for unrelated changes that only share a session, such as those of different users.
@@ -94,8 +113,17 @@ impl Changes {
 
     /// Queues a change. The caller must keep at most [`WINDOW`] changes pending.
     pub fn push(&mut self, change: Change) {
-        let was_sent = self.session.is_some_and(|next| next.seq + (self.pending.len() as u64) < self.first_unsent_seq);
-        self.pending.push_back(Pending { change, copies: was_sent.into() });
+        let live_copies = if self.earlier_process_may_have_sent_next() { 1 } else { 0 };
+        self.pending.push_back(Pending { change, live_copies });
+    }
+
+    /// Returns whether an earlier client process may have sent the change that is pushed next.
+    fn earlier_process_may_have_sent_next(&self) -> bool {
+        let Some(session) = self.session else { return false };
+        let Some(limit) = self.maybe_sent_before_seq else { return false };
+
+        let next_seq = session.seq + self.pending.len() as u64;
+        next_seq < limit
     }
 
     /// Returns whether the cluster has lost a committed change.
@@ -109,69 +137,31 @@ impl Changes {
         self.pending.len()
     }
 
+    /// Returns the oldest unanswered change.
     pub fn first(&self) -> Option<&Change> {
         self.pending.front().map(|pending| &pending.change)
     }
 
     /// Returns the number of unanswered changes that a node may have appended to its log.
     pub fn possibly_appended(&self) -> usize {
-        self.pending.iter().filter(|pending| pending.copies > 0).count()
-    }
-
-    /// Removes the oldest pending change after its final reply, and returns its outcome as `ReplyProgress::Done`.
-    fn complete_first(&mut self, outcome: impl FnOnce(Change) -> Outcome) -> ReplyProgress<Outcome> {
-        self.session.iter_mut().for_each(|session| session.seq += 1);
-        self.in_flight -= 1;
-        self.pending.pop_front().map_or(ReplyProgress::More, |first| ReplyProgress::Done(outcome(first.change)))
-    }
-
-    /// Fails `first` because the cluster has lost a committed change that precedes it.
-    fn report_loss(&mut self, first: Change) -> ReplyProgress<Outcome> {
-        self.has_lost_writes = true;
-        let detail = self.last_committed.as_ref().map(|(id, _)| format!(", including entry {id}")).unwrap_or_default();
-        ReplyProgress::Done(Outcome::SessionExpired(first, format!("the cluster has lost committed writes{detail}")))
+        self.pending.iter().filter(|pending| pending.live_copies > 0).count()
     }
 }
 
-/// Builds the linearizable read that checks whether the cluster still has this change.
-fn loss_check_for((id, change): &(EntryId, Change)) -> IdempotentRequest {
-    IdempotentRequest::page(match change {
-        Change::Write(write) if &*write.key != LOG_KEY => {
-            // Read past the end of the list, because only the id of its last modification is needed.
-            Request::Get { key: write.key.clone(), from: MAX_NUMBER, local: false }
-        }
-        _ => Request::Log { from: id.index, local: false },
-    })
-}
-
-/// Returns whether `page`, the reply to [`loss_check_for`], shows that the cluster still has the change. For a key, the
-/// reply has only the id of the entry that modified it last, so any later entry also passes the check.
-fn contains_change((id, change): &(EntryId, Change), page: &Page) -> bool {
-    let text = match change {
-        Change::Append(text) => Some(text),
-        Change::Write(write) => write.values.first(),
-    };
-    match (&page.end, page.items.first()) {
-        // A write with no values may leave nothing to read back, so assume that it was not lost.
-        _ if text.is_none() => true,
-        (Answer::EndOfValues { changed, .. }, _) => {
-            changed == id || changed.index > id.index && changed.term >= id.term
-        }
-        // `string` extracts the entry's text.
-        (_, Some(entry @ Answer::Entry { id: entry_id, .. })) => entry_id == id && item_text(entry) == text,
-        _ => false,
-    }
-}
-
+// Each connection has up to three phases, in this order: the loss check, opening a session, and sending the changes.
 impl Exchange for Changes {
     type Outcome = Outcome;
 
     fn reconnected(&mut self) {
         self.in_flight = 0;
+        self.loss_check = None;
+
         // In a session that has committed a change, the store detects a loss by the gap in the sequence numbers. A new
         // session has no earlier numbers, so the client must check with a read.
-        let is_new = self.session.is_none_or(|session| session.seq == 1);
-        self.loss_check = self.last_committed.as_ref().filter(|_| is_new).map(loss_check_for);
+        let session_has_commits = self.session.is_some_and(|session| session.seq != FIRST_SEQ);
+        if !session_has_commits && let Some(last_committed) = &self.last_committed {
+            self.loss_check = Some(LossCheck::new(last_committed.clone()));
+        }
     }
 
     /// Returns the requests to send next, and marks them as sent.
@@ -179,81 +169,180 @@ impl Exchange for Changes {
         if let Some(loss_check) = &mut self.loss_check {
             return loss_check.unsent();
         }
-        let Some(Session { client, seq }) = self.session else {
-            let is_sent = std::mem::replace(&mut self.in_flight, 1) > 0;
-            return if is_sent { Vec::new() } else { vec![Request::Session] };
-        };
-        let sent_count = std::mem::replace(&mut self.in_flight, self.pending.len());
-        let send = |(seq, pending): (u64, &mut Pending)| {
-            pending.copies += 1;
-            pending.change.request(Some(Session { client, seq }))
-        };
-        (seq..).zip(&mut self.pending).skip(sent_count).map(send).collect()
+
+        match self.session {
+            None => self.request_session(),
+            Some(session) => self.request_unsent_changes(session),
+        }
     }
 
     /// Handles one line of a reply. The result says whether to finish, read more, or retry.
     fn heard(&mut self, answer: Answer) -> ReplyProgress<Outcome> {
-        let Some(first) = self.pending.front_mut().filter(|_| self.in_flight > 0 || self.loss_check.is_some()) else {
+        let expects_reply = self.in_flight > 0 || self.loss_check.is_some();
+        if !expects_reply || self.pending.is_empty() {
             return ReplyProgress::Retry("sent more answers than expected".to_string());
-        };
-        let (change, copies) = (first.change.clone(), first.copies);
-        if let Some((loss_check, last)) = self.loss_check.as_mut().zip(self.last_committed.clone()) {
-            return loss_check.heard(answer).and_then(|page| match contains_change(&last, &page) {
-                false => self.report_loss(change),
-                true if self.session.is_none() && copies > 0 => {
-                    ReplyProgress::Done(Outcome::SessionExpired(change, EXPIRED.into()))
-                }
-                true => {
-                    self.loss_check = None;
-                    ReplyProgress::More
-                }
-            });
         }
-        match answer {
-            Answer::Session(client) if self.session.is_none() => {
-                (self.session, self.in_flight) = (Some(Session { client, seq: 1 }), 0);
-                ReplyProgress::Done(Outcome::SessionOpened(client))
-            }
-            other if self.session.is_none() => ReplyProgress::Unexpected(other),
-            Answer::Appended(id) => {
-                self.last_committed = (!self.are_independent).then_some((id, change));
-                self.complete_first(|change| Outcome::Committed(CommittedChange { id: Some(id), change }))
-            }
-            // The change was applied, but so long ago that its reply is no longer cached.
-            Answer::Error { code: ErrorCode::SessionForgotten, .. } => {
-                self.complete_first(|change| Outcome::Committed(CommittedChange { id: None, change }))
-            }
-            // This sequence number will always get the same reply, so retrying is pointless.
-            Answer::Error { code: ErrorCode::Full, text } => self.complete_first(|change| Outcome::Full(change, text)),
-            // The store expects an earlier number, although all earlier changes were committed. It has therefore lost
-            // some of them, and will not apply any later change.
-            Answer::Error { code: ErrorCode::SessionGap { .. }, .. } if !self.are_independent => {
-                self.pending.iter_mut().for_each(|pending| pending.copies = 0);
-                self.report_loss(change)
-            }
-            Answer::Error { code: ErrorCode::SessionExpired | ErrorCode::SessionGap { .. }, text } => {
-                if copies == 1 {
-                    // The only copy was rejected, so neither this change nor a later one was applied. They can safely
-                    // move to a new session. (The store evicts idle sessions once it has about a thousand, and a
-                    // lagging node can reject a new one.)
-                    self.pending.iter_mut().for_each(|pending| pending.copies = 0);
-                } else if self.last_committed.is_none() {
-                    return ReplyProgress::Done(Outcome::SessionExpired(change, text));
-                }
-                // Retry without a session. The next connection first checks that the cluster still has
-                // `last_committed`, so that a loss is reported to the user.
-                (self.session, self.first_unsent_seq) = (None, 0);
-                ReplyProgress::Retry(EXPIRED.to_string())
-            }
-            other => {
-                first.copies -= u32::from(is_rejection(&other));
-                ReplyProgress::Unexpected(other)
-            }
+
+        if let Some(loss_check) = &mut self.loss_check {
+            let progress = loss_check.heard(answer);
+            progress.and_then(|verdict| self.on_loss_check_done(verdict))
+        } else if self.session.is_none() {
+            self.on_session_reply(answer)
+        } else {
+            self.on_change_reply(answer)
         }
     }
 
     /// Checks only the oldest change: the store applies a session's changes in order.
     fn may_be_committed(&self) -> bool {
-        self.pending.front().is_some_and(|pending| pending.copies > 0)
+        self.pending.front().is_some_and(|pending| pending.live_copies > 0)
+    }
+}
+
+// The steps of `unsent`.
+impl Changes {
+    /// Returns the request that opens a session, unless it is already in flight.
+    fn request_session(&mut self) -> Vec<Request> {
+        let is_already_sent = self.in_flight > 0;
+        self.in_flight = 1;
+        if is_already_sent { Vec::new() } else { vec![Request::Session] }
+    }
+
+    /// Returns a request for each pending change that is not yet in flight on this connection, and marks it as sent.
+    fn request_unsent_changes(&mut self, session: Session) -> Vec<Request> {
+        let unsent_positions = self.in_flight..self.pending.len();
+        self.in_flight = self.pending.len();
+
+        let mut requests = Vec::with_capacity(unsent_positions.len());
+        for position in unsent_positions {
+            let pending = &mut self.pending[position];
+            pending.live_copies += 1;
+
+            let seq = session.seq + position as u64;
+            requests.push(pending.change.request(Some(Session { client: session.client, seq })));
+        }
+        requests
+    }
+}
+
+// The steps of `heard`, which has checked that `pending` is not empty.
+impl Changes {
+    fn on_loss_check_done(&mut self, verdict: Verdict) -> ReplyProgress<Outcome> {
+        if verdict == Verdict::Lost {
+            return self.fail_because_of_loss();
+        }
+
+        // If the expired session may have applied the oldest change, a new session could apply it a second time.
+        let has_session_expired = self.session.is_none();
+        if has_session_expired && self.may_be_committed() {
+            return self.fail_oldest(EXPIRED_MESSAGE.to_string());
+        }
+
+        self.loss_check = None;
+        ReplyProgress::More
+    }
+
+    fn on_session_reply(&mut self, answer: Answer) -> ReplyProgress<Outcome> {
+        let Answer::Session(client) = answer else { return ReplyProgress::Unexpected(answer) };
+
+        self.session = Some(Session { client, seq: FIRST_SEQ });
+        self.in_flight = 0;
+        ReplyProgress::Done(Outcome::SessionOpened(client))
+    }
+
+    /// Handles the reply to the oldest pending change.
+    fn on_change_reply(&mut self, answer: Answer) -> ReplyProgress<Outcome> {
+        match answer {
+            Answer::Appended(id) => {
+                let change = self.remove_oldest();
+                if !self.are_independent {
+                    self.last_committed = Some(CommittedEntry { id, change: change.clone() });
+                }
+                ReplyProgress::Done(Outcome::Committed(CommittedChange { id: Some(id), change }))
+            }
+
+            // The change was applied, but so long ago that its reply is no longer cached.
+            Answer::Error { code: ErrorCode::SessionForgotten, .. } => {
+                let change = self.remove_oldest();
+                ReplyProgress::Done(Outcome::Committed(CommittedChange { id: None, change }))
+            }
+
+            // This sequence number will always get the same reply, so retrying is pointless.
+            Answer::Error { code: ErrorCode::Full, text } => {
+                let change = self.remove_oldest();
+                ReplyProgress::Done(Outcome::Full(change, text))
+            }
+
+            // The store expects an earlier number, although all earlier changes were committed. It has therefore lost
+            // some of them, and will not apply any later change.
+            Answer::Error { code: ErrorCode::SessionGap { .. }, .. } if !self.are_independent => {
+                self.mark_all_as_not_applied();
+                self.fail_because_of_loss()
+            }
+
+            // Independent changes can continue after such a gap, but only in a new session.
+            Answer::Error { code: ErrorCode::SessionGap { .. }, text } => self.on_session_rejected(text),
+            Answer::Error { code: ErrorCode::SessionExpired, text } => self.on_session_rejected(text),
+
+            unexpected => {
+                if is_rejection(&unexpected) {
+                    self.pending[0].live_copies -= 1;
+                }
+                ReplyProgress::Unexpected(unexpected)
+            }
+        }
+    }
+
+    /// Removes the oldest pending change after its final reply, and advances to the next sequence number.
+    fn remove_oldest(&mut self) -> Change {
+        if let Some(session) = &mut self.session {
+            session.seq += 1;
+        }
+        self.in_flight -= 1;
+
+        let oldest = self.pending.pop_front().expect("a change is pending");
+        oldest.change
+    }
+
+    /// Handles the reply that the session cannot be used any more. This also happens in a healthy cluster: the store
+    /// evicts idle sessions once it has about a thousand, and a lagging node can reject a new one.
+    fn on_session_rejected(&mut self, message: String) -> ReplyProgress<Outcome> {
+        let was_only_copy = self.pending[0].live_copies == 1;
+        if was_only_copy {
+            // Neither this change nor a later one was applied, so they can safely move to a new session.
+            self.mark_all_as_not_applied();
+        } else if self.last_committed.is_none() {
+            // An earlier copy may have been applied, so the change must fail. If there is a `last_committed`, it fails
+            // later, in `on_loss_check_done`, so that the user also learns of a loss.
+            return self.fail_oldest(message);
+        }
+
+        // Retry without a session. The next connection starts with the loss check if there is a `last_committed`.
+        self.session = None;
+        self.maybe_sent_before_seq = None;
+        ReplyProgress::Retry(EXPIRED_MESSAGE.to_string())
+    }
+
+    fn mark_all_as_not_applied(&mut self) {
+        for pending in &mut self.pending {
+            pending.live_copies = 0;
+        }
+    }
+
+    /// Fails the oldest change because the cluster has lost a committed change that precedes it.
+    fn fail_because_of_loss(&mut self) -> ReplyProgress<Outcome> {
+        self.has_lost_writes = true;
+
+        let detail = match &self.last_committed {
+            Some(entry) => format!(", including entry {}", entry.id),
+            None => String::new(),
+        };
+        self.fail_oldest(format!("the cluster has lost committed writes{detail}"))
+    }
+
+    /// Returns the outcome that the oldest change has failed. The change stays in the queue.
+    fn fail_oldest(&self, message: String) -> ReplyProgress<Outcome> {
+        let change = self.pending[0].change.clone();
+        ReplyProgress::Done(Outcome::SessionExpired(change, message))
     }
 }

@@ -1,5 +1,8 @@
-//! The interface between a client operation (an [`Exchange`]) and the [`Route`](super::route::Route), which selects a
-//! node and sends the requests to it. An [`Answer`] is one line of a node's reply.
+//! The interface between a client operation (an [`Exchange`]), such as a read or a series of writes, and the
+//! [`Route`](super::route::Route), which selects the node to talk to.
+//!
+//! The route calls `reconnected` once it has a connection, `unsent` to get the requests to send, and `heard` for each
+//! line of a reply. Such a line is an [`Answer`], for example `ok 2@1` or `redirect node_1 node_1:1234`.
 
 use crate::wire::client::{Answer, ErrorCode, Request};
 
@@ -56,6 +59,6 @@ pub(super) fn is_rejection(answer: &Answer) -> bool {
     }
 }
 
-// The name in earlier releases.
+// The name of `ReplyProgress` in earlier releases.
 #[doc(hidden)]
 pub use ReplyProgress as Heard;

@@ -1,9 +1,13 @@
-//! The error type for a request that a node did not serve.
+//! [`NoAnswer`] is the error for a request that a node did not serve. It has a message for the user, such as
+//! `connection refused`, and a [`NoAnswerKind`], by which the client decides what to do or to advise.
 
 use std::fmt;
 use std::ops::Deref;
 
 use crate::wire::client::{Answer, ErrorCode};
+
+const TOO_MANY_CLIENTS_HELP: &str =
+    "help: too many clients are connected. Close some, or raise the nodes' limit of open files (ulimit -n)";
 
 /// The error for a request that a node did not answer or did not execute. Dereferences to the message.
 #[derive(Clone, Debug)]
@@ -38,7 +42,8 @@ pub enum NoAnswerKind {
 }
 
 impl NoAnswerKind {
-    fn message(self) -> &'static str {
+    /// Returns the message that is used if the error is created from its kind alone.
+    fn default_message(self) -> &'static str {
         match self {
             NoAnswerKind::NoSuchName => "name does not resolve (stopped or disconnected)",
             NoAnswerKind::Refused => "connection refused",
@@ -57,15 +62,16 @@ impl NoAnswerKind {
     /// Returns a hint for the user. Returns `None` if the caller should give its default advice, which is to start the
     /// node.
     pub fn help(self) -> Option<&'static str> {
-        let help =
-            "help: too many clients are connected. Close some, or raise the nodes' limit of open files (ulimit -n)";
-        (self == NoAnswerKind::Crowded).then_some(help)
+        match self {
+            NoAnswerKind::Crowded => Some(TOO_MANY_CLIENTS_HELP),
+            _ => None,
+        }
     }
 }
 
 impl From<NoAnswerKind> for NoAnswer {
-    fn from(why: NoAnswerKind) -> NoAnswer {
-        NoAnswer { why, words: why.message().to_string() }
+    fn from(kind: NoAnswerKind) -> NoAnswer {
+        NoAnswer { why: kind, words: kind.default_message().to_string() }
     }
 }
 
@@ -77,18 +83,18 @@ impl From<String> for NoAnswer {
 
 impl From<&str> for NoAnswer {
     fn from(message: &str) -> NoAnswer {
-        message.to_string().into()
+        NoAnswer::from(message.to_string())
     }
 }
 
 /// Converts a node's error reply.
 impl From<&Answer> for NoAnswer {
     fn from(answer: &Answer) -> NoAnswer {
-        let why = match answer {
+        let kind = match answer {
             Answer::Error { code: ErrorCode::TooManyConnections, .. } => NoAnswerKind::Crowded,
             _ => NoAnswerKind::Other,
         };
-        NoAnswer { why, words: answer.to_string() }
+        NoAnswer { why: kind, words: answer.to_string() }
     }
 }
 
@@ -123,6 +129,6 @@ impl fmt::Display for NoAnswer {
     }
 }
 
-// The name in earlier releases.
+// The name of `NoAnswerKind` in earlier releases.
 #[doc(hidden)]
 pub use NoAnswerKind as Why;

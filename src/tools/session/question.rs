@@ -1,4 +1,13 @@
-//! Sends a single request that is safe to resend, such as a read, and collects the lines ([`Answer`]s) of its reply.
+//! A client operation with a single request that is safe to resend (*idempotent*), such as a read.
+//!
+//! The operation collects the lines ([`Answer`]s) of the reply in a [`Page`]: any number of *items*, and then a last
+//! line of another kind. For example, this reply to a `log` request has two items:
+//!
+//! ```text
+//! 2@1 "first string"
+//! 3@1 "second string"
+//! end next=4 commit=3
+//! ```
 
 use std::sync::Arc;
 
@@ -10,10 +19,11 @@ pub struct IdempotentRequest {
     request: Request,
     /// Recognizes the last line of the expected reply.
     is_end: fn(&Answer) -> bool,
+    /// Whether the request has been sent on the current connection.
     is_sent: bool,
-    /// The number of sent copies of the request that got no definite reply.
+    /// How often the request was sent, on any connection, without getting a complete reply or a rejection.
     unanswered_copies: u32,
-    /// The reply lines received so far on the current connection.
+    /// The items received so far on the current connection.
     items: Vec<Answer>,
 }
 
@@ -32,11 +42,12 @@ pub fn item_text(line: &Answer) -> Option<&Arc<str>> {
 }
 
 impl IdempotentRequest {
+    /// Creates an operation whose reply is complete at the first line for which `is_end` returns true.
     pub fn new(request: Request, is_end: fn(&Answer) -> bool) -> IdempotentRequest {
         IdempotentRequest { request, is_end, is_sent: false, unanswered_copies: 0, items: Vec::new() }
     }
 
-    /// Creates a question for a paged request: `log`, `get` or `keys`.
+    /// Creates the operation for a request whose reply is a list: `log`, `get` or `keys`.
     pub fn page(request: Request) -> IdempotentRequest {
         IdempotentRequest::new(request, is_end_of_page)
     }
@@ -45,12 +56,16 @@ impl IdempotentRequest {
     /// error instead of retrying until the node is ready.
     #[doc(hidden)]
     pub fn page_or_not_ready(request: Request) -> IdempotentRequest {
-        IdempotentRequest::new(request, |line| is_end_of_page(line) || line.why_not_ready().is_some())
+        IdempotentRequest::new(request, is_end_of_page_or_not_ready)
     }
 }
 
 fn is_end_of_page(line: &Answer) -> bool {
     matches!(line, Answer::End { .. } | Answer::EndOfValues { .. } | Answer::EndOfKeys { .. } | Answer::NoKey { .. })
+}
+
+fn is_end_of_page_or_not_ready(line: &Answer) -> bool {
+    is_end_of_page(line) || line.why_not_ready().is_some()
 }
 
 impl Exchange for IdempotentRequest {
@@ -63,33 +78,44 @@ impl Exchange for IdempotentRequest {
 
     /// Returns the request once per connection, and marks it as sent.
     fn unsent(&mut self) -> Vec<Request> {
-        if std::mem::replace(&mut self.is_sent, true) {
+        if self.is_sent {
             return Vec::new();
         }
+
+        self.is_sent = true;
         self.unanswered_copies += 1;
         vec![self.request.clone()]
     }
 
     /// Handles one line of the reply, and returns the page once it is complete.
     fn heard(&mut self, answer: Answer) -> ReplyProgress<Page> {
-        if item_text(&answer).is_some() {
+        let is_item = item_text(&answer).is_some();
+        if is_item {
             self.items.push(answer);
             return ReplyProgress::More;
         }
-        let is_end = (self.is_end)(&answer);
-        self.unanswered_copies = self.unanswered_copies.saturating_sub(u32::from(is_end || is_rejection(&answer)));
-        match is_end {
-            true => ReplyProgress::Done(Page { items: std::mem::take(&mut self.items), end: answer }),
-            false => ReplyProgress::Unexpected(answer),
+
+        let is_complete = (self.is_end)(&answer);
+        if is_complete || is_rejection(&answer) {
+            self.unanswered_copies = self.unanswered_copies.saturating_sub(1);
+        }
+
+        if is_complete {
+            let items = std::mem::take(&mut self.items);
+            ReplyProgress::Done(Page { items, end: answer })
+        } else {
+            ReplyProgress::Unexpected(answer)
         }
     }
 
+    /// Of the requests that are sent this way, only `readmit` changes the cluster: it accepts a node that has lost its
+    /// data. The client also sends an `append` this way, to resume a session, but the nodes always reject that one.
     fn may_be_committed(&self) -> bool {
-        // Only `readmit` can take effect. The store always rejects the append that is sent to resume a session.
-        matches!(self.request, Request::Readmit { .. }) && self.unanswered_copies > 0
+        let changes_cluster = matches!(self.request, Request::Readmit { .. });
+        changes_cluster && self.unanswered_copies > 0
     }
 }
 
-// The names in earlier releases.
+// The names of `IdempotentRequest` and `item_text` in earlier releases.
 #[doc(hidden)]
 pub use self::{IdempotentRequest as Question, item_text as string};

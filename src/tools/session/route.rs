@@ -1,53 +1,45 @@
 //! Decides which node a client contacts, how long it waits, and when it resends.
 //!
+//! This file does no I/O. The caller runs a loop: it calls [`Route::next`], performs the returned [`Step`], and reports
+//! the result. A point in time, such as `now`, is a `Duration` on the caller's clock.
+//!
+//! - An [`Exchange`] is the operation that produces the requests, and handles each line of a reply ([`Answer`]).
+//! - An *endpoint* is a node's address. A *probe* asks an endpoint for the node's status, on a new connection.
+//! - The *link* is the connection on which the requests are sent.
+//!
 //! Elapsed time alone never causes a resend: a slow leader may still be alive, and each duplicate request slows it
-//! further. While a node is silent, the client keeps the connection and probes the cluster. It disconnects only if
+//! further. While a node is silent, the client keeps the link and probes the cluster, as MongoDB's drivers do ("Server
+//! Discovery and Monitoring"). It closes the link only if
 //!
 //! - the node rejects the request, or closes the connection;
 //! - another node is the leader of a newer term;
 //! - probes find the node healthy, but it still does not reply, so the connection must be broken;
 //! - the request needs no leader, and the node is frozen or another node can serve it.
 //!
-//! MongoDB's drivers also monitor each server on a separate connection ("Server Discovery and Monitoring").
-//!
 //! Two rules prevent false timeouts on a healthy cluster:
 //!
 //! - Like TCP's retransmission timer (RFC 6298 §5.5), the time limit of each attempt is twice the duration of the
-//!   previous attempt. With a fixed limit, a slow link or name server would make every attempt time out.
+//!   previous attempt. With a fixed limit, a slow network or name server would make every attempt time out.
 //! - The timeout counts only time spent waiting, not time in which the client is suspended or receiving a reply.
-//!
-//! An [`Exchange`] is the operation that produces the requests and handles each reply line ([`Answer`]). A *probe* is a
-//! status request on a separate connection.
 
 use std::time::Duration;
 
 pub use super::endpoints::PROBE_TIMEOUT;
-use super::endpoints::{Endpoint, Endpoints, Probe, Probed, Target};
+use super::endpoints::{Endpoint, Endpoints, NotReady, Probe, Probed, Target};
 use super::exchange::{Exchange, ReplyProgress};
+use super::link::{CHECK_INTERVAL, Link};
 use super::no_answer::{NoAnswer, NoAnswerKind};
 use crate::settings::cluster::Cluster;
-use crate::types::{Index, NodeId};
+use crate::types::NodeId;
 use crate::wire::client::{Answer, ErrorCode, NodeStatus, Request, SLOW_SYNC};
 
-/// The interval between probes of an address while the client has no connection.
+/// The interval between probes of an endpoint while the client has no link. With a link, it is `CHECK_INTERVAL`.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(150);
-/// The interval between probes while a reply is pending. The first probe starts after this much silence.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long the client waits for slow probes once it has found a usable node.
+/// How long a search waits for slow probes before it settles for the best node found so far.
 const SELECTION_TIMEOUT: Duration = Duration::from_millis(300);
 /// Replaces [`SELECTION_TIMEOUT`] when the client looks for the node that has applied the most entries. It is longer
 /// because that node may reply last.
 const FRESHEST_SELECTION_TIMEOUT: Duration = Duration::from_secs(1);
-/// The connection is considered broken once this many probes have found the node healthy, but no reply has arrived.
-/// With a fast disk this takes 3 s.
-const PROBES_UNTIL_BROKEN: u32 = 6;
-/// The same limit for a linearizable read (7 s). It is higher because a leader looks idle while it waits for a round
-/// trip to its followers.
-const PROBES_UNTIL_BROKEN_READ: u32 = 14;
-/// After a slow request, the probe limit rises to twice `Route::peak_probes`. This constant caps it, unless half the
-/// timeout allows more probes. 22 probes take 11 s, longer than the 10 s that a node waits for the end of a request
-/// line.
-const PROBE_LIMIT_CAP: u32 = 22;
 /// A gap this long between ticks means that the client was suspended: no step waits longer than [`CHECK_INTERVAL`].
 const SUSPEND_THRESHOLD: Duration = Duration::from_millis(1500);
 
@@ -59,11 +51,8 @@ pub enum Step<'a, C> {
     Wait(Duration),
     /// Send these requests, then wait up to `limit` for a reply line or a probe result. Pass a line to
     /// [`Route::received`], and a connection error to [`Route::disconnect`].
-    Exchange {
-        connection: &'a mut C,
-        requests: Vec<Request>,
-        limit: Duration,
-    },
+    Exchange { connection: &'a mut C, requests: Vec<Request>, limit: Duration },
+    /// Stop: the timeout has passed, or the search has failed and [`Route::retries`] is false.
     GiveUp,
 }
 
@@ -75,211 +64,258 @@ pub struct Route<C> {
     /// without finding the node. After a slow probe it may search longer (see `Endpoints::is_search_exhausted`).
     pub retries: bool,
     endpoints: Endpoints<C>,
+    /// `None` while the client searches for a node.
     link: Option<Link<C>>,
     timeout: Duration,
-    /// The time at which the current request started, or the last one succeeded.
+    /// The time from which `timeout` counts: that of [`Route::begin`], moved forward by any time that does not count.
     started_at: Duration,
-    /// The time at which the client last received data from the node, or started to search for one.
+    /// The time at which the client last received data, connected, or started to search for a node.
     quiet_since: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
-    /// The highest `healthy_probes` of any link since the client was last idle. It estimates how long the requests take
-    /// to reach the node.
-    peak_probes: u32,
+    /// The highest `Link::healthy_probes` since the client was last idle. It estimates how long the requests take to
+    /// reach the node, measured in probes.
+    peak_healthy_probes: u32,
 }
 
-/// The connection on which requests are sent.
-struct Link<C> {
-    connection: C,
-    endpoint: usize,
-    /// The node's status at connection time, or from the latest probe that found it to be the leader.
-    status: NodeStatus,
-    /// Whether the last request was a linearizable read.
-    is_read: bool,
-    /// The node's last log index when a probe last found it healthy.
-    last_index: Index,
-    /// The number of probes since the last reply that found the node healthy: in no long sync, and with no backlog.
-    healthy_probes: u32,
-    /// Whether part of a reply has arrived.
-    is_receiving: bool,
+/// The next probe that is due.
+struct ScheduledProbe {
+    due_at: Duration,
+    endpoint_index: usize,
 }
 
-impl<C> Link<C> {
-    /// Records a probe of the connected node, and returns true if the node should have replied to the request by now.
-    fn check_broken(&mut self, Probed { status, syncing, .. }: &Probed<C>, limit: u32) -> bool {
-        // A delay is expected while a long disk sync is running, or while the leader has not yet applied the entries
-        // that an earlier probe saw. Such a probe does not count.
-        let is_syncing = syncing.is_some_and(|syncing| syncing >= CHECK_INTERVAL);
-        let has_backlog = status.leads() && status.applied < self.last_index;
-        if !is_syncing && !has_backlog {
-            (self.last_index, self.healthy_probes) = (status.last.index, self.healthy_probes + 1);
-        }
-        let min_probes = if self.is_read { PROBES_UNTIL_BROKEN_READ } else { PROBES_UNTIL_BROKEN };
-        self.healthy_probes >= min_probes.max(limit)
-    }
-}
-
+// Starting a request, and deciding on the next step.
 impl<C> Route<C> {
-    pub fn new(cluster: &Cluster, whom: Target, timeout: Duration, now: Duration) -> Route<C> {
-        let endpoints = Endpoints::new(cluster);
-        let (started_at, quiet_since, last_tick) = (now, now, now);
+    pub fn new(cluster: &Cluster, target: Target, timeout: Duration, now: Duration) -> Route<C> {
         Route {
-            whom,
+            whom: target,
             retries: true,
-            endpoints,
+            endpoints: Endpoints::new(cluster),
             link: None,
             timeout,
-            started_at,
-            quiet_since,
-            last_tick,
-            peak_probes: 0,
+            started_at: now,
+            quiet_since: now,
+            last_tick: now,
+            peak_healthy_probes: 0,
         }
-    }
-
-    /// Detects whether the client was suspended. Call it after each clock reading. Suspended time does not count
-    /// towards the timeout, and earlier probe results are discarded as stale.
-    #[doc(hidden)]
-    pub fn tick(&mut self, now: Duration) {
-        let gap = now.saturating_sub(std::mem::replace(&mut self.last_tick, now));
-        if gap >= SUSPEND_THRESHOLD {
-            // Postpone the deadline by the gap, or by more if needed to leave time for another attempt.
-            self.started_at =
-                (self.started_at + gap).max((now + SUSPEND_THRESHOLD).saturating_sub(self.timeout)).min(now);
-            self.quiet_since = now;
-            self.endpoints.forget_probes();
-        }
-    }
-
-    /// Closes the connection, and routes future local reads to the node that has applied the most entries.
-    #[doc(hidden)]
-    pub fn prefer_freshest(&mut self) {
-        (self.link, self.endpoints.prefers_freshest) = (None, true);
     }
 
     /// Restarts the timeout. Call it when a new request starts, or one has succeeded.
     pub fn begin(&mut self, now: Duration) {
-        (self.started_at, self.quiet_since) = (now, now);
+        self.started_at = now;
+        self.quiet_since = now;
         self.endpoints.forget_probes();
         self.endpoints.forget_problems();
-    }
-
-    /// Returns the time since [`Route::begin`].
-    pub fn waited(&self, now: Duration) -> Duration {
-        now.saturating_sub(self.started_at)
     }
 
     /// Returns the next action for the caller to perform.
     pub fn next(&mut self, now: Duration, exchange: &mut impl Exchange) -> Step<'_, C> {
         let deadline = self.started_at + self.timeout;
-        let wait = if self.endpoints.prefers_freshest { FRESHEST_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
-        let selection_deadline = self.quiet_since + wait.min(self.timeout / 2);
         if now >= deadline {
             return Step::GiveUp;
         }
+
         if self.link.is_none() {
-            if let Some((endpoint, Probed { connection, status, .. })) =
-                self.endpoints.select(self.whom, now >= selection_deadline)
-            {
-                let (last_index, is_read, is_receiving) = (status.last.index, false, false);
-                self.link =
-                    Some(Link { connection, endpoint, last_index, status, is_read, healthy_probes: 0, is_receiving });
-                self.quiet_since = now;
-                exchange.reconnected();
-            } else if !self.retries && self.endpoints.is_search_exhausted(self.waited(now) >= self.timeout / 10) {
-                return Step::GiveUp;
-            }
+            self.try_connect(now, exchange);
         }
-        let wake_at = match self.next_probe() {
-            Some((due, index)) if due <= now => {
-                let asks_sync_time = self.waited(now) >= CHECK_INTERVAL;
-                return Step::Probe(self.endpoints.probe(index, now, asks_sync_time));
-            }
-            next => next.map_or(deadline, |(due, _)| due.min(deadline)).min(now + CHECK_INTERVAL),
-        };
-        match &mut self.link {
-            Some(link) => {
-                let requests = exchange.unsent();
-                link.is_read = requests.last().map_or(link.is_read, Request::is_linearizable_read);
-                Step::Exchange { connection: &mut link.connection, requests, limit: wake_at - now }
-            }
-            None if now < selection_deadline => Step::Wait(wake_at.min(selection_deadline) - now),
-            None => Step::Wait(wake_at - now),
+        if self.link.is_none() && self.should_stop_searching(now) {
+            return Step::GiveUp;
         }
+
+        // Start a probe if one is due. Otherwise wait, but not past the time of the next probe.
+        let mut wake_at = deadline.min(now + CHECK_INTERVAL);
+        if let Some(ScheduledProbe { due_at, endpoint_index }) = self.next_probe() {
+            if due_at <= now {
+                // Ask whether the node's disk is the cause only once the request is delayed.
+                let asks_disk = self.waited(now) >= CHECK_INTERVAL;
+                let probe = self.endpoints.start_probe(endpoint_index, now, asks_disk);
+                return Step::Probe(probe);
+            }
+            wake_at = wake_at.min(due_at);
+        }
+        self.send_and_wait(now, wake_at, exchange)
     }
 
-    /// Returns the time at which the next probe is due, and the index of its endpoint.
-    fn next_probe(&self) -> Option<(Duration, usize)> {
-        let (interval, earliest) = match self.link {
-            Some(_) => (CHECK_INTERVAL, self.quiet_since + CHECK_INTERVAL),
-            None => (SEARCH_INTERVAL, Duration::ZERO),
-        };
+    /// If the probe results so far suffice to select a node, turns the connection of its probe into the link.
+    fn try_connect(&mut self, now: Duration, exchange: &mut impl Exchange) {
+        let must_choose = now >= self.selection_deadline();
+        let Some(endpoint_index) = self.endpoints.select(self.whom, must_choose) else { return };
+        let Some(probed) = self.endpoints.take_probed(endpoint_index) else { return };
+        self.endpoints.forget_probes();
+
+        self.link = Some(Link::new(endpoint_index, probed));
+        self.quiet_since = now;
+        exchange.reconnected();
+    }
+
+    /// Returns the time at which the current search stops waiting for slow probes.
+    fn selection_deadline(&self) -> Duration {
+        let wait = if self.endpoints.prefers_freshest { FRESHEST_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
+        self.quiet_since + wait.min(self.timeout / 2)
+    }
+
+    /// Returns whether to give up the search for a node before the timeout.
+    fn should_stop_searching(&self, now: Duration) -> bool {
+        if self.retries {
+            return false;
+        }
+
+        let has_waited_long_enough = self.waited(now) >= self.timeout / 10;
+        self.endpoints.is_search_exhausted(has_waited_long_enough)
+    }
+
+    /// Returns the probe that is due first. A tie goes to the endpoint that is listed first.
+    fn next_probe(&self) -> Option<ScheduledProbe> {
         let endpoints = self.endpoints.all.iter().enumerate();
-        endpoints.map(|(index, endpoint)| (endpoint.next_probe_at(interval).max(earliest), index)).min()
+        endpoints
+            .map(|(endpoint_index, endpoint)| ScheduledProbe { due_at: self.probe_due_at(endpoint), endpoint_index })
+            .min_by_key(|probe| probe.due_at)
     }
 
-    /// Handles the result of a probe (`Probed` on success), and disconnects if the connected node will not reply.
-    pub fn on_probe_result(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
-        // Record the result, but do not act on it if the connected node has just sent data.
-        let is_quiet = now >= self.quiet_since + CHECK_INTERVAL;
-        let Some(index) = self.endpoints.record(now, probe, result).filter(|_| is_quiet) else { return };
-        // Unlike `disconnect`, keep the probe results: one of them may hold the connection to the next node.
-        if let Some((reason, link)) = self.reason_to_leave(index).and_then(|reason| Some((reason, self.link.take()?))) {
-            self.endpoints.all[link.endpoint].problem = Some(reason);
-            (self.quiet_since, self.peak_probes) = (now, self.peak_probes.max(link.healthy_probes));
+    fn probe_due_at(&self, endpoint: &Endpoint<C>) -> Duration {
+        if self.link.is_none() {
+            return endpoint.next_probe_at(SEARCH_INTERVAL);
         }
+
+        // No probes are needed while the connected node keeps sending data.
+        let not_before = self.quiet_since + CHECK_INTERVAL;
+        endpoint.next_probe_at(CHECK_INTERVAL).max(not_before)
     }
 
-    /// Returns the error to disconnect with, if the latest probe of the endpoint at `index` gives a reason.
-    fn reason_to_leave(&mut self, index: usize) -> Option<NoAnswer> {
-        let waits_for_leader = self.waits_for_leader();
-        let (link, endpoint) = (self.link.as_mut()?, &self.endpoints.all[index]);
-        let Some(probed) = endpoint.probed() else {
-            // The probe failed. Disconnect if it was for the connected node, unless the request needs that node as the
-            // leader: a frozen leader may resume, and no other node can help until there is an election.
-            return endpoint.problem.clone().filter(|_| index == link.endpoint && !waits_for_leader);
-        };
-        let NodeStatus { leader, term, .. } = probed.status;
-        if let Some(leader) = leader.filter(|leader| *leader != link.status.node)
-            && self.whom == Target::Leader
-            && term > link.status.term
-        {
-            self.endpoints.all[link.endpoint].deposed_in = Some(link.status.term);
-            return Some(format!("did not answer, and {leader} is now the leader of term {term}").into());
-        }
-        if index == link.endpoint {
-            if probed.status.leads() {
-                // The node may have been re-elected since the connection was opened.
-                link.status = probed.status.clone();
+    /// Returns a step that waits until `wake_at` at the latest. With a link, the step first sends any new requests.
+    fn send_and_wait(&mut self, now: Duration, mut wake_at: Duration, exchange: &mut impl Exchange) -> Step<'_, C> {
+        let selection_deadline = self.selection_deadline();
+        let Some(link) = &mut self.link else {
+            if now < selection_deadline {
+                wake_at = wake_at.min(selection_deadline);
             }
-            let limit = PROBE_LIMIT_CAP.max(self.timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32);
-            return link
-                .check_broken(probed, (2 * self.peak_probes).min(limit))
-                .then(|| if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent }.into());
+            return Step::Wait(wake_at - now);
+        };
+
+        let requests = exchange.unsent();
+        if let Some(last_request) = requests.last() {
+            link.is_linearizable_read = last_request.is_linearizable_read();
         }
+        Step::Exchange { connection: &mut link.connection, requests, limit: wake_at - now }
+    }
+
+    /// Detects whether the client was suspended, for example with Ctrl-Z. Call it after each clock reading. Suspended
+    /// time does not count towards the timeout, and earlier probe results are discarded as stale.
+    #[doc(hidden)]
+    pub fn tick(&mut self, now: Duration) {
+        let gap = now.saturating_sub(self.last_tick);
+        self.last_tick = now;
+        if gap < SUSPEND_THRESHOLD {
+            return;
+        }
+
+        // Postpone the deadline by the gap, or by more if needed to leave time for another attempt.
+        let earliest_deadline = now + SUSPEND_THRESHOLD;
+        let earliest_start = earliest_deadline.saturating_sub(self.timeout);
+        let postponed_start = (self.started_at + gap).max(earliest_start);
+        self.started_at = postponed_start.min(now);
+
+        self.quiet_since = now;
+        self.endpoints.forget_probes();
+    }
+
+    /// Closes the link. From now on, [`Target::Anybody`] selects the node that has applied the most entries.
+    #[doc(hidden)]
+    pub fn prefer_freshest(&mut self) {
+        self.link = None;
+        self.endpoints.prefers_freshest = true;
+    }
+}
+
+// Handling the result of a probe.
+impl<C> Route<C> {
+    /// Records the result of a probe, and closes the link if the result shows that waiting for its reply is pointless.
+    pub fn on_probe_result(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
+        let Some(probed_index) = self.endpoints.record_probe_result(now, probe, result) else { return };
+        let Some(link) = &self.link else { return };
+
+        let has_recent_data = now < self.quiet_since + CHECK_INTERVAL;
+        if has_recent_data {
+            return;
+        }
+
+        let probed_endpoint = &self.endpoints.all[probed_index];
+        if let Some(status) = probed_endpoint.status()
+            && let Some(leader) = self.newer_leader(link, status)
+        {
+            let reason = format!("did not answer, and {leader} is now the leader of term {}", status.term);
+            self.endpoints.all[link.endpoint_index].deposed_in = Some(link.status.term);
+            self.leave_node(now, reason.into());
+        } else if probed_index == link.endpoint_index {
+            self.on_probe_of_connected_node(now);
+        } else if self.is_better_than_link(link, probed_endpoint) {
+            self.endpoints.all[link.endpoint_index].was_slow = true;
+            self.leave_node(now, NoAnswerKind::Silent.into());
+        }
+    }
+
+    /// Returns the leader that `status` names, if the requests should move there: they go to whichever node is the
+    /// leader, and `status` names another node than the connected one, in a newer term.
+    fn newer_leader(&self, link: &Link<C>, status: &NodeStatus) -> Option<NodeId> {
+        if self.whom != Target::Leader {
+            return None;
+        }
+
+        let leader = status.leader?;
+        let is_newer = leader != link.status.node && status.term > link.status.term;
+        if is_newer { Some(leader) } else { None }
+    }
+
+    /// Closes the link if the node has failed its probe, or if it has been healthy for too long without replying.
+    fn on_probe_of_connected_node(&mut self, now: Duration) {
+        let waits_for_leader = self.waits_for_leader();
+        let Some(link) = &mut self.link else { return };
+        let endpoint = &self.endpoints.all[link.endpoint_index];
+
+        let Some(probed) = endpoint.probed() else {
+            // The probe has failed. Stay with a leader anyway: a frozen leader may resume, and no other node can help
+            // until there is an election.
+            if !waits_for_leader && let Some(probe_error) = endpoint.problem.clone() {
+                self.leave_node(now, probe_error);
+            }
+            return;
+        };
+
+        link.record_probe(probed);
+        if link.is_broken(self.peak_healthy_probes, self.timeout) {
+            let reason = if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent };
+            self.leave_node(now, reason.into());
+        }
+    }
+
+    /// Returns whether the latest probe of `candidate` suggests that it would reply sooner than the connected node.
+    fn is_better_than_link(&self, link: &Link<C>, candidate: &Endpoint<C>) -> bool {
+        let Some(Probed { status, syncing, .. }) = candidate.probed() else { return false };
+
         let can_serve = match self.whom {
-            Target::Anybody => !probed.status.has_conflicting_log(),
-            Target::Leader => !waits_for_leader && leader.is_some() && term >= link.status.term,
+            Target::Anybody => !status.has_conflicting_log(),
+            Target::Leader if self.waits_for_leader() => false,
+            // The client is asking a follower for the leader's address, which the candidate may also know.
+            Target::Leader => status.leader.is_some() && status.term >= link.status.term,
             Target::One(_) | Target::OneAsLeader(_) => false,
         };
-        if can_serve && !endpoint.was_slow && probed.syncing.is_none_or(|syncing| syncing.is_zero()) {
-            self.endpoints.all[link.endpoint].was_slow = true;
-            return Some(NoAnswerKind::Silent.into());
-        }
-        None
+        let is_syncing = syncing.is_some_and(|sync_time| sync_time > Duration::ZERO);
+        can_serve && !candidate.was_slow && !is_syncing
     }
 
-    /// Records that some bytes of a reply have arrived.
-    #[doc(hidden)]
-    pub fn on_data(&mut self, now: Duration) {
-        if let Some(link) = &mut self.link {
-            self.peak_probes = self.peak_probes.max(std::mem::take(&mut link.healthy_probes));
-            if std::mem::replace(&mut link.is_receiving, true) {
-                self.started_at += now.saturating_sub(self.quiet_since);
-            }
-        }
+    /// Closes the link because of a probe result. Unlike [`Route::disconnect`], keeps the probe results: one of them
+    /// may hold the connection to the next node.
+    fn leave_node(&mut self, now: Duration, reason: NoAnswer) {
+        let Some(link) = self.link.take() else { return };
+
+        self.endpoints.all[link.endpoint_index].problem = Some(reason);
         self.quiet_since = now;
+        self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
     }
+}
 
+// Handling what arrives on the link.
+impl<C> Route<C> {
     /// Handles a reply line, and returns the outcome if the reply is complete. Fails if the node has rejected the
     /// request and every other node would do the same.
     pub fn received<E: Exchange>(
@@ -289,69 +325,134 @@ impl<C> Route<C> {
         exchange: &mut E,
     ) -> Result<Option<E::Outcome>, String> {
         self.on_data(now);
-        if let (Some(link), Some(reason)) = (&self.link, answer.why_not_ready()) {
-            let endpoint = &mut self.endpoints.all[link.endpoint];
-            match self.whom {
-                Target::Anybody | Target::One(_) => endpoint.not_ready = Some((now, reason.to_owned())),
-                // If this is a busy follower, ask another one for the leader's address.
-                Target::Leader | Target::OneAsLeader(_) => endpoint.was_slow = true,
-            }
+        if let Some(reason) = answer.why_not_ready() {
+            self.record_not_ready(now, reason);
         }
-        let reason = match exchange.heard(answer) {
+
+        match exchange.heard(answer) {
             ReplyProgress::Done(outcome) => {
-                self.link.iter_mut().for_each(|link| link.is_receiving = false);
-                self.peak_probes = if exchange.may_be_committed() { self.peak_probes } else { 0 };
+                self.on_reply_complete(exchange);
                 return Ok(Some(outcome));
             }
-            ReplyProgress::More => return Ok(None),
-            ReplyProgress::Retry(reason) => reason.into(),
-            ReplyProgress::Unexpected(answer) => self.reason_to_retry(&answer)?,
-        };
-        self.disconnect(now, reason);
+            ReplyProgress::More => {}
+            ReplyProgress::Retry(reason) => self.disconnect(now, reason.into()),
+            ReplyProgress::Unexpected(answer) => self.retry_or_fail(now, &answer)?,
+        }
         Ok(None)
     }
 
-    fn reason_to_retry(&mut self, answer: &Answer) -> Result<NoAnswer, String> {
-        use ErrorCode::{Busy, NoLeader, TooManyConnections, Unconfirmed};
-        match answer {
-            Answer::Redirect { leader, .. } if self.whom != Target::Leader => {
-                Err(format!("is not the leader ({leader} is); no other node was tried"))
+    /// Records that some bytes of a reply have arrived.
+    #[doc(hidden)]
+    pub fn on_data(&mut self, now: Duration) {
+        if let Some(link) = &mut self.link {
+            self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
+            link.healthy_probes = 0;
+
+            if link.is_receiving {
+                // The time between two parts of a reply does not count towards the timeout.
+                self.started_at += now.saturating_sub(self.quiet_since);
             }
+            link.is_receiving = true;
+        }
+        self.quiet_since = now;
+    }
+
+    /// Records that the connected node is busy or not ready, so that the next search prefers other nodes.
+    fn record_not_ready(&mut self, now: Duration, reason: &str) {
+        let Some(link) = &self.link else { return };
+        let endpoint = &mut self.endpoints.all[link.endpoint_index];
+
+        match self.whom {
+            Target::Anybody | Target::One(_) => {
+                endpoint.not_ready = Some(NotReady { received_at: now, reason: reason.to_owned() });
+            }
+            // If this is a busy follower, ask another one for the leader's address.
+            Target::Leader | Target::OneAsLeader(_) => endpoint.was_slow = true,
+        }
+    }
+
+    fn on_reply_complete(&mut self, exchange: &impl Exchange) {
+        if let Some(link) = &mut self.link {
+            link.is_receiving = false;
+        }
+
+        let is_idle = !exchange.may_be_committed();
+        if is_idle {
+            self.peak_healthy_probes = 0;
+        }
+    }
+
+    /// Handles an answer that the exchange did not expect. If a retry can help, disconnects, which causes the retry.
+    /// Otherwise returns an error.
+    fn retry_or_fail(&mut self, now: Duration, answer: &Answer) -> Result<(), String> {
+        let reason: NoAnswer = match answer {
             Answer::Redirect { leader, address } => {
-                // The client contacts a follower only to learn this address, so add it. If the node was the leader when
-                // the client connected, ignore the address, and search the user's list first.
-                if self.status().is_some_and(|status| !status.leads()) {
-                    self.endpoints.add(*leader, address);
+                if self.whom != Target::Leader {
+                    return Err(format!("is not the leader ({leader} is); no other node was tried"));
                 }
-                Ok(format!("says that {leader} is the leader").into())
+                self.follow_redirect(*leader, address);
+                format!("says that {leader} is the leader").into()
             }
-            Answer::Error { code: Busy, text } if !self.waits_for_leader() => Ok(format!("is busy: {text}").into()),
-            Answer::Error { code: Busy | NoLeader | TooManyConnections | Unconfirmed, .. } | Answer::Unknown { .. } => {
-                Ok(answer.into())
+
+            // A leader's "busy" falls through to the next arm, which keeps the line as it is for `is_busy_leader`.
+            Answer::Error { code: ErrorCode::Busy, text } if !self.waits_for_leader() => {
+                format!("is busy: {text}").into()
             }
-            _ if answer.is_incomplete_request() => Ok(answer.into()),
-            Answer::Error { .. } => Err(format!("answered: {answer}")),
-            Answer::Status(status) => Ok(format!("is {} in term {}", status.role, status.term).into()),
-            _ => Ok(format!("sent an unexpected answer: {answer}").into()),
+            _ if is_temporary_failure(answer) => answer.into(),
+            Answer::Error { .. } => return Err(format!("answered: {answer}")),
+
+            Answer::Status(status) => format!("is {} in term {}", status.role, status.term).into(),
+            _ => format!("sent an unexpected answer: {answer}").into(),
+        };
+
+        self.disconnect(now, reason);
+        Ok(())
+    }
+
+    /// Adds the address from a follower's redirect, because the client contacts a follower only to learn that address.
+    /// Ignores the redirect of a node that the client took for the leader: the user's list is searched first then.
+    fn follow_redirect(&mut self, leader: NodeId, address: &str) {
+        let has_asked_follower = self.status().is_some_and(|status| !status.leads());
+        if has_asked_follower {
+            self.endpoints.add_redirect(leader, address);
         }
     }
 
-    /// Closes the connection. The next step searches for a node again.
+    /// Closes the link. The next step searches for a node again.
     pub fn disconnect(&mut self, now: Duration, reason: NoAnswer) {
-        if let Some(link) = self.link.take() {
-            self.endpoints.all[link.endpoint].problem = Some(reason);
-            self.endpoints.forget_probes();
-            self.quiet_since = now;
-        }
-    }
+        let Some(link) = self.link.take() else { return };
 
+        self.endpoints.all[link.endpoint_index].problem = Some(reason);
+        self.endpoints.forget_probes();
+        self.quiet_since = now;
+    }
+}
+
+/// Returns whether `answer` reports a failure that may not occur again if the request is resent.
+fn is_temporary_failure(answer: &Answer) -> bool {
+    use ErrorCode::{Busy, NoLeader, TooManyConnections, Unconfirmed};
+    match answer {
+        Answer::Error { code: Busy | NoLeader | TooManyConnections | Unconfirmed, .. } => true,
+        // The node does not know whether the write will be committed.
+        Answer::Unknown { .. } => true,
+        _ => answer.is_incomplete_request(),
+    }
+}
+
+// Reading the state, mostly to explain a delay or a timeout to the user.
+impl<C> Route<C> {
     pub fn connection(&mut self) -> Option<&mut C> {
         self.link.as_mut().map(|link| &mut link.connection)
     }
 
+    pub fn endpoints(&self) -> &Endpoints<C> {
+        &self.endpoints
+    }
+
     /// Returns the address of the connected node.
     pub fn address(&self) -> Option<&str> {
-        self.link.as_ref().map(|link| &*self.endpoints.all[link.endpoint].address)
+        let link = self.link.as_ref()?;
+        Some(&self.endpoints.all[link.endpoint_index].address)
     }
 
     /// Returns the status of the connected node, which may be as old as the connection.
@@ -359,9 +460,15 @@ impl<C> Route<C> {
         self.link.as_ref().map(|link| &link.status)
     }
 
+    /// Returns the time since [`Route::begin`].
+    pub fn waited(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.started_at)
+    }
+
     /// Returns whether the client is connected to a leader, with a request that no other node could serve.
     pub fn waits_for_leader(&self) -> bool {
-        self.status().is_some_and(NodeStatus::leads) && matches!(self.whom, Target::Leader | Target::OneAsLeader(_))
+        let needs_leader = matches!(self.whom, Target::Leader | Target::OneAsLeader(_));
+        needs_leader && self.status().is_some_and(NodeStatus::leads)
     }
 
     /// Returns whether the client is connected, and the node has been silent for less than two probe intervals.
@@ -369,34 +476,48 @@ impl<C> Route<C> {
         self.link.is_some() && now < self.quiet_since + 2 * CHECK_INTERVAL
     }
 
-    /// Returns whether the endpoint is a leader that has answered "busy", and has not left a later attempt waiting.
+    /// Returns whether the endpoint is a leader that has answered "busy", and has not gone silent on a later attempt.
     #[doc(hidden)]
     pub fn is_busy_leader(&self, endpoint: &Endpoint<C>) -> bool {
-        let is_waiting = self.address() == Some(&endpoint.address) && !self.is_answering(self.last_tick);
-        let answer = endpoint.problem.as_ref().and_then(|problem| Answer::decode(problem).ok());
-        !is_waiting && matches!(answer, Some(Answer::Error { code: ErrorCode::Busy, .. }))
+        let is_connected = self.address() == Some(&endpoint.address);
+        if is_connected && !self.is_answering(self.last_tick) {
+            return false;
+        }
+
+        // `retry_or_fail` stores a leader's "busy" line unchanged. It rewords that of any other node.
+        let Some(problem) = &endpoint.problem else { return false };
+        matches!(Answer::decode(&problem.words), Ok(Answer::Error { code: ErrorCode::Busy, .. }))
     }
 
     /// Returns the node whose slow disk is delaying the request, if any.
     pub fn slow_disk(&self) -> Option<NodeId> {
-        let connected = self.link.as_ref().map(|link| link.endpoint);
-        let is_relevant = |index: &usize| match self.whom {
+        let endpoints = self.endpoints.all.iter().enumerate();
+        let slow = endpoints.filter(|(index, endpoint)| self.may_wait_for_disk_of(*index) && self.is_slow(endpoint));
+
+        // Prefer the connected node: the request always waits for its disk, but not for every follower's. Among the
+        // others, take the one with the longest sync.
+        let (_, slowest) =
+            slow.max_by_key(|(index, endpoint)| (self.is_connected_to(*index), endpoint.longest_sync))?;
+        slowest.node
+    }
+
+    /// Returns whether the disk of this endpoint's node can be the reason why the request is waiting.
+    fn may_wait_for_disk_of(&self, endpoint_index: usize) -> bool {
+        match self.whom {
+            // A leader depends on its followers' disks too. But without a majority, no disk is to blame.
             Target::Leader => self.endpoints.majority_is_up(),
-            Target::OneAsLeader(_) => self.endpoints.majority_is_up() && connected.is_some(),
-            Target::Anybody | Target::One(_) => connected == Some(*index),
-        };
-        let slow_nodes =
-            self.endpoints.all.iter().enumerate().filter(|(i, endpoint)| is_relevant(i) && self.is_slow(endpoint));
-        // Prefer the connected node: the request always waits for its disk, but not for every follower's.
-        slow_nodes.max_by_key(|(index, endpoint)| (connected == Some(*index), endpoint.longest_sync))?.1.node
+            Target::OneAsLeader(_) => self.endpoints.majority_is_up() && self.link.is_some(),
+            Target::Anybody | Target::One(_) => self.is_connected_to(endpoint_index),
+        }
+    }
+
+    fn is_connected_to(&self, endpoint_index: usize) -> bool {
+        self.link.as_ref().is_some_and(|link| link.endpoint_index == endpoint_index)
     }
 
     /// Returns whether the endpoint's disk is slow. A short timeout lowers the threshold below [`SLOW_SYNC`].
     pub fn is_slow(&self, endpoint: &Endpoint<C>) -> bool {
-        endpoint.longest_sync > SLOW_SYNC.min(self.timeout / 4)
-    }
-
-    pub fn endpoints(&self) -> &Endpoints<C> {
-        &self.endpoints
+        let threshold = SLOW_SYNC.min(self.timeout / 4);
+        endpoint.longest_sync > threshold
     }
 }

@@ -1,0 +1,89 @@
+//! A read that checks whether the cluster still has a write (a [`Change`]) that it once reported as committed.
+//!
+//! The cluster loses committed writes if its data is replaced, or restored from a backup. `changes.rs` runs this check
+//! before it continues in a new session, so that it does not send further writes after a lost one.
+//!
+//! Only one change is checked. A log that differs only before that change passes the check, and so does a key that
+//! another client has since written at a higher index.
+
+use super::change::Change;
+use super::exchange::{Exchange, ReplyProgress};
+use super::question::{IdempotentRequest, Page};
+use crate::types::{EntryId, LOG_KEY, MAX_NUMBER};
+use crate::wire::client::{Answer, Request};
+
+/// A change, and the id (index and term) of the log entry in which it was committed.
+#[derive(Clone)]
+pub(super) struct CommittedEntry {
+    pub(super) id: EntryId,
+    pub(super) change: Change,
+}
+
+/// The result of a [`LossCheck`].
+#[derive(PartialEq)]
+pub(super) enum Verdict {
+    NotLost,
+    Lost,
+}
+
+/// A check in progress, on one connection.
+pub(super) struct LossCheck {
+    expected: CommittedEntry,
+    read: IdempotentRequest,
+}
+
+impl LossCheck {
+    pub(super) fn new(expected: CommittedEntry) -> LossCheck {
+        // `local: false` makes the read linearizable, so a lagging node cannot cause a false alarm.
+        let request = match &expected.change {
+            // A write to an ordinary key. Only the id of the key's last modification is needed, which is in the last
+            // line of the reply. So start the read past the end of the key's list of strings.
+            Change::Write(write) if &*write.key != LOG_KEY => {
+                Request::Get { key: write.key.clone(), from: MAX_NUMBER, local: false }
+            }
+            // The change has added strings to the log. They can be read back at the index of their entry.
+            _ => Request::Log { from: expected.id.index, local: false },
+        };
+
+        LossCheck { expected, read: IdempotentRequest::page(request) }
+    }
+
+    /// Returns the read request if it has not been sent yet, and marks it as sent.
+    pub(super) fn unsent(&mut self) -> Vec<Request> {
+        self.read.unsent()
+    }
+
+    /// Handles one line of the reply, and returns the verdict once the reply is complete.
+    pub(super) fn heard(&mut self, answer: Answer) -> ReplyProgress<Verdict> {
+        let progress = self.read.heard(answer);
+        progress.and_then(|reply| ReplyProgress::Done(self.verdict(&reply)))
+    }
+
+    fn verdict(&self, reply: &Page) -> Verdict {
+        let first_string = match &self.expected.change {
+            Change::Append(text) => Some(text),
+            Change::Write(write) => write.values.first(),
+        };
+        let Some(expected_text) = first_string else {
+            // A write with no values may leave nothing to read back, so assume that it was not lost.
+            return Verdict::NotLost;
+        };
+        let expected_id = self.expected.id;
+
+        let is_present = if let Answer::EndOfValues { changed: last_modification, .. } = reply.end {
+            // The reply for a key names only the entry that modified it last, so a later entry must also pass.
+            is_same_or_later(last_modification, expected_id)
+        } else if let Some(Answer::Entry { id, text }) = reply.items.first() {
+            *id == expected_id && text == expected_text
+        } else {
+            false
+        };
+        if is_present { Verdict::NotLost } else { Verdict::Lost }
+    }
+}
+
+/// Returns whether `id` is `earlier` itself, or can follow it in the same log. Terms never decrease within a log.
+fn is_same_or_later(id: EntryId, earlier: EntryId) -> bool {
+    let is_later = id.index > earlier.index && id.term >= earlier.term;
+    id == earlier || is_later
+}
