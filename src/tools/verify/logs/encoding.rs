@@ -26,17 +26,32 @@ const MAGIC_NUMBERS: [(&[u8], &str); 11] = [
     (b"\x7fELF", "an executable: pass its log output instead"),
 ];
 
+/// `head` is the beginning of the file.
 pub fn detect(head: &[u8]) -> FileKind {
-    if let Some((_, description)) = MAGIC_NUMBERS.iter().find(|(magic, _)| head.starts_with(magic)) {
-        return FileKind::Other(description);
+    for (magic_number, description) in MAGIC_NUMBERS {
+        if head.starts_with(magic_number) {
+            return FileKind::Other(description);
+        }
     }
-    if head.starts_with(b"<!") && String::from_utf8_lossy(head).contains("<title>raft-lab") {
+
+    let is_own_web_page = head.starts_with(b"<!") && String::from_utf8_lossy(head).contains("<title>raft-lab");
+    if is_own_web_page {
         return FileKind::Other("a saved web page: open it, click \"Save the log output\", and pass that file");
     }
+
+    match utf16_byte_order(head) {
+        Some(byte_order) => FileKind::Utf16(byte_order),
+        None => FileKind::Utf8,
+    }
+}
+
+/// Returns `None` if the file does not look like UTF-16.
+fn utf16_byte_order(head: &[u8]) -> Option<ByteOrder> {
     match head {
-        // UTF-16 without a byte order mark: each ASCII character has one zero byte.
-        [first, 0, second, 0, ..] if *first > 0 && *second > 0 => FileKind::Utf16(ByteOrder::Little),
-        [0, first, 0, second, ..] if *first > 0 && *second > 0 => FileKind::Utf16(ByteOrder::Big),
-        _ => ByteOrder::of(head).map_or(FileKind::Utf8, FileKind::Utf16),
+        // In UTF-16, each ASCII character has one zero byte. Look at the first two characters.
+        [first, 0, second, 0, ..] if *first > 0 && *second > 0 => Some(ByteOrder::Little),
+        [0, first, 0, second, ..] if *first > 0 && *second > 0 => Some(ByteOrder::Big),
+        // Otherwise, look for a byte order mark.
+        _ => ByteOrder::of(head),
     }
 }

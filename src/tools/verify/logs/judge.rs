@@ -1,7 +1,8 @@
 //! Checks the complete log output of a cluster, and returns a verdict for each Raft property.
 //!
-//! A line is *verified* if it ends with a valid checksum tag, called a mark. An `Audit` finds the violations in the
-//! lines of one cluster.
+//! An [`Audit`] finds the violations in the lines of one cluster. This file passes the lines to it, and decides what a
+//! violation proves. A line is *verified* (`is_sure`) if the checksum at its end is valid. An unverified line may have
+//! been edited, so a violation that depends on one proves nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +24,13 @@ pub enum Verdict {
     Unjudged(Broken),
     /// The property is violated.
     Broken(Broken),
+}
+
+impl Verdict {
+    /// Returns the verdict on a property that was checked `check_count` times, and never violated.
+    pub(super) fn without_violation(check_count: u64) -> Verdict {
+        if check_count == 0 { Verdict::NotSeen } else { Verdict::Holds(check_count) }
+    }
 }
 
 /// The first violation of a property. `line` and `earlier` are indexes into [`Logs::lines`].
@@ -58,72 +66,127 @@ impl Verdicts {
     }
 }
 
-/// The audit results for each property.
-#[derive(Default)]
-struct Findings {
-    /// The first violation, and the number of further ones.
-    violations: BTreeMap<Property, (Violation, usize)>,
-    check_counts: BTreeMap<Property, u64>,
-}
-
 /// Checks all properties. Only verified lines can prove a violation. A violation that depends on an unverified line is
 /// reported as [`Verdict::Unjudged`].
 pub fn check_properties(logs: &Logs) -> Verdicts {
-    // `is_sure` is true for a verified line.
-    let all_verified = logs.lines.iter().all(|line| line.is_sure);
-    let verified_findings = audit(&logs.lines, |line| line.is_sure);
-    let mut all_findings = if all_verified { Findings::default() } else { audit(&logs.lines, |_| true) };
-    let check_counts = if all_verified { &verified_findings.check_counts } else { &all_findings.check_counts };
-    let mut violations = verified_findings.violations;
-    let index_of = |event: &Arc<Event>| logs.lines.iter().position(|line| Arc::ptr_eq(&line.event, event));
-    let to_broken = |(Violation { earlier, event, why, .. }, more): (Violation, usize)| Broken {
-        why,
-        line: index_of(&event).unwrap_or(0),
-        earlier: earlier.as_ref().and_then(index_of),
-        more,
-    };
-    let mut verdict = |property: &Property| {
-        if let Some(found) = violations.remove(property) {
-            return Verdict::Broken(to_broken(found));
-        }
-        if let Some(found) = all_findings.violations.remove(property) {
-            return Verdict::Unjudged(to_broken(found));
-        }
-        check_counts.get(property).filter(|count| **count > 0).map_or(Verdict::NotSeen, |count| Verdict::Holds(*count))
-    };
-    Verdicts { verdicts: Property::ALL.iter().map(|property| (*property, verdict(property))).collect() }
+    let lines = &logs.lines;
+    let are_all_verified = lines.iter().all(|line| line.is_sure);
+
+    let mut in_verified_lines = run_audits(lines, Scope::VerifiedLines);
+    // If all lines are verified, a second pass would find nothing new.
+    let mut in_all_lines = if are_all_verified { Findings::default() } else { run_audits(lines, Scope::AllLines) };
+    let check_counts = if are_all_verified { in_verified_lines.check_counts } else { in_all_lines.check_counts };
+
+    let mut verdicts = BTreeMap::new();
+    for property in Property::ALL {
+        let proven = in_verified_lines.violations.remove(&property);
+        let suspected = in_all_lines.violations.remove(&property);
+
+        let verdict = if let Some(violations) = proven {
+            Verdict::Broken(violations.into_broken(lines))
+        } else if let Some(violations) = suspected {
+            Verdict::Unjudged(violations.into_broken(lines))
+        } else {
+            let check_count = check_counts.get(&property).copied().unwrap_or(0);
+            Verdict::without_violation(check_count)
+        };
+        verdicts.insert(property, verdict);
+    }
+    Verdicts { verdicts }
+}
+
+/// The lines that an audit gets to see.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    VerifiedLines,
+    AllLines,
 }
 
 /// Audits each cluster separately, since only lines from the same cluster can contradict each other.
-fn audit(lines: &[LogLine], is_included: fn(&LogLine) -> bool) -> Findings {
-    let mut audits: BTreeMap<usize, Audit> = BTreeMap::new();
+fn run_audits(lines: &[LogLine], scope: Scope) -> Findings {
+    let mut audit_by_cluster: BTreeMap<usize, Audit> = BTreeMap::new();
     let mut findings = Findings::default();
-    // `Audit::finish` repeats some checks, so count each line only once per property.
-    let mut counted = BTreeSet::new();
-    let mut record = |mut violations: Vec<Violation>| {
-        violations.retain(|violation| counted.insert((violation.property, Arc::as_ptr(&violation.event))));
-        for violation in violations {
-            findings.violations.entry(violation.property).and_modify(|(_, more)| *more += 1).or_insert((violation, 0));
-        }
-    };
+    let mut counted_lines = CountedLines::new();
+
     for line in lines {
-        let audit = audits.entry(line.cluster).or_default();
-        if line.is_first && !(is_included(line) && matches!(line.event.fact, EventKind::Start { .. })) {
-            audit.end_process(line.event.node);
-        } else if line.after_hole {
-            audit.record_gap(line.event.node);
-        }
-        if is_included(line) {
-            record(audit.observe(&line.event));
-        }
+        let audit = audit_by_cluster.entry(line.cluster).or_default();
+        let violations = audit_line(audit, line, scope);
+        findings.record(violations, &mut counted_lines);
     }
-    for audit in audits.values_mut() {
-        record(audit.finish());
-    }
-    for (property, audit) in
-        Property::ALL.into_iter().flat_map(|property| audits.values().map(move |audit| (property, audit)))
-    {
-        *findings.check_counts.entry(property).or_default() += audit.times_checked(property);
+
+    for audit in audit_by_cluster.values() {
+        let final_violations = audit.finish();
+        findings.record(final_violations, &mut counted_lines);
+
+        for property in Property::ALL {
+            *findings.check_counts.entry(property).or_default() += audit.times_checked(property);
+        }
     }
     findings
+}
+
+/// Tells `audit` about any restart or gap before `line`, and then has it check the line if that is in `scope`.
+fn audit_line(audit: &mut Audit, line: &LogLine, scope: Scope) -> Vec<Violation> {
+    let node = line.event.node;
+    let is_in_scope = scope == Scope::AllLines || line.is_sure;
+
+    // The audit notices a new process of a node by itself only if it sees the START line of that process.
+    let is_first_of_process = line.is_first;
+    let sees_start_line = is_in_scope && matches!(line.event.fact, EventKind::Start { .. });
+    if is_first_of_process && !sees_start_line {
+        audit.end_process(node);
+    } else if line.after_hole {
+        audit.record_gap(node);
+    }
+
+    if is_in_scope { audit.observe(&line.event) } else { Vec::new() }
+}
+
+/// The results of the audits of all clusters.
+#[derive(Default)]
+struct Findings {
+    violations: BTreeMap<Property, Violations>,
+    /// How many times each property was checked.
+    check_counts: BTreeMap<Property, u64>,
+}
+
+/// The lines that are already counted as violations of a property. A line is identified by the address of its event.
+type CountedLines = BTreeSet<(Property, *const Event)>;
+
+impl Findings {
+    fn record(&mut self, violations: Vec<Violation>, counted_lines: &mut CountedLines) {
+        for violation in violations {
+            let property = violation.property;
+
+            // `Audit::finish` repeats some checks, so count each line only once per property.
+            let is_new = counted_lines.insert((property, Arc::as_ptr(&violation.event)));
+            if !is_new {
+                continue;
+            }
+
+            if let Some(known) = self.violations.get_mut(&property) {
+                known.further_count += 1;
+            } else {
+                self.violations.insert(property, Violations { first: violation, further_count: 0 });
+            }
+        }
+    }
+}
+
+/// The violations of one property.
+struct Violations {
+    first: Violation,
+    further_count: usize,
+}
+
+impl Violations {
+    fn into_broken(self, lines: &[LogLine]) -> Broken {
+        let line = index_of(&self.first.event, lines).unwrap_or(0);
+        let earlier = self.first.earlier.and_then(|event| index_of(&event, lines));
+        Broken { why: self.first.why, line, earlier, more: self.further_count }
+    }
+}
+
+fn index_of(event: &Arc<Event>, lines: &[LogLine]) -> Option<usize> {
+    lines.iter().position(|line| Arc::ptr_eq(&line.event, event))
 }

@@ -1,7 +1,10 @@
 //! Checks the log output of a running cluster incrementally, processing each line once as it arrives.
 //!
-//! Each line ends with a mark: a checksum tag that encodes a sequence number and the [`RunId`] of the
-//! process. An `Audit` finds the violations.
+//! The web page uses this to show a current verdict. An [`Audit`] finds the violations. This file passes the lines to
+//! it, as long as they are intact and in order.
+//!
+//! A *process* lasts from one start of a node, when it prints a START line, to its exit. Each line ends with a *mark*,
+//! such as `#14qztk`: its sequence number (14), and a checksum from which the ID of its process is computed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,8 +12,8 @@ use std::sync::Arc;
 use super::clusters::Clusters;
 use super::judge::{Verdict, Verdicts};
 use super::parsed::MarkInfo;
-use super::processes::MIN_LINES_WITHOUT_START;
-use crate::event::mark::{Mark, RunId};
+use super::placement::MIN_LINES_WITHOUT_START;
+use crate::event::mark::RunId;
 use crate::event::{Event, EventKind};
 use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::Property;
@@ -29,22 +32,24 @@ pub struct LiveChecker {
     /// A second audit that starts `window` lines after `audit`. It replaces `audit` once `audit` has observed
     /// `2 * window` lines. This bounds memory use.
     next_audit: Audit,
+    /// Tracks whether all processes belong to one cluster. One audit cannot check the lines of several clusters.
     clusters: Clusters,
     /// The current process of each node.
     running: BTreeMap<NodeId, RunningProcess>,
-    /// The processes that have exited, as (node, run ID).
+    /// The processes that have exited, as (node, process ID).
     exited: BTreeSet<(NodeId, RunId)>,
+    /// Set for good by a violation or an unexpected line.
     needs_full_check: bool,
 }
 
 #[derive(Debug)]
 struct RunningProcess {
-    /// The run ID in the marks of this process's lines.
-    run_id: RunId,
+    /// The process ID that the marks of its lines yield.
+    id: RunId,
     /// The process's index in [`Clusters`].
-    index: usize,
+    index_in_clusters: usize,
     /// The sequence number of the last line.
-    last_seq: u64,
+    last_number: u64,
     /// The number of lines received.
     line_count: usize,
     /// Whether the process is known to be real: its START line or [`MIN_LINES_WITHOUT_START`] lines have arrived. Until
@@ -53,6 +58,7 @@ struct RunningProcess {
 }
 
 impl LiveChecker {
+    /// Creates a checker whose verdict covers, in a long run, the latest `window` to `2 * window` lines.
     pub fn new(window: usize) -> LiveChecker {
         LiveChecker { window, ..LiveChecker::default() }
     }
@@ -64,73 +70,120 @@ impl LiveChecker {
 
     /// Checks the next line, given as its text (including the mark) and the parsed event.
     pub fn observe(&mut self, text: &str, event: &Arc<Event>) {
-        let mark = Mark::split(text).map(|(text, mark)| MarkInfo::new(text, mark));
-        self.needs_full_check |= !mark.is_some_and(|mark| self.advance_process(mark, event));
+        let is_expected = self.track_process(text, event);
+        if !is_expected {
+            self.needs_full_check = true;
+        }
+
         if self.needs_full_check {
-            (self.audit, self.next_audit) = Default::default();
+            // The audits are of no further use, so free their memory.
+            self.audit = Audit::default();
+            self.next_audit = Audit::default();
             return;
         }
-        self.needs_full_check = !self.audit.observe(event).is_empty();
+
+        let violations = self.audit.observe(event);
+        self.needs_full_check = !violations.is_empty();
         self.line_count += 1;
+
         if self.line_count > self.window {
             self.next_audit.observe(event);
         }
         if self.line_count == 2 * self.window {
-            (self.audit, self.line_count) = (std::mem::take(&mut self.next_audit), self.window);
+            self.audit = std::mem::take(&mut self.next_audit);
+            self.line_count = self.window;
         }
     }
 
-    /// Updates the node's current process. Returns `false` unless the line continues that process or begins a new one.
-    fn advance_process(&mut self, mark: MarkInfo, event: &Event) -> bool {
+    /// Records the line in its process, and tells the audits about any restart or gap before it. Returns whether the
+    /// line is expected: it has a mark, and either continues the node's current process or begins a new one.
+    fn track_process(&mut self, text: &str, event: &Event) -> bool {
+        let Some(mark) = MarkInfo::of_line(text) else { return false };
         let node = event.node;
-        if let Some(RunningProcess { run_id, is_confirmed, .. }) = self.running.get(&node)
-            && *run_id != mark.run_id
+
+        // Another process ID means that the node has restarted.
+        if let Some(previous) = self.running.get(&node)
+            && previous.id != mark.process_id
         {
-            if !is_confirmed {
+            if !previous.is_confirmed {
                 return false;
             }
-            self.exited.insert((node, *run_id));
+            self.exited.insert((node, previous.id));
             self.running.remove(&node);
         }
-        let is_new = !self.running.contains_key(&node);
-        let running = self.running.entry(node).or_insert_with(|| {
-            let index = self.clusters.add_process();
-            RunningProcess { run_id: mark.run_id, index, last_seq: 0, line_count: 0, is_confirmed: mark.is_start }
-        });
-        if mark.number <= running.last_seq || self.exited.contains(&(node, mark.run_id)) {
+
+        let is_new_process = !self.running.contains_key(&node);
+        let process = self.running.entry(node).or_insert_with(|| RunningProcess::register(mark, &mut self.clusters));
+        let is_out_of_order = mark.number <= process.last_number;
+        let has_exited = self.exited.contains(&(node, mark.process_id));
+        if is_out_of_order || has_exited {
             return false;
         }
+
+        // An audit notices a new process by itself only if it sees the START line.
+        let is_start_line_missing = is_new_process && !matches!(event.fact, EventKind::Start { .. });
+        let are_lines_missing = mark.number > process.last_number + 1;
         for audit in [&mut self.audit, &mut self.next_audit] {
-            if is_new && !matches!(event.fact, EventKind::Start { .. }) {
+            if is_start_line_missing {
                 audit.end_process(node);
-            } else if mark.number > running.last_seq + 1 {
+            } else if are_lines_missing {
                 audit.record_gap(node);
             }
         }
-        running.last_seq = mark.number;
-        running.line_count += 1;
-        running.is_confirmed |= running.line_count >= MIN_LINES_WITHOUT_START;
-        self.clusters.observe(running.index, event);
+
+        process.record_line(mark.number);
+        self.clusters.observe(process.index_in_clusters, event);
         true
     }
 
     /// Returns the verdicts so far if all properties hold, or `None` if the complete output must be checked.
     pub fn verdicts(&mut self) -> Option<Verdicts> {
-        let is_conclusive = !self.needs_full_check && self.running.values().all(|running| running.is_confirmed);
-        if !is_conclusive || !self.clusters.is_single_cluster() || !self.audit.finish().is_empty() {
+        let are_all_confirmed = self.running.values().all(|process| process.is_confirmed);
+        if self.needs_full_check || !are_all_confirmed || !self.clusters.is_single_cluster() {
             return None;
         }
-        let verdict = |property| match self.audit.times_checked(property) {
-            0 => Verdict::NotSeen,
-            count => Verdict::Holds(count),
-        };
-        Some(Verdicts { verdicts: Property::ALL.map(|property| (property, verdict(property))).into() })
+
+        // Some violations only show when the lines of all processes are compared. This does not end the audit.
+        let final_violations = self.audit.finish();
+        if !final_violations.is_empty() {
+            return None;
+        }
+
+        let mut verdicts = BTreeMap::new();
+        for property in Property::ALL {
+            let check_count = self.audit.times_checked(property);
+            verdicts.insert(property, Verdict::without_violation(check_count));
+        }
+        Some(Verdicts { verdicts })
+    }
+}
+
+impl RunningProcess {
+    /// Creates the process whose first received line has `mark`, and adds it to `clusters`.
+    fn register(mark: MarkInfo, clusters: &mut Clusters) -> RunningProcess {
+        let index_in_clusters = clusters.add_process();
+        RunningProcess {
+            id: mark.process_id,
+            index_in_clusters,
+            last_number: 0,
+            line_count: 0,
+            is_confirmed: mark.is_start,
+        }
+    }
+
+    fn record_line(&mut self, number: u64) {
+        self.last_number = number;
+        self.line_count += 1;
+        if self.line_count >= MIN_LINES_WITHOUT_START {
+            self.is_confirmed = true;
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::event::mark::Mark;
     use crate::test_util::case_count;
     use crate::text::random::Random;
     use crate::tools::verify::logs::strip::strip;

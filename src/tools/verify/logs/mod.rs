@@ -1,14 +1,23 @@
 //! Reads and checks saved log output. A file may contain the lines of one or several nodes, either as printed by the
 //! nodes or as shown by `docker compose logs`, `docker logs --timestamps` or `client cluster`.
 //!
-//! Each line ends with a checksum tag, its [mark](crate::event::mark). A valid mark proves that the line is intact. It
-//! also identifies the process that printed the line, and the line's sequence number in that process. Missing lines can
-//! therefore be detected, and the order in the file does not matter. Prefixes and colours are stripped. Duplicates and
-//! output from other programs are counted and skipped.
+//! Each line ends with its [mark](crate::event::mark), a sequence number and a checksum, here `#6cygh`:
 //!
-//! [`LogReader`] parses files into [`Logs`], and notes each [`Hole`], a gap of missing or damaged lines.
-//! [`check_properties`] checks the logs, and returns the [`Verdicts`], one per property. [`Broken`] describes a
-//! violation. [`LiveChecker`] checks lines as they arrive.
+//! ```text
+//! node_1  | 07:51:51.105 node_1 t1  FOLLOWER  VOTE       granted to node_3 #6cygh
+//! ```
+//!
+//! A valid mark proves that the line is intact, and identifies the process that printed it. Missing lines can therefore
+//! be detected, and the order in the file does not matter.
+//!
+//! Checking takes four steps. [`LogReader`] performs the first three.
+//!
+//! 1. `reader` parses the files. It strips prefixes and colours, and skips the output of other programs.
+//! 2. `processes` groups the lines by process, drops duplicates, and notes each [`Hole`]: missing or damaged lines.
+//! 3. `runs` separates unrelated experiments, and `merged` sorts the lines of each. The result is [`Logs`].
+//! 4. [`check_properties`] returns the [`Verdicts`], one per Raft property. [`Broken`] describes a violation.
+//!
+//! For a cluster that is still running, [`LiveChecker`] checks the lines as they arrive.
 
 mod clusters;
 mod encoding;
@@ -18,12 +27,15 @@ mod merged;
 mod ordering;
 mod original;
 mod parsed;
+mod placement;
 mod processes;
 mod reader;
 mod repair;
+mod runs;
 mod strip;
 #[cfg(test)]
 mod tests;
+mod wrapped;
 
 pub use judge::{Broken, Verdict, Verdicts, check_properties};
 pub use live::LiveChecker;

@@ -1,6 +1,7 @@
-//! Puts the log output of one node in order across its restarts. Each restart begins a new process.
+//! Puts the log output of one node in order across its restarts. `merged.rs` then merges the lines of all nodes.
 //!
-//! Lines show only the time of day, so their dates must be inferred.
+//! Each restart begins a new *process*. Lines show only the time of day, so their dates must be inferred, and the times
+//! alone do not prove which process came first. A *disk* is a node's data directory, which survives a restart.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,73 +26,147 @@ pub struct LogLine {
     pub is_first: bool,
     /// Identifies the line's cluster. Only lines from the same cluster can contradict each other.
     pub cluster: usize,
-    /// The cluster under which the report lists the line. Equals `cluster`, unless no line links the node to the
-    /// others. Such a node is checked as a cluster of its own.
+    /// Identifies the experiment under which the report lists the line. Equals `cluster`, unless no line links the node
+    /// to the others. Such a node is checked as a cluster of its own.
     pub run: usize,
 }
 
-/// Concatenates the lines of one node's processes in order. `processes` holds (cluster id, lines) pairs.
-pub fn concat_processes(processes: Vec<(usize, ProcessLines)>, run: usize) -> Vec<LogLine> {
-    let mut prev_time = Duration::ZERO;
+/// The lines of one process, and the cluster that it belongs to.
+pub struct Process {
+    pub cluster: usize,
+    pub output: ProcessLines,
+}
+
+/// Concatenates the lines of one node's processes in order.
+pub fn concat_processes(processes: Vec<Process>, run: usize) -> Vec<LogLine> {
     let mut lines = Vec::new();
-    for (cluster, process) in sort_processes(processes) {
-        for (i, ProcessLine { place, mut event, is_sure, after_hole }) in process.lines.into_iter().enumerate() {
-            let is_first = i == 0;
+    let mut previous_time = Duration::ZERO;
+
+    for Process { cluster, output } in sort_processes(processes) {
+        for (index, line) in output.lines.into_iter().enumerate() {
+            let ProcessLine { place, mut event, is_sure, after_hole } = line;
+
             // Add whole days, so that the timestamps keep increasing past midnight.
-            event.at = order::time_after(event.at, prev_time);
-            prev_time = event.at;
+            event.at = order::time_after(event.at, previous_time);
+            previous_time = event.at;
+
+            let is_first = index == 0;
             lines.push(LogLine { place, event: Arc::new(event), is_sure, after_hole, is_first, cluster, run });
         }
     }
     lines
 }
 
-/// Sorts a node's processes by file position if they appear one after another in a single file, and by time otherwise.
-/// Processes that used the same data directory (disk) are then reordered by term, which never decreases on one disk.
-fn sort_processes(mut processes: Vec<(usize, ProcessLines)>) -> Vec<(usize, ProcessLines)> {
-    let place = |line: Option<&ProcessLine>| line.map(|line| line.place);
-    let mut ranges: Vec<_> =
-        processes.iter().map(|(_, process)| (place(process.lines.first()), place(process.lines.last()))).collect();
-    ranges.sort();
-    let file = |place: Option<FilePlace>| place.map(|place| place.file);
-    let is_sequential = ranges.windows(2).all(|pair| pair[0].1 < pair[1].0 && file(pair[0].0) == file(pair[1].0));
-    processes.sort_by_key(|(_, process)| {
-        (place(process.lines.first()).filter(|_| is_sequential), process.lines.first().map(|line| line.event.at))
-    });
-    let mut by_disk: BTreeMap<DiskId, Vec<usize>> = BTreeMap::new();
-    for (index, (_, process)) in processes.iter().enumerate() {
-        process.disk().into_iter().for_each(|disk| by_disk.entry(disk).or_default().push(index));
+/// What decides the order of two processes if their terms do not.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BaseOrder {
+    FilePosition,
+    Time,
+}
+
+/// Sorts the processes of one node from the earliest to the latest.
+fn sort_processes(mut processes: Vec<Process>) -> Vec<Process> {
+    let base_order = if are_sequential_in_one_file(&processes) { BaseOrder::FilePosition } else { BaseOrder::Time };
+
+    processes.sort_by_key(|process| process.output.lines.first().map(|line| line.event.at));
+    if base_order == BaseOrder::FilePosition {
+        // The sort is stable, so the time still decides between equal places.
+        processes.sort_by_key(|process| process.output.lines.first().map(|line| line.place));
     }
-    let mut rank: Vec<usize> = (0..processes.len()).collect();
-    for indexes in by_disk.into_values() {
-        let mut sorted = indexes.clone();
-        sorted.sort_by_key(|index| processes[*index].1.terms());
-        if !is_sequential {
-            sort_within_terms(&mut sorted, &processes);
+
+    let new_indexes = reorder_each_disk_by_term(&processes, base_order);
+    let mut numbered: Vec<(usize, Process)> = new_indexes.into_iter().zip(processes).collect();
+    numbered.sort_by_key(|(new_index, _)| *new_index);
+    numbered.into_iter().map(|(_, process)| process).collect()
+}
+
+/// The places of a process's first and last line.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Extent {
+    first: FilePlace,
+    last: FilePlace,
+}
+
+/// Returns whether the processes appear one after another in a single file, without overlapping.
+fn are_sequential_in_one_file(processes: &[Process]) -> bool {
+    let mut extents = Vec::new();
+    for process in processes {
+        let Some(first_line) = process.output.lines.first() else { return false };
+        let Some(last_line) = process.output.lines.last() else { return false };
+        extents.push(Extent { first: first_line.place, last: last_line.place });
+    }
+    extents.sort();
+
+    let mut neighbours = extents.iter().zip(extents.iter().skip(1));
+    neighbours.all(|(earlier, later)| earlier.first.file == later.first.file && earlier.last < later.first)
+}
+
+/// Returns the new index of each process. The term never decreases on one disk, so the processes of each disk swap
+/// places among themselves until they are sorted by term. A process whose disk is unknown keeps its index.
+fn reorder_each_disk_by_term(processes: &[Process], base_order: BaseOrder) -> Vec<usize> {
+    let mut indexes_by_disk: BTreeMap<DiskId, Vec<usize>> = BTreeMap::new();
+    for (index, process) in processes.iter().enumerate() {
+        if let Some(disk) = process.output.disk() {
+            indexes_by_disk.entry(disk).or_default().push(index);
         }
-        indexes.into_iter().zip(sorted).for_each(|(position, index)| rank[index] = position);
     }
-    let mut processes: Vec<_> = rank.into_iter().zip(processes).collect();
-    processes.sort_by_key(|(rank, _)| *rank);
-    processes.into_iter().map(|(_, process)| process).collect()
+
+    let mut new_indexes: Vec<usize> = (0..processes.len()).collect();
+    for indexes in indexes_by_disk.into_values() {
+        let mut sorted_by_term = indexes.clone();
+        sorted_by_term.sort_by_key(|&index| processes[index].output.terms());
+        if base_order == BaseOrder::Time {
+            sort_within_terms(&mut sorted_by_term, processes);
+        }
+
+        for (old_index, new_index) in sorted_by_term.into_iter().zip(indexes) {
+            new_indexes[old_index] = new_index;
+        }
+    }
+    new_indexes
 }
 
-/// Orders the processes of one disk that have the same terms by how soon they start after the preceding process. The
+/// Sorts each group of processes with the same terms by how soon they start after the preceding group has ended. The
 /// time of day alone would put a restart in the morning before one of the previous evening.
-fn sort_within_terms(indexes: &mut [usize], processes: &[(usize, ProcessLines)]) {
-    let span = |index: usize| order::span(processes[index].1.lines.iter().map(|line| line.event.at));
+fn sort_within_terms(sorted_by_term: &mut [usize], processes: &[Process]) {
+    let have_same_terms = |a: &usize, b: &usize| processes[*a].output.terms() == processes[*b].output.terms();
+
     let mut previous_end = Duration::ZERO;
-    for group in indexes.chunk_by_mut(|a, b| processes[*a].1.terms() == processes[*b].1.terms()) {
-        group.sort_by_key(|index| order::time_after(span(*index).0, previous_end));
-        previous_end = span(group[group.len() - 1]).1;
+    for group in sorted_by_term.chunk_by_mut(have_same_terms) {
+        group.sort_by_key(|&index| order::time_after(processes[index].start_time(), previous_end));
+
+        let last_index = group[group.len() - 1];
+        previous_end = processes[last_index].end_time();
     }
 }
 
-/// Aligns the dates of `streams`, each of which holds the lines of one node. If some begin before midnight and others
-/// after it, moves the latter to the next day.
-pub fn resolve_midnight(streams: &mut [Vec<LogLine>]) {
-    let days = order::start_days(streams.iter().map(|lines| order::span(lines.iter().map(|line| line.event.at))));
-    for (lines, days) in streams.iter_mut().zip(days).filter(|(_, days)| *days > 0) {
-        lines.iter_mut().for_each(|line| Arc::make_mut(&mut line.event).at += order::DAY * days);
+impl Process {
+    fn start_time(&self) -> Duration {
+        self.output.lines.first().map_or(Duration::ZERO, |line| line.event.at)
     }
+
+    fn end_time(&self) -> Duration {
+        self.output.lines.last().map_or(Duration::ZERO, |line| line.event.at)
+    }
+}
+
+/// Aligns the dates of the nodes. If the lines of some begin before midnight and those of others after it, moves the
+/// latter to the next day.
+pub fn resolve_midnight(lines_by_node: &mut [Vec<LogLine>]) {
+    let time_spans = lines_by_node.iter().map(|lines| first_and_last_time(lines));
+    let start_days = order::start_days(time_spans);
+
+    for (lines, start_day) in lines_by_node.iter_mut().zip(start_days) {
+        if start_day == 0 {
+            continue;
+        }
+        for line in lines {
+            let event = Arc::make_mut(&mut line.event);
+            event.at += order::DAY * start_day;
+        }
+    }
+}
+
+fn first_and_last_time(lines: &[LogLine]) -> (Duration, Duration) {
+    order::span(lines.iter().map(|line| line.event.at))
 }

@@ -1,6 +1,11 @@
 //! Types for parsed lines of log output, their positions in the input, and missing or damaged lines.
 //!
-//! A line normally ends with a mark: a checksum tag that also encodes the line's process and sequence number.
+//! A *process* lasts from one start of a node, when it prints a START line, to its exit. A line normally ends with a
+//! *mark*, here `#6cygh`: the line's sequence number in its process (6), and a checksum that identifies the process.
+//!
+//! ```text
+//! 07:51:51.105 node_1 t1  FOLLOWER  VOTE       granted to node_3 #6cygh
+//! ```
 
 use crate::event::mark::{Mark, RunId};
 use crate::event::{Event, EventKind};
@@ -39,8 +44,8 @@ impl ParsedLine {
 /// The process and sequence number decoded from a line's mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkInfo {
-    /// Identifies the process that printed the line.
-    pub run_id: RunId,
+    /// Identifies the process that printed the line. If the line was altered, the ID is random.
+    pub process_id: RunId,
     /// The line's sequence number in that process, starting at 1.
     pub number: u64,
     /// Whether this is the intact first line of a process.
@@ -48,8 +53,15 @@ pub struct MarkInfo {
 }
 
 impl MarkInfo {
+    /// Decodes `mark`. `text` is the rest of its line.
     pub fn new(text: &str, mark: Mark) -> MarkInfo {
-        MarkInfo { run_id: mark.run_id(text), number: mark.number, is_start: mark.is_start(text) }
+        MarkInfo { process_id: mark.run_id(text), number: mark.number, is_start: mark.is_start(text) }
+    }
+
+    /// Decodes the mark at the end of `line`, if there is one.
+    pub fn of_line(line: &str) -> Option<MarkInfo> {
+        let (text, mark) = Mark::split(line)?;
+        Some(MarkInfo::new(text, mark))
     }
 }
 

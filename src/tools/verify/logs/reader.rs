@@ -1,8 +1,13 @@
-//! Parses files of log output into lines.
+//! Parses files of log output into lines, for `client verify` and the other commands that read saved logs.
 //!
-//! A line ends with a mark: a checksum tag that proves it intact and gives its sequence number. A line with a valid
-//! mark is therefore accepted at any position in a file. If a terminal has wrapped a line, its fragments are rejoined
-//! until they end with a mark. Older releases, and nodes with `MARKS=off`, write no marks.
+//! A line ends with a *mark*, here `#6cygh`: a sequence number, and a checksum that proves the line intact.
+//!
+//! ```text
+//! node_1  | 07:51:51.105 node_1 t1  FOLLOWER  VOTE       granted to node_3 #6cygh
+//! ```
+//!
+//! A terminal may have wrapped a line into several *fragments*, so a line is *pending* until its mark has been read.
+//! If no mark follows, the line is parsed as *unmarked*. Older releases, and nodes with `MARKS=off`, write no marks.
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,9 +17,10 @@ use super::encoding::{self, FileKind};
 use super::merged::Logs;
 use super::original::OriginalTexts;
 use super::parsed::{FilePlace, Hole, MarkInfo, ParsedLine};
-use super::repair::{looks_garbled, normalize_punctuation, restore_ellipses};
-use super::strip::{contains_second_line, find_embedded_start, is_relayed, parse_line_head, strip};
-use super::{clusters, processes};
+use super::repair::{looks_garbled, restore_ellipses};
+use super::strip::{contains_second_line, find_embedded_start, is_from_lab_container, parse_line_head, strip};
+use super::wrapped::{Fragment, MAX_LINE_BYTES, PendingLine};
+use super::{processes, runs};
 use crate::event::Event;
 use crate::event::mark::Mark;
 use crate::text::utf16::Utf8;
@@ -22,12 +28,8 @@ use crate::types::NodeId;
 
 /// The maximum number of lines across all files, which are all held in memory.
 pub const MAX_LINES: usize = 2_000_000;
-/// The maximum length of a log line. Longer input lines are read in chunks.
-const MAX_LINE_BYTES: usize = 64 * 1024;
 /// The maximum terminal width, in characters. A longer line cannot be a fragment of a wrapped line.
-const MAX_WIDTH: usize = 1000;
-/// The maximum number of fragments in a wrapped line.
-const MAX_FRAGMENTS: usize = 64;
+const MAX_TERMINAL_WIDTH: usize = 1000;
 
 /// An error reading the input files.
 #[derive(Debug)]
@@ -40,41 +42,34 @@ pub enum Unreadable {
     TooLong,
 }
 
-/// The beginning of a line whose mark has not been read yet, and the following input lines that may continue it.
-#[derive(Debug)]
-struct PendingLine {
-    place: FilePlace,
-    /// The text of each fragment, and its width in characters.
-    fragments: Vec<(String, usize)>,
-    /// Whether the `lab` container printed it.
-    is_relayed: bool,
-}
-
 /// Reads log output from one or more files into [`Logs`].
 #[derive(Debug, Default)]
 pub struct LogReader {
     files: Vec<String>,
-    items: Vec<ParsedLine>,
+    lines: Vec<ParsedLine>,
+    /// The latest line, if its mark has not been read yet.
     pending: Option<PendingLine>,
     /// The width of the current file's longest line so far, as a guess at the terminal width.
     max_line_width: usize,
     /// The number of skipped lines that did not come from a node.
     skipped: usize,
-    /// The number of skipped duplicates.
-    repeated: usize,
+    /// The number of skipped duplicates of unmarked lines. Those of marked lines are found in [`LogReader::finish`].
+    unmarked_duplicate_count: usize,
     /// The first place where lines without marks have lost their newlines and cannot be separated.
     lost_newlines_at: Option<FilePlace>,
     /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
     unmarked_hashes: HashSet<u64>,
-    /// Unmarked lines of the `lab` container. They are parsed last, because only its position orders an unmarked line,
-    /// and Compose may print these copies before a node's earlier lines.
-    relayed: Vec<(FilePlace, String)>,
+    /// The current file's unmarked lines from the `lab` container, which repeats the lines of restarted nodes. Compose
+    /// may print these copies before a node's earlier lines. Only its position orders an unmarked line, so the copies
+    /// are parsed last.
+    lab_container_lines: Vec<(FilePlace, String)>,
     /// The lines whose characters a wrong encoding may have changed beyond repair.
     maybe_garbled: BTreeSet<FilePlace>,
     /// Whether to keep the text of each line, which takes more memory.
     keeps_text: bool,
 }
 
+// The public interface: add files or lines, and then call one of the `finish` methods.
 impl LogReader {
     pub fn new() -> LogReader {
         LogReader::default()
@@ -88,71 +83,26 @@ impl LogReader {
 
     /// Reads `input` to the end. `name` identifies the file in reports.
     pub fn read(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
-        let io_error = |error| Unreadable::Io(name.to_owned(), error);
         self.files.push(name.to_owned());
         self.max_line_width = 0;
-        let head = input.fill_buf().map_err(io_error)?;
+
+        let head = input.fill_buf().map_err(|error| Unreadable::Io(name.to_owned(), error))?;
         match encoding::detect(head) {
-            FileKind::Utf8 => self.read_lines(name, input)?,
-            // `Utf8` is a reader that converts UTF-16 to UTF-8.
-            FileKind::Utf16(order) => self.read_lines(name, BufReader::new(Utf8::new(input, order)))?,
-            FileKind::Other(description) => return Err(Unreadable::NoLog(name.to_owned(), description)),
+            FileKind::Utf8 => self.read_utf8(name, input),
+            FileKind::Utf16(byte_order) => {
+                let converted_to_utf8 = BufReader::new(Utf8::new(input, byte_order));
+                self.read_utf8(name, converted_to_utf8)
+            }
+            FileKind::Other(description) => Err(Unreadable::NoLog(name.to_owned(), description)),
         }
-        Ok(())
-    }
-
-    fn read_lines(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
-        let mut place = FilePlace { file: self.files.len() - 1, line: 0, part: 0 };
-        let mut bytes = Vec::new();
-        let mut is_line_end = true;
-        loop {
-            let capacity = (MAX_LINE_BYTES - bytes.len()) as u64;
-            let result = (&mut input).take(capacity).read_until(b'\n', &mut bytes);
-            let at_eof = result.map_err(|error| Unreadable::Io(name.to_owned(), error))? == 0;
-            if bytes.is_empty() {
-                self.abandon_pending();
-                std::mem::take(&mut self.relayed)
-                    .into_iter()
-                    .for_each(|(place, text)| self.parse_unmarked(place, &text));
-                return Ok(());
-            }
-            if is_line_end {
-                place = FilePlace { line: place.line + 1, part: 0, ..place };
-            }
-            is_line_end = at_eof || bytes.ends_with(b"\n");
-            let tail_start = self.split_at_marks(&mut place, &bytes);
-            if is_line_end || tail_start == 0 {
-                self.process_line(place, &bytes[tail_start..]);
-                bytes.clear();
-            } else {
-                bytes.drain(..tail_start);
-            }
-            if self.items.len() + self.relayed.len() > MAX_LINES {
-                return Err(Unreadable::TooLong);
-            }
-        }
-    }
-
-    /// Splits `bytes` after each mark, in case several log lines have lost the newlines between them. Processes all of
-    /// these lines except the last, and returns the offset of the last.
-    fn split_at_marks(&mut self, place: &mut FilePlace, bytes: &[u8]) -> usize {
-        let mut start = 0;
-        while let Some(end) = Mark::end(&bytes[start..]).map(|end| start + end)
-            && !bytes[end..].trim_ascii().is_empty()
-        {
-            self.process_line(*place, &bytes[start..end]);
-            place.part += 1;
-            start = end;
-        }
-        start
     }
 
     /// Adds an already parsed line. `text` includes the mark, if there is one.
     pub fn add_event(&mut self, text: &str, event: &Event) {
-        let place = FilePlace { file: 0, line: self.items.len() + 1, part: 0 };
-        match Mark::split(text).map(|(unmarked, mark)| MarkInfo::new(unmarked, mark)) {
+        let place = FilePlace { file: 0, line: self.lines.len() + 1, part: 0 };
+        match MarkInfo::of_line(text) {
+            Some(mark) => self.push(place, event.node, Some(event.clone()), Some(mark), text),
             None => self.push_unmarked(place, event.node, Some(event.clone()), text),
-            mark => self.push(place, event.node, Some(event.clone()), mark, text),
         }
     }
 
@@ -162,150 +112,243 @@ impl LogReader {
         self.maybe_garbled.clone()
     }
 
-    /// Like [`LogReader::finish`], but also returns whether a wrong encoding may have changed an unverified line.
+    /// Merges and orders all lines read so far.
+    pub fn finish(self) -> Logs {
+        let grouped = processes::group(self.lines);
+        let memberships = runs::memberships(&grouped.processes);
+
+        let mut logs = Logs::new(grouped.processes, memberships, grouped.holes);
+        logs.files = self.files;
+        logs.skipped = self.skipped;
+        logs.repeated = self.unmarked_duplicate_count + grouped.duplicate_count;
+        logs.run_on = self.lost_newlines_at;
+        logs
+    }
+
+    /// Like [`LogReader::finish`], but also returns whether a wrong encoding may have changed a line that has no valid
+    /// mark.
     #[doc(hidden)]
     pub fn finish_and_check_encoding(mut self) -> (Logs, bool) {
         let maybe_garbled = std::mem::take(&mut self.maybe_garbled);
         let logs = self.finish();
-        let changed = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. })).map(Hole::place);
-        let unverified = logs.lines.iter().filter(|line| !line.is_sure).map(|line| line.place);
-        let has_garbled_line = changed.chain(unverified).any(|place| maybe_garbled.contains(&place));
+
+        let changed_places = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. })).map(Hole::place);
+        let places_without_valid_mark = logs.lines.iter().filter(|line| !line.is_sure).map(|line| line.place);
+        let mut suspect_places = changed_places.chain(places_without_valid_mark);
+        let has_garbled_line = suspect_places.any(|place| maybe_garbled.contains(&place));
         (logs, has_garbled_line)
     }
 
     /// Like [`LogReader::finish`], but also returns the text of the nodes' lines, in order and including damaged lines.
     #[doc(hidden)]
     pub fn finish_with_text(mut self) -> (Logs, String) {
-        let texts = OriginalTexts::take_from(&mut self.items);
+        let texts = OriginalTexts::take_from(&mut self.lines);
         let logs = self.finish();
         let text = texts.join_in_order_of(&logs);
         (logs, text)
     }
+}
 
-    /// Merges and orders all lines read so far.
-    pub fn finish(self) -> Logs {
-        let (processes, holes, repeated) = processes::group(self.items);
-        let memberships = clusters::memberships(&processes);
-        let LogReader { files, skipped, lost_newlines_at, .. } = self;
-        let repeated = self.repeated + repeated;
-        Logs { files, skipped, repeated, run_on: lost_newlines_at, ..Logs::new(processes, memberships, holes) }
+// Step 1: cut a file into input lines.
+impl LogReader {
+    /// Reads `input` line by line. A line of more than [`MAX_LINE_BYTES`] is read in chunks.
+    fn read_utf8(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
+        let mut place = FilePlace { file: self.files.len() - 1, line: 1, part: 0 };
+        let mut buffer = Vec::new();
+        loop {
+            let free_space = (MAX_LINE_BYTES - buffer.len()) as u64;
+            let result = input.by_ref().take(free_space).read_until(b'\n', &mut buffer);
+            let read_count = result.map_err(|error| Unreadable::Io(name.to_owned(), error))?;
+            if buffer.is_empty() {
+                self.finish_file();
+                return Ok(());
+            }
+
+            let is_line_end = read_count == 0 || buffer.ends_with(b"\n");
+            let consumed = self.process_joined_lines(&mut place, &buffer);
+            if is_line_end || consumed == 0 {
+                self.process_line(place, &buffer[consumed..]);
+                buffer.clear();
+            } else {
+                // The last of the joined lines may continue in the next chunk, so keep it.
+                buffer.drain(..consumed);
+            }
+
+            if self.lines.len() + self.lab_container_lines.len() > MAX_LINES {
+                return Err(Unreadable::TooLong);
+            }
+            if is_line_end {
+                place.line += 1;
+                place.part = 0;
+            }
+        }
     }
 
+    /// Splits `bytes` after each mark, in case several log lines have lost the newlines between them. Processes all of
+    /// these lines except the last, and counts them in `place.part`. Returns the number of bytes that they take.
+    fn process_joined_lines(&mut self, place: &mut FilePlace, bytes: &[u8]) -> usize {
+        let mut start = 0;
+        while let Some(line_len) = Mark::end(&bytes[start..]) {
+            let end = start + line_len;
+            let is_last_line = bytes[end..].trim_ascii().is_empty();
+            if is_last_line {
+                break;
+            }
+
+            self.process_line(*place, &bytes[start..end]);
+            place.part += 1;
+            start = end;
+        }
+        start
+    }
+
+    fn finish_file(&mut self) {
+        self.abandon_pending();
+        for (place, text) in std::mem::take(&mut self.lab_container_lines) {
+            self.parse_unmarked(place, &text);
+        }
+    }
+}
+
+// Step 2: assemble log lines from the input lines.
+impl LogReader {
+    /// An input line begins a log line, continues the pending one, or is the output of another program.
     fn process_line(&mut self, place: FilePlace, bytes: &[u8]) {
-        let raw = String::from_utf8_lossy(bytes);
-        let raw = raw.trim_end_matches(['\n', '\r']);
-        let (text, width) = (strip(raw), raw.chars().count());
-        if place.part > 0 && text.trim().is_empty() {
+        let decoded = String::from_utf8_lossy(bytes);
+        let raw_line = decoded.trim_end_matches(['\n', '\r']);
+        let width = raw_line.chars().count();
+        let text = strip(raw_line);
+
+        let follows_mark_on_same_line = place.part > 0;
+        if follows_mark_on_same_line && text.trim().is_empty() {
             return;
         }
-        // A killed node may leave a partial line without a newline, directly followed by its next START line.
-        let start = find_embedded_start(&text);
-        if start.is_some() || parse_line_head(&text).is_some() {
-            let (truncated_line, text) = text.split_at(start.unwrap_or(0));
+
+        if let Some(offset) = find_embedded_start(&text) {
+            // A killed node has left a partial line without a newline. The first line after its restart follows.
+            let (partial_line, start_line) = text.split_at(offset);
             self.abandon_pending();
-            self.maybe_garbled.extend(looks_garbled(text).then_some(place));
-            self.parse_unmarked(place, truncated_line);
-            self.pending =
-                Some(PendingLine { place, fragments: vec![(text.to_owned(), width)], is_relayed: is_relayed(raw) });
-            self.try_complete_pending();
-        } else if let Some(pending) = self.pending.as_mut().filter(|_| width <= MAX_WIDTH) {
-            pending.fragments.push((text.into_owned(), width));
+            self.parse_unmarked(place, partial_line);
+            self.begin_pending(place, Fragment { text: start_line.to_owned(), width }, raw_line);
+        } else if parse_line_head(&text).is_some() {
+            // The text begins with a time and a node.
+            self.abandon_pending();
+            self.begin_pending(place, Fragment { text: text.into_owned(), width }, raw_line);
+        } else if let Some(pending) = &mut self.pending
+            && width <= MAX_TERMINAL_WIDTH
+        {
+            pending.fragments.push(Fragment { text: text.into_owned(), width });
             self.try_complete_pending();
         } else {
             self.abandon_pending();
             self.skipped += 1;
         }
-        self.max_line_width = self.max_line_width.max(width).min(MAX_WIDTH);
+
+        self.max_line_width = self.max_line_width.max(width).min(MAX_TERMINAL_WIDTH);
+    }
+
+    /// Begins a log line with `fragment`. `raw_line` is its input line, which still has the container's name.
+    fn begin_pending(&mut self, place: FilePlace, fragment: Fragment, raw_line: &str) {
+        if looks_garbled(&fragment.text) {
+            self.maybe_garbled.insert(place);
+        }
+
+        let is_from_lab_container = is_from_lab_container(raw_line);
+        self.pending = Some(PendingLine { place, fragments: vec![fragment], is_from_lab_container });
+        self.try_complete_pending();
     }
 
     /// Parses the pending line if it now ends with a mark.
     fn try_complete_pending(&mut self) {
-        let Some(PendingLine { place, fragments, .. }) = &self.pending else { return };
-        let place = *place;
-        // The last fragment can complete a mark only if its last word contains `#`, or if it is a single word.
-        let last = fragments.last().map_or("", |(text, _)| text.trim_end());
-        let word = last.rsplit(char::is_whitespace).next().unwrap_or(last);
-        let may_end_with_mark = word.contains('#') || word.len() == last.len();
-        let total_bytes: usize = fragments.iter().map(|(text, _)| text.len()).sum();
-        if fragments.len() > MAX_FRAGMENTS || total_bytes > MAX_LINE_BYTES {
-            return self.abandon_pending();
-        }
-        if !may_end_with_mark {
+        let Some(pending) = &self.pending else { return };
+        if pending.is_too_long() {
+            self.abandon_pending();
             return;
         }
-        // Copying from a terminal drops each fragment's trailing spaces. Restore them by padding to the terminal width.
-        // That width is unknown, so try several estimates.
-        let leading = &fragments[..fragments.len() - 1];
-        let max_width = leading.iter().map(|(_, width)| *width).max().unwrap_or(0);
-        let mut candidates: Vec<String> = Vec::new();
-        for width in [max_width, max_width + 1, self.max_line_width] {
-            let text = join_fragments(fragments, width);
-            let repairs = [normalize_punctuation(&text), restore_ellipses(&text)];
-            for text in [text].into_iter().chain(repairs.into_iter().flatten()) {
-                if Mark::split(&text).is_some() && !candidates.contains(&text) {
-                    candidates.push(text);
-                }
-            }
-            if leading.is_empty() {
-                break;
-            }
+
+        // The original text of a wrapped or garbled line is uncertain, so there may be several candidates.
+        let candidates = pending.complete_texts(self.max_line_width);
+        if candidates.is_empty() {
+            return;
         }
-        if !candidates.is_empty() {
-            self.pending = None;
-            candidates.iter().for_each(|text| self.push_marked(place, text));
+
+        let place = pending.place;
+        self.pending = None;
+        for candidate in &candidates {
+            self.parse_marked(place, candidate);
         }
     }
 
-    fn push_marked(&mut self, place: FilePlace, line: &str) {
-        let (Some(node), Some((text, mark))) = (parse_line_head(line), Mark::split(line)) else { return };
-        let mark = Some(MarkInfo::new(text, mark));
-        // Two parses may differ only in spacing, which the mark does not cover. Keep the first that is a valid event.
-        self.items.pop_if(|last| (last.place, last.mark) == (place, mark) && last.event.is_none());
-        if self.items.last().is_none_or(|last| (last.place, last.mark) != (place, mark)) {
-            self.push(place, node, Event::read(text), mark, line.trim_end());
-        }
-    }
-
-    /// Stops waiting for a mark: parses the pending line's first fragment as unmarked, and skips the rest.
+    /// Stops waiting for a mark: parses the pending line's first fragment as unmarked, and skips the other fragments.
     fn abandon_pending(&mut self) {
-        let Some(PendingLine { place, mut fragments, is_relayed }) = self.pending.take() else { return };
-        self.skipped += fragments.len() - 1;
-        let (text, _) = fragments.swap_remove(0);
-        if is_relayed { self.relayed.push((place, text)) } else { self.parse_unmarked(place, &text) }
+        let Some(mut pending) = self.pending.take() else { return };
+        let first_fragment = pending.fragments.swap_remove(0);
+        self.skipped += pending.fragments.len();
+
+        if pending.is_from_lab_container {
+            self.lab_container_lines.push((pending.place, first_fragment.text));
+        } else {
+            self.parse_unmarked(pending.place, &first_fragment.text);
+        }
+    }
+}
+
+// Step 3: parse each log line, and add it to `self.lines`.
+impl LogReader {
+    fn parse_marked(&mut self, place: FilePlace, line: &str) {
+        let Some(node) = parse_line_head(line) else { return };
+        let Some((text, mark)) = Mark::split(line) else { return };
+        let mark_info = MarkInfo::new(text, mark);
+
+        // Two candidates may differ only in spacing, which the mark does not cover. Keep the first valid event.
+        if let Some(previous) = self.lines.last() {
+            let is_same_line = previous.place == place && previous.mark == Some(mark_info);
+            if is_same_line && previous.event.is_some() {
+                return;
+            }
+            if is_same_line {
+                self.lines.pop();
+            }
+        }
+
+        self.push(place, node, Event::read(text), Some(mark_info), line.trim_end());
     }
 
     fn parse_unmarked(&mut self, place: FilePlace, text: &str) {
         let Some(node) = parse_line_head(text) else { return };
-        let event = Event::read(text).or_else(|| Event::read(&restore_ellipses(text)?));
-        if event.is_none() && contains_second_line(text) {
-            self.lost_newlines_at.get_or_insert(place);
+
+        let mut event = Event::read(text);
+        if event.is_none()
+            && let Some(repaired) = restore_ellipses(text)
+        {
+            event = Event::read(&repaired);
         }
+
+        let has_lost_newlines = event.is_none() && contains_second_line(text);
+        if has_lost_newlines && self.lost_newlines_at.is_none() {
+            self.lost_newlines_at = Some(place);
+        }
+
         self.push_unmarked(place, node, event, text);
     }
 
+    /// Adds a line without a mark, unless it is a valid event that has been added before.
     fn push_unmarked(&mut self, place: FilePlace, node: NodeId, event: Option<Event>, text: &str) {
-        let mut hasher = DefaultHasher::new();
-        text.hash(&mut hasher);
-        if event.is_some() && !self.unmarked_hashes.insert(hasher.finish()) {
-            self.repeated += 1;
-        } else {
-            self.push(place, node, event, None, text);
+        if event.is_some() {
+            let mut hasher = DefaultHasher::new();
+            text.hash(&mut hasher);
+            let is_new = self.unmarked_hashes.insert(hasher.finish());
+            if !is_new {
+                self.unmarked_duplicate_count += 1;
+                return;
+            }
         }
+
+        self.push(place, node, event, None, text);
     }
 
     fn push(&mut self, place: FilePlace, node: NodeId, event: Option<Event>, mark: Option<MarkInfo>, text: &str) {
         let text = if self.keeps_text { text.into() } else { Box::default() };
-        self.items.push(ParsedLine { place, node, event, mark, text });
+        self.lines.push(ParsedLine { place, node, event, mark, text });
     }
-}
-
-/// Joins the fragments, padding all but the last with spaces to `width`.
-fn join_fragments(fragments: &[(String, usize)], width: usize) -> String {
-    let mut text = String::new();
-    for (i, (fragment, fragment_width)) in fragments.iter().enumerate() {
-        text.push_str(fragment);
-        let padding = if i + 1 < fragments.len() { width.saturating_sub(*fragment_width) } else { 0 };
-        text.extend(std::iter::repeat_n(' ', padding.min(MAX_LINE_BYTES)));
-    }
-    text
 }

@@ -1,22 +1,30 @@
 //! Undoes the changes that editors and shells make to the characters of a log line.
 //!
-//! A repair is a guess. The line counts as verified only if its mark, the checksum at its end, then matches.
+//! A repair is a guess. The line counts as intact only if the checksum at its end then matches.
 
 use crate::text::Strings;
 
+const NON_BREAKING_SPACE: char = '\u{a0}';
+
 /// Reverts an editor's typographic quotes and non-breaking spaces to ASCII. Returns `None` if there are none.
 pub fn normalize_punctuation(text: &str) -> Option<String> {
-    let normalize = |c| match c {
-        '\u{a0}' => ' ',
-        '“' | '”' | '„' | '«' | '»' => '"',
-        '‘' | '’' => '\'',
-        c => c,
-    };
-    let changed = text.chars().any(|c| normalize(c) != c);
-    changed.then(|| text.chars().map(normalize).collect())
+    if text.chars().all(|c| to_ascii_punctuation(c) == c) {
+        return None;
+    }
+    Some(text.chars().map(to_ascii_punctuation).collect())
 }
 
-/// Restores each `…` outside quoted strings. Returns `None` if nothing changes.
+fn to_ascii_punctuation(c: char) -> char {
+    match c {
+        NON_BREAKING_SPACE => ' ',
+        '“' | '”' | '„' | '«' | '»' => '"',
+        '‘' | '’' => '\'',
+        _ => c,
+    }
+}
+
+/// Restores each `…` outside quoted strings. Returns `None` if nothing changes. A node prints `…` between the first
+/// and the last of several entries, as in `"a" … "z"`.
 ///
 /// Windows PowerShell 5 decodes a program's output with the console's code page, so `…` becomes `ΓÇª`, for example. In
 /// a pipe to another program, it then replaces each non-ASCII character with `?`.
@@ -24,20 +32,38 @@ pub fn restore_ellipses(text: &str) -> Option<String> {
     if !text.contains(may_be_garbled) {
         return None;
     }
-    let (mut restored, mut quote_scanner) = (String::with_capacity(text.len()), Strings::default());
+
+    let mut restored = String::with_capacity(text.len());
+    let mut quote_scanner = Strings::default();
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
+        let is_quoted = quote_scanner.step(c);
         // In a log line, `…` always follows a space or a quoted string.
-        if quote_scanner.step(c) || !may_be_garbled(c) || !restored.ends_with([' ', '"']) {
+        let begins_ellipsis = !is_quoted && may_be_garbled(c) && restored.ends_with([' ', '"']);
+        if !begins_ellipsis {
             restored.push(c);
             continue;
         }
-        while chars.next_if(|next| may_be_garbled(*next)).is_some() {}
+
+        // Replace the whole sequence of garbled characters with one `…`.
+        while chars.peek().is_some_and(|next| may_be_garbled(*next)) {
+            chars.next();
+        }
+        restored.push('…');
+
         // A double-byte code page may consume the following space as part of a character.
         let has_lost_space = chars.peek().is_some_and(|next| next.is_ascii_alphanumeric() || *next == '"');
-        restored.push_str(if has_lost_space { "… " } else { "…" });
+        if has_lost_space {
+            restored.push(' ');
+        }
     }
-    (restored != text).then_some(restored)
+
+    if restored == text { None } else { Some(restored) }
+}
+
+/// Returns whether `c` can result from decoding UTF-8 with another encoding. `…` is excluded, as it needs no repair.
+fn may_be_garbled(c: char) -> bool {
+    c == '?' || (!c.is_ascii() && c != '…')
 }
 
 /// Returns whether `text` has the typical signs of a wrong encoding, apart from what [`restore_ellipses`] repairs.
@@ -47,11 +73,20 @@ pub fn restore_ellipses(text: &str) -> Option<String> {
 pub fn looks_garbled(text: &str) -> bool {
     let restored = restore_ellipses(text);
     let text = restored.as_deref().unwrap_or(text);
-    let is_garbled_pair = |(a, b): (char, char)| matches!(a, '─'..='▓' | 'Â' | 'Ã' | 'Ð') && !b.is_ascii();
-    text.contains("??") || !text.is_ascii() && text.chars().zip(text.chars().skip(1)).any(is_garbled_pair)
+    if text.contains("??") {
+        return true;
+    }
+    if text.is_ascii() {
+        return false;
+    }
+
+    let mut adjacent_pairs = text.chars().zip(text.chars().skip(1));
+    adjacent_pairs.any(|(first, second)| is_misread_lead_byte(first) && !second.is_ascii())
 }
 
-/// Returns whether `c` can result from decoding UTF-8 with another encoding. `…` is excluded, as it needs no repair.
-fn may_be_garbled(c: char) -> bool {
-    c == '?' || !c.is_ascii() && c != '…'
+/// Returns whether `c` is what the first byte of a UTF-8 character typically becomes in another encoding.
+fn is_misread_lead_byte(c: char) -> bool {
+    let is_from_console_code_page = matches!(c, '─'..='▓');
+    let is_from_latin_1 = matches!(c, 'Â' | 'Ã' | 'Ð');
+    is_from_console_code_page || is_from_latin_1
 }

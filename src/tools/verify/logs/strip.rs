@@ -1,6 +1,11 @@
 //! Strips the prefixes and formatting that other programs add to a node's log lines, and finds where a line begins.
 //!
-//! START is the first line that a node prints. A *mark* is the checksum tag at the end of a line.
+//! In this example, `node_1  | ` is the prefix of Docker Compose. The line itself begins with a time, a node and a
+//! term. It ends with a *mark*, a checksum such as `#6cygh`. The first line that a node prints has the type START.
+//!
+//! ```text
+//! node_1  | 07:51:51.105 node_1 t1  FOLLOWER  VOTE       granted to node_3 #6cygh
+//! ```
 
 use std::borrow::Cow;
 
@@ -11,20 +16,52 @@ use crate::text::Strings;
 use crate::types::NodeId;
 use crate::types::field::node_id;
 
+/// The shape of the time at the beginning of a line. Each `0` stands for any digit.
+const TIME_PATTERN: &str = "00:00:00.000";
+/// The character that begins a colour code.
+const ESCAPE: char = '\x1b';
+/// The character that may precede the first line of a file.
+const BYTE_ORDER_MARK: char = '\u{feff}';
+/// How many bytes before the word START its line may begin. The time, node, term and role must fit in them.
+const MAX_BYTES_BEFORE_START: usize = 60;
+
 /// Removes the newline, colours, and any prefix such as that of Compose or `client cluster`.
 pub fn strip(line: &str) -> Cow<'_, str> {
     let line = line.trim_end_matches(['\n', '\r']);
     if let Some(text) = parse_docker_json(line) {
         return Cow::Owned(strip(&text).into_owned());
     }
-    let line = match line.contains('\x1b') {
-        true => Cow::Owned(without_colors(line)),
-        false => Cow::Borrowed(line),
-    };
-    let start = prefix_len(&line);
-    match line {
-        Cow::Borrowed(line) => Cow::Borrowed(&line[start..]),
-        Cow::Owned(line) => Cow::Owned(line[start..].to_owned()),
+
+    if line.contains(ESCAPE) {
+        let plain = without_colors(line);
+        let start = prefix_len(&plain);
+        return Cow::Owned(plain[start..].to_owned());
+    }
+
+    let start = prefix_len(line);
+    Cow::Borrowed(&line[start..])
+}
+
+/// Extracts the text from a line of docker's json-file driver: `{"log":"…\n","stream":…}`.
+fn parse_docker_json(line: &str) -> Option<String> {
+    let mut chars = line.trim_start().strip_prefix("{\"log\":\"")?.chars();
+    let mut text = String::new();
+    loop {
+        match chars.next()? {
+            '"' => return Some(text),
+            '\\' => match chars.next()? {
+                // Drop the line ending.
+                'n' | 'r' => {}
+                't' => text.push('\t'),
+                'u' => {
+                    let hex_digits: String = chars.by_ref().take(4).collect();
+                    let code_point = u32::from_str_radix(&hex_digits, 16).ok()?;
+                    text.push(char::from_u32(code_point)?);
+                }
+                escaped => text.push(escaped),
+            },
+            plain => text.push(plain),
+        }
     }
 }
 
@@ -32,84 +69,108 @@ pub fn strip(line: &str) -> Cow<'_, str> {
 /// `grep -n`, `ts` or quoting with `> `. Text inside a quoted string is never treated as the start of a line.
 ///
 /// A log viewer's prefix may also consist of a time and a node's name, so a match that continues with a term is
-/// preferred. A match without one is a truncated or damaged line.
+/// preferred. A match without one is a truncated or damaged line. If nothing matches, there is no prefix.
 fn prefix_len(line: &str) -> usize {
-    let is_digit = |offset: usize| line.as_bytes().get(offset).is_some_and(u8::is_ascii_digit);
-    let is_line_start = |offset: &usize| {
-        line.as_bytes().get(offset + 2) == Some(&b':')
-            && is_digit(*offset)
-            && !offset.checked_sub(1).is_some_and(is_digit)
-            && line.get(*offset..).is_some_and(|text| parse_line_head(text).is_some())
-    };
-    // `Strings::step` returns whether the scan is inside a quoted string.
-    let mut quote_state = Strings::default();
-    let is_unquoted = |offset: &usize| *offset == 0 || !quote_state.step(line.as_bytes()[offset - 1]);
-    let has_term = |offset: &usize| {
-        let term = line[*offset..].split_whitespace().nth(2).and_then(|word| word.strip_prefix('t'));
-        term.is_some_and(|digits| digits.starts_with(|c: char| c.is_ascii_digit()))
-    };
-    let mut starts = (0..line.len()).filter(is_unquoted).filter(is_line_start).peekable();
-    let first = starts.peek().copied();
-    starts.find(has_term).or(first).unwrap_or(0)
+    let mut first_match = None;
+    let mut quote_scanner = Strings::default();
+    let mut is_quoted = false;
+
+    for (offset, byte) in line.bytes().enumerate() {
+        if !is_quoted && has_time_and_node_at(line, offset) {
+            if is_third_word_a_term(&line[offset..]) {
+                return offset;
+            }
+            if first_match.is_none() {
+                first_match = Some(offset);
+            }
+        }
+        is_quoted = quote_scanner.step(byte);
+    }
+    first_match.unwrap_or(0)
+}
+
+fn has_time_and_node_at(line: &str, offset: usize) -> bool {
+    // This runs for each byte of a prefix, so rule out most offsets cheaply: a time begins like `12:`.
+    let bytes = line.as_bytes();
+    let may_be_time = bytes.get(offset + 2) == Some(&b':') && bytes[offset].is_ascii_digit();
+    if !may_be_time {
+        return false;
+    }
+
+    let is_inside_number = offset > 0 && bytes[offset - 1].is_ascii_digit();
+    !is_inside_number && parse_line_head(&line[offset..]).is_some()
+}
+
+/// A term looks like `t12`.
+fn is_third_word_a_term(text: &str) -> bool {
+    let Some(word) = text.split_whitespace().nth(2) else { return false };
+    let Some(digits) = word.strip_prefix('t') else { return false };
+    digits.starts_with(|c: char| c.is_ascii_digit())
+}
+
+/// Returns the node if `text` begins like a log line, with a time and a node: `12:00:00.001 node_1`.
+pub fn parse_line_head(text: &str) -> Option<NodeId> {
+    let (time, after_time) = text.split_at_checked(TIME_PATTERN.len())?;
+    if !fits_time_pattern(time) || !after_time.starts_with(char::is_whitespace) {
+        return None;
+    }
+
+    let mut words = after_time.split_whitespace();
+    let node = node_id(words.next()?)?;
+
+    // `12:00:00.001 node_1 |` is a prefix with a timestamp, and not the node's own line.
+    let next_word = words.next();
+    if next_word == Some("|") { None } else { Some(node) }
+}
+
+fn fits_time_pattern(time: &str) -> bool {
+    time.bytes().zip(TIME_PATTERN.bytes()).all(|(byte, expected)| match expected {
+        b'0' => byte.is_ascii_digit(),
+        _ => byte == expected,
+    })
 }
 
 /// Returns whether the line has Compose's prefix for the `lab` container, which repeats the lines of restarted nodes.
-pub(super) fn is_relayed(line: &str) -> bool {
-    let prefix = line.split_once('|').map(|(prefix, _)| prefix).filter(|prefix| !prefix.contains('"'));
-    prefix.is_some_and(|prefix| without_colors(prefix).split([' ', '\t', '\u{feff}']).any(|word| word == "lab"))
+pub fn is_from_lab_container(line: &str) -> bool {
+    let Some((prefix, _)) = line.split_once('|') else { return false };
+    if prefix.contains('"') {
+        // The `|` may be a part of a quoted string.
+        return false;
+    }
+
+    without_colors(prefix).split([' ', '\t', BYTE_ORDER_MARK]).any(|word| word == "lab")
 }
 
 /// Returns whether a second log line begins within `text`.
 pub fn contains_second_line(text: &str) -> bool {
-    text.find(' ').is_some_and(|end| prefix_len(&text[end..]) > 0)
-}
-
-/// Extracts the text from a line of docker's json-file driver: `{"log":"…\n","stream":…}`.
-fn parse_docker_json(line: &str) -> Option<String> {
-    let mut rest = line.trim_start().strip_prefix("{\"log\":\"")?.chars();
-    let mut text = String::new();
-    loop {
-        match rest.next()? {
-            '"' => break,
-            '\\' => match rest.next()? {
-                'n' | 'r' => {}
-                't' => text.push('\t'),
-                'u' => {
-                    let digits: String = rest.by_ref().take(4).collect();
-                    text.push(u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32)?);
-                }
-                other => text.push(other),
-            },
-            other => text.push(other),
-        }
-    }
-    Some(text)
+    // Skip the time of the first line. What remains of that line then looks like a prefix of the second.
+    let Some(first_space) = text.find(' ') else { return false };
+    prefix_len(&text[first_space..]) > 0
 }
 
 /// Returns the offset of a START line that directly follows a truncated line in `text`. This happens if a node is
 /// killed in the middle of a line and then restarted.
 pub fn find_embedded_start(text: &str) -> Option<usize> {
     let type_offset = text.rfind(" START ")?;
-    // The event type is the fifth column. Search backwards from it for the timestamp and node that begin the line.
-    let offset =
-        (1..type_offset).rev().take(60).find(|i| text.get(*i..).is_some_and(|text| parse_line_head(text).is_some()))?;
-    if let Some((start, mark)) = Mark::split(&text[offset..]) {
-        return mark.is_start(start).then_some(offset);
-    }
-    // Older releases wrote no marks, so the match could be text that another line quotes. Reject the match if the whole
-    // text is a valid line, or if a quote character directly precedes it.
-    let is_start = Event::read(&text[offset..]).is_some_and(|event| matches!(event.fact, EventKind::Start { .. }));
-    (is_start && Event::read(text).is_none() && !text[..offset].ends_with('"')).then_some(offset)
+
+    // Search backwards for the time and node that begin the START line. At offset 0, nothing would precede it.
+    let mut offsets = (1..type_offset).rev().take(MAX_BYTES_BEFORE_START);
+    let offset = offsets.find(|&offset| text.is_char_boundary(offset) && parse_line_head(&text[offset..]).is_some())?;
+
+    let is_start_line = match Mark::split(&text[offset..]) {
+        Some((start_text, mark)) => mark.is_start(start_text),
+        None => is_unmarked_start_at(text, offset),
+    };
+    if is_start_line { Some(offset) } else { None }
 }
 
-/// Returns the node if `text` begins like a log line: `12:00:00.001 node_1 t…`. `12:00:00.001 node_1 |` is a prefix.
-pub fn parse_line_head(text: &str) -> Option<NodeId> {
-    let pattern = "00:00:00.000";
-    let (time, rest) = text.split_at_checked(pattern.len())?;
-    let matches_shape = |(byte, shape): (u8, u8)| if shape == b'0' { byte.is_ascii_digit() } else { byte == shape };
-    if !time.bytes().zip(pattern.bytes()).all(matches_shape) || !rest.starts_with(char::is_whitespace) {
-        return None;
-    }
-    let mut words = rest.split_whitespace();
-    node_id(words.next()?).filter(|_| words.next() != Some("|"))
+/// Returns whether a START line without a mark, as older releases wrote it, begins at `offset`.
+fn is_unmarked_start_at(text: &str, offset: usize) -> bool {
+    let (before, candidate) = text.split_at(offset);
+    let Some(Event { fact: EventKind::Start { .. }, .. }) = Event::read(candidate) else { return false };
+
+    // The candidate could also be text that another line quotes.
+    let is_one_valid_line = Event::read(text).is_some();
+    let follows_quote = before.ends_with('"');
+    !is_one_valid_line && !follows_quote
 }

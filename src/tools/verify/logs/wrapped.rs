@@ -1,0 +1,114 @@
+//! Rejoins a log line that a terminal has wrapped into several *fragments*, such as these two:
+//!
+//! ```text
+//! 07:51:51.107 node_1 t1  FOLLOWER  HEARTBEAT  received fr
+//! om leader node_3 #7siis
+//! ```
+//!
+//! A complete line ends with a *mark*, a checksum such as `#7siis`. The reader collects fragments in a [`PendingLine`]
+//! until they end with one. A line that was not wrapped is simply complete after its first fragment.
+
+use super::parsed::FilePlace;
+use super::repair::{normalize_punctuation, restore_ellipses};
+use crate::event::mark::Mark;
+
+/// The maximum length of a log line.
+pub const MAX_LINE_BYTES: usize = 64 * 1024;
+/// The maximum number of fragments in a wrapped line.
+const MAX_FRAGMENTS: usize = 64;
+
+/// One line of an input file.
+#[derive(Debug)]
+pub struct Fragment {
+    /// The text without colours, and without any prefix such as Compose's `node_1  | `.
+    pub text: String,
+    /// The number of characters before the colours and the prefix were removed.
+    pub width: usize,
+}
+
+/// The beginning of a line whose mark has not been read yet, and the following input lines that may continue it.
+#[derive(Debug)]
+pub struct PendingLine {
+    pub place: FilePlace,
+    /// Never empty.
+    pub fragments: Vec<Fragment>,
+    /// Whether the line was printed by the `lab` container, which repeats the lines of restarted nodes.
+    pub is_from_lab_container: bool,
+}
+
+impl PendingLine {
+    pub fn is_too_long(&self) -> bool {
+        let total_bytes: usize = self.fragments.iter().map(|fragment| fragment.text.len()).sum();
+        self.fragments.len() > MAX_FRAGMENTS || total_bytes > MAX_LINE_BYTES
+    }
+
+    /// Returns each text that the fragments may have had originally, provided that it ends with a mark. The result is
+    /// empty if the line is still incomplete. Whether a mark is valid for its text is checked later.
+    ///
+    /// `max_line_width` is the width of the file's longest line so far.
+    pub fn complete_texts(&self, max_line_width: usize) -> Vec<String> {
+        let mut texts = Vec::new();
+        let Some((last, leading)) = self.fragments.split_last() else { return texts };
+        if !may_complete_mark(last) {
+            return texts;
+        }
+
+        if leading.is_empty() {
+            add_with_repairs(last.text.clone(), &mut texts);
+            return texts;
+        }
+
+        // Copying from a terminal drops each fragment's trailing spaces. Restore them by padding to the terminal width.
+        // That width is unknown, so try several estimates.
+        let max_fragment_width = leading.iter().map(|fragment| fragment.width).max().unwrap_or(0);
+        for terminal_width in [max_fragment_width, max_fragment_width + 1, max_line_width] {
+            let joined = join_fragments(leading, last, terminal_width);
+            add_with_repairs(joined, &mut texts);
+        }
+        texts
+    }
+}
+
+/// Returns whether the last word of `fragment` may be a mark, or the rest of a mark that was wrapped.
+fn may_complete_mark(fragment: &Fragment) -> bool {
+    let text = fragment.text.trim_end();
+    match text.rsplit_once(char::is_whitespace) {
+        Some((_, last_word)) => last_word.contains('#'),
+        // A single word may continue a mark whose `#` is in an earlier fragment.
+        None => true,
+    }
+}
+
+/// Joins the fragments, padding all but the last with spaces to `terminal_width`.
+fn join_fragments(leading: &[Fragment], last: &Fragment, terminal_width: usize) -> String {
+    let mut text = String::new();
+    for fragment in leading {
+        let padding = terminal_width.saturating_sub(fragment.width).min(MAX_LINE_BYTES);
+        text.push_str(&fragment.text);
+        text.extend(std::iter::repeat_n(' ', padding));
+    }
+    text.push_str(&last.text);
+    text
+}
+
+/// Adds `text` to `texts`, and also the versions of it in which the changes of an editor or a shell are undone.
+fn add_with_repairs(text: String, texts: &mut Vec<String>) {
+    let with_ascii_punctuation = normalize_punctuation(&text);
+    let with_ellipses = restore_ellipses(&text);
+
+    add_if_complete(text, texts);
+    if let Some(repaired) = with_ascii_punctuation {
+        add_if_complete(repaired, texts);
+    }
+    if let Some(repaired) = with_ellipses {
+        add_if_complete(repaired, texts);
+    }
+}
+
+/// Adds `text` to `texts` if it ends with a mark, and is not there yet.
+fn add_if_complete(text: String, texts: &mut Vec<String>) {
+    let ends_with_mark = Mark::split(&text).is_some();
+    if ends_with_mark && !texts.contains(&text) {
+        texts.push(text);
+    }
+}
