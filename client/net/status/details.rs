@@ -1,0 +1,134 @@
+//! Asks a node for the parts of its state that its `status` reply does not include, for example for `client status`.
+//!
+//! The queries reuse the connection on which the status was requested. None of them fails with an error: the result is
+//! `None`, or a default, if the node does not reply or is too old to support the request.
+
+use std::time::Duration;
+
+use raft_lab::event::notice::NotReady;
+use raft_lab::types::{ClusterId, EntryId, MAX_NUMBER};
+use raft_lab::wire::client::{Answer, ErrorCode, Request};
+use raft_lab::wire::fault::Fault;
+use raft_lab::wire::{cluster_id, timers};
+
+use super::poll::PolledNode;
+use crate::net::connection::Connection;
+
+/// The lower bound of a node's default election timeout.
+pub const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// A field is `None` if it does not apply, or if the node has not reported it.
+#[derive(Default)]
+pub struct NodeDetails {
+    /// The failures that the user has injected into the node, and that are still active.
+    pub faults: Option<Vec<Fault>>,
+    /// The duration of the current disk sync.
+    pub sync_duration: Option<Duration>,
+    /// The reason why the node rejects all reads and writes.
+    pub busy_reason: Option<String>,
+    /// The committed entry that the node has lost.
+    pub missing_entry: Option<EntryId>,
+    pub cluster_id: Option<ClusterId>,
+}
+
+impl PolledNode {
+    pub fn query_details(&mut self) -> NodeDetails {
+        let faults = self.connection.as_mut().and_then(query_active_faults);
+        let sync_duration = self.query_sync_duration();
+        let busy_reason = self.query_busy_reason();
+        let missing_entry = self.query_missing_entry();
+        // This comes last, because an older node closes the connection after a request that it does not know.
+        let cluster_id = self.query_cluster_id();
+
+        NodeDetails { faults, sync_duration, busy_reason, missing_entry, cluster_id }
+    }
+
+    /// Returns how long the node's current disk sync has been running.
+    pub fn query_sync_duration(&mut self) -> Option<Duration> {
+        match self.request(&Request::Disk)? {
+            Answer::Disk { syncing } => Some(syncing),
+            _ => None,
+        }
+    }
+
+    /// Returns the reason if the node is rejecting requests as "busy". Tests that with a `session` request, because it
+    /// has no side effects, is not logged, and does not wait for the disk.
+    fn query_busy_reason(&mut self) -> Option<String> {
+        match self.request(&Request::Session)? {
+            Answer::Error { code: ErrorCode::Busy, text } => Some(text),
+            _ => None,
+        }
+    }
+
+    /// Returns the id of the committed entry that the node has lost, if any. The status does not contain the id, so
+    /// this method attempts a read. The node rejects the read with an error message that names the entry.
+    fn query_missing_entry(&mut self) -> Option<EntryId> {
+        let Ok(status) = &self.status else { return None };
+        if !status.has_missing_entry() {
+            return None;
+        }
+
+        let read_past_end_of_log = Request::Log { from: MAX_NUMBER, local: true };
+        let answer = self.request(&read_past_end_of_log)?;
+        let error_message = answer.why_not_ready()?;
+        let NotReady::MissingEntry { id } = NotReady::parse(error_message)?;
+        Some(id)
+    }
+
+    /// Returns the id of the node's cluster, which shows whether nodes of different clusters have been mixed.
+    fn query_cluster_id(&mut self) -> Option<ClusterId> {
+        // Nodes of different clusters reject each other's connections, so there is no need to ask a node that is
+        // connected to all peers. Avoid the request then, because an older node would log it as invalid.
+        let Ok(status) = &self.status else { return None };
+        let is_connected_to_all_peers = status.peers.iter().all(|(_, is_connected)| *is_connected);
+        if is_connected_to_all_peers {
+            return None;
+        }
+
+        // As in `request`, the connection is dropped if there is no reply.
+        let mut connection = self.connection.take()?;
+        let reply = request_line(&mut connection, cluster_id::REQUEST)?;
+        let id = cluster_id::parse_response(reply);
+        self.connection = Some(connection);
+        id
+    }
+
+    fn request(&mut self, request: &Request) -> Option<Answer> {
+        // Put the connection back only on success. After an error, a late reply could be mistaken for the reply to the
+        // next request.
+        let mut connection = self.connection.take()?;
+        let answer = connection.request(request, connection.request_timeout).ok()?;
+        self.connection = Some(connection);
+        Some(answer)
+    }
+}
+
+/// Returns the injected faults that are active on the node. The reply has one line per fault, and then an end marker.
+pub fn query_active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
+    connection.send([&Request::Faults]).ok()?;
+
+    let mut faults = Vec::new();
+    loop {
+        match connection.receive(connection.request_timeout) {
+            Ok(Answer::InForce(fault)) => faults.push(fault),
+            Ok(Answer::EndOfFaults) => return Some(faults),
+            Ok(_) | Err(_) => return None,
+        }
+    }
+}
+
+/// Returns the lower bound of the node's election timeout, or the default if the node does not report it.
+pub fn query_election_timeout(connection: Option<&mut Connection>) -> Duration {
+    let Some(connection) = connection else { return DEFAULT_ELECTION_TIMEOUT };
+    let Some(reply) = request_line(connection, timers::REQUEST) else { return DEFAULT_ELECTION_TIMEOUT };
+    timers::election_timeout(reply).unwrap_or(DEFAULT_ELECTION_TIMEOUT)
+}
+
+/// Sends a request for which the enum [`Request`] has no variant, and returns the line of its reply.
+fn request_line<'a>(connection: &'a mut Connection, request: &str) -> Option<&'a str> {
+    connection.send_lines(&format!("{request}\n")).ok()?;
+    match connection.receive_line(connection.request_timeout) {
+        Ok(Some(line)) => Some(line),
+        Ok(None) | Err(_) => None,
+    }
+}

@@ -1,0 +1,61 @@
+//! Polls the nodes for their status, and draws conclusions from the replies.
+//!
+//! `poll.rs` requests the status of all nodes. `details.rs` asks a node for what its status does not include, and
+//! `discovery.rs` finds the cluster's addresses. This file finds the leader and the untrusted nodes among the statuses.
+//!
+//! A node that has lost its disk is *untrusted*. Its votes do not count until the user *readmits* it with `client
+//! readmit`, which commits a log entry that registers the new disk. Each status lists the nodes that its sender
+//! distrusts, each with the name of a [`Distrust`] as the reason.
+
+mod details;
+mod discovery;
+mod poll;
+
+use raft_lab::types::{Distrust, NodeId};
+use raft_lab::wire::client::NodeStatus;
+
+pub use details::{DEFAULT_ELECTION_TIMEOUT, NodeDetails, query_active_faults, query_election_timeout};
+pub use discovery::{discover_cluster, loopback_cluster};
+pub use poll::{PolledNode, connect_with_status, find_node, node_failures, poll_all, statuses_of};
+
+/// Returns the status of the leader, if any. If several nodes report being leader, picks the one with the highest term,
+/// because the others have been deposed.
+pub fn find_leader_status<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
+    statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.term)
+}
+
+/// Returns the nodes whose votes and acknowledgements do not count, because they have lost their disks.
+pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
+    let Some(source) = best_source_of_untrusted_list(statuses) else { return Vec::new() };
+    let Some(untrusted_list) = &source.untrusted else { return Vec::new() };
+    let has_uncommitted_entries = source.commit < source.last.index;
+
+    let mut nodes = Vec::new();
+    for (node, reason) in untrusted_list {
+        let has_replaced_disk = reason == Distrust::OtherDisk.name();
+        // A node's votes count again once its readmission entry is committed, but its state stays `BeingReadmitted`
+        // until it learns of the commit. So it is untrusted only while the log has uncommitted entries.
+        let awaits_readmission = reason == Distrust::BeingReadmitted.name() && has_uncommitted_entries;
+        if has_replaced_disk || awaits_readmission {
+            nodes.push(*node);
+        }
+    }
+    nodes
+}
+
+/// Returns the status that has the most reliable list of untrusted nodes. The leader's status is preferred.
+///
+/// Without a leader, picks the status that reports the most replaced disks. The other lists may be incomplete, because
+/// a node detects a peer's new disk only while it is connected to that peer. Ties go to the most up-to-date log.
+pub fn best_source_of_untrusted_list<'a>(statuses: &[&'a NodeStatus]) -> Option<&'a NodeStatus> {
+    if let Some(leader_status) = find_leader_status(statuses.iter().copied()) {
+        return Some(leader_status);
+    }
+
+    statuses.iter().copied().max_by_key(|status| (count_replaced_disks(status), status.last))
+}
+
+fn count_replaced_disks(status: &NodeStatus) -> usize {
+    let Some(untrusted_list) = &status.untrusted else { return 0 };
+    untrusted_list.iter().filter(|(_, reason)| reason == Distrust::OtherDisk.name()).count()
+}
