@@ -1,4 +1,11 @@
-//! Builds the hints that tell the user what to do if the cluster cannot serve a request.
+//! Builds the hints that tell the user what to do if the cluster cannot serve a request. For example:
+//!
+//! ```text
+//! help: no majority is reachable. If node_2 and node_3 are stopped, run `docker container start node_2 node_3`
+//! ```
+//!
+//! The suggested commands depend on the [`Runner`]: the tool that started the nodes, such as Docker Compose. A *fault*
+//! is a failure that the user has injected on purpose. The command `client heal` removes all faults.
 
 use std::fmt::Display;
 
@@ -12,6 +19,10 @@ use crate::net::status::untrusted_nodes;
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::runner::Runner;
 
+const MAJORITY_HELP: &str = "help: a majority of the nodes must be running and connected";
+const WRONG_PORT_HELP: &str =
+    "help: check the addresses in --cluster or CLUSTER: they must be the nodes' own ports, not HTTP ports";
+
 /// The nodes that have not replied, grouped by the likely cause. The cause is a guess: a node that is disconnected from
 /// the network can appear in either group.
 pub struct UnreachableNodes {
@@ -22,119 +33,190 @@ pub struct UnreachableNodes {
 }
 
 impl UnreachableNodes {
+    /// Groups the nodes by their kind of error. A node whose error fits neither group is left out.
     pub fn new(failures: impl IntoIterator<Item = (NodeId, NoAnswerKind)>) -> UnreachableNodes {
-        let (mut stopped, mut timed_out) = (Vec::new(), Vec::new());
-        for (node, kind) in failures {
-            stopped.extend(kind.is_stopped().then_some(node));
-            timed_out.extend((kind == NoAnswerKind::Silent).then_some(node));
+        let mut stopped = Vec::new();
+        let mut timed_out = Vec::new();
+        for (node, error_kind) in failures {
+            if error_kind.is_stopped() {
+                stopped.push(node);
+            } else if error_kind == NoAnswerKind::Silent {
+                timed_out.push(node);
+            }
         }
+
         UnreachableNodes { stopped, timed_out }
+    }
+
+    /// Returns instructions for bringing the unreachable nodes back into a cluster in which a node has lost data.
+    ///
+    /// If `statuses` suggest that the user has restored a backup, the hint includes a caveat. Starting a node with an
+    /// older copy of the data can then be harmful (see `client/docs/data.md`).
+    pub fn hint_after_data_loss(&self, runner: Runner, statuses: &[&NodeStatus]) -> Option<String> {
+        let may_have_restored_backup =
+            statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
+        if may_have_restored_backup && !self.stopped.is_empty() {
+            let how_to_start = runner.start_hint(&self.stopped);
+            return Some(format!("Unless you have just restored a backup, {how_to_start}"));
+        }
+
+        self.recovery_hint(runner)
+    }
+
+    /// Returns instructions for starting or unpausing all unreachable nodes, or `None` if there are none.
+    fn recovery_hint(&self, runner: Runner) -> Option<String> {
+        join_sentences([self.start_hint(runner), self.unpause_hint(runner)])
+    }
+
+    /// Returns instructions for starting the stopped nodes, or `None` if there are none.
+    fn start_hint(&self, runner: Runner) -> Option<String> {
+        let nodes_are = nodes_with_verb(&self.stopped)?;
+        let how_to_start = runner.start_hint(&self.stopped);
+        Some(format!("If {nodes_are} stopped, {how_to_start}"))
     }
 
     /// Returns instructions for unpausing the nodes that timed out, or `None` if there are none.
     pub fn unpause_hint(&self, runner: Runner) -> Option<String> {
-        let action = match runner {
+        let nodes_are = nodes_with_verb(&self.timed_out)?;
+        let how_to_unpause = match runner {
             Runner::Compose => runner.action_hint("unpause", &self.timed_out),
             _ => "use `kill -CONT`".to_string(),
         };
-        Some(format!("If {} paused, {action}, or wait until the `pause` fault ends", nodes_with_verb(&self.timed_out)?))
-    }
-
-    /// Returns instructions for starting or resuming all unreachable nodes, or `None` if there are none.
-    fn recovery_hint(&self, runner: Runner) -> Option<String> {
-        let start_hint = nodes_with_verb(&self.stopped)
-            .map(|subject| format!("If {subject} stopped, {}", runner.start_hint(&self.stopped)));
-        join_sentences([start_hint, self.unpause_hint(runner)])
-    }
-
-    /// Like [`UnreachableNodes::recovery_hint`], but for a cluster in which a node has lost data. If `statuses` suggest
-    /// that the user has restored a backup, the hint includes a caveat. Starting a node with an older copy of the data
-    /// can then be harmful (see `client/docs/data.md`).
-    pub fn hint_after_data_loss(&self, runner: Runner, statuses: &[&NodeStatus]) -> Option<String> {
-        let may_have_restored_backup =
-            statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
-        match may_have_restored_backup && !self.stopped.is_empty() {
-            true => Some(format!("Unless you have just restored a backup, {}", runner.start_hint(&self.stopped))),
-            false => self.recovery_hint(runner),
-        }
+        Some(format!("If {nodes_are} paused, {how_to_unpause}, or wait until the `pause` fault ends"))
     }
 }
 
-/// Returns the `help:` line for an error that starting a node or removing a fault would not fix.
-pub fn specific_help(error: &NoAnswer) -> Option<&'static str> {
-    let help = "help: check the addresses in --cluster or CLUSTER: they must be the nodes' own ports, not HTTP ports";
-    error.why.help().or(is_other_service(error).then_some(help))
+/// Returns the `help:` line for a cluster without a working leader. `statuses` come from the nodes that have replied.
+pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses: &[&NodeStatus]) -> String {
+    if options.audience == Audience::Http {
+        return format!("{MAJORITY_HELP}; see GET /admin/cluster");
+    }
+
+    let runner = options.runner();
+    let cluster_size = options.cluster.size() as usize;
+    let has_running_majority = cluster_size - unreachable.stopped.len() >= majority(cluster_size);
+
+    let mut sentences = Vec::new();
+    if let Some(help) = data_loss_help(options, statuses) {
+        sentences.push(help);
+        sentences.extend(unreachable.hint_after_data_loss(runner, statuses));
+    } else if !unreachable.timed_out.is_empty() {
+        sentences.push(MAJORITY_HELP.to_string());
+        sentences.extend(unreachable.recovery_hint(runner));
+    } else if has_running_majority {
+        sentences.push(MAJORITY_HELP.to_string());
+    } else {
+        return stopped_majority_help(runner, &unreachable.stopped, cluster_size);
+    }
+
+    if can_removing_faults_help(cluster_size, unreachable, statuses) {
+        sentences.push(heal_hint(options));
+    }
+    sentences.join(". ")
+}
+
+/// Returns the `help:` line that describes the data loss, and says where to learn more. Returns `None` if no node has
+/// lost data or has a conflicting log.
+fn data_loss_help(options: &Options, statuses: &[&NodeStatus]) -> Option<String> {
+    let problem = describe_data_loss(statuses)?;
+    let where_to_look = if statuses.iter().any(|status| status.has_missing_entry()) {
+        "\"A missing entry\" in client/docs/data.md".to_string()
+    } else {
+        format!("`{}`", options.client_command("status"))
+    };
+    Some(format!("help: {problem}; see {where_to_look}"))
+}
+
+/// Describes the nodes that have lost data or have a conflicting log. These nodes cannot fully take part in elections
+/// and commits. Returns `None` if there are none.
+pub fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
+    // A node is not trusted if it has lost its disk.
+    let untrusted = untrusted_nodes(statuses);
+    let conflicting = nodes_where(statuses, NodeStatus::has_conflicting_log);
+    let missing_entry = nodes_where(statuses, NodeStatus::has_missing_entry);
+
+    let mut clauses = Vec::new();
+    if let Some(nodes_are) = nodes_with_verb(&untrusted) {
+        clauses.push(format!("{nodes_are} not trusted"));
+    }
+    if let Some(nodes_are) = nodes_with_verb(&conflicting) {
+        clauses.push(format!("{nodes_are} in conflict with the leader's log"));
+    }
+    if let Some(nodes_are) = nodes_with_verb(&missing_entry) {
+        clauses.push(format!("{nodes_are} missing a committed entry"));
+    }
+
+    if clauses.is_empty() { None } else { Some(clauses.join(", and ")) }
+}
+
+fn nodes_where(statuses: &[&NodeStatus], has_problem: fn(&NodeStatus) -> bool) -> Vec<NodeId> {
+    statuses.iter().filter(|status| has_problem(status)).map(|status| status.node).collect()
+}
+
+/// Returns the `help:` line for a cluster in which so many nodes are stopped that the others are not a majority.
+fn stopped_majority_help(runner: Runner, stopped: &[NodeId], cluster_size: usize) -> String {
+    if stopped.len() == cluster_size {
+        let how_to_start = match runner {
+            Runner::Compose => "If the cluster is stopped, run `docker compose up -d`",
+            Runner::ClientCluster => "Run `client cluster`; if it is already running, type `start N` in its terminal",
+            Runner::Local | Runner::Other => "Check the addresses, or start the nodes",
+        };
+        return format!("help: no node is reachable. {how_to_start}");
+    }
+
+    let names = join_with_and(stopped);
+    let how_to_start = runner.start_hint(stopped);
+    format!("help: no majority is reachable. If {names} are stopped, {how_to_start}")
+}
+
+/// Removing the injected faults can help only if a majority of the nodes is reachable and has intact data.
+fn can_removing_faults_help(cluster_size: usize, unreachable: &UnreachableNodes, statuses: &[&NodeStatus]) -> bool {
+    let unreachable_count = unreachable.stopped.len() + unreachable.timed_out.len();
+    let untrusted_count = untrusted_nodes(statuses).len();
+    let missing_entry_count = nodes_where(statuses, NodeStatus::has_missing_entry).len();
+
+    let usable_count = cluster_size.saturating_sub(unreachable_count + untrusted_count + missing_entry_count);
+    usable_count >= majority(cluster_size)
 }
 
 pub fn heal_hint(options: &Options) -> String {
     format!("To remove all faults, run `{}`", options.client_command("heal"))
 }
 
-pub fn join_sentences<const N: usize>(sentences: [Option<String>; N]) -> Option<String> {
-    sentences.into_iter().flatten().reduce(|first, second| format!("{first}. {second}"))
-}
-
-/// Formats the start of a sentence: `node_2 is`, or `node_2 and node_3 are`. Returns `None` for an empty list.
-pub fn nodes_with_verb(nodes: &[impl Display]) -> Option<String> {
-    (!nodes.is_empty()).then(|| format!("{} {}", join_with_and(nodes), if nodes.len() == 1 { "is" } else { "are" }))
-}
-
-/// Describes the nodes that have lost data or have a conflicting log. These nodes cannot fully take part in elections
-/// and commits. Returns `None` if there are none.
-pub fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
-    let nodes_where = |has_problem: fn(&NodeStatus) -> bool| {
-        statuses.iter().filter(|status| has_problem(status)).map(|status| status.node).collect()
-    };
-    let problems = [
-        (untrusted_nodes(statuses), "not trusted"),
-        (nodes_where(NodeStatus::has_conflicting_log), "in conflict with the leader's log"),
-        (nodes_where(NodeStatus::has_missing_entry), "missing a committed entry"),
-    ];
-    let clauses =
-        problems.into_iter().filter_map(|(nodes, problem)| Some(format!("{} {problem}", nodes_with_verb(&nodes)?)));
-    clauses.reduce(|first, second| format!("{first}, and {second}"))
-}
-
-/// Returns the `help:` line for a cluster without a working leader. `statuses` come from the nodes that have replied.
-pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses: &[&NodeStatus]) -> String {
-    let (runner, size, stopped) = (options.runner(), options.cluster.size() as usize, &unreachable.stopped);
-    let general_help = "help: a majority of the nodes must be running and connected";
-    let has_running_majority = size - stopped.len() >= majority(size);
-    let start_hint = runner.start_hint(stopped);
-    // Suggest removing injected faults only if that can help: a majority must be reachable and have intact data.
-    let data_loss_count =
-        untrusted_nodes(statuses).len() + statuses.iter().filter(|status| status.has_missing_entry()).count();
-    let heal_advice = (stopped.len() + unreachable.timed_out.len() + data_loss_count + majority(size) <= size)
-        .then(|| heal_hint(options));
-    let with_hints = |first: String, hint| join_sentences([Some(first), hint, heal_advice]).unwrap_or_default();
-    match (has_running_majority, runner) {
-        _ if options.audience == Audience::Http => format!("{general_help}; see GET /admin/cluster"),
-        _ if let Some(problem) = describe_data_loss(statuses) => {
-            let details = match statuses.iter().any(|status| status.has_missing_entry()) {
-                true => "\"A missing entry\" in client/docs/data.md".to_string(),
-                false => format!("`{}`", options.client_command("status")),
-            };
-            with_hints(format!("help: {problem}; see {details}"), unreachable.hint_after_data_loss(runner, statuses))
-        }
-        _ if !unreachable.timed_out.is_empty() => with_hints(general_help.into(), unreachable.recovery_hint(runner)),
-        (true, _) => with_hints(general_help.into(), None),
-        (_, Runner::Compose) if stopped.len() == size => {
-            "help: no node is reachable. If the cluster is stopped, run `docker compose up -d`".into()
-        }
-        (_, Runner::ClientCluster) if stopped.len() == size => {
-            "help: no node is reachable. Run `client cluster`; if it is already running, type `start N` in its terminal"
-                .into()
-        }
-        _ if stopped.len() == size => "help: no node is reachable. Check the addresses, or start the nodes".into(),
-        _ => format!("help: no majority is reachable. If {} are stopped, {start_hint}", join_with_and(stopped)),
+/// Returns the `help:` line for an error that starting a node or removing a fault would not fix. Returns `None` for any
+/// other error.
+pub fn specific_help(error: &NoAnswer) -> Option<&'static str> {
+    if let Some(help) = error.why.help() {
+        Some(help)
+    } else if is_other_service(error) {
+        Some(WRONG_PORT_HELP)
+    } else {
+        None
     }
 }
 
+/// Returns the `help:` line that says where the user can see the status of all nodes.
 pub fn status_help(options: &Options) -> String {
     match options.audience {
         Audience::Terminal => format!("help: for details, run `{}`", options.client_command("status")),
         Audience::Http => "help: see GET /admin/cluster".to_string(),
     }
+}
+
+/// Joins the sentences that are present with `. `. Returns `None` if none is present.
+pub fn join_sentences<const N: usize>(sentences: [Option<String>; N]) -> Option<String> {
+    let present: Vec<String> = sentences.into_iter().flatten().collect();
+    if present.is_empty() { None } else { Some(present.join(". ")) }
+}
+
+/// Formats the start of a sentence: `node_2 is`, or `node_2 and node_3 are`. Returns `None` for an empty list.
+pub fn nodes_with_verb(nodes: &[impl Display]) -> Option<String> {
+    let verb = match nodes.len() {
+        0 => return None,
+        1 => "is",
+        _ => "are",
+    };
+    Some(format!("{} {verb}", join_with_and(nodes)))
 }
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
 //! A TCP connection to a single node, with timeouts on all operations.
+//!
+//! The protocol is text. Each [`Request`] is one line, and each line of a reply is one [`Answer`]. Every error is a
+//! [`NoAnswer`]: its field `why` is the kind of error, and `words` is the message for the user.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
@@ -17,16 +20,17 @@ use crate::net::thread::start_thread;
 /// The minimum socket timeout. The standard library rejects a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 const IPV6_ONLY_HINT: &str = "the name has only IPv6 addresses, but without --listen a node listens on 0.0.0.0";
-/// Identifies an error that is caused by another protocol. [`NoAnswerKind`] is public, so a new variant would break
-/// programs that use the library.
+/// The start of the error message for a reply in another protocol. [`is_other_service`] recognizes such an error by
+/// this text, because a new variant of the public [`NoAnswerKind`] would break programs that use the library.
 const OTHER_SERVICE: &str = "another service answers";
 
 pub struct Connection {
+    /// Owns the socket, and splits the received bytes into lines.
     lines: LineReader<Stream>,
     /// The bytes that [`Connection::poll`] has not written yet.
-    write_buf: VecDeque<u8>,
+    unsent: VecDeque<u8>,
     /// The number of buffered bytes of an incomplete line, as last seen by [`Connection::partial_line_grew`].
-    partial_len: usize,
+    partial_line_len: usize,
     /// The timeout that was passed to [`Connection::open`]. Callers reuse it for requests that should finish quickly.
     pub request_timeout: Duration,
 }
@@ -36,16 +40,27 @@ impl Connection {
     pub fn open(address: &str, timeout: Duration) -> Result<Connection, NoAnswer> {
         let timeout = timeout.max(MIN_TIMEOUT);
         let deadline = Instant::now() + timeout;
-        let addresses = resolve(address, timeout)?;
-        let is_ipv6_only_name = !address.starts_with('[') && addresses.iter().all(SocketAddr::is_ipv6);
-        let socket = connect(addresses, deadline).map_err(|error| match error.why {
-            NoAnswerKind::Refused if is_ipv6_only_name => {
-                NoAnswer { words: format!("{error} ({IPV6_ONLY_HINT})"), ..error }
+
+        let socket_addresses = resolve(address, timeout)?;
+        let is_ipv6_literal = address.starts_with('[');
+        let is_ipv6_only_name = !is_ipv6_literal && socket_addresses.iter().all(SocketAddr::is_ipv6);
+
+        let socket = match connect(socket_addresses, deadline) {
+            Ok(socket) => socket,
+            Err(error) if error.why == NoAnswerKind::Refused && is_ipv6_only_name => {
+                return Err(NoAnswer { words: format!("{error} ({IPV6_ONLY_HINT})"), ..error });
             }
-            _ => error,
-        })?;
+            Err(error) => return Err(error),
+        };
+
         let lines = LineReader::new(Stream::new(socket, timeout));
-        Ok(Connection { lines, write_buf: VecDeque::new(), partial_len: 0, request_timeout: timeout })
+        Ok(Connection { lines, unsent: VecDeque::new(), partial_line_len: 0, request_timeout: timeout })
+    }
+
+    /// Sends one request, and receives its single-line reply.
+    pub fn request(&mut self, request: &Request, timeout: Duration) -> Result<Answer, NoAnswer> {
+        self.send([request])?;
+        self.receive(timeout)
     }
 
     /// Sends requests. The replies arrive in the same order.
@@ -53,46 +68,66 @@ impl Connection {
         self.send_lines(&encode(requests))
     }
 
+    /// Sends text as it is. Each line must end with a newline.
     pub fn send_lines(&mut self, lines: &str) -> Result<(), NoAnswer> {
-        self.lines.stream().write_all(lines.as_bytes()).map_err(|error| classify_error(&error))
-    }
-
-    /// Sends requests, and waits up to `timeout` for the next reply line. A partial write is not an error: the next
-    /// call sends the rest.
-    pub fn poll(&mut self, requests: &[Request], timeout: Duration) -> Result<Option<Answer>, NoAnswer> {
-        self.write_buf.extend(encode(requests).as_bytes());
-        if !self.write_buf.is_empty() {
-            self.lines.stream().set_write_timeout(timeout);
-            match self.lines.stream().write(self.write_buf.make_contiguous()) {
-                Ok(count) => drop(self.write_buf.drain(..count)),
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if classify_error(&error).why == NoAnswerKind::Silent => {}
-                Err(error) => return Err(classify_error(&error)),
-            }
-        }
-        // If some bytes are still unsent, wait only briefly, so that the next call can send them soon.
-        let timeout = if self.write_buf.is_empty() { timeout } else { MIN_TIMEOUT };
-        self.receive_line(timeout)?.map(decode).transpose()
+        let stream = self.lines.stream();
+        stream.write_all(lines.as_bytes()).map_err(|error| classify_error(&error))
     }
 
     /// Receives and decodes the next reply line. A timeout is an error.
     pub fn receive(&mut self, timeout: Duration) -> Result<Answer, NoAnswer> {
-        decode(self.receive_line(timeout)?.ok_or(NoAnswerKind::Silent)?)
+        match self.receive_line(timeout)? {
+            Some(line) => decode(line),
+            None => Err(NoAnswerKind::Silent.into()),
+        }
     }
 
     /// Receives the next line without decoding it. Returns `None` on timeout.
     pub fn receive_line(&mut self, timeout: Duration) -> Result<Option<&str>, NoAnswer> {
         self.lines.stream().set_read_timeout(timeout);
-        let error = match self.lines.read() {
+
+        match self.lines.read() {
             Ok(Line::Complete(line)) => {
-                self.partial_len = 0;
-                return Ok(Some(line));
+                self.partial_line_len = 0;
+                Ok(Some(line))
             }
-            Ok(Line::End) | Err(LineError::Cut) => NoAnswerKind::Closed.into(),
-            Err(LineError::Io(error)) => classify_error(&error),
-            Err(error) => format!("{OTHER_SERVICE}: {error}").into(),
+            // The input has ended, between two lines or in the middle of one.
+            Ok(Line::End) | Err(LineError::Cut) => Err(NoAnswerKind::Closed.into()),
+            Err(LineError::Io(error)) if is_timeout(&error) => Ok(None),
+            Err(LineError::Io(error)) => Err(classify_error(&error)),
+            Err(invalid_line) => Err(format!("{OTHER_SERVICE}: {invalid_line}").into()),
+        }
+    }
+
+    /// Sends requests, and waits up to `timeout` for the next reply line. Returns `None` on timeout. A partial write is
+    /// not an error: the next call sends the rest.
+    pub fn poll(&mut self, requests: &[Request], timeout: Duration) -> Result<Option<Answer>, NoAnswer> {
+        self.unsent.extend(encode(requests).as_bytes());
+        if !self.unsent.is_empty() {
+            self.write_some_unsent(timeout)?;
+        }
+
+        // If some bytes are still unsent, wait only briefly, so that the next call can send them soon.
+        let read_timeout = if self.unsent.is_empty() { timeout } else { MIN_TIMEOUT };
+        let Some(line) = self.receive_line(read_timeout)? else { return Ok(None) };
+        let answer = decode(line)?;
+        Ok(Some(answer))
+    }
+
+    /// Makes one attempt to write the unsent bytes. The bytes that the socket does not accept stay in `self.unsent`.
+    fn write_some_unsent(&mut self, timeout: Duration) -> Result<(), NoAnswer> {
+        let stream = self.lines.stream();
+        stream.set_write_timeout(timeout);
+
+        let bytes = self.unsent.make_contiguous();
+        let written_count = match stream.write(bytes) {
+            Ok(count) => count,
+            Err(error) if is_timeout(&error) || error.kind() == io::ErrorKind::Interrupted => 0,
+            Err(error) => return Err(classify_error(&error)),
         };
-        if error.why == NoAnswerKind::Silent { Ok(None) } else { Err(error) }
+
+        self.unsent.drain(..written_count);
+        Ok(())
     }
 
     /// Returns true if a complete line is already buffered.
@@ -102,7 +137,9 @@ impl Connection {
 
     /// Returns true if more bytes of the incomplete next line have arrived since the last call.
     pub fn partial_line_grew(&mut self) -> bool {
-        std::mem::replace(&mut self.partial_len, self.lines.buffered().len()) < self.partial_len
+        let previous_len = self.partial_line_len;
+        self.partial_line_len = self.lines.buffered().len();
+        self.partial_line_len > previous_len
     }
 
     /// Returns true if the connection is open and has no unread data. Check this before reusing a connection. A closed
@@ -110,34 +147,72 @@ impl Connection {
     pub fn is_idle(&mut self) -> bool {
         self.lines.stream().is_idle() && !self.has_line()
     }
+}
 
-    /// Sends one request, and receives its single-line reply.
-    pub fn request(&mut self, request: &Request, timeout: Duration) -> Result<Answer, NoAnswer> {
-        self.send([request])?;
-        self.receive(timeout)
+/// Returns the socket addresses for `host:port`. A host name is resolved in a separate thread, because the system
+/// resolver has no timeout. The thread may outlive this call by several seconds.
+fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer> {
+    if let Ok(numeric_address) = address.parse::<SocketAddr>() {
+        return Ok(vec![numeric_address]);
+    }
+
+    let (sender, receiver) = channel();
+    let host_and_port = address.to_string();
+    let spawned = start_thread("resolve", move || {
+        // The send fails only if `resolve` has already timed out.
+        let _ = sender.send(host_and_port.to_socket_addrs());
+    });
+    if let Err(failure) = spawned {
+        return Err(failure.message().into());
+    }
+
+    let Ok(lookup_result) = receiver.recv_timeout(timeout) else {
+        // A timeout may mean that the node's container is stopped. Docker then forwards the lookup to the host's name
+        // server, which may not respond.
+        let message = "name lookup timed out (stopped, disconnected, or a slow name server)";
+        return Err(NoAnswer { why: NoAnswerKind::NoSuchName, words: message.to_string() });
+    };
+    match lookup_result {
+        Ok(socket_addresses) => Ok(socket_addresses.collect()),
+        Err(_) => Err(NoAnswerKind::NoSuchName.into()),
     }
 }
 
-/// Connects to the first reachable address. Tries IPv4 first, because by default a node listens only on IPv4. Trying
-/// IPv6 first would waste 2 s on Windows, which is slow to refuse a connection.
+/// Connects to the first reachable address.
 fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStream, NoAnswer> {
+    // Try IPv4 first, because by default a node listens only on IPv4. Trying IPv6 first would waste 2 s on Windows,
+    // which is slow to refuse a connection.
     addresses.sort_by_key(SocketAddr::is_ipv6);
+
     let mut errors = Vec::new();
-    for address in &addresses {
+    for (tried_count, address) in addresses.iter().enumerate() {
         // A remote address may never respond, so it gets only an equal share of the remaining time. A loopback address
         // gets all of the remaining time.
-        let attempts_left = if address.ip().is_loopback() { 1 } else { addresses.len() - errors.len() };
-        let timeout = deadline.saturating_duration_since(Instant::now()) / attempts_left as u32;
+        let time_left = deadline.saturating_duration_since(Instant::now());
+        let attempts_left = (addresses.len() - tried_count) as u32;
+        let timeout = if address.ip().is_loopback() { time_left } else { time_left / attempts_left };
+
         match TcpStream::connect_timeout(address, timeout.max(MIN_TIMEOUT)) {
             Ok(socket) => return Ok(socket),
             Err(error) => errors.push(classify_error(&error)),
         }
     }
-    // Prefer "connection refused", the most informative error: the host is reachable, but the node is not running.
-    Err(errors
-        .into_iter()
-        .min_by_key(|error| error.why != NoAnswerKind::Refused)
-        .unwrap_or(NoAnswerKind::NoSuchName.into()))
+
+    Err(most_informative_error(&errors))
+}
+
+/// Selects the error to report after all attempts to connect have failed.
+fn most_informative_error(errors: &[NoAnswer]) -> NoAnswer {
+    // "Connection refused" says the most: the host is reachable, but the node is not running.
+    if let Some(refused) = errors.iter().find(|error| error.why == NoAnswerKind::Refused) {
+        return refused.clone();
+    }
+
+    match errors.first() {
+        Some(error) => error.clone(),
+        // There was no address to try.
+        None => NoAnswerKind::NoSuchName.into(),
+    }
 }
 
 fn encode<'a>(requests: impl IntoIterator<Item = &'a Request>) -> String {
@@ -150,20 +225,25 @@ fn encode<'a>(requests: impl IntoIterator<Item = &'a Request>) -> String {
 }
 
 fn decode(line: &str) -> Result<Answer, NoAnswer> {
-    Answer::decode(line).map_err(|error| match line.contains("node=node_") {
-        true => format!("cannot parse the node's status: {error}").into(),
-        false => format!("{OTHER_SERVICE}: {}", shorten(line)).into(),
-    })
+    match Answer::decode(line) {
+        Ok(answer) => Ok(answer),
+        // A node's status line starts like `status node=node_1 role=leader`.
+        Err(error) if line.contains("node=node_") => Err(format!("cannot parse the node's status: {error}").into()),
+        Err(_) => Err(format!("{OTHER_SERVICE}: {}", shorten(line)).into()),
+    }
 }
 
 /// Returns true if the reply that caused the error did not come from a node.
 pub fn is_other_service(error: &NoAnswer) -> bool {
-    error.contains(OTHER_SERVICE)
+    error.words.contains(OTHER_SERVICE)
 }
 
 fn classify_error(error: &io::Error) -> NoAnswer {
+    if is_timeout(error) {
+        return NoAnswerKind::Silent.into();
+    }
+
     match error.kind() {
-        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => NoAnswerKind::Silent.into(),
         io::ErrorKind::ConnectionRefused => NoAnswerKind::Refused.into(),
         io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted | io::ErrorKind::BrokenPipe => {
             NoAnswerKind::Closed.into()
@@ -172,24 +252,8 @@ fn classify_error(error: &io::Error) -> NoAnswer {
     }
 }
 
-/// Resolves the address in a separate thread, because the system resolver has no timeout. The thread may outlive this
-/// call by several seconds.
-fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer> {
-    if let Ok(address) = address.parse() {
-        return Ok(vec![address]);
-    }
-    let (sender, receiver) = channel();
-    let name = address.to_string();
-    // The send fails only if this function has already timed out.
-    start_thread("resolve", move || sender.send(name.to_socket_addrs().map(Iterator::collect)))
-        .map_err(|failure| failure.message().to_string())?;
-    // A timeout may mean that the container is stopped. Docker then forwards the lookup to the host's name server,
-    // which may not respond.
-    let words = "name lookup timed out (stopped, disconnected, or a slow name server)".to_string();
-    receiver
-        .recv_timeout(timeout)
-        .or(Err(NoAnswer { why: NoAnswerKind::NoSuchName, words }))?
-        .or(Err(NoAnswerKind::NoSuchName.into()))
+fn is_timeout(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
 }
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
-//! A cluster connection that finds the leader and follows leader changes. [`Route`] makes all decisions; this module
-//! provides the sockets, threads and clock.
+//! A connection to a cluster, which finds the leader and follows leader changes. Start at [`ClusterConnection::run`].
 //!
-//! A *probe* connects to one address and requests the node's status. An [`Exchange`] is one client operation: it
-//! produces the requests and interprets the replies.
+//! - An [`Exchange`] is one client operation, such as a read. It produces the requests and interprets the replies.
+//! - A [`Route`] makes all decisions: which node to use, when to retry, and when to give up. It does no I/O. This
+//!   module provides the sockets, the threads and the clock.
+//! - A [`Probe`] opens a new connection to one address, and requests the node's status. Probes run in the background.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -33,23 +34,25 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const MAY_COMMIT_WARNING: &str = "the request may still be committed, even if you interrupt now";
 
-type ProbeResult = (Probe, Result<Probed<Connection>, NoAnswer>);
-
 /// A connection to the node that can serve the requests: the leader, or the node that the user has selected.
 pub struct ClusterConnection {
     pub options: Options,
     pub route: Route<Connection>,
     /// The times passed to `route` are relative to this instant.
     created_at: Instant,
-    /// The probe threads send their results through this channel.
-    probe_channel: (Sender<ProbeResult>, Receiver<ProbeResult>),
+
+    /// Each probe thread gets a clone of this sender.
+    probe_sender: Sender<FinishedProbe>,
+    finished_probes: Receiver<FinishedProbe>,
+
+    /// If set, no progress messages are printed.
+    pub is_quiet: bool,
     /// The progress messages that have been printed for the current request.
     printed_messages: BTreeSet<String>,
     /// The current reason why the request is waiting.
     wait_reason: String,
     wait_reason_changed_at: Duration,
-    /// If set, no progress messages are printed.
-    pub is_quiet: bool,
+
     /// If set, requests never time out.
     pub retries_forever: bool,
     /// If set, requests time out at this time at the latest. For a caller that has used up a part of the timeout.
@@ -58,62 +61,53 @@ pub struct ClusterConnection {
     pub timeout_outcome: Option<String>,
 }
 
+struct FinishedProbe {
+    probe: Probe,
+    /// On success, the node's status and the probe's connection, which is still open.
+    result: Result<Probed<Connection>, NoAnswer>,
+}
+
 impl ClusterConnection {
+    /// `target` says which nodes may serve the requests. Does not connect yet.
     pub fn new(options: &Options, target: Target) -> ClusterConnection {
-        let route = Route::new(&options.cluster, target, options.timeout, Duration::ZERO);
-        let (options, created_at, is_quiet) = (options.clone(), Instant::now(), options.audience != Audience::Terminal);
+        let (probe_sender, finished_probes) = channel();
         ClusterConnection {
-            options,
-            route,
-            created_at,
-            probe_channel: channel(),
+            options: options.clone(),
+            route: Route::new(&options.cluster, target, options.timeout, Duration::ZERO),
+            created_at: Instant::now(),
+            probe_sender,
+            finished_probes,
+            is_quiet: options.audience != Audience::Terminal,
             printed_messages: BTreeSet::new(),
             wait_reason: String::new(),
             wait_reason_changed_at: Duration::ZERO,
-            is_quiet,
             retries_forever: false,
             deadline: None,
             timeout_outcome: None,
         }
     }
 
-    /// Returns the current time, and reports it to `route`, which uses it to detect that the program was suspended.
-    fn now(&mut self) -> Duration {
-        let now = self.created_at.elapsed();
-        self.route.tick(now);
-        now
-    }
-
-    /// Returns true if the client is connected, and the node has sent data recently.
-    pub fn is_answering(&self) -> bool {
-        self.route.is_answering(self.created_at.elapsed())
-    }
-
-    fn disconnect(&mut self, error: NoAnswer) {
-        let now = self.now();
-        self.route.disconnect(now, error);
-    }
-
-    fn on_probe_result(&mut self, (probe, result): ProbeResult) {
-        let now = self.now();
-        self.route.on_probe_result(now, &probe, result);
-    }
-
     /// Prepares for a new request, and drops the connection if the node has closed it since the last request. If a
     /// request were sent on a closed connection, the client could not tell whether the node had received it.
     pub fn begin_request(&mut self) {
-        if self.route.connection().is_some_and(|connection| !connection.is_idle()) {
+        if let Some(connection) = self.route.connection()
+            && !connection.is_idle()
+        {
             self.disconnect(NoAnswerKind::Closed.into());
         }
+
         self.restart_timeout();
     }
 
+    /// Restarts the timeout, and forgets the probes and the progress messages of the previous request.
     pub fn restart_timeout(&mut self) {
-        let now = self.now();
+        let now = self.tick();
         self.route.begin(now);
+
         // Replace the channel to discard late results of earlier probes. Each result can contain an open connection,
         // which would otherwise stay open while this client is idle in a pool.
-        self.probe_channel = channel();
+        (self.probe_sender, self.finished_probes) = channel();
+
         self.printed_messages.clear();
         self.wait_reason.clear();
     }
@@ -121,39 +115,30 @@ impl ClusterConnection {
     /// Runs the exchange until it has an outcome. Fails on timeout, or if every node would reject the request.
     pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
         loop {
-            while let Ok(result) = self.probe_channel.1.try_recv() {
-                self.on_probe_result(result);
+            while let Ok(finished) = self.finished_probes.try_recv() {
+                self.on_probe_finished(finished);
             }
             self.report_waiting(exchange);
-            let now = self.now();
+
+            let now = self.tick();
             let is_overdue = self.deadline.is_some_and(|deadline| Instant::now() >= deadline);
             let step = if is_overdue { Step::GiveUp } else { self.route.next(now, exchange) };
-            let received = match step {
-                Step::Exchange { connection, requests, limit } => connection.poll(&requests, limit.min(POLL_INTERVAL)),
-                Step::Probe(probe) => {
-                    self.start_probe(probe);
-                    continue;
+
+            match step {
+                Step::Exchange { connection, requests, limit: max_wait } => {
+                    let received = connection.poll(&requests, max_wait.min(POLL_INTERVAL));
+                    if let Some(outcome) = self.handle_received(received, exchange)? {
+                        return Ok(outcome);
+                    }
                 }
-                Step::Wait(limit) => {
-                    self.probe_channel
-                        .1
-                        .recv_timeout(limit)
-                        .into_iter()
-                        .for_each(|result| self.on_probe_result(result));
-                    continue;
-                }
-                Step::GiveUp if self.retries_forever => {
-                    self.route.begin(now);
-                    continue;
-                }
+                Step::Probe(probe) => self.start_probe(probe),
+                Step::Wait(max_wait) => self.wait_for_probe(max_wait),
+                Step::GiveUp if self.retries_forever => self.route.begin(now),
                 Step::GiveUp => {
-                    let (outcome, message) = explain::timeout_error(&self.route, &self.options);
-                    self.timeout_outcome = Some(outcome);
-                    return Err(Failure::Failed(message));
+                    let error = explain::timeout_error(&self.route, &self.options);
+                    self.timeout_outcome = Some(error.outcome);
+                    return Err(Failure::Failed(error.message));
                 }
-            };
-            if let Some(outcome) = self.handle_received(received, exchange)? {
-                return Ok(outcome);
             }
         }
     }
@@ -161,94 +146,170 @@ impl ClusterConnection {
     /// Returns the next outcome if its reply has already arrived. Does not wait.
     pub fn try_receive<E: Exchange>(&mut self, exchange: &mut E) -> Result<Option<E::Outcome>, Failure> {
         let Some(connection) = self.route.connection() else { return Ok(None) };
+
         let received = if connection.has_line() { connection.receive(POLL_INTERVAL).map(Some) } else { Ok(None) };
         self.handle_received(received, exchange)
     }
 
+    /// Waits until a node reports that it is the leader, and returns its status.
+    pub fn leader_status(&mut self) -> Result<NodeStatus, Failure> {
+        let is_status_of_leader = |answer: &Answer| matches!(answer, Answer::Status(status) if status.leads());
+        let mut request = IdempotentRequest::new(Request::Status, is_status_of_leader);
+
+        let last_line = self.run(&mut request)?.end;
+        match last_line {
+            Answer::Status(status) => Ok(*status),
+            other => Err(Failure::Failed(format!("expected a status, got {other}"))),
+        }
+    }
+
+    /// Returns true if the client is connected, and the node has sent data recently.
+    pub fn is_answering(&self) -> bool {
+        self.route.is_answering(self.created_at.elapsed())
+    }
+
+    /// Handles the result of reading from the connection: a reply line, no complete line yet (`None`), or an error.
+    /// Returns the outcome of the exchange if the line completes it.
     fn handle_received<E: Exchange>(
         &mut self,
         received: Result<Option<Answer>, NoAnswer>,
         exchange: &mut E,
     ) -> Result<Option<E::Outcome>, Failure> {
-        let now = self.now();
+        let now = self.tick();
         match received {
-            Ok(Some(answer)) => {
-                let outcome = self.route.received(now, answer, exchange);
-                return outcome.map_err(|reason| Failure::Failed(explain::rejection_error(&self.route, &reason)));
+            Ok(Some(answer)) => match self.route.received(now, answer, exchange) {
+                Ok(outcome) => Ok(outcome),
+                Err(rejection) => Err(Failure::Failed(explain::rejection_error(&self.route, &rejection))),
+            },
+            Ok(None) => {
+                // Even a part of a line shows that the node is still answering.
+                let has_new_bytes = self.route.connection().is_some_and(Connection::partial_line_grew);
+                if has_new_bytes {
+                    self.route.on_data(now);
+                }
+                Ok(None)
             }
-            Ok(None) if self.route.connection().is_some_and(Connection::partial_line_grew) => self.route.on_data(now),
-            Ok(None) => {}
-            Err(error) => self.disconnect(error),
-        }
-        Ok(None)
-    }
-
-    /// Runs the probe in a detached thread, or in the current thread if spawning fails.
-    fn start_probe(&mut self, probe: Probe) {
-        let (sender, probe_copy) = (self.probe_channel.0.clone(), probe.clone());
-        if start_thread("probe", move || _ = sender.send((probe_copy.clone(), run_probe(&probe_copy)))).is_err() {
-            let result = run_probe(&probe);
-            self.on_probe_result((probe, result));
+            Err(error) => {
+                // The route will search for a node again.
+                self.disconnect(error);
+                Ok(None)
+            }
         }
     }
 
-    /// Prints the reason for the wait, and warns if the request may still be committed after an interruption. Each
-    /// message is printed at most once per request.
-    fn report_waiting(&mut self, exchange: &impl Exchange) {
-        let now = self.now();
-        let waited = self.route.waited(now);
-        // Start tracking the reason one debounce period early, so that it can be printed at `REPORT_DELAY`.
-        if self.is_quiet
-            || !(REPORT_DELAY - WAIT_REASON_DEBOUNCE..self.options.timeout).contains(&waited)
-            || self.is_answering()
-        {
-            return;
-        }
-        let reason = explain::wait_reason(&self.route, &self.options.cluster);
-        if reason != self.wait_reason {
-            (self.wait_reason, self.wait_reason_changed_at) = (reason.clone(), now);
-        }
-        if now < self.wait_reason_changed_at + WAIT_REASON_DEBOUNCE {
-            return;
-        }
-        let timeout_note = self.printed_messages.is_empty().then(|| match self.retries_forever {
-            true => "; waiting until Ctrl-C".to_string(),
-            false => format!("; waiting up to {} s", self.options.timeout.as_secs_f64()),
-        });
-        if self.printed_messages.insert(reason.clone()) {
-            print_stderr(format_args!("client: {reason}{}\n", timeout_note.unwrap_or_default()));
-        }
-        if exchange.may_be_committed() && self.printed_messages.insert(MAY_COMMIT_WARNING.to_string()) {
-            print_stderr(format_args!("client: {MAY_COMMIT_WARNING}\n"));
-        }
+    fn disconnect(&mut self, error: NoAnswer) {
+        let now = self.tick();
+        self.route.disconnect(now, error);
     }
 
-    /// Waits until a node reports that it is the leader, and returns its status.
-    pub fn leader_status(&mut self) -> Result<NodeStatus, Failure> {
-        let is_leader = |answer: &Answer| matches!(answer, Answer::Status(status) if status.leads());
-        match self.run(&mut IdempotentRequest::new(Request::Status, is_leader))?.end {
-            Answer::Status(status) => Ok(*status),
-            other => Err(Failure::Failed(format!("expected a status, got {other}"))),
-        }
+    /// Returns the current time, and reports it to `route`, which uses it to detect that the program was suspended.
+    fn tick(&mut self) -> Duration {
+        let now = self.created_at.elapsed();
+        self.route.tick(now);
+        now
     }
 }
 
+// Probes.
+impl ClusterConnection {
+    /// Runs the probe in a detached thread, or in the current thread if spawning fails.
+    fn start_probe(&mut self, probe: Probe) {
+        let sender = self.probe_sender.clone();
+        let probe_for_thread = probe.clone();
+        let spawned = start_thread("probe", move || {
+            let result = run_probe(&probe_for_thread);
+            // The send fails if the result is no longer wanted.
+            let _ = sender.send(FinishedProbe { probe: probe_for_thread, result });
+        });
+
+        if spawned.is_err() {
+            let result = run_probe(&probe);
+            self.on_probe_finished(FinishedProbe { probe, result });
+        }
+    }
+
+    fn wait_for_probe(&mut self, timeout: Duration) {
+        if let Ok(finished) = self.finished_probes.recv_timeout(timeout) {
+            self.on_probe_finished(finished);
+        }
+    }
+
+    fn on_probe_finished(&mut self, finished: FinishedProbe) {
+        let now = self.tick();
+        self.route.on_probe_result(now, &finished.probe, finished.result);
+    }
+}
+
+/// Requests the node's status. With `probe.asks_disk`, also asks how long its current disk sync has been running.
 fn run_probe(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
-    let connect = || {
-        connect_with_status(&probe.address, probe.timeout()).map(|(connection, status)| Probed {
-            connection,
-            status,
-            syncing: None,
-        })
-    };
-    let mut probed = connect()?;
+    let mut probed = probe_status(probe)?;
     if !probe.asks_disk {
         return Ok(probed);
     }
+
     match probed.connection.request(&Request::Disk, probe.timeout()) {
         Ok(Answer::Disk { syncing }) => Ok(Probed { syncing: Some(syncing), ..probed }),
         Err(error) if error.why == NoAnswerKind::Silent => Err(error),
         // An older node does not support the `disk` request and closes the connection, so reconnect.
-        _ => connect(),
+        _ => probe_status(probe),
+    }
+}
+
+fn probe_status(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
+    let (connection, status) = connect_with_status(&probe.address, probe.timeout())?;
+    Ok(Probed { connection, status, syncing: None })
+}
+
+// Progress messages.
+impl ClusterConnection {
+    /// Prints the reason for a long wait, and warns if the request may still be committed after an interruption. Each
+    /// message is printed at most once per request.
+    fn report_waiting(&mut self, exchange: &impl Exchange) {
+        let now = self.tick();
+        if !self.is_wait_worth_reporting(now) {
+            return;
+        }
+
+        let reason = explain::wait_reason(&self.route, &self.options.cluster);
+        if reason != self.wait_reason {
+            self.wait_reason = reason.clone();
+            self.wait_reason_changed_at = now;
+        }
+        let is_reason_stable = now >= self.wait_reason_changed_at + WAIT_REASON_DEBOUNCE;
+        if !is_reason_stable {
+            return;
+        }
+
+        let is_first_message = self.printed_messages.is_empty();
+        let suffix = if is_first_message { self.timeout_note() } else { String::new() };
+        self.print_once(reason, &suffix);
+        if exchange.may_be_committed() {
+            self.print_once(MAY_COMMIT_WARNING.to_string(), "");
+        }
+    }
+
+    fn is_wait_worth_reporting(&self, now: Duration) -> bool {
+        let waited = self.route.waited(now);
+        // Start tracking the reason one debounce period early, so that it can be printed at `REPORT_DELAY`.
+        let is_long_wait = waited >= REPORT_DELAY - WAIT_REASON_DEBOUNCE;
+        let has_time_left = waited < self.options.timeout;
+
+        !self.is_quiet && is_long_wait && has_time_left && !self.is_answering()
+    }
+
+    fn timeout_note(&self) -> String {
+        if self.retries_forever {
+            "; waiting until Ctrl-C".to_string()
+        } else {
+            format!("; waiting up to {} s", self.options.timeout.as_secs_f64())
+        }
+    }
+
+    /// Prints `message` and `suffix`, unless `message` has already been printed for the current request.
+    fn print_once(&mut self, message: String, suffix: &str) {
+        if !self.printed_messages.contains(&message) {
+            print_stderr(format_args!("client: {message}{suffix}\n"));
+            self.printed_messages.insert(message);
+        }
     }
 }

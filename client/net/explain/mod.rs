@@ -1,0 +1,93 @@
+//! Formats the messages that explain why a request is still pending or has failed. `leader.rs` calls these functions.
+//! `timeout.rs` formats the error for a timeout, and `endpoints.rs` finds out what is wrong at each address.
+//!
+//! The information comes from the request's [`Route`]. A route selects the node for a request, and records the result
+//! of contacting each *endpoint*: one address of the cluster. Its field `whom` says which nodes may serve the request.
+//! Its type parameter `C` is the type of a connection, which does not matter here.
+
+mod endpoints;
+mod timeout;
+
+use raft_lab::session::endpoints::{Endpoint, Target};
+use raft_lab::session::route::Route;
+use raft_lab::settings::cluster::Cluster;
+
+use crate::net::advice::nodes_with_verb;
+use crate::net::connection::is_other_service;
+use endpoints::{endpoint_label, has_unready_node, is_leader_busy, is_unconfirmed_by_leader, unanswered_endpoints};
+pub use timeout::timeout_error;
+
+/// Describes why the request is waiting. For example: `no leader found yet; node_2 and node_3 are unreachable`.
+pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
+    if let Some(node) = route.slow_disk() {
+        return format!("the disk of {node} is slow");
+    }
+
+    let stopped_nodes = names_of_stopped_nodes(route, cluster);
+    let reason = match route.whom {
+        Target::Anybody if has_unready_node(route) => "no node is ready yet",
+        Target::One(_) if has_unready_node(route) => "the node is not ready yet",
+        Target::Anybody | Target::One(_) => "no answer yet",
+        Target::Leader | Target::OneAsLeader(_) => reason_to_wait_for_leader(route, &stopped_nodes),
+    };
+
+    if let Some(address) = address_of_other_service(route) {
+        format!("{reason}; another service answers at {address}")
+    } else if let Some(nodes_are) = nodes_with_verb(&stopped_nodes) {
+        format!("{reason}; {nodes_are} unreachable")
+    } else {
+        reason.to_string()
+    }
+}
+
+/// Returns the name of each node that seems to be stopped, or its address if the name is unknown.
+fn names_of_stopped_nodes<C>(route: &Route<C>, cluster: &Cluster) -> Vec<String> {
+    let mut names = Vec::new();
+    for endpoint in unanswered_endpoints(route, cluster) {
+        if !endpoint.error_kind.is_stopped() {
+            continue;
+        }
+
+        match endpoint.node {
+            Some(node) => names.push(node.to_string()),
+            None => names.push(endpoint.address.to_string()),
+        }
+    }
+    names
+}
+
+fn reason_to_wait_for_leader<C>(route: &Route<C>, stopped_nodes: &[String]) -> &'static str {
+    if is_leader_busy(route) {
+        "the leader is busy"
+    } else if is_unconfirmed_by_leader(route) {
+        "not confirmed yet"
+    } else if stopped_nodes.is_empty() && any_node_knows_leader(route) {
+        "no answer yet from the leader"
+    } else {
+        "no leader found yet"
+    }
+}
+
+fn any_node_knows_leader<C>(route: &Route<C>) -> bool {
+    let mut statuses = route.endpoints().all.iter().filter_map(Endpoint::status);
+    statuses.any(|status| status.leader.is_some())
+}
+
+/// Returns the first address at which the reply did not come from a node, but from a web server for example.
+fn address_of_other_service<C>(route: &Route<C>) -> Option<&str> {
+    for endpoint in &route.endpoints().all {
+        if endpoint.problem.as_ref().is_some_and(is_other_service) {
+            return Some(&endpoint.address);
+        }
+    }
+    None
+}
+
+/// Formats the error for a request that the connected node has rejected. Used when retrying on another node cannot
+/// help. For example: `node_2 at 127.0.0.1:26002 is not the leader (node_1 is); no other node was tried`.
+pub fn rejection_error<C>(route: &Route<C>, reason: &str) -> String {
+    let connected_node = route.status().map(|status| status.node);
+    let connected_address = route.address().unwrap_or_default();
+    let label = endpoint_label(connected_node, connected_address);
+    format!("{label} {reason}")
+}
