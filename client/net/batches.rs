@@ -1,9 +1,10 @@
-//! Groups the live log output of a cluster into batches, for `client watch` and the web page. They sort each batch, so
-//! a cause must not be in a later batch than its effect.
+//! Groups the live log output of a cluster into batches, for `client watch` and the web page. Both sort the lines of
+//! each batch, but cannot move a line to another batch. So a cause must not be in a later batch than its effect.
 //!
-//! The peers of a restarted node often reach it before this client does. Its lines then arrive late, in its *backlog*:
-//! the recent lines that a node sends at the start of a connection. So a batch waits for a disconnected node once a
-//! peer has logged a connection to it. A node that is down delays nothing, like an idle source in Apache Flink.
+//! That could happen when a node restarts, because its peers often reach it before this client does. The node's lines
+//! then arrive late, in its *backlog*: the recent lines that a node sends at the start of a connection. So if a peer
+//! logs a connection to a node that this client has lost, the batch waits for that node's backlog. A node that is down
+//! delays nothing, like an idle source in Apache Flink.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::Receiver;
@@ -17,11 +18,20 @@ use crate::net::feed::{FeedItem, WatchedLine, receive_batch};
 /// The maximum time that a batch waits for backlogs. This client may be unable to reach a running node.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Reads batches of [`FeedItem`]s from a channel. An item is a log line of type `L`, or a notice that this client has
+/// connected to a node or has lost it.
 pub struct Batches<L> {
     receiver: Receiver<FeedItem<L>>,
-    /// Has no entry for a node until the first attempt to connect has ended.
+    /// Whether this client is connected to each node. Has no entry for a node until the first attempt has ended.
     is_connected: BTreeMap<NodeId, bool>,
     backlog_timeout: Duration,
+}
+
+/// A connection between two nodes: `node` has logged that it is connected to `peer`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PeerLink {
+    node: NodeId,
+    peer: NodeId,
 }
 
 impl<L: AsRef<str>> Batches<L> {
@@ -31,43 +41,89 @@ impl<L: AsRef<str>> Batches<L> {
 
     /// Blocks until there is a batch. Returns `None` if all senders were dropped.
     pub fn receive(&mut self) -> Option<Vec<FeedItem<L>>> {
-        self.receive_first(0)
+        let required_node_count = 0;
+        self.receive_first(required_node_count)
     }
 
-    /// Like [`Batches::receive`], but also waits until `node_count` nodes have sent their backlog or are unreachable.
+    /// Like [`Batches::receive`], but for the first batch: also waits until `node_count` nodes have sent their backlog
+    /// or have proved unreachable.
     pub fn receive_first(&mut self, node_count: u64) -> Option<Vec<FeedItem<L>>> {
-        let mut items = receive_batch(&self.receiver, Duration::MAX)?;
+        let mut new_items = receive_batch(&self.receiver, Duration::MAX)?;
         let deadline = Instant::now() + self.backlog_timeout;
-        // `links` has the pair (node, peer) for each connection that was opened in this batch and is still open.
-        let (mut batch, mut links) = (Vec::new(), BTreeSet::new());
-        while !items.is_empty() {
-            for item in &items {
-                match item {
-                    FeedItem::Connected(node) => _ = self.is_connected.insert(*node, true),
-                    FeedItem::Disconnected(node, ..) => _ = self.is_connected.insert(*node, false),
-                    FeedItem::Line(node, line) => match parse_peer_line(line.as_ref()) {
-                        Some((peer, PeerState::Connected)) => _ = links.insert((*node, peer)),
-                        Some((peer, _)) => _ = links.remove(&(*node, peer)),
-                        None => {}
-                    },
-                    FeedItem::Backlog(_) | FeedItem::Exited(..) => {}
+
+        let mut batch = Vec::new();
+        // The connections between nodes that were opened in this batch, and are still open.
+        let mut new_links = BTreeSet::new();
+        while !new_items.is_empty() {
+            for item in &new_items {
+                self.track_connections(item, &mut new_links);
+            }
+            batch.append(&mut new_items);
+
+            if !self.expects_backlog(node_count, &new_links) {
+                break;
+            }
+            let Some(time_left) = deadline.checked_duration_since(Instant::now()) else { break };
+            new_items = receive_batch(&self.receiver, time_left).unwrap_or_default();
+        }
+
+        Some(batch)
+    }
+
+    /// Updates `self.is_connected` or `new_links`, if the item says that a connection was opened or lost.
+    fn track_connections(&mut self, item: &FeedItem<L>, new_links: &mut BTreeSet<PeerLink>) {
+        match item {
+            FeedItem::Connected(node) => {
+                self.is_connected.insert(*node, true);
+            }
+            FeedItem::Disconnected(node, ..) => {
+                self.is_connected.insert(*node, false);
+            }
+            FeedItem::Line(node, line) => {
+                let Some((peer, state)) = parse_peer_line(line.as_ref()) else { return };
+                let link = PeerLink { node: *node, peer };
+                if state == PeerState::Connected {
+                    new_links.insert(link);
+                } else {
+                    new_links.remove(&link);
                 }
             }
-            batch.append(&mut items);
-            let expects_backlog = (self.is_connected.len() as u64) < node_count
-                || links.iter().any(|(_, peer)| self.is_connected.get(peer) == Some(&false));
-            if expects_backlog && let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
-                items = receive_batch(&self.receiver, remaining).unwrap_or_default();
-            }
+            FeedItem::Backlog(_) | FeedItem::Exited(..) => {}
         }
-        Some(batch)
+    }
+
+    /// Returns true if the batch should wait, because a node is about to send its backlog.
+    fn expects_backlog(&self, node_count: u64, new_links: &BTreeSet<PeerLink>) -> bool {
+        let has_pending_first_attempts = (self.is_connected.len() as u64) < node_count;
+        let is_lost_node_running = new_links.iter().any(|link| self.has_lost(link.peer));
+        has_pending_first_attempts || is_lost_node_running
+    }
+
+    /// Returns true if this client has lost its connection to `node`, or has failed to connect.
+    fn has_lost(&self, node: NodeId) -> bool {
+        self.is_connected.get(&node) == Some(&false)
     }
 }
 
+/// Returns the peer, and the state of the connection to it, from a log line such as:
+///
+/// ```text
+/// 12:00:00.000 node_1 t1  LEADER    PEER       node_2 lost: closed by it #14qztk
+/// ```
+///
+/// Returns `None` for any other kind of line.
 fn parse_peer_line(text: &str) -> Option<(NodeId, PeerState)> {
     // Under load, parsing every line would take too long.
-    let line = text.contains(" PEER ").then(|| WatchedLine::parse(text))?;
-    if let EventKind::Peer { peer, state, .. } = line.event()?.fact { Some((peer, state)) } else { None }
+    if !text.contains(" PEER ") {
+        return None;
+    }
+
+    let line = WatchedLine::parse(text);
+    let event = line.event()?;
+    match event.fact {
+        EventKind::Peer { peer, state, .. } => Some((peer, state)),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

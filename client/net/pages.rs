@@ -1,4 +1,5 @@
 //! Reads the paginated responses of a node: the replicated log, the list of values under a key, and the list of keys.
+//! Each request returns one *page*: a line per item, and then a last line that says where the next page starts.
 //!
 //! By default the leader serves a read. The result includes everything committed before the request, because the leader
 //! first confirms its leadership (Raft thesis §6.4). A *local read* is served from one node's own copy of the data,
@@ -12,16 +13,28 @@ use raft_lab::session::exchange::Exchange;
 use raft_lab::session::no_answer::NoAnswer;
 use raft_lab::session::question::{self, IdempotentRequest, item_text};
 use raft_lab::text::quote;
-use raft_lab::types::{Index, LOG_KEY, NodeId, Role};
-use raft_lab::wire::client::{Answer, Freshness, NodeStatus, Request};
+use raft_lab::types::{EntryId, LOG_KEY, NodeId};
+use raft_lab::wire::client::{Answer, NodeStatus, Request};
 
 use crate::net::connection::Connection;
 use crate::net::leader::ClusterConnection;
+use crate::net::local_copy;
 use crate::net::status::{DEFAULT_ELECTION_TIMEOUT, query_election_timeout};
 use crate::terminal::options::{Arguments, Audience, Options};
 use crate::terminal::output::{Failure, print, print_stderr};
 
-/// The help text for `--stale` and `--node`. It is a macro because `concat!` does not accept constants.
+/// The `max_bytes` value that makes [`PageReader::read_list`] and [`PageReader::read_keys`] read everything. It is
+/// larger than the capacity of the nodes' key/value store.
+pub const UNLIMITED_BYTES: usize = 128 * 1024 * 1024;
+/// The advice for a list that [`PageReader::read_list`] cannot read, because it keeps changing.
+pub const CHANGING_LIST_HELP: &str = "help: pause the clients that write to this key, and try again";
+/// The estimated memory use of an item, in addition to its text.
+const ITEM_OVERHEAD_BYTES: usize = 16;
+/// The position of the first value in a key's list.
+const FIRST_POSITION: u64 = 1;
+
+/// Expands to a string literal: the help text for `--stale` and `--node`. The commands pass it to `concat!`, which does
+/// not accept a constant.
 macro_rules! local_read_help {
     () => {
         "  --stale        Read any node's local copy. This works without a majority, but
@@ -32,6 +45,79 @@ macro_rules! local_read_help {
 }
 pub(crate) use local_read_help;
 
+/// One page of a response, or several consecutive pages that have been joined. An [`Answer`] is one line of it.
+pub struct ResponsePage {
+    /// The strings or keys, in order.
+    pub items: Vec<Answer>,
+    /// The last line of the page: an end marker or an error.
+    pub end: Answer,
+    /// The approximate memory use of the items.
+    pub size_bytes: usize,
+}
+
+impl ResponsePage {
+    fn new(items: Vec<Answer>, end: Answer) -> ResponsePage {
+        let size_bytes = items.iter().filter_map(item_text).map(|text| text.len() + ITEM_OVERHEAD_BYTES).sum();
+        ResponsePage { items, end, size_bytes }
+    }
+
+    /// Reads one page from a single node. Unlike [`PageReader`], it does not retry.
+    pub fn fetch(connection: &mut Connection, request: &Request, timeout: Duration) -> Result<ResponsePage, NoAnswer> {
+        connection.send([request])?;
+
+        let mut items = Vec::new();
+        loop {
+            let line = connection.receive(timeout)?;
+            let is_item = item_text(&line).is_some();
+            if !is_item {
+                return Ok(ResponsePage::new(items, line));
+            }
+            items.push(line);
+        }
+    }
+
+    /// Formats one line per item: `2@1 "SET 5"` for a log entry (index@term), or `"a" values=3` for a key.
+    pub fn lines(&self) -> Vec<String> {
+        self.items.iter().map(format_item).collect()
+    }
+
+    pub fn print(&self) -> Result<(), Failure> {
+        let output: String = self.items.iter().map(|item| format_item(item) + "\n").collect();
+        print(&output)
+    }
+
+    /// Returns the text of each item.
+    pub fn strings(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.items.iter().filter_map(item_text)
+    }
+
+    /// Prints each item as a quoted string on its own line, such as `"cat"`.
+    pub fn print_strings(&self) -> Result<(), Failure> {
+        let output: String = self.strings().map(|text| quote(text) + "\n").collect();
+        print(&output)
+    }
+
+    fn append(&mut self, next_page: ResponsePage) {
+        self.items.extend(next_page.items);
+        self.end = next_page.end;
+        self.size_bytes += next_page.size_bytes;
+    }
+}
+
+impl From<question::Page> for ResponsePage {
+    fn from(page: question::Page) -> ResponsePage {
+        ResponsePage::new(page.items, page.end)
+    }
+}
+
+fn format_item(item: &Answer) -> String {
+    match item {
+        Answer::Key { key, values: value_count } => format!("{} values={value_count}", quote(key)),
+        _ => item.to_string(),
+    }
+}
+
+/// Reads pages from a cluster. Finds a node that can serve the read, and retries after errors.
 pub struct PageReader {
     connection: ClusterConnection,
     /// If set, reads are served from a node's local copy instead of by the leader.
@@ -42,72 +128,7 @@ pub struct PageReader {
     is_follow_mode: bool,
 }
 
-/// One page of a response.
-pub struct ResponsePage {
-    /// The strings or keys, in order.
-    pub items: Vec<Answer>,
-    /// The last line of the page: an end marker or an error.
-    pub end: Answer,
-    /// The approximate memory use of the items: their text, plus a fixed overhead per item.
-    pub size_bytes: usize,
-}
-
-/// The `max_bytes` value that makes [`PageReader::read_list`] and [`PageReader::read_keys`] read everything. It is
-/// larger than the capacity of the nodes' key/value store.
-pub const UNLIMITED_BYTES: usize = 128 * 1024 * 1024;
-/// The advice for a list that [`PageReader::read_list`] cannot read, because it keeps changing.
-pub const CHANGING_LIST_HELP: &str = "help: pause the clients that write to this key, and try again";
-
-impl From<question::Page> for ResponsePage {
-    fn from(question::Page { items, end }: question::Page) -> ResponsePage {
-        let size_bytes = items.iter().filter_map(item_text).map(|text| text.len() + 16).sum();
-        ResponsePage { items, end, size_bytes }
-    }
-}
-
-impl ResponsePage {
-    pub fn fetch(connection: &mut Connection, request: &Request, timeout: Duration) -> Result<ResponsePage, NoAnswer> {
-        connection.send([request])?;
-        let mut items = Vec::new();
-        loop {
-            match connection.receive(timeout)? {
-                item if item_text(&item).is_some() => items.push(item),
-                end => return Ok(question::Page { items, end }.into()),
-            }
-        }
-    }
-
-    /// Formats one line per item: `2@1 "SET 5"` for a log entry (index@term), or `"a" values=3` for a key.
-    pub fn lines(&self) -> Vec<String> {
-        let line = |item: &Answer| match item {
-            Answer::Key { key, values } => format!("{} values={values}", quote(key)),
-            _ => item.to_string(),
-        };
-        self.items.iter().map(line).collect()
-    }
-
-    pub fn print(&self) -> Result<(), Failure> {
-        print(&self.lines().into_iter().map(|line| line + "\n").collect::<String>())
-    }
-
-    /// Prints each item as a quoted string on its own line, such as `"cat"`.
-    pub fn print_strings(&self) -> Result<(), Failure> {
-        print(&self.strings().map(|text| quote(text) + "\n").collect::<String>())
-    }
-
-    /// Returns the text of each item.
-    pub fn strings(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.items.iter().filter_map(item_text)
-    }
-
-    /// Appends the next page to this one.
-    fn extend(&mut self, next_page: ResponsePage) {
-        self.items.extend(next_page.items);
-        self.end = next_page.end;
-        self.size_bytes += next_page.size_bytes;
-    }
-}
-
+// Creation and settings.
 impl PageReader {
     /// Creates a reader that reads from the leader, unless the arguments contain `--stale` or `--node`.
     pub fn new(options: &Options, arguments: &Arguments) -> Result<PageReader, Failure> {
@@ -120,102 +141,120 @@ impl PageReader {
     }
 
     pub fn with_target(options: &Options, target: Target) -> PageReader {
-        let (is_local, is_http) = (target != Target::Leader, options.audience == Audience::Http);
+        let reads_local_copy = target != Target::Leader;
+
         let mut connection = ClusterConnection::new(options, target);
-        // If an HTTP client requested the local read, do not retry, so that it gets the error immediately.
-        connection.route.retries = !(is_local && is_http);
-        PageReader { connection, reads_local_copy: is_local, reported_node: None, is_follow_mode: false }
+        if reads_local_copy && options.audience == Audience::Http {
+            // An HTTP client gets the error of a local read immediately.
+            connection.route.retries = false;
+        }
+
+        PageReader { connection, reads_local_copy, reported_node: None, is_follow_mode: false }
+    }
+
+    /// Returns which nodes may serve the reads.
+    pub fn target(&self) -> Target {
+        self.connection.route.whom
     }
 
     /// Prepares for `log --follow`: allows each page to come from a different node. `retries_forever` disables the
     /// timeout.
     pub fn enable_follow_mode(&mut self, retries_forever: bool) {
-        (self.is_follow_mode, self.connection.retries_forever) = (true, retries_forever);
+        self.is_follow_mode = true;
+        self.connection.retries_forever = retries_forever;
     }
 
-    /// Switches to the node with the most recent local copy, unless the user has selected a node.
+    /// If any node may serve the reads, switches to the node with the most recent local copy.
     pub fn prefer_newest_copy(&mut self) {
         if self.target() == Target::Anybody {
             self.connection.route.prefer_freshest();
         }
     }
+}
 
-    /// Requests the current status of the connected node.
-    pub fn request_status(&mut self) -> Result<NodeStatus, Failure> {
-        match self.run(&mut IdempotentRequest::new(Request::Status, |answer| matches!(answer, Answer::Status(_))))?.end
-        {
-            Answer::Status(status) => Ok(*status),
-            other => Err(Failure::Failed(format!("expected a status, got {other}"))),
-        }
-    }
-
-    /// Returns the id of the connected node, and whether that node has a working leader. A leader counts itself only if
-    /// it has had contact with a majority within its election timeout.
-    pub fn query_leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
-        let status = self.request_status()?;
-        // Querying the node's election timeout costs a request, so do it only after the default timeout has passed.
-        let long_silence = status.heard.filter(|elapsed| status.leads() && *elapsed > DEFAULT_ELECTION_TIMEOUT);
-        let is_cut_off =
-            long_silence.is_some_and(|silence| silence > query_election_timeout(self.connection.route.connection()));
-        Ok((status.node, status.leader.is_some() && !is_cut_off))
-    }
-
-    pub fn target(&self) -> Target {
-        self.connection.route.whom
-    }
-
-    /// Returns the cached status of the connected node, which may be as old as the connection.
-    pub fn cached_status(&self) -> Option<&NodeStatus> {
-        self.connection.route.status()
-    }
-
+// Reading one page.
+impl PageReader {
     /// Reads one page, retrying until it succeeds or times out.
     pub fn read_page(&mut self, request: &Request) -> Result<ResponsePage, Failure> {
-        let new_request =
-            if self.connection.route.retries { IdempotentRequest::page } else { IdempotentRequest::page_or_not_ready };
-        let page = self.run(&mut new_request(request.clone()))?;
+        let mut exchange = if self.connection.route.retries {
+            IdempotentRequest::page(request.clone())
+        } else {
+            // Without retries, the error "not ready" is returned as the last line of the page.
+            IdempotentRequest::page_or_not_ready(request.clone())
+        };
+
+        let page = self.run(&mut exchange)?;
         Ok(self.convert_and_report_source(page))
     }
 
     /// Runs one request/response exchange, and returns its outcome.
     pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
         self.connection.begin_request();
-        let outcome = self.connection.run(exchange).map_err(|failure| self.add_stale_hint(failure))?;
+        let result = self.connection.run(exchange);
+        let outcome = result.map_err(|failure| self.add_stale_hint(failure))?;
         self.connection.restart_timeout();
-        // If any node was allowed, pin further requests to the node that has just replied. Otherwise the next page
-        // could come from an older copy.
-        if let (Target::Anybody, Some(status), false) = (self.target(), self.cached_status(), self.is_follow_mode) {
-            self.connection.route.whom = Target::One(status.node);
+
+        if self.target() == Target::Anybody && !self.is_follow_mode {
+            self.stay_with_connected_node();
         }
         Ok(outcome)
     }
 
-    /// Converts a raw page to a [`ResponsePage`]. For a local read, also prints the source node and its lag to standard
-    /// error. They are printed again only when a different node returns items.
-    pub fn convert_and_report_source(&mut self, page: question::Page) -> ResponsePage {
-        let should_report = self.reads_local_copy && self.connection.options.audience == Audience::Terminal;
-        if let Some(status) = self.connection.route.status().filter(|_| should_report)
-            && self.reported_node.is_none_or(|node| node != status.node && !page.items.is_empty())
-        {
-            let freshness = page_freshness(&page.end, status);
-            print_stderr(format_args!(
-                "-- {}\n{}",
-                describe_copy(status, freshness),
-                describe_lag(status, freshness.applied)
-            ));
-            self.reported_node = Some(status.node);
+    /// Suggests `--stale` to a terminal user whose read from the leader has failed.
+    fn add_stale_hint(&self, failure: Failure) -> Failure {
+        let can_suggest_stale = !self.reads_local_copy && self.connection.options.audience == Audience::Terminal;
+        match failure {
+            Failure::Failed(message) if can_suggest_stale => {
+                Failure::Failed(format!("{message}. With --stale, one node that is ready is enough"))
+            }
+            other => other,
         }
-        page.into()
     }
 
+    /// Sends all further requests to the connected node. Otherwise the next page could come from an older copy.
+    fn stay_with_connected_node(&mut self) {
+        if let Some(status) = self.cached_status() {
+            self.connection.route.whom = Target::One(status.node);
+        }
+    }
+
+    /// Converts the library's page to a [`ResponsePage`]. For a local read, also prints the source node and its lag to
+    /// standard error.
+    pub fn convert_and_report_source(&mut self, page: question::Page) -> ResponsePage {
+        if self.reads_local_copy && self.connection.options.audience == Audience::Terminal {
+            self.report_source_if_new(&page);
+        }
+        ResponsePage::from(page)
+    }
+
+    /// Reports the source of the first page. Reports it again only when a different node returns items.
+    fn report_source_if_new(&mut self, page: &question::Page) {
+        let Some(status) = self.cached_status() else { return };
+        let is_new_source = match self.reported_node {
+            None => true,
+            Some(reported_node) => reported_node != status.node && !page.items.is_empty(),
+        };
+
+        if is_new_source {
+            let description = local_copy::describe(status, &page.end);
+            print_stderr(format_args!("{description}"));
+            self.reported_node = Some(status.node);
+        }
+    }
+}
+
+// Reading all pages.
+impl PageReader {
     /// Reads all pages of a key's list and joins them, stopping early once they exceed `max_bytes`. Starts over if the
     /// list changes between two pages. Returns `None` if the list keeps changing until the timeout.
     pub fn read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<ResponsePage>, Failure> {
         let deadline = Instant::now() + self.connection.options.timeout;
         loop {
-            let list = self.try_read_list(key, max_bytes)?;
-            if list.is_some() || Instant::now() > deadline {
-                return Ok(list);
+            if let Some(list) = self.try_read_list(key, max_bytes)? {
+                return Ok(Some(list));
+            }
+            if Instant::now() > deadline {
+                return Ok(None);
             }
         }
     }
@@ -225,24 +264,35 @@ impl PageReader {
     /// The list under `LOG_KEY` may grow during the read, because it is append-only and its earlier pages stay valid.
     /// Reading stops at the length that the first page reported.
     fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<ResponsePage>, Failure> {
-        let local = self.reads_local_copy;
-        let request_at = |from| Request::Get { key: key.clone(), from, local };
-        let mut list = self.read_page(&request_at(1))?;
-        // `changed` is the id of the last entry that modified the list.
-        let Answer::EndOfValues { mut next, total, changed, .. } = list.end else { return Ok(Some(list)) };
-        while next <= total && list.size_bytes <= max_bytes {
-            let page = self.read_page(&request_at(next))?;
-            match page.end {
-                Answer::EndOfValues { next: new_next, total: new_total, changed: new_changed, .. }
-                    if new_next > next && (new_changed == changed || (&**key == LOG_KEY && new_total >= total)) =>
-                {
-                    next = new_next;
-                }
-                _ => return Ok(None),
+        let is_append_only = key.as_ref() == LOG_KEY;
+
+        let mut list = self.read_list_page(key, FIRST_POSITION)?;
+        let Some(first_end) = ListPageEnd::from_line(&list.end) else {
+            // There is no list to continue, for example because the key does not exist.
+            return Ok(Some(list));
+        };
+
+        let mut position = first_end.next_position;
+        while position <= first_end.list_len && list.size_bytes <= max_bytes {
+            let page = self.read_list_page(key, position)?;
+            let Some(page_end) = ListPageEnd::from_line(&page.end) else { return Ok(None) };
+
+            let is_unchanged = page_end.last_change == first_end.last_change;
+            let has_only_grown = is_append_only && page_end.list_len >= first_end.list_len;
+            let are_earlier_pages_valid = is_unchanged || has_only_grown;
+            let has_advanced = page_end.next_position > position;
+            if !are_earlier_pages_valid || !has_advanced {
+                return Ok(None);
             }
-            list.extend(page);
+
+            position = page_end.next_position;
+            list.append(page);
         }
         Ok(Some(list))
+    }
+
+    fn read_list_page(&mut self, key: &Arc<str>, position: u64) -> Result<ResponsePage, Failure> {
+        self.read_page(&Request::Get { key: key.clone(), from: position, local: self.reads_local_copy })
     }
 
     /// Reads all keys, stopping early once they exceed `max_bytes`. The result is valid even if keys are added between
@@ -250,84 +300,83 @@ impl PageReader {
     pub fn read_keys(&mut self, max_bytes: usize) -> Result<ResponsePage, Failure> {
         let local = self.reads_local_copy;
         let mut keys = self.read_page(&Request::Keys { from: None, local })?;
-        while let Answer::EndOfKeys { next: Some(from), .. } = &keys.end
-            && keys.size_bytes <= max_bytes
-        {
-            let from = from.clone();
-            let page = self.read_page(&Request::Keys { from: Some(from.clone()), local })?;
-            if matches!(&page.end, Answer::EndOfKeys { next: Some(next), .. } if *next <= from) {
+
+        while keys.size_bytes <= max_bytes {
+            let Some(start_key) = start_of_next_keys_page(&keys) else { break };
+            let page = self.read_page(&Request::Keys { from: Some(start_key.clone()), local })?;
+
+            // The keys are sorted, so each page must start at a higher key than the one before.
+            let is_repeating = start_of_next_keys_page(&page).is_some_and(|next_key| next_key <= start_key);
+            if is_repeating {
                 return Err(Failure::Failed("the node repeats a page of keys".to_string()));
             }
-            keys.extend(page);
+            keys.append(page);
         }
         Ok(keys)
     }
+}
 
-    fn add_stale_hint(&self, failure: Failure) -> Failure {
-        match failure {
-            Failure::Failed(message)
-                if !self.reads_local_copy && self.connection.options.audience == Audience::Terminal =>
-            {
-                Failure::Failed(format!("{message}. With --stale, one node that is ready is enough"))
-            }
-            other => other,
+/// The contents of the line that ends a page of a key's list.
+struct ListPageEnd {
+    /// The position at which the next page starts.
+    next_position: u64,
+    /// The number of values in the whole list.
+    list_len: u64,
+    /// The id of the last log entry that modified the list.
+    last_change: EntryId,
+}
+
+impl ListPageEnd {
+    fn from_line(line: &Answer) -> Option<ListPageEnd> {
+        let Answer::EndOfValues { next, total, changed, .. } = *line else { return None };
+        Some(ListPageEnd { next_position: next, list_len: total, last_change: changed })
+    }
+}
+
+/// Returns the key from which to request the page after `page`, or `None` if there is no further page.
+fn start_of_next_keys_page(page: &ResponsePage) -> Option<&Arc<str>> {
+    match &page.end {
+        Answer::EndOfKeys { next, .. } => next.as_ref(),
+        _ => None,
+    }
+}
+
+// The status of the connected node.
+impl PageReader {
+    /// Returns the cached status of the connected node, which may be as old as the connection.
+    pub fn cached_status(&self) -> Option<&NodeStatus> {
+        self.connection.route.status()
+    }
+
+    /// Requests the current status of the connected node.
+    pub fn request_status(&mut self) -> Result<NodeStatus, Failure> {
+        let is_status = |answer: &Answer| matches!(answer, Answer::Status(_));
+        let mut request = IdempotentRequest::new(Request::Status, is_status);
+
+        let last_line = self.run(&mut request)?.end;
+        match last_line {
+            Answer::Status(status) => Ok(*status),
+            other => Err(Failure::Failed(format!("expected a status, got {other}"))),
         }
     }
-}
 
-/// Returns how up to date a page is. `end` is the page's last line. Any information that `end` does not include is
-/// taken from `status`.
-fn page_freshness(end: &Answer, status: &NodeStatus) -> Freshness {
-    match end {
-        Answer::EndOfValues { seen, .. } | Answer::EndOfKeys { seen, .. } | Answer::NoKey { seen, .. } => *seen,
-        Answer::End { commit, .. } => Freshness { applied: *commit, heard: status.heard },
-        _ => Freshness { applied: status.applied, heard: status.heard },
+    /// Returns the id of the connected node, and whether that node has a working leader.
+    pub fn query_leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
+        let status = self.request_status()?;
+        let has_working_leader =
+            if status.leads() { !self.is_leader_cut_off(&status) } else { status.leader.is_some() };
+        Ok((status.node, has_working_leader))
     }
-}
 
-/// Describes a local copy, for example:
-/// `node_2's local copy (follower of node_1, term 3): applied through 17, heard from its leader just now`.
-fn describe_copy(status: &NodeStatus, Freshness { applied, heard: since_contact }: Freshness) -> String {
-    let is_leader = status.role == Role::Leader;
-    let contact = match since_contact {
-        Some(elapsed) => {
-            let peer = match status.leader {
-                _ if is_leader => "a majority",
-                Some(_) => "its leader",
-                None => "a leader",
-            };
-            match elapsed.as_millis() {
-                0..50 => format!("heard from {peer} just now"),
-                _ => format!("heard from {peer} {:.1} s ago", elapsed.as_secs_f64()),
-            }
+    /// Returns true if the connected leader last heard from a majority more than an election timeout ago.
+    fn is_leader_cut_off(&mut self, leader_status: &NodeStatus) -> bool {
+        let Some(silence) = leader_status.heard else { return false };
+        // Querying the node's election timeout costs a request, so do it only after the default timeout has passed.
+        if silence <= DEFAULT_ELECTION_TIMEOUT {
+            return false;
         }
-        None if is_leader => "has not heard from a majority yet".to_string(),
-        None => "has not heard from a leader since it started".to_string(),
-    };
-    let role = match status.leader {
-        Some(leader) if !is_leader => format!("{} of {leader}", status.role),
-        _ => status.role.to_string(),
-    };
-    format!("{}'s local copy ({role}, term {}): applied through {applied}, {contact}", status.node, status.term)
-}
 
-/// Describes the entries that a local read omits because they come after index `applied`. One line counts those known
-/// to be committed, and a second line counts the rest. A line is left out if its count is zero.
-fn describe_lag(status: &NodeStatus, applied: Index) -> String {
-    let (commit_index, last_index) = (status.leader_commit.max(applied), status.last.index);
-    let entries = |count| format!("{count} {}", if count == 1 { "entry" } else { "entries" });
-    let mut lines = String::new();
-    if commit_index > applied {
-        lines += &format!(
-            "-- it is at least {} behind: index {commit_index} is committed\n",
-            entries(commit_index - applied)
-        );
+        let election_timeout = query_election_timeout(self.connection.route.connection());
+        silence > election_timeout
     }
-    if last_index > commit_index {
-        lines += &format!(
-            "-- it omits {} of the node's log that may be committed, through index {last_index}\n",
-            entries(last_index - commit_index)
-        );
-    }
-    lines
 }
