@@ -1,4 +1,5 @@
-//! Reads the interactive commands of `client cluster`, such as `stop 2`, from standard input.
+//! Reads the interactive commands of `client cluster`, such as `stop 2`, from standard input. A separate thread
+//! does the reading, so that the caller can print the nodes' output meanwhile.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, IsTerminal, Read};
@@ -12,7 +13,7 @@ use crate::terminal::output::Failure;
 use crate::terminal::screen::in_background;
 
 pub const HELP: &str = "commands: stop N (kill node N), start N (restart it), help, quit";
-/// The maximum length of a command.
+/// The maximum length of a command. The rest of a longer line is read as the next command.
 const MAX_COMMAND_BYTES: u64 = 1000;
 /// The interval between non-blocking reads of the terminal.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -25,6 +26,7 @@ pub enum ConsoleCommand {
     /// An empty line.
     Empty,
     Quit,
+    /// A line that is not a command. Contains the line in quotes, for the error message.
     Invalid(String),
     /// Standard input was closed.
     Eof,
@@ -33,59 +35,36 @@ pub enum ConsoleCommand {
 /// Spawns a thread that reads commands from standard input, and passes each to `on_command`. The thread exits when
 /// `on_command` returns false or the input ends.
 pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> Result<(), Failure> {
-    start_thread("console", move || {
-        let mut input: Box<dyn BufRead> = match ForegroundTerminal::open() {
-            Some(terminal) => Box::new(BufReader::new(terminal)),
-            None => Box::new(io::stdin().lock()),
-        };
-        loop {
-            let mut line = Vec::new();
-            let at_eof = !matches!(input.by_ref().take(MAX_COMMAND_BYTES).read_until(b'\n', &mut line), Ok(1..));
-            let line = String::from_utf8_lossy(&line);
-            if !on_command(if at_eof { ConsoleCommand::Eof } else { parse_command(&line) }) || at_eof {
-                return;
-            }
-        }
-    })
-    .map(drop)
+    start_thread("console", move || read_commands(on_command))?;
+    Ok(())
 }
 
-/// Reads the terminal only while this program is the foreground job. A read in the background, for example after Ctrl-Z
-/// and `bg`, would suspend the program and its nodes with SIGTTIN.
-///
-/// This works only on Linux. On macOS, the program cannot detect that it is in the background, so it is suspended until
-/// the user runs `fg`.
-struct ForegroundTerminal(File);
+fn read_commands(on_command: impl Fn(ConsoleCommand) -> bool) {
+    let mut input: Box<dyn BufRead> = match ForegroundTerminal::open() {
+        Some(terminal) => Box::new(BufReader::new(terminal)),
+        None => Box::new(io::stdin().lock()),
+    };
 
-impl ForegroundTerminal {
-    /// Returns `None` if standard input is not a terminal.
-    fn open() -> Option<ForegroundTerminal> {
-        let mut options = File::options();
-        // 0o4000 is O_NONBLOCK. A blocking read would keep the program from noticing a move to the background.
-        #[cfg(target_os = "linux")]
-        std::os::unix::fs::OpenOptionsExt::custom_flags(&mut options, 0o4000);
-        let terminal = io::stdin().is_terminal().then(|| options.read(true).open("/dev/tty"));
-        terminal?.ok().map(ForegroundTerminal)
+    while let Some(line) = read_line(&mut input) {
+        let wants_more = on_command(parse_command(&line));
+        if !wants_more {
+            return;
+        }
     }
+    on_command(ConsoleCommand::Eof);
 }
 
-impl Read for ForegroundTerminal {
-    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        loop {
-            if !in_background() {
-                match self.0.read(bytes) {
-                    Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                    result => return result,
-                }
-            }
-            thread::sleep(POLL_INTERVAL);
-        }
+/// Returns `None` at the end of the input, or after a read error.
+fn read_line(input: &mut impl BufRead) -> Option<String> {
+    let mut line = Vec::new();
+    match input.take(MAX_COMMAND_BYTES).read_until(b'\n', &mut line) {
+        Ok(0) | Err(_) => None,
+        Ok(_) => Some(String::from_utf8_lossy(&line).into_owned()),
     }
 }
 
 fn parse_command(line: &str) -> ConsoleCommand {
     let words: Vec<&str> = line.split_whitespace().collect();
-    let parse_node = |word: &str| word.trim_start_matches("node_").parse().map(NodeId).ok();
     let command = match words[..] {
         [] => Some(ConsoleCommand::Empty),
         ["help" | "?"] => Some(ConsoleCommand::Help),
@@ -95,6 +74,59 @@ fn parse_command(line: &str) -> ConsoleCommand {
         _ => None,
     };
     command.unwrap_or_else(|| ConsoleCommand::Invalid(format!("{:?}", line.trim_end())))
+}
+
+/// Parses `2` or `node_2`.
+fn parse_node(word: &str) -> Option<NodeId> {
+    let number = word.trim_start_matches("node_").parse().ok()?;
+    Some(NodeId(number))
+}
+
+/// Reads the terminal only while this program is the foreground job. A read in the background, for example after Ctrl-Z
+/// and `bg`, would suspend the program and its nodes with SIGTTIN.
+///
+/// This works only on Linux. On macOS, the program cannot detect that it is in the background, so it is suspended until
+/// the user runs `fg`.
+struct ForegroundTerminal {
+    device: File,
+}
+
+impl ForegroundTerminal {
+    /// Returns `None` if standard input is not a terminal, or if the terminal cannot be opened.
+    fn open() -> Option<ForegroundTerminal> {
+        if !io::stdin().is_terminal() {
+            return None;
+        }
+
+        let mut options = File::options();
+        options.read(true);
+        // A blocking read would keep the program from noticing a move to the background.
+        #[cfg(target_os = "linux")]
+        {
+            use std::os::unix::fs::OpenOptionsExt;
+            const O_NONBLOCK: i32 = 0o4000;
+            options.custom_flags(O_NONBLOCK);
+        }
+
+        let device = options.open("/dev/tty").ok()?;
+        Some(ForegroundTerminal { device })
+    }
+}
+
+impl Read for ForegroundTerminal {
+    /// Waits until the program is in the foreground and the terminal has input.
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        loop {
+            if !in_background() {
+                match self.device.read(bytes) {
+                    // Nothing has been typed yet.
+                    Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                    result => return result,
+                }
+            }
+            thread::sleep(POLL_INTERVAL);
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
 //! Parses node lists and network partitions from the command line, and injects faults into nodes.
+//!
+//! A *fault* is a failure that a node simulates on request. For example, `client partition 1,2 3` splits the cluster
+//! into two *groups* of nodes, by telling each node to drop all messages to and from the other group.
 
 use std::collections::BTreeSet;
-use std::thread::JoinHandle;
 
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::types::NodeId;
@@ -21,27 +23,47 @@ pub fn parse_node(options: &Options, command: &str, word: &str) -> Result<NodeId
 
 /// Formats a list such as `node_1, node_2`.
 pub fn join_nodes(nodes: &[NodeId]) -> String {
-    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
+    names.join(", ")
 }
 
 /// Parses each word as a comma-separated group of nodes, such as `1,2`. Fails if any node appears twice.
 pub fn parse_groups(options: &Options, command: &str, words: &[String]) -> Result<Vec<Vec<NodeId>>, Failure> {
-    let parse_group = |word: &String| word.split(',').map(|name| parse_node(options, command, name)).collect();
-    let groups: Vec<Vec<NodeId>> = words.iter().map(parse_group).collect::<Result<_, _>>()?;
-    let mut seen = BTreeSet::new();
-    match groups.iter().flatten().find(|node| !seen.insert(**node)) {
-        Some(node) => Err(Failure::Usage(format!("{command}: {node} is given twice"))),
-        None => Ok(groups),
+    let mut groups = Vec::new();
+    for word in words {
+        let mut group = Vec::new();
+        for name in word.split(',') {
+            group.push(parse_node(options, command, name)?);
+        }
+        groups.push(group);
     }
+
+    let mut seen = BTreeSet::new();
+    for node in groups.iter().flatten() {
+        let is_new = seen.insert(*node);
+        if !is_new {
+            return Err(Failure::Usage(format!("{command}: {node} is given twice")));
+        }
+    }
+
+    Ok(groups)
 }
 
 /// Parses the groups of a partition. All nodes that are not listed form one additional group.
 pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<NodeId>>, Failure> {
     let mut groups = parse_groups(options, "partition", words)?;
-    let is_listed = |node: &NodeId| groups.iter().any(|group| group.contains(node));
-    let unlisted: Vec<NodeId> =
-        options.cluster.members().map(|(node, _)| node).filter(|node| !is_listed(node)).collect();
-    groups.extend(Some(unlisted).filter(|unlisted| !unlisted.is_empty()));
+
+    let mut unlisted = Vec::new();
+    for (node, _) in options.cluster.members() {
+        let is_listed = groups.iter().any(|group| group.contains(&node));
+        if !is_listed {
+            unlisted.push(node);
+        }
+    }
+    if !unlisted.is_empty() {
+        groups.push(unlisted);
+    }
+
     if words.is_empty() || groups.len() < 2 {
         let message = "partition expects at least two groups, like 1,2 3,4,5; all other nodes form one more group";
         return Err(Failure::Usage(message.to_string()));
@@ -54,11 +76,16 @@ pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<No
 pub fn partition_faults(groups: &[Vec<NodeId>]) -> Vec<(NodeId, Vec<Fault>)> {
     let mut faults_by_node = Vec::new();
     for group in groups {
-        let mut peers: Vec<NodeId> = groups.iter().filter(|other| *other != group).flatten().copied().collect();
-        peers.sort();
-        let faults = [Fault::Heal, Fault::Cut { way: CutDirection::Both, peers }];
-        faults_by_node.extend(group.iter().map(|node| (*node, faults.to_vec())));
+        let other_groups = groups.iter().filter(|other_group| *other_group != group);
+        let mut outsiders: Vec<NodeId> = other_groups.flatten().copied().collect();
+        outsiders.sort();
+
+        let faults = [Fault::Heal, Fault::Cut { way: CutDirection::Both, peers: outsiders }];
+        for node in group {
+            faults_by_node.push((*node, faults.to_vec()));
+        }
     }
+
     faults_by_node.sort_by_key(|(node, _)| *node);
     faults_by_node
 }
@@ -67,34 +94,48 @@ pub fn partition_faults(groups: &[Vec<NodeId>]) -> Vec<(NodeId, Vec<Fault>)> {
 pub type FaultResults = Vec<(NodeId, Result<(), NoAnswer>)>;
 
 /// Sends faults to several nodes in parallel. Each node receives its faults in the given order.
-pub fn send_faults(options: &Options, faults: &[(NodeId, Vec<Fault>)]) -> FaultResults {
-    let threads = faults.iter().cloned().map(|(node, faults)| {
+pub fn send_faults(options: &Options, faults_by_node: &[(NodeId, Vec<Fault>)]) -> FaultResults {
+    let mut threads = Vec::new();
+    for (node, faults) in faults_by_node.iter().cloned() {
         let options = options.clone();
-        (node, start_thread("fault", move || send_to_node(&options, node, faults)))
-    });
-    let panic_error = |_| Err("bug: the request thread panicked".into());
-    let join = |thread: Result<JoinHandle<_>, Failure>| {
-        thread.map_err(|error| NoAnswer::from(error.message()))?.join().unwrap_or_else(panic_error)
-    };
-    threads.collect::<Vec<_>>().into_iter().map(|(node, thread)| (node, join(thread))).collect()
+        let spawn_result = start_thread("fault", move || send_to_node(&options, node, faults));
+        threads.push((node, spawn_result));
+    }
+
+    let mut results = Vec::new();
+    for (node, spawn_result) in threads {
+        let result = match spawn_result {
+            Ok(thread) => thread.join().unwrap_or_else(|_| Err(NoAnswer::from("bug: the request thread panicked"))),
+            Err(failure) => Err(NoAnswer::from(failure.message())),
+        };
+        results.push((node, result));
+    }
+    results
 }
 
 /// Sends the faults one at a time, and waits for the node to confirm each.
 fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
+    // `find_node` requests the node's status. Fail if that request has failed, and otherwise reuse its connection.
     let PolledNode { status, connection, .. } = find_node(options, node)?;
-    let mut connection = status.and(connection.ok_or(NoAnswerKind::Closed.into()))?;
-    // Use the full request timeout, because the node replies only after its current disk sync has finished.
-    faults.into_iter().try_for_each(|fault| match connection.request(&Request::Fault(fault), options.timeout)? {
-        Answer::Faulted => Ok(()),
-        Answer::Error { text, .. } => Err(NoAnswer::fault_rejected(&text)),
-        _ => Err("unexpected answer".into()),
-    })
+    status?;
+    let Some(mut connection) = connection else { return Err(NoAnswer::from(NoAnswerKind::Closed)) };
+
+    for fault in faults {
+        // Use the full request timeout, because the node replies only after its current disk sync has finished.
+        let answer = connection.request(&Request::Fault(fault), options.timeout)?;
+        match answer {
+            Answer::Faulted => {}
+            Answer::Error { text, .. } => return Err(NoAnswer::fault_rejected(&text)),
+            _ => return Err(NoAnswer::from("unexpected answer")),
+        }
+    }
+    Ok(())
 }
 
 /// Removes all link and timer faults from all nodes.
 pub fn heal_all_nodes(options: &Options) -> FaultResults {
-    let faults: Vec<_> = options.cluster.members().map(|(node, _)| (node, vec![Fault::Heal])).collect();
-    send_faults(options, &faults)
+    let faults_by_node: Vec<_> = options.cluster.members().map(|(node, _)| (node, vec![Fault::Heal])).collect();
+    send_faults(options, &faults_by_node)
 }
 
 #[cfg(test)]

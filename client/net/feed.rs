@@ -1,19 +1,27 @@
-//! Streams live log output from several nodes, using one thread and one connection per node.
+//! Streams live log output from several nodes into one channel, using one thread and one connection per node.
+//! `client watch` and the web page read the channel.
 //!
-//! A node's *backlog* is its buffer of recent log lines, which it sends at the start of each connection. A *mark* is
-//! the line number and checksum at the end of a log line.
+//! A node first sends its *backlog*, which is its buffer of recent log lines, and then each new line:
+//!
+//! ```text
+//! client: watch past marks
+//! node:   ok watching node_2 past=1                                            (the backlog has one line)
+//! node:   11:35:42.569 node_2 t1  LEADER    COMMIT     7@1 "hello" #45sudh     (the backlog)
+//! node:   11:35:42.666 node_2 t1  LEADER    HEARTBEAT  sent to node_1 #46qhfm  (a new line)
+//! ```
+//!
+//! In the request, `past` asks for the backlog, and `marks` for the line number and checksum that end each line.
 
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
+mod batch;
+mod line;
+
+use std::sync::mpsc::SyncSender;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use raft_lab::event::Event;
-use raft_lab::event::mark::Mark;
-use raft_lab::event::{order, paint};
+use raft_lab::event::order;
 use raft_lab::session::endpoints::next_attempt_timeout;
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
-use raft_lab::text::plain;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
 
@@ -21,18 +29,14 @@ use crate::net::connection::Connection;
 use crate::net::thread::start_thread;
 use crate::terminal::options::DEFAULT_TIMEOUT;
 use crate::terminal::output::Failure;
+pub use batch::{MAX_BATCH_LEN, receive_batch};
+pub use line::WatchedLine;
 
 /// The delay before reconnecting to an unreachable node.
 pub const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 /// The client reconnects after this period without data from a node. A network failure does not close the connection,
 /// so silence is the only sign of it.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A batch ends after this period without a new item. Related lines from different nodes arrive a few milliseconds
-/// apart. Waiting keeps them in one batch, so that the caller can sort them.
-const BATCH_QUIET_PERIOD: Duration = Duration::from_millis(30);
-/// A batch also ends once it reaches this length, or after [`MAX_BATCH_TIME`].
-pub const MAX_BATCH_LEN: usize = 10_000;
-const MAX_BATCH_TIME: Duration = Duration::from_millis(300);
 
 /// A log line or a change of a node's connection state. `L` is the line type: use `String` for unparsed lines.
 pub enum FeedItem<L = WatchedLine> {
@@ -61,30 +65,32 @@ pub fn watch_nodes<'a, L: From<String> + Send + 'static>(
     sender: &SyncSender<FeedItem<L>>,
 ) -> Result<(), Failure> {
     for (node, address) in nodes {
-        let (address, sender) = (address.to_string(), sender.clone());
+        let address = address.to_string();
+        let sender = sender.clone();
         start_thread("watch", move || watch_node(node, &address, backlog_as_lines, &sender))?;
     }
     Ok(())
 }
 
 /// Like [`watch_nodes`], but for one node and in the current thread.
-pub fn watch_node(
+pub fn watch_node<L: From<String>>(
     node: NodeId,
     address: &str,
     backlog_as_lines: bool,
-    sender: &SyncSender<FeedItem<impl From<String>>>,
+    sender: &SyncSender<FeedItem<L>>,
 ) {
     Watcher::new(node, address, backlog_as_lines, IDLE_TIMEOUT).watch(sender);
 }
 
+/// Streams the log output of one node, and reconnects whenever the connection is lost.
 struct Watcher {
-    /// The accepted node id. It starts as the id in the user's address list, and changes only if two connections in a
-    /// row report the same new id.
+    /// The node id that the items carry. It starts as the id in the user's address list. See
+    /// [`Watcher::update_node_id`] for when it changes.
     node: NodeId,
-    /// The node id in the most recent reply from this address.
-    last_reported_id: NodeId,
+    /// An id other than `node` that the previous connection has reported.
+    unconfirmed_id: Option<NodeId>,
     address: String,
-    /// Whether to send the backlog as [`FeedItem::Line`] items instead of one [`FeedItem::Backlog`].
+    /// Whether to send the next backlog as [`FeedItem::Line`] items instead of one [`FeedItem::Backlog`].
     backlog_as_lines: bool,
     /// The most recent line from the node. After a reconnect, only the backlog lines that follow it are new.
     last_line: String,
@@ -92,8 +98,14 @@ struct Watcher {
     idle_timeout: Duration,
     /// How long the last connection attempt took. The next attempt's timeout is based on it.
     last_connect_duration: Duration,
-    /// Whether the last state sent to the receiver was [`FeedItem::Connected`]. `None` if no state has been sent.
-    last_sent_connected: Option<bool>,
+    /// The state that the receiver was last told about, if any. Only changes are sent.
+    announced_state: Option<ConnectionState>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ConnectionState {
+    Connected,
+    Disconnected,
 }
 
 /// The reason why streaming from a node has stopped.
@@ -110,218 +122,187 @@ impl From<NoAnswer> for StopReason {
 
 impl Watcher {
     fn new(node: NodeId, address: &str, backlog_as_lines: bool, idle_timeout: Duration) -> Watcher {
-        let (address, last_line_at, last_connect_duration) = (address.to_string(), Instant::now(), Duration::ZERO);
         Watcher {
             node,
-            last_reported_id: node,
-            address,
+            unconfirmed_id: None,
+            address: address.to_string(),
             backlog_as_lines,
             last_line: String::new(),
-            last_line_at,
+            last_line_at: Instant::now(),
             idle_timeout,
-            last_connect_duration,
-            last_sent_connected: None,
+            last_connect_duration: Duration::ZERO,
+            announced_state: None,
         }
     }
 
-    fn watch(&mut self, sender: &SyncSender<FeedItem<impl From<String>>>) {
+    /// Runs until a send fails because the receiver was dropped.
+    fn watch<L: From<String>>(&mut self, sender: &SyncSender<FeedItem<L>>) {
         loop {
-            match self.stream_lines(sender) {
-                // The connection was idle, or the node id has changed. Reconnect immediately.
-                Ok(()) => {}
-                Err(StopReason::Disconnected(error)) => {
-                    if self.last_sent_connected.replace(false) != Some(false)
-                        && sender.send(FeedItem::Disconnected(self.node, error, SystemTime::now())).is_err()
-                    {
-                        return;
-                    }
-                    thread::sleep(RECONNECT_DELAY);
-                }
+            let error = match self.stream_lines(sender) {
+                // Nothing has failed, so reconnect without a delay.
+                Ok(()) => continue,
+                Err(StopReason::Disconnected(error)) => error,
                 Err(StopReason::ReceiverDropped) => return,
+            };
+
+            if self.announced_state != Some(ConnectionState::Disconnected) {
+                self.announced_state = Some(ConnectionState::Disconnected);
+                let sent = sender.send(FeedItem::Disconnected(self.node, error, SystemTime::now()));
+                if sent.is_err() {
+                    return;
+                }
+            }
+            thread::sleep(RECONNECT_DELAY);
+        }
+    }
+
+    /// Connects to the node, and forwards its lines. Returns `Ok` if the caller should reconnect immediately: the
+    /// connection was idle for too long, or has reported an unexpected node id.
+    fn stream_lines<L: From<String>>(&mut self, sender: &SyncSender<FeedItem<L>>) -> Result<(), StopReason> {
+        let timeout = next_attempt_timeout(self.last_connect_duration).min(DEFAULT_TIMEOUT);
+        let started_at = Instant::now();
+        let subscription = self.subscribe(timeout);
+        self.last_connect_duration = started_at.elapsed();
+
+        let (mut connection, answer) = subscription?;
+        let Answer::Watching { node: reported_id, past: backlog_len } = answer else {
+            return Err(StopReason::Disconnected(NoAnswer::from(answer.to_string())));
+        };
+        self.update_node_id(reported_id);
+        if self.node != reported_id {
+            return Ok(());
+        }
+
+        let backlog = self.receive_backlog(&mut connection, backlog_len)?;
+        self.forward_backlog(backlog, sender)?;
+
+        if self.announced_state != Some(ConnectionState::Connected) {
+            self.announced_state = Some(ConnectionState::Connected);
+            send_item(sender, FeedItem::Connected(self.node))?;
+        }
+        self.forward_lines_until_idle(&mut connection, sender)
+    }
+
+    /// Connects, and requests the log stream. Returns the connection and the node's answer.
+    ///
+    /// An older node rejects unknown options and closes the connection, so this function retries with fewer options.
+    /// Nodes of raft-lab's second release support only `past`, and those of its first release support neither option.
+    fn subscribe(&mut self, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
+        for request in [Request::Watch { past: true, marks: true }, Request::Watch { past: true, marks: false }] {
+            let mut connection = self.connect(timeout)?;
+            let answer = connection.request(&request, timeout)?;
+            let is_rejected = matches!(answer, Answer::Error { code: ErrorCode::BadRequest, .. });
+            if !is_rejected {
+                return Ok((connection, answer));
+            }
+        }
+
+        let mut connection = self.connect(timeout)?;
+        let answer = connection.request(&Request::Watch { past: false, marks: false }, timeout)?;
+        Ok((connection, answer))
+    }
+
+    fn connect(&mut self, timeout: Duration) -> Result<Connection, NoAnswer> {
+        match Connection::open(&self.address, timeout) {
+            Ok(connection) => Ok(connection),
+            Err(error) => {
+                // The node may not have started yet. Its whole backlog will then be new output, so send it line by
+                // line.
+                self.backlog_as_lines = true;
+                self.unconfirmed_id = None;
+                Err(error.append_address(&self.address))
             }
         }
     }
 
-    /// Connects to the node, and forwards its lines until the connection is idle for too long or an error occurs.
-    fn stream_lines(&mut self, sender: &SyncSender<FeedItem<impl From<String>>>) -> Result<(), StopReason> {
-        let started_at = Instant::now();
-        let subscription = self.subscribe(next_attempt_timeout(self.last_connect_duration).min(DEFAULT_TIMEOUT));
-        self.last_connect_duration = started_at.elapsed();
-        let (mut connection, response) = subscription?;
-        let backlog_len = match response {
-            // The reply has an unexpected node id. Docker may have reassigned the address while the client was
-            // connecting, so reconnect. The new id is accepted if the next connection reports it too.
-            Answer::Watching { node, .. } if ![self.node, self.last_reported_id].contains(&node) => {
-                self.last_reported_id = node;
-                return Ok(());
-            }
-            Answer::Watching { node, past } => {
-                (self.node, self.last_reported_id) = (node, node);
-                past
-            }
-            other => return Err(StopReason::Disconnected(other.to_string().into())),
-        };
-        let mut lines = Vec::new();
-        for _ in 0..backlog_len {
-            lines.push(
-                connection
-                    .receive_line(self.idle_timeout.max(connection.request_timeout))?
-                    .ok_or(NoAnswer::from(NoAnswerKind::Silent))?
-                    .to_string(),
-            );
+    /// Adopts a new node id only if two connections in a row report it. A single report may mean that Docker has
+    /// reassigned the address while the client was connecting.
+    fn update_node_id(&mut self, reported_id: NodeId) {
+        if reported_id == self.node || Some(reported_id) == self.unconfirmed_id {
+            self.node = reported_id;
+            self.unconfirmed_id = None;
+        } else {
+            self.unconfirmed_id = Some(reported_id);
         }
+    }
+
+    fn receive_backlog(&self, connection: &mut Connection, line_count: u64) -> Result<Vec<String>, NoAnswer> {
+        let timeout = self.idle_timeout.max(connection.request_timeout);
+        let mut backlog = Vec::new();
+        for _ in 0..line_count {
+            let Some(line) = connection.receive_line(timeout)? else {
+                return Err(NoAnswer::from(NoAnswerKind::Silent));
+            };
+            backlog.push(line.to_string());
+        }
+        Ok(backlog)
+    }
+
+    fn forward_backlog<L: From<String>>(
+        &mut self,
+        backlog: Vec<String>,
+        sender: &SyncSender<FeedItem<L>>,
+    ) -> Result<(), StopReason> {
         if !self.backlog_as_lines {
-            // Remember where the backlog ends, so that a reconnect does not send it again.
-            self.last_line = lines.last().cloned().unwrap_or_default();
+            // Remember where this backlog ends. Of a later backlog, only the lines after that point are sent.
+            self.last_line = backlog.last().cloned().unwrap_or_default();
             self.backlog_as_lines = true;
-            sender.send(FeedItem::Backlog(std::mem::take(&mut lines))).map_err(|_| StopReason::ReceiverDropped)?;
+            return send_item(sender, FeedItem::Backlog(backlog));
         }
+
         // After a reconnect, the backlog may repeat lines that were already sent. Skip them.
-        let already_sent_count = lines.iter().rposition(|line| *line == self.last_line).map_or(0, |index| index + 1);
-        for line in lines.drain(already_sent_count..) {
+        let already_sent_count = match backlog.iter().rposition(|line| *line == self.last_line) {
+            Some(last_sent_index) => last_sent_index + 1,
+            None => 0,
+        };
+        for line in backlog.into_iter().skip(already_sent_count) {
             self.forward_line(line, sender)?;
-        }
-        if self.last_sent_connected.replace(true) != Some(true) {
-            sender.send(FeedItem::Connected(self.node)).map_err(|_| StopReason::ReceiverDropped)?;
-        }
-        // A node without a majority may log nothing for minutes. To avoid frequent reconnects, extend the idle timeout
-        // to the time since the last line.
-        while let Some(line) = connection.receive_line(self.idle_timeout.max(self.last_line_at.elapsed()))? {
-            self.forward_line(line.to_string(), sender)?;
         }
         Ok(())
     }
 
-    /// Connects, and requests the log stream. The option `past` requests the backlog. The option `marks` requests a
-    /// line number and a checksum at the end of each line.
-    ///
-    /// An older node rejects unknown options and closes the connection, so this function retries with fewer options.
-    /// Nodes of raft-lab's first release support neither option, and those of its second release support only `past`.
-    fn subscribe(&mut self, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
-        let (mut past, mut marks) = (true, true);
+    fn forward_lines_until_idle<L: From<String>>(
+        &mut self,
+        connection: &mut Connection,
+        sender: &SyncSender<FeedItem<L>>,
+    ) -> Result<(), StopReason> {
         loop {
-            let mut connection = Connection::open(&self.address, timeout).map_err(|error| {
-                // The node may not have started yet. Its whole backlog will then be new output, so send it line by
-                // line.
-                (self.backlog_as_lines, self.last_reported_id) = (true, self.node);
-                error.append_address(&self.address)
-            })?;
-            match connection.request(&Request::Watch { past, marks }, timeout)? {
-                Answer::Error { code: ErrorCode::BadRequest, .. } if marks => marks = false,
-                Answer::Error { code: ErrorCode::BadRequest, .. } if past => past = false,
-                response => return Ok((connection, response)),
-            }
+            // A node without a majority may log nothing for minutes. To avoid frequent reconnects, extend the idle
+            // timeout to the time since the last line.
+            let timeout = self.idle_timeout.max(self.last_line_at.elapsed());
+            let Some(line) = connection.receive_line(timeout)? else { return Ok(()) };
+            self.forward_line(line.to_string(), sender)?;
         }
     }
 
-    fn forward_line(
+    fn forward_line<L: From<String>>(
         &mut self,
         text: String,
-        sender: &SyncSender<FeedItem<impl From<String>>>,
+        sender: &SyncSender<FeedItem<L>>,
     ) -> Result<(), StopReason> {
-        if text.starts_with("error ")
-            && let Ok(error_reply @ Answer::Error { .. }) = Answer::decode(&text)
-        {
-            return Err(StopReason::Disconnected(error_reply.to_string().into()));
+        // The node may end the stream with an error reply in place of a log line.
+        if text.starts_with("error ") {
+            let answer = Answer::decode(&text);
+            if let Ok(error_reply @ Answer::Error { .. }) = answer {
+                return Err(StopReason::Disconnected(NoAnswer::from(error_reply.to_string())));
+            }
         }
+
         self.last_line.clone_from(&text);
         self.last_line_at = Instant::now();
-        sender.send(FeedItem::Line(self.node, text.into())).map_err(|_| StopReason::ReceiverDropped)
+        send_item(sender, FeedItem::Line(self.node, L::from(text)))
     }
 }
 
-/// Waits up to `timeout` for an item, and then collects items until there is a pause. Returns an empty batch on
-/// timeout, and `None` if all senders were dropped.
-pub fn receive_batch<T>(receiver: &Receiver<T>, timeout: Duration) -> Option<Vec<T>> {
-    let first = match receiver.recv_timeout(timeout) {
-        Ok(first) => first,
-        Err(RecvTimeoutError::Timeout) => return Some(Vec::new()),
-        Err(RecvTimeoutError::Disconnected) => return None,
-    };
-    let (mut batch, started_at) = (vec![first], Instant::now());
-    batch.extend(receiver.try_iter().take(MAX_BATCH_LEN));
-    while batch.len() < MAX_BATCH_LEN && started_at.elapsed() < MAX_BATCH_TIME {
-        let prev_len = batch.len();
-        thread::sleep(BATCH_QUIET_PERIOD);
-        batch.extend(receiver.try_iter().take(MAX_BATCH_LEN));
-        if batch.len() == prev_len {
-            break;
-        }
-    }
-    Some(batch)
-}
-
-/// One line of a node's log output, and the event parsed from it.
-pub struct WatchedLine {
-    text: String,
-    /// `None` if the line cannot be parsed, such as a panic message or a line from a newer version of the node.
-    event: Option<Arc<Event>>,
-}
-
-impl From<String> for WatchedLine {
-    fn from(text: String) -> WatchedLine {
-        WatchedLine::parse(&text)
-    }
-}
-
-impl AsRef<str> for WatchedLine {
-    fn as_ref(&self) -> &str {
-        &self.text
-    }
+fn send_item<L>(sender: &SyncSender<FeedItem<L>>, item: FeedItem<L>) -> Result<(), StopReason> {
+    sender.send(item).map_err(|_| StopReason::ReceiverDropped)
 }
 
 /// Parses the lines of several nodes, and sorts them so that causes precede their effects.
-pub fn parse_and_sort_lines<'a>(lines: impl IntoIterator<Item = &'a str>) -> Vec<WatchedLine> {
-    let mut lines = lines.into_iter().map(WatchedLine::parse).collect();
+pub fn parse_and_sort_lines<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<WatchedLine> {
+    let mut lines = texts.into_iter().map(WatchedLine::parse).collect();
     order::sort(&mut lines, WatchedLine::event);
     lines
-}
-
-impl WatchedLine {
-    /// Creates a line from an already parsed event. `text` may include the mark.
-    pub fn new(text: &str, event: Event) -> WatchedLine {
-        WatchedLine { text: text.to_string(), event: Some(Arc::new(event)) }
-    }
-
-    pub fn parse(text: &str) -> WatchedLine {
-        match Mark::strip(text).parse() {
-            Ok(event) => WatchedLine::new(text, event),
-            Err(_) => WatchedLine { text: plain(text), event: None },
-        }
-    }
-
-    /// Returns the text of the line, including its mark but not its newline.
-    pub fn text(&self) -> &str {
-        &self.text
-    }
-
-    pub fn event(&self) -> Option<&Event> {
-        self.event.as_deref()
-    }
-
-    /// Like [`WatchedLine::event`], but returns the `Arc`, so that the caller can keep the event.
-    pub fn shared_event(&self) -> Option<&Arc<Event>> {
-        self.event.as_ref()
-    }
-
-    pub fn is_heartbeat(&self) -> bool {
-        self.event.as_ref().is_some_and(|event| event.fact.is_heartbeat())
-    }
-
-    pub fn remove_mark(&mut self) {
-        self.text.truncate(Mark::strip(&self.text).len());
-    }
-
-    /// Appends the line and a newline to `output`.
-    pub fn write_to(&self, output: &mut String, colors: bool) {
-        match &self.event {
-            Some(event) if colors => paint::push_line(output, event, &self.text),
-            _ => {
-                output.push_str(&self.text);
-                output.push('\n');
-            }
-        }
-    }
 }
 
 #[cfg(test)]
@@ -415,12 +396,5 @@ mod tests {
         stream.write_all(b"ok watching node_1 past=1\nits first line\n").unwrap();
         assert!(matches!(next_item(), FeedItem::Line(_, line) if line.text() == "its first line"));
         assert!(matches!(next_item(), FeedItem::Connected(_)));
-    }
-
-    #[test]
-    fn unparsed_line_is_escaped() {
-        let mut output = String::new();
-        WatchedLine::parse("\x1b[2Jhello \"x\"").write_to(&mut output, true);
-        assert_eq!(output, "\\u{1b}[2Jhello \"x\"\n");
     }
 }

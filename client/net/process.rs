@@ -1,8 +1,12 @@
 //! Runs nodes as child processes, for `client cluster` and `client scenario`.
+//!
+//! Each child runs this same executable with the subcommand `node`. Two threads per child read its standard output and
+//! standard error, and send each line to a channel as [`FeedItem::Line`]. When both streams have ended,
+//! [`FeedItem::Exited`] follows.
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::SyncSender;
 
 use raft_lab::program::current_exe_command;
@@ -14,6 +18,10 @@ use raft_lab::wire::MAX_LINE_BYTES;
 use crate::net::feed::{FeedItem, WatchedLine};
 use crate::net::thread::{spawn_error, start_thread};
 use crate::terminal::output::Failure;
+
+/// The exit code of a node that simulates a crash on request (the injected fault `crash`).
+const INJECTED_CRASH_EXIT_CODE: i32 = 137;
+const READ_BUFFER_BYTES: usize = 64 * 1024;
 
 /// Returns the command-line arguments for `node`. The node stores its data in a subdirectory of `data_dir`, and exits
 /// when its parent process does.
@@ -32,8 +40,11 @@ pub fn node_arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, extra_se
 
 /// Parses `arguments` with the node's settings parser. `command` is the client's subcommand, for the error message.
 pub fn parse_node_settings(command: &str, arguments: &[String]) -> Result<Settings, Failure> {
-    match settings::read(arguments, |_| None).map_err(Failure::Usage)? {
+    let empty_environment = |_: &str| None;
+    let action = settings::read(arguments, empty_environment).map_err(Failure::Usage)?;
+    match action {
         CliAction::Run(settings) => Ok(*settings),
+        // The arguments contain `--help` or `--version`.
         CliAction::Print(_) => Err(Failure::Usage(format!("{command}: a setting of the nodes has no value"))),
     }
 }
@@ -57,30 +68,29 @@ enum State {
 }
 
 impl Process {
-    /// Starts a node by running this executable again. Its output is sent to `sender` as [`FeedItem::Line`].
+    /// Starts a node, and the threads that send its output to `sender`.
     pub fn start<T: From<FeedItem> + Send + 'static>(
         node: NodeId,
         arguments: Vec<String>,
         sender: SyncSender<T>,
     ) -> Result<Process, Failure> {
-        let mut command = current_exe_command();
-        command.arg("node").args(arguments);
-        // Remove the node's configuration variables from the environment, so that only `arguments` configure the node.
-        // Do not clear the whole environment: Windows cannot open a socket without `SystemRoot`.
-        settings::variables().for_each(|name| _ = command.env_remove(name));
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().map_err(|error| spawn_error(&node.to_string(), &error))?;
-        let (stderr, stdout) = (child.stderr.take(), child.stdout.take());
+        let mut child = node_command(arguments).spawn().map_err(|error| spawn_error(&node.to_string(), &error))?;
+        let pid = child.id();
+        let stderr = child.stderr.take();
+        let stdout = child.stdout.take();
+
         // Construct `process` now, so that its `Drop` kills the child if a later step fails.
         let process = Process { node, child, state: State::Running };
-        let (pid, stderr_sender) = (process.pid(), sender.clone());
+
+        let stderr_sender = sender.clone();
         let stderr_thread = start_thread("errors", move || forward_lines(node, stderr, &stderr_sender))?;
         start_thread("output", move || {
             forward_lines(node, stdout, &sender);
             // Forward all of standard error before reporting the exit.
             let _ = stderr_thread.join();
-            let _ = sender.send(FeedItem::Exited(node, pid).into());
+            let _ = sender.send(T::from(FeedItem::Exited(node, pid)));
         })?;
+
         Ok(process)
     }
 
@@ -106,8 +116,10 @@ impl Process {
         if self.is_running() {
             self.state = State::Stopped;
         }
+
         // An error means that the process has already exited.
         let _ = self.child.kill();
+
         // Also close standard input. On Windows, the injected fault `crash --for` restarts the node in a new process,
         // which `child.kill()` does not reach. The new process exits when standard input closes.
         self.close_stdin();
@@ -121,11 +133,14 @@ impl Process {
             Ok(status) => status,
             Err(error) => return format!("has an unknown exit status: {error}"),
         };
-        // Mark the process as failed only if it exited by itself. `was_running` excludes an earlier `kill`, which gives
-        // exit code 1 on Windows. Exit code 137 is excluded because the injected fault `crash` uses it.
-        if was_running && status.code().is_some_and(|code| code != 137) {
+
+        // Mark the process as failed only if it exited by itself. The exit code alone cannot show that: on Windows, an
+        // earlier `kill` gives exit code 1.
+        let has_failure_code = status.code().is_some_and(|code| code != INJECTED_CRASH_EXIT_CODE);
+        if was_running && has_failure_code {
             self.state = State::Failed;
         }
+
         format!("has exited ({status})")
     }
 }
@@ -136,20 +151,42 @@ impl Drop for Process {
     }
 }
 
-/// Sends each line of `stream`, a node's output stream, to `sender`. Returns at the end of the stream.
+/// Returns the command that runs a node, with pipes for all three standard streams.
+fn node_command(arguments: Vec<String>) -> Command {
+    let mut command = current_exe_command();
+    command.arg("node").args(arguments);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+
+    // Remove the node's configuration variables from the environment, so that only `arguments` configure the node.
+    // Do not clear the whole environment: Windows cannot open a socket without `SystemRoot`.
+    for name in settings::variables() {
+        command.env_remove(name);
+    }
+
+    command
+}
+
+/// Sends each line of a node's output stream to `sender`. Returns at the end of the stream, after a read error, or when
+/// the receiver is gone.
 fn forward_lines<T: From<FeedItem>>(node: NodeId, stream: Option<impl Read>, sender: &SyncSender<T>) {
     let Some(stream) = stream else { return };
-    let mut stream = BufReader::with_capacity(64 * 1024, stream);
-    let mut line = Vec::new();
+    let mut reader = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
+    let mut bytes = Vec::new();
+
     loop {
-        line.clear();
-        match stream.by_ref().take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut line) {
+        bytes.clear();
+        let mut limited_reader = reader.by_ref().take(MAX_LINE_BYTES as u64);
+        match limited_reader.read_until(b'\n', &mut bytes) {
             Ok(0) | Err(_) => return,
             Ok(_) => {}
         }
-        line.pop_if(|last| *last == b'\n');
-        let line = WatchedLine::parse(&String::from_utf8_lossy(&line));
-        if sender.send(FeedItem::Line(node, line).into()).is_err() {
+        if bytes.ends_with(b"\n") {
+            bytes.pop();
+        }
+
+        let line = WatchedLine::parse(&String::from_utf8_lossy(&bytes));
+        let sent = sender.send(T::from(FeedItem::Line(node, line)));
+        if sent.is_err() {
             return;
         }
     }

@@ -1,5 +1,8 @@
-//! Reads the nodes' saved log output from files or standard input. A log line may end with a *mark*, which consists of
-//! its line number and a checksum.
+//! Reads the nodes' saved log output from files or standard input, for commands such as `client verify run.log`. The
+//! library's [`LogReader`] does the parsing. This file opens the input, and formats the messages about it.
+//!
+//! A log line may end with a *mark*, such as `#45sudh`, which consists of its line number and a checksum. A *run* is
+//! the output of one cluster. A file may contain several runs.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,7 +14,9 @@ use raft_lab::verify::logs::{LogReader, Logs, MAX_LINES, Unreadable};
 use crate::terminal::container;
 use crate::terminal::output::Failure;
 
+/// The command that checks the log output of a running cluster.
 const CHECK_COMMAND: &str = "docker compose logs | docker exec -i lab client verify -";
+/// The command that saves the log output of a running cluster to a file.
 const SAVE_COMMAND: &str = "docker compose logs | docker compose run --rm -T client columns --raw - > run.log";
 /// The start of the command that runs the client on files in the current directory.
 const MOUNT_COMMAND: &str = r#"docker run --rm -l com.docker.compose.project -v "${PWD}:/w" -w /w raft-lab client"#;
@@ -21,75 +26,90 @@ pub const ENCODING_HELP: &str = "help: Windows PowerShell 5 garbles non-ASCII te
 
 /// Reads and parses the named files. The name `-` means standard input.
 pub fn read_saved_logs(names: &[String]) -> Result<Logs, Failure> {
-    Ok(read_files(LogReader::new(), names)?.finish())
+    let reader = read_files(LogReader::new(), names)?;
+    Ok(reader.finish())
 }
 
 /// Passes the named files to `reader`, and returns it.
 pub fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, Failure> {
     for (index, name) in names.iter().enumerate() {
-        if names[..index].contains(name) {
+        let earlier_names = &names[..index];
+        if earlier_names.contains(name) {
             return Err(Failure::Usage(format!("{name} is given twice")));
         }
-        let result = if name == "-" {
-            reader.read("(stdin)", io::stdin().lock())
+
+        if name == "-" {
+            reader.read("(stdin)", io::stdin().lock()).map_err(to_failure)?;
         } else {
-            let read_error = |error| {
-                let hint = format!("To mount the current directory: {MOUNT_COMMAND} …");
-                Failure::Usage(format!(
-                    "cannot read {name}: {}",
-                    container::explain_file_error_with_hint(&error, &hint)
-                ))
-            };
-            if Path::new(name).is_dir() {
-                return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
-            }
-            reader.read(name, BufReader::new(File::open(name).map_err(read_error)?))
-        };
-        result.map_err(to_failure)?;
+            let file = open_file(name)?;
+            reader.read(name, BufReader::new(file)).map_err(to_failure)?;
+        }
     }
     Ok(reader)
 }
 
+fn open_file(name: &str) -> Result<File, Failure> {
+    if Path::new(name).is_dir() {
+        return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
+    }
+
+    match File::open(name) {
+        Ok(file) => Ok(file),
+        Err(error) => {
+            let hint = format!("To mount the current directory: {MOUNT_COMMAND} …");
+            let explanation = container::explain_file_error_with_hint(&error, &hint);
+            Err(Failure::Usage(format!("cannot read {name}: {explanation}")))
+        }
+    }
+}
+
 fn to_failure(error: Unreadable) -> Failure {
-    Failure::Usage(match error {
+    let message = match error {
         Unreadable::Io(name, error) => format!("cannot read {name}: {error}"),
         Unreadable::NoLog(name, file_type) => format!("{name} is {file_type}"),
         Unreadable::TooLong => format!("too many lines: the limit is {MAX_LINES}"),
-    })
+    };
+    Failure::Usage(message)
 }
 
 /// Formats the error for input that has no valid log lines, and suggests a fix.
 pub fn no_lines_error(logs: &Logs) -> String {
-    // `run_on` locates text whose newlines were lost, and `holes` locates missing or damaged lines.
-    let problem = match (logs.run_on, logs.holes.first()) {
-        (Some(place), _) => {
-            format!("{} has no newlines, and no marks that show where the lines end", logs.format_place(place))
-        }
-        (None, Some(hole)) => {
-            format!("no line has the format of a log line; the first is at {}", logs.format_place(hole.place()))
-        }
-        (None, None) => {
-            return format!(
-                "{} contains no log lines. Save the log output with `{SAVE_COMMAND}`, or check it with \
-                 `{CHECK_COMMAND}`. Do this before you run `docker compose down` or restart with new settings: both \
-                 discard the output",
-                logs.files.join(", ")
-            );
-        }
-    };
-    format!("{problem}; save the log output with `{SAVE_COMMAND}`")
+    let Logs { run_on: lost_newlines_at, holes: damaged_lines, files, .. } = logs;
+    let advice = format!("save the log output with `{SAVE_COMMAND}`");
+
+    if let Some(place) = lost_newlines_at {
+        let location = logs.format_place(*place);
+        return format!("{location} has no newlines, and no marks that show where the lines end; {advice}");
+    }
+
+    if let Some(damaged_line) = damaged_lines.first() {
+        let location = logs.format_place(damaged_line.place());
+        return format!("no line has the format of a log line; the first is at {location}; {advice}");
+    }
+
+    let file_names = files.join(", ");
+    format!(
+        "{file_names} contains no log lines. Save the log output with `{SAVE_COMMAND}`, or check it with \
+         `{CHECK_COMMAND}`. Do this before you run `docker compose down` or restart with new settings: both \
+         discard the output"
+    )
 }
 
-/// Summarises logs that contain several runs of the cluster, for example as `2 runs; the second starts at
-/// run.log:153`. Returns `None` if there is only one run.
+/// Summarises logs that contain several runs, for example as `2 runs; the second starts at run.log:153`. Returns `None`
+/// if there are fewer than two runs.
 pub fn describe_multiple_runs(logs: &Logs) -> Option<String> {
-    let mut run_starts = BTreeMap::new();
+    // A line's `place` is its position in the input files. `logs.lines` is not sorted by it.
+    let mut start_by_run = BTreeMap::new();
     for line in &logs.lines {
-        let start = run_starts.entry(line.run).or_insert(line.place);
+        let start = start_by_run.entry(line.run).or_insert(line.place);
         *start = line.place.min(*start);
     }
-    let mut places: Vec<_> = run_starts.into_values().collect();
-    places.sort();
-    let second_start = logs.format_place(*places.get(1)?);
-    Some(format!("{} runs; the second starts at {second_start}", places.len()))
+
+    let mut starts: Vec<_> = start_by_run.into_values().collect();
+    starts.sort();
+
+    let [_, second_start, ..] = starts[..] else { return None };
+    let run_count = starts.len();
+    let location = logs.format_place(second_start);
+    Some(format!("{run_count} runs; the second starts at {location}"))
 }

@@ -1,7 +1,7 @@
 //! A TCP stream whose reads and writes have a timeout, and which remains usable after a timeout.
 //!
-//! On Windows, a blocking socket is unusable after a timeout (`socket::is_timeout_fatal`). There, the stream polls a
-//! non-blocking socket instead.
+//! Normally the socket is blocking, and applies the timeouts itself. On Windows, a blocking socket is unusable after a
+//! timeout, so the stream polls a non-blocking socket instead. [`socket::is_timeout_fatal`] is true in that case.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -10,53 +10,69 @@ use std::time::{Duration, Instant};
 
 use raft_lab::wire::socket;
 
+/// The longest sleep between two attempts on a non-blocking socket.
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub struct Stream {
-    socket: TcpStream,
+    tcp: TcpStream,
+    /// Whether `tcp` is non-blocking, so that the stream must apply the timeouts itself.
+    needs_polling: bool,
     read_timeout: Duration,
     write_timeout: Duration,
 }
 
 impl Stream {
-    pub fn new(socket: TcpStream, timeout: Duration) -> Stream {
+    pub fn new(tcp: TcpStream, timeout: Duration) -> Stream {
+        let needs_polling = socket::is_timeout_fatal();
         // `set_nonblocking` fails only for an invalid file descriptor.
-        let _ = socket.set_nonblocking(socket::is_timeout_fatal());
-        socket::set_nodelay(&socket);
-        socket::set_read_timeout(&socket, Some(timeout));
-        socket::set_write_timeout(&socket, timeout);
-        Stream { socket, read_timeout: timeout, write_timeout: timeout }
+        let _ = tcp.set_nonblocking(needs_polling);
+
+        socket::set_nodelay(&tcp);
+        socket::set_read_timeout(&tcp, Some(timeout));
+        socket::set_write_timeout(&tcp, timeout);
+        Stream { tcp, needs_polling, read_timeout: timeout, write_timeout: timeout }
     }
 
     pub fn set_read_timeout(&mut self, timeout: Duration) {
-        if std::mem::replace(&mut self.read_timeout, timeout) != timeout {
-            socket::set_read_timeout(&self.socket, Some(timeout));
+        if self.read_timeout != timeout {
+            self.read_timeout = timeout;
+            socket::set_read_timeout(&self.tcp, Some(timeout));
         }
     }
 
     pub fn set_write_timeout(&mut self, timeout: Duration) {
-        if std::mem::replace(&mut self.write_timeout, timeout) != timeout {
-            socket::set_write_timeout(&self.socket, timeout);
+        if self.write_timeout != timeout {
+            self.write_timeout = timeout;
+            socket::set_write_timeout(&self.tcp, timeout);
         }
     }
 
     /// Returns whether the connection is open and has nothing to read.
     pub fn is_idle(&self) -> bool {
-        let peeked = self.socket.set_nonblocking(true).and_then(|()| self.socket.peek(&mut [0]));
-        let would_block = matches!(peeked, Err(error) if error.kind() == io::ErrorKind::WouldBlock);
-        self.socket.set_nonblocking(socket::is_timeout_fatal()).is_ok() && would_block
+        let peeked = self.peek_without_blocking();
+        let mode_restored = self.tcp.set_nonblocking(self.needs_polling);
+
+        // On a closed connection, the peek would have returned zero bytes or another error.
+        would_block(&peeked) && mode_restored.is_ok()
+    }
+
+    /// Peeks at the next byte. Leaves the socket non-blocking.
+    fn peek_without_blocking(&self) -> io::Result<usize> {
+        self.tcp.set_nonblocking(true)?;
+        let mut next_byte = [0];
+        self.tcp.peek(&mut next_byte)
     }
 }
 
 impl Read for Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        poll(self.read_timeout, || self.socket.read(buffer))
+        if self.needs_polling { poll(self.read_timeout, || self.tcp.read(buffer)) } else { self.tcp.read(buffer) }
     }
 }
 
 impl Write for Stream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        poll(self.write_timeout, || self.socket.write(bytes))
+        if self.needs_polling { poll(self.write_timeout, || self.tcp.write(bytes)) } else { self.tcp.write(bytes) }
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -64,21 +80,22 @@ impl Write for Stream {
     }
 }
 
-/// Retries `operation` while it returns `WouldBlock`, until `timeout` has passed. The sleep interval starts short, to
-/// detect a fast reply quickly, and grows with the elapsed time. A blocking socket applies the timeout itself, so
-/// `operation` is then called only once.
+/// Retries `operation` while it returns `WouldBlock`, until `timeout` has passed. Returns the last result.
 fn poll(timeout: Duration, mut operation: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
     let started_at = Instant::now();
     loop {
-        match operation() {
-            Err(error)
-                if error.kind() == io::ErrorKind::WouldBlock
-                    && socket::is_timeout_fatal()
-                    && started_at.elapsed() < timeout =>
-            {
-                thread::sleep(MAX_POLL_INTERVAL.min(started_at.elapsed() / 4));
-            }
-            result => return result,
+        let result = operation();
+        let elapsed = started_at.elapsed();
+        if !would_block(&result) || elapsed >= timeout {
+            return result;
         }
+
+        // The interval starts short, to detect a fast reply quickly, and grows with the elapsed time.
+        let interval = (elapsed / 4).min(MAX_POLL_INTERVAL);
+        thread::sleep(interval);
     }
+}
+
+fn would_block(result: &io::Result<usize>) -> bool {
+    matches!(result, Err(error) if error.kind() == io::ErrorKind::WouldBlock)
 }

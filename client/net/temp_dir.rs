@@ -7,9 +7,9 @@
 
 use std::env;
 use std::fs;
-use std::io::{self, BufRead, BufReader, Read};
-use std::path::{self, PathBuf};
-use std::process::{Child, Stdio};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::path::{self, Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
@@ -22,6 +22,9 @@ use crate::terminal::output::{Failure, print_line};
 
 /// The command-line argument that makes this program run as the cleanup process.
 pub const CLEANUP_ARGUMENT: &str = "keep-temporary-folder";
+/// What this program writes to the cleanup process on a normal shutdown. Nothing writes to the directory any more, so
+/// the cleanup process need not retry the deletion.
+const NORMAL_SHUTDOWN_MESSAGE: &[u8] = b"done";
 /// The delay between attempts to delete the directory. Retries are needed after this program is killed, because the
 /// Raft nodes that it started may keep writing to the directory for a moment.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -35,20 +38,23 @@ pub struct TempDir {
 
 impl TempDir {
     pub fn new() -> Result<TempDir, Failure> {
-        let mut command = current_exe_command();
-        command.arg(CLEANUP_ARGUMENT).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        #[cfg(unix)]
-        std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        // DETACHED_PROCESS: the child has no console, so neither Ctrl-C nor closing the window terminates it.
-        #[cfg(windows)]
-        std::os::windows::process::CommandExt::creation_flags(&mut command, 0x8);
-        let mut cleanup_process = command.spawn().map_err(|error| spawn_error("the cleanup process", &error))?;
+        let mut cleanup_process =
+            cleanup_command().spawn().map_err(|error| spawn_error("the cleanup process", &error))?;
+
+        // The cleanup process prints one line: the path of the directory, or an error message.
         let mut line = String::new();
-        let read_result = cleanup_process.stdout.take().map(|output| BufReader::new(output).read_line(&mut line));
-        let dir = TempDir { path: PathBuf::from(line.trim_end_matches('\n')), cleanup_process };
-        match read_result {
-            Some(Ok(_)) if dir.path.is_dir() => Ok(dir),
-            _ => Err(Failure::Failed(format!("cannot create a temporary directory: {}", line.trim_end()))),
+        let was_line_read = match cleanup_process.stdout.take() {
+            Some(output) => BufReader::new(output).read_line(&mut line).is_ok(),
+            None => false,
+        };
+
+        // Construct `dir` before the check, so that its `Drop` waits for the cleanup process after a failure.
+        let path = PathBuf::from(line.trim_end_matches('\n'));
+        let dir = TempDir { path, cleanup_process };
+        if was_line_read && dir.path.is_dir() {
+            Ok(dir)
+        } else {
+            Err(Failure::Failed(format!("cannot create a temporary directory: {}", line.trim_end())))
         }
     }
 
@@ -60,37 +66,74 @@ impl TempDir {
 
 impl Drop for TempDir {
     fn drop(&mut self) {
-        // Signal a normal shutdown. Nothing writes to the directory any more, so the cleanup process need not retry the
-        // deletion.
-        let _ = self.cleanup_process.stdin.take().map(|mut input| io::Write::write_all(&mut input, b"done"));
+        // Dropping `input` closes the pipe, which starts the deletion.
+        if let Some(mut input) = self.cleanup_process.stdin.take() {
+            let _ = input.write_all(NORMAL_SHUTDOWN_MESSAGE);
+        }
         let _ = self.cleanup_process.wait();
     }
 }
 
+/// Returns the command that starts the cleanup process where Ctrl-C does not reach it.
+fn cleanup_command() -> Command {
+    let mut command = current_exe_command();
+    command.arg(CLEANUP_ARGUMENT);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+
+    #[cfg(unix)]
+    {
+        use std::os::unix::process::CommandExt;
+        const NEW_PROCESS_GROUP: i32 = 0;
+        command.process_group(NEW_PROCESS_GROUP);
+    }
+    #[cfg(windows)]
+    {
+        use std::os::windows::process::CommandExt;
+        // The child has no console, so neither Ctrl-C nor closing the window terminates it.
+        const DETACHED_PROCESS: u32 = 0x8;
+        command.creation_flags(DETACHED_PROCESS);
+    }
+
+    command
+}
+
 /// The entry point of the cleanup process. Prints the path of the new directory, or an error message.
 pub fn run_cleanup_process() -> Result<(), Failure> {
-    let parent = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
-    let dir = parent.join(format!("raft-lab-{:016x}", Random::from_os().next_u64()));
+    let system_temp_dir = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
+    let random_number = Random::from_os().next_u64();
+    let dir = system_temp_dir.join(format!("raft-lab-{random_number:016x}"));
+
     // Use `create_dir`, which fails if `dir` already exists, so that this process never deletes a directory that it did
     // not create.
-    let created = fs::create_dir_all(&parent).and_then(|()| fs::create_dir(&dir));
+    let created = fs::create_dir_all(&system_temp_dir).and_then(|()| fs::create_dir(&dir));
     if let Err(error) = created {
         return print_line(format_args!("cannot make {}: {error}", dir.display()));
     }
+
     // Ignore a failure to print, which means that the parent process has exited. Standard input is then closed too, so
     // the cleanup below starts immediately.
     let _ = print_line(dir.display());
-    let mut done_signal = Vec::new();
-    let _ = io::stdin().read_to_end(&mut done_signal);
-    for _ in 0..MAX_ATTEMPTS {
+
+    // Wait until standard input closes. The parent writes to it only on a normal shutdown.
+    let mut message = Vec::new();
+    let _ = io::stdin().read_to_end(&mut message);
+    let is_normal_shutdown = !message.is_empty();
+
+    if is_normal_shutdown {
         let _ = files::remove_dir_all(&dir);
-        if !done_signal.is_empty() {
-            break;
-        }
-        thread::sleep(RETRY_DELAY);
-        if !dir.exists() {
-            break;
-        }
+    } else {
+        remove_with_retries(&dir);
     }
     Ok(())
+}
+
+/// Deletes `dir` until it stays deleted for [`RETRY_DELAY`], or the attempts are used up.
+fn remove_with_retries(dir: &Path) {
+    for _ in 0..MAX_ATTEMPTS {
+        let _ = files::remove_dir_all(dir);
+        thread::sleep(RETRY_DELAY);
+        if !dir.exists() {
+            return;
+        }
+    }
 }

@@ -2,13 +2,15 @@
 //!
 //! Only *entry lines* are skipped. These are the APPEND, REPLICATED and COMMIT lines, which report the progress of Raft
 //! log entries. Elections, faults and errors are always shown.
+//!
+//! The limit is a token bucket: each entry line costs one token, and the bucket refills at a constant rate.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::terminal::output::{Failure, print};
 
-/// The refill rate of the token bucket. Each entry line costs one token.
+/// The refill rate of the token bucket.
 const LINES_PER_SECOND: f64 = 1000.0;
 /// The capacity of the token bucket.
 const BURST_LINES: f64 = 10_000.0;
@@ -30,29 +32,35 @@ impl Default for Throttle {
 impl Throttle {
     /// Removes the entry lines that exceed the rate limit from `lines`, and returns how many were removed.
     ///
-    /// The lines are grouped by [`group_key`]. Every group keeps the same fraction of its lines, preferring the newest.
-    /// It always keeps at least one, so that the output shows the current state of every node. Lines from different
-    /// nodes need not be sorted by time.
+    /// Every [`Group`] keeps the same fraction of its lines, preferring the newest. It always keeps at least one, so
+    /// that the output shows the current state of every node. Lines from different nodes need not be sorted by time.
     pub fn skip_excess<T>(&mut self, lines: &mut Vec<T>, text_of: impl Fn(&T) -> &str) -> usize {
-        let now = Instant::now();
-        self.tokens = BURST_LINES.min(self.tokens + (now - self.refilled_at).as_secs_f64() * LINES_PER_SECOND);
-        self.refilled_at = now;
-        let mut indexes_by_group: BTreeMap<_, Vec<usize>> = BTreeMap::new();
-        for (index, line) in lines.iter().enumerate() {
-            if let Some(key) = group_key(text_of(line)) {
-                indexes_by_group.entry(key).or_default().push(index);
+        self.refill();
+
+        let indexes_by_group = group_entry_lines(lines, text_of);
+        let entry_line_count: usize = indexes_by_group.values().map(Vec::len).sum();
+
+        let mut is_skipped = vec![false; lines.len()];
+        for indexes in indexes_by_group.into_values() {
+            let tokens_for_group = indexes.len() as f64 * self.tokens / entry_line_count as f64;
+            let keep_count = (tokens_for_group as usize).max(1);
+            let skip_count = indexes.len().saturating_sub(keep_count);
+            for &index in &indexes[..skip_count] {
+                is_skipped[index] = true;
             }
         }
-        let total = indexes_by_group.values().map(Vec::len).sum::<usize>() as f64;
-        let mut is_kept = vec![true; lines.len()];
-        for indexes in indexes_by_group.into_values() {
-            let keep_count = (indexes.len() as f64 * self.tokens / total) as usize;
-            indexes.into_iter().rev().skip(keep_count.max(1)).for_each(|index| is_kept[index] = false);
-        }
-        self.tokens = (self.tokens - total).max(0.0);
-        let (count, mut is_kept) = (lines.len(), is_kept.into_iter());
-        lines.retain(|_| is_kept.next() == Some(true));
-        count - lines.len()
+        self.tokens = (self.tokens - entry_line_count as f64).max(0.0);
+
+        let len_before = lines.len();
+        remove_skipped(lines, &is_skipped);
+        len_before - lines.len()
+    }
+
+    fn refill(&mut self) {
+        let now = Instant::now();
+        let new_tokens = (now - self.refilled_at).as_secs_f64() * LINES_PER_SECOND;
+        self.tokens = (self.tokens + new_tokens).min(BURST_LINES);
+        self.refilled_at = now;
     }
 
     /// Prints `text`, and returns how long printing took. The bucket does not refill while printing, so a slow terminal
@@ -61,6 +69,7 @@ impl Throttle {
         let started_at = Instant::now();
         print(text)?;
         let elapsed = started_at.elapsed();
+
         self.refilled_at += elapsed;
         if elapsed > SLOW_PRINT_THRESHOLD {
             self.tokens = 0.0;
@@ -69,23 +78,69 @@ impl Throttle {
     }
 }
 
-/// Returns the key `[node, topic, follower]` for an entry line, or `None` for any other line. Only REPLICATED lines
-/// name a follower. For APPEND and COMMIT, the third element repeats `node`.
-fn group_key(line: &str) -> Option<[&str; 3]> {
-    // Split the line into words, which is much faster than parsing it. An example line:
-    // 12:00:00.000 node_1 t1 LEADER REPLICATED 2@1 on node_2: 2 of 3
+/// Identifies a group of entry lines that report the same kind of progress.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Group<'a> {
+    /// The node that has logged the line.
+    node: &'a str,
+    /// APPEND, REPLICATED or COMMIT.
+    topic: &'a str,
+    /// Only REPLICATED lines name a follower.
+    follower: Option<&'a str>,
+}
+
+/// Returns the indexes in `lines` of each group's lines, in ascending order.
+fn group_entry_lines<T>(lines: &[T], text_of: impl Fn(&T) -> &str) -> BTreeMap<Group<'_>, Vec<usize>> {
+    let mut indexes_by_group: BTreeMap<Group, Vec<usize>> = BTreeMap::new();
+    for (index, line) in lines.iter().enumerate() {
+        if let Some(group) = group_of(text_of(line)) {
+            indexes_by_group.entry(group).or_default().push(index);
+        }
+    }
+    indexes_by_group
+}
+
+/// Returns the group of an entry line, or `None` for any other line. Splits the line into words, which is much faster
+/// than parsing it. An example line:
+///
+/// ```text
+/// 12:00:00.000 node_1 t1 LEADER REPLICATED 2@1 on node_2: 2 of 3
+/// ```
+fn group_of(line: &str) -> Option<Group<'_>> {
     let mut words = line.split_ascii_whitespace();
-    let (node, topic) = (words.nth(1)?, words.nth(2)?);
+    let _time = words.next()?;
+    let node = words.next()?;
+    let _term = words.next()?;
+    let _role = words.next()?;
+    let topic = words.next()?;
+
     match topic {
-        "APPEND" | "COMMIT" => Some([node, topic, node]),
-        "REPLICATED" => Some([node, topic, words.nth(2)?]),
+        "APPEND" | "COMMIT" => Some(Group { node, topic, follower: None }),
+        "REPLICATED" => {
+            let _entries = words.next()?;
+            let _on = words.next()?;
+            let follower = words.next()?;
+            Some(Group { node, topic, follower: Some(follower) })
+        }
         _ => None,
     }
 }
 
+/// Removes `lines[index]` wherever `is_skipped[index]` is true.
+fn remove_skipped<T>(lines: &mut Vec<T>, is_skipped: &[bool]) {
+    // `retain` visits each line once, in order.
+    let mut index = 0;
+    lines.retain(|_| {
+        let is_kept = !is_skipped[index];
+        index += 1;
+        is_kept
+    });
+}
+
 /// Formats the notice about skipped lines.
 pub fn skipped_notice(count: usize) -> String {
-    format!("skipped {count} APPEND, REPLICATED or COMMIT line{} to keep up", if count == 1 { "" } else { "s" })
+    let noun = if count == 1 { "line" } else { "lines" };
+    format!("skipped {count} APPEND, REPLICATED or COMMIT {noun} to keep up")
 }
 
 #[cfg(test)]
