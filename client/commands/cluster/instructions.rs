@@ -1,0 +1,89 @@
+//! The texts with which a running `client cluster` tells the user how to use the cluster.
+
+use std::env;
+use std::path::Path;
+
+use raft_lab::settings::cluster::Cluster;
+
+use super::config::ClusterConfig;
+use super::web_page::WebPage;
+use crate::terminal::runner::is_discoverable;
+use crate::terminal::shell;
+
+/// Returns the usage instructions, which are printed at startup and for the `help` command. `log_file` is the file to
+/// which the nodes' full log output is saved, if there is one.
+pub fn help_text(config: &ClusterConfig, page: &WebPage, log_file: Option<&Path>) -> String {
+    let mut lines = vec![format!("data in {}", config.data_dir.display())];
+    if let Some(log_file) = log_file {
+        lines.push(format!("full log output, for client verify, in {}", log_file.display()));
+    }
+
+    lines.extend(example_commands(config));
+    lines.push(format!("more commands: log, put, get, status, watch{}", fault_commands(config)));
+    lines.push("commands to type here: stop 1, start 1, help. Ctrl-C stops the cluster".to_string());
+
+    match page {
+        WebPage::Served(page) => lines.push(format!("the page of this run, for a browser: {}", page.address)),
+        WebPage::Unavailable { error } => lines.push(format!("cannot serve the page: {error}")),
+    }
+
+    lines.join("\n") + "\n"
+}
+
+/// Returns a heading, and shell commands that the user can copy. For example:
+///
+/// ```text
+/// to use the cluster, run in another terminal:
+///   export CLUSTER=127.0.0.1:27001,127.0.0.1:27002
+///   /usr/local/bin/client append "hello"
+/// ```
+fn example_commands(config: &ClusterConfig) -> Vec<String> {
+    let program = match env::current_exe() {
+        Ok(path) => shell::quote_program(&path.display().to_string()),
+        Err(_) => "client".to_string(),
+    };
+    // A client finds a discoverable cluster even without the variable `CLUSTER`.
+    let heading = if is_discoverable(&config.cluster) {
+        "to use the cluster, run in another terminal (the first line is optional):"
+    } else {
+        "to use the cluster, run in another terminal:"
+    };
+
+    let mut lines = vec![heading.to_string()];
+    lines.push(format!("  {}", cluster_variable_command(&config.cluster)));
+    lines.push(format!("  {program} append \"hello\""));
+    if config.allows_faults {
+        lines.push(format!("  {program} fault 1 pause 5s"));
+    }
+    lines
+}
+
+/// Returns the shell command that sets the environment variable `CLUSTER` to the nodes' addresses.
+fn cluster_variable_command(cluster: &Cluster) -> String {
+    let addresses: Vec<&str> = cluster.members().map(|(_, address)| address).collect();
+    let value = addresses.join(",");
+    if cfg!(windows) { format!("$env:CLUSTER = \"{value}\"") } else { format!("export CLUSTER={value}") }
+}
+
+/// Returns the end of the list of commands: those for fault injection that this cluster has enough nodes for.
+fn fault_commands(config: &ClusterConfig) -> &'static str {
+    if !config.allows_faults {
+        return "";
+    }
+
+    match config.cluster.size() {
+        1 => ", heal",
+        2 => ", partition 1, heal",
+        _ => ", partition 1, heal, split-vote",
+    }
+}
+
+/// Returns the text for the bottom row of the terminal.
+pub fn footer(page: &WebPage) -> String {
+    let commands = "commands: stop N, start N, help, quit";
+    let WebPage::Served(page) = page else { return commands.to_string() };
+
+    // Keep only the URL. Inside a container, `address` continues with a hint after a space.
+    let url = page.address.split(' ').next().unwrap_or_default();
+    format!("page: {url}  {commands}")
+}
