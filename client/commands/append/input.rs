@@ -1,7 +1,9 @@
-//! Converts the input of `client append` into write requests ([`Change`]).
+//! Reads the standard input of `client append -`, and converts each line into a [`Change`]: a write that can be sent to
+//! the cluster. With `--key`, the change appends a string to the list under that key, and otherwise to the log.
 
+use std::fmt;
 use std::io::{BufRead, Read};
-use std::sync::mpsc::{Receiver, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::WINDOW;
@@ -12,57 +14,44 @@ use raft_lab::types::{EntryId, MAX_TEXT_BYTES, WriteKind};
 use crate::net::thread::start_thread;
 use crate::terminal::output::Failure;
 
+/// How many changes are read ahead. [`WINDOW`] is the number of requests that may be in flight at once.
+const READ_AHEAD_CHANGES: usize = 4 * WINDOW;
 /// The maximum length of a line that `client log` prints. It allows 64 bytes for the entry ID and the punctuation, and
 /// 6 bytes for each byte of the string, because a byte may be escaped like `\u{1f}`.
 const MAX_QUOTED_LINE_BYTES: usize = 64 + 6 * MAX_TEXT_BYTES;
+/// Some Windows programs write this at the start of a file.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// The suffix of the error message for an invalid line.
-pub const NOT_APPENDED_SUFFIX: &str = "; this line and the following ones were not appended";
-
-/// Yields the changes to send, in input order. An invalid line yields an error message, and nothing follows it.
-pub type ChangeReceiver = Receiver<Result<Change, String>>;
+/// Yields the changes to send, in input order. An invalid line yields an error, and nothing follows it.
+pub type ChangeReceiver = Receiver<Result<Change, InputError>>;
 
 /// The format of the lines on standard input.
 #[derive(Clone, Copy, PartialEq)]
 pub enum LineFormat {
     /// Each line is one string, without quotes or escapes.
     Plain,
-    /// The output of `client log`: `2@1 "SET 5"`.
+    /// The output of `client log`: `2@1 "SET 5"`, where `2@1` is the ID of the entry (index and term).
     Log,
     /// The output of `client get`: `"cat"`.
     List,
 }
 
-impl LineFormat {
-    /// Extracts the string from a line. Fails if a quoted string is longer than `max_bytes` after unquoting.
-    fn parse(self, raw_line: String, max_bytes: usize) -> Result<String, String> {
-        // Whitespace outside the quotes is not data, and editors may add it.
-        let line = raw_line.trim();
-        let wrong_format_error = |expected| Err(format!("expected a line of {expected}, got {}", shorten(line)));
-        let quoted = match (self, line.split_once(char::is_whitespace)) {
-            (LineFormat::Plain, _) => return Ok(raw_line),
-            (LineFormat::Log, Some((id, quoted))) if EntryId::read(id).is_some() => quoted.trim_start(),
-            (LineFormat::Log, _) if line.starts_with('"') => {
-                return Err("the output of `client get` needs --key".into());
-            }
-            (LineFormat::Log, _) => return wrong_format_error("`client log`, like 2@1 \"SET 5\""),
-            (LineFormat::List, _) if line.starts_with('"') => line,
-            (LineFormat::List, _) => return wrong_format_error("`client get`, like \"cat\""),
-        };
-        match unquote(quoted).map_err(|error| error.to_string())? {
-            text if text.len() > max_bytes => Err(format!("expected at most {max_bytes} bytes, got {}", text.len())),
-            text => Ok(text.into_owned()),
-        }
+/// A line that is invalid or cannot be read.
+pub struct InputError {
+    line_number: u64,
+    reason: String,
+}
+
+impl fmt::Display for InputError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "standard input, line {}: {}", self.line_number, self.reason)
     }
 }
 
-/// Builds a change that appends `texts` to the list under `key`. If `key` is `None`, the change appends only the first
-/// text, to the replicated log.
-pub fn build_append_change<T: AsRef<str>>(key: Option<&str>, texts: &[T]) -> Change {
-    let mut texts = texts.iter().map(AsRef::as_ref);
-    match key {
-        Some(key) => Change::write(WriteKind::Append, key, texts),
-        None => Change::Append(texts.next().unwrap_or_default().into()),
+impl InputError {
+    /// Returns the error text, followed by its consequence for the rest of the input.
+    pub fn not_appended_message(&self) -> String {
+        format!("{self}; this line and the following ones were not appended")
     }
 }
 
@@ -73,52 +62,153 @@ pub fn spawn_input_reader(
     format: LineFormat,
     key: Option<&str>,
 ) -> Result<ChangeReceiver, Failure> {
-    let (sender, receiver) = sync_channel(4 * WINDOW);
-    let (key, max_bytes) = (key.map(str::to_string), MAX_TEXT_BYTES - key.map_or(0, str::len));
-    let max_line_bytes = if format == LineFormat::Plain { max_bytes } else { MAX_QUOTED_LINE_BYTES };
-    start_thread("input", move || {
-        // Convert the input to UTF-8 if it starts with a UTF-16 byte order mark.
-        let mut input = in_utf8(input);
-        for line_number in 1_u64.. {
-            let Some(line) = read_line(&mut input, line_number, max_line_bytes).transpose() else { return };
-            if format != LineFormat::Plain && line.as_ref().is_ok_and(|line| line.trim().is_empty()) {
-                continue;
-            }
-            let line = line
-                .and_then(|line| format.parse(line, max_bytes))
-                .map_err(|reason| format!("standard input, line {line_number}: {reason}{NOT_APPENDED_SUFFIX}"));
-            let is_error = line.is_err();
-            if sender.send(line.map(|line| build_append_change(key.as_deref(), &[line]))).is_err() || is_error {
-                return;
-            }
-        }
-    })?;
+    let (sender, receiver) = sync_channel(READ_AHEAD_CHANGES);
+    let key = key.map(str::to_string);
+
+    start_thread("input", move || convert_lines(input, format, key.as_deref(), &sender))?;
     Ok(receiver)
 }
 
-/// Reads one line of up to `max_bytes` bytes, without its line ending. Returns `None` at the end of the input.
-fn read_line(input: &mut impl BufRead, line_number: u64, max_bytes: usize) -> Result<Option<String>, String> {
-    let mut line = Vec::new();
-    let (bom, line_end_len) = ("\u{feff}", "\r\n".len());
-    input
-        .take((bom.len() + max_bytes + line_end_len) as u64)
-        .read_until(b'\n', &mut line)
-        .map_err(|error| error.to_string())?;
-    // Strip the byte order mark (BOM) that some Windows programs write at the start of a file.
-    if line_number == 1 && line.starts_with(bom.as_bytes()) {
-        line.drain(..bom.len());
+/// Sends one change for each string in `input`, until the input ends, a line is invalid, or the receiver is dropped.
+fn convert_lines(
+    input: impl Read,
+    format: LineFormat,
+    key: Option<&str>,
+    sender: &SyncSender<Result<Change, InputError>>,
+) {
+    // The key counts towards the size limit of an entry.
+    let max_text_bytes = MAX_TEXT_BYTES - key.unwrap_or("").len();
+    // Convert the input to UTF-8 if it starts with a UTF-16 byte order mark.
+    let input = in_utf8(input);
+    let mut reader = TextReader { input, format, max_text_bytes, line_number: 0 };
+
+    loop {
+        let change = match reader.read_text() {
+            Ok(Some(text)) => build_append_change(key, &text),
+            Ok(None) => return,
+            Err(reason) => {
+                let error = InputError { line_number: reader.line_number, reason };
+                let _ = sender.send(Err(error));
+                return;
+            }
+        };
+
+        let send_result = sender.send(Ok(change));
+        if send_result.is_err() {
+            return;
+        }
     }
-    if line.is_empty() {
-        return Ok(None);
+}
+
+/// Builds a change that appends `text` to the list under `key`, or to the replicated log if there is no key.
+pub fn build_append_change(key: Option<&str>, text: &str) -> Change {
+    match key {
+        Some(key) => Change::write(WriteKind::Append, key, [text]),
+        None => Change::Append(text.into()),
     }
-    if line.last() == Some(&b'\n') {
+}
+
+/// Reads the strings to append, one per line.
+struct TextReader<R> {
+    input: R,
+    format: LineFormat,
+    /// The maximum length of a string, without quotes and escapes.
+    max_text_bytes: usize,
+    /// The number of the line that was read last. The first line has number 1.
+    line_number: u64,
+}
+
+impl<R: BufRead> TextReader<R> {
+    /// Returns the next string, or `None` at the end of the input.
+    fn read_text(&mut self) -> Result<Option<String>, String> {
+        match self.format {
+            LineFormat::Plain => self.read_line(self.max_text_bytes),
+            LineFormat::Log => self.read_quoted_text(quoted_part_of_log_line),
+            LineFormat::List => self.read_quoted_text(quoted_part_of_list_line),
+        }
+    }
+
+    /// Reads the next line that is not blank, and unquotes the part of it that `find_quoted_part` returns.
+    fn read_quoted_text(
+        &mut self,
+        find_quoted_part: fn(&str) -> Result<&str, String>,
+    ) -> Result<Option<String>, String> {
+        while let Some(raw_line) = self.read_line(MAX_QUOTED_LINE_BYTES)? {
+            // Whitespace outside the quotes is not data, and editors may add it.
+            let line = raw_line.trim();
+            if line.is_empty() {
+                continue;
+            }
+
+            let quoted = find_quoted_part(line)?;
+            let text = unquote(quoted).map_err(|error| error.to_string())?;
+            if text.len() > self.max_text_bytes {
+                return Err(format!("expected at most {} bytes, got {}", self.max_text_bytes, text.len()));
+            }
+            return Ok(Some(text.into_owned()));
+        }
+        Ok(None)
+    }
+
+    /// Reads one line of up to `max_bytes` bytes, without its line ending. Returns `None` at the end of the input.
+    fn read_line(&mut self, max_bytes: usize) -> Result<Option<String>, String> {
+        self.line_number += 1;
+
+        // Limit the read, so that an endless line cannot use up the memory.
+        let read_limit = BYTE_ORDER_MARK.len() + max_bytes + "\r\n".len();
+        let mut limited_input = self.input.by_ref().take(read_limit as u64);
+        let mut bytes = Vec::new();
+        limited_input.read_until(b'\n', &mut bytes).map_err(|error| error.to_string())?;
+
+        if self.line_number == 1 && bytes.starts_with(BYTE_ORDER_MARK) {
+            bytes.drain(..BYTE_ORDER_MARK.len());
+        }
+        if bytes.is_empty() {
+            return Ok(None);
+        }
+
+        remove_line_ending(&mut bytes);
+        if bytes.len() > max_bytes {
+            return Err(format!("expected at most {max_bytes} bytes, got more"));
+        }
+
+        match String::from_utf8(bytes) {
+            Ok(line) => Ok(Some(line)),
+            Err(_) => Err("expected UTF-8".to_string()),
+        }
+    }
+}
+
+/// Removes a final `\n` or `\r\n`.
+fn remove_line_ending(line: &mut Vec<u8>) {
+    if line.ends_with(b"\r\n") {
+        line.truncate(line.len() - "\r\n".len());
+    } else if line.ends_with(b"\n") {
         line.pop();
-        line.pop_if(|last| *last == b'\r');
     }
-    if line.len() > max_bytes {
-        return Err(format!("expected at most {max_bytes} bytes, got more"));
+}
+
+/// Returns `"SET 5"`, with its quotes, for the line `2@1 "SET 5"`.
+fn quoted_part_of_log_line(line: &str) -> Result<&str, String> {
+    if let Some((first_word, after_first_word)) = line.split_once(char::is_whitespace) {
+        let starts_with_entry_id = EntryId::read(first_word).is_some();
+        if starts_with_entry_id {
+            return Ok(after_first_word.trim_start());
+        }
     }
-    String::from_utf8(line).map(Some).map_err(|_| "expected UTF-8".to_string())
+
+    if line.starts_with('"') {
+        return Err("the output of `client get` needs --key".to_string());
+    }
+    Err(format!("expected a line of `client log`, like 2@1 \"SET 5\", got {}", shorten(line)))
+}
+
+/// Returns the whole line if it starts with a quote, like `"cat"`.
+fn quoted_part_of_list_line(line: &str) -> Result<&str, String> {
+    if !line.starts_with('"') {
+        return Err(format!("expected a line of `client get`, like \"cat\", got {}", shorten(line)));
+    }
+    Ok(line)
 }
 
 #[cfg(test)]
@@ -134,7 +224,7 @@ mod tests {
         spawn_input_reader(std::io::Cursor::new(input.to_vec()), format, None)
             .unwrap()
             .into_iter()
-            .map(|line| line.map(text_of))
+            .map(|line| line.map(text_of).map_err(|error| error.not_appended_message()))
             .collect()
     }
 

@@ -1,20 +1,26 @@
-//! `client append`: appends strings to the replicated log, or to the list stored under a key. Retries never append a
-//! string twice.
+//! `client append`: appends strings to the replicated log, or to the list stored under a key.
+//!
+//! This file turns the command line into *changes*: the writes to send to the cluster. A [`Writer`] sends them within a
+//! *session*, in which each change has a sequence number. The nodes recognize a retry by that number, so retries never
+//! append a string twice.
 
+mod compare;
 mod input;
+mod pipeline;
 mod resume;
 
 use std::io;
-use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::time::{Duration, Instant};
+use std::sync::mpsc::channel;
 
 use raft_lab::session::change::Change;
-use raft_lab::session::changes::WINDOW;
+use raft_lab::types::WriteKind;
 
-use crate::net::writer::{ResumeToken, Writer, format_committed};
+use crate::net::writer::{ResumeToken, Writer};
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, ProgressLine, print, print_stderr};
-use input::{ChangeReceiver, LineFormat, build_append_change, spawn_input_reader};
+use crate::terminal::output::{Failure, ProgressLine, print_stderr};
+use input::{LineFormat, build_append_change, spawn_input_reader};
+pub use pipeline::report_output_failure;
+use pipeline::write_pipelined;
 use resume::ResumeChecker;
 
 pub const COMMAND: Command = Command {
@@ -52,143 +58,96 @@ with --, put the argument -- before it.
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    let (key, texts) = (arguments.value("--key"), &arguments.positional[..]);
-    let usage_error = |message: &str| Err(Failure::Usage(message.to_string()));
     let writer = Writer::from_arguments(options, arguments)?;
+    if arguments.positional.is_empty() {
+        return Err(Failure::Usage("append expects TEXT…, or - to read standard input".to_string()));
+    }
+
+    // After the separator `--`, a `-` is an ordinary string.
     let reads_stdin = arguments.before_separator().any(|text| text == "-");
-    match texts {
-        [] => usage_error("append expects TEXT…, or - to read standard input"),
-        [_] if reads_stdin => append_stdin_lines(writer, key, arguments),
-        _ if reads_stdin => {
-            usage_error("append: - cannot be combined with other strings; to append the text \"-\", put -- before it")
+    if reads_stdin { append_stdin_lines(writer, arguments) } else { append_arguments(writer, arguments) }
+}
+
+/// Handles `client append TEXT…`.
+fn append_arguments(writer: Writer, arguments: &Arguments) -> Result<(), Failure> {
+    for flag in ["--resume", "--quoted"] {
+        if arguments.has(flag) {
+            return Err(Failure::Usage(format!("append: {flag} works only with -")));
         }
-        _ if arguments.has("--resume") => usage_error("append: --resume works only with -"),
-        _ if arguments.has("--quoted") => usage_error("append: --quoted works only with -"),
-        // With `--key`, all strings go into a single log entry. Otherwise, each string gets its own entry.
-        _ if key.is_some() => write_changes(writer, vec![build_append_change(key, texts)]),
-        _ => write_changes(writer, texts.iter().map(|text| build_append_change(key, &[text])).collect()),
     }
-}
 
-fn append_stdin_lines(mut writer: Writer, key: Option<&str>, arguments: &Arguments) -> Result<(), Failure> {
-    // Validate the key before reading any input, by checking a dummy change that uses it.
-    build_append_change(key, &[""]).check().map_err(Failure::Usage)?;
-    let resume_token = arguments.value("--resume").map(|value| {
-        let message =
-            || format!("--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {value:?}");
-        ResumeToken::parse(value).ok_or_else(|| Failure::Usage(message()))
-    });
-    writer.on_session_opened =
-        Some(|token| print_stderr(format_args!("client: if this is cut off, go on with --resume {token}\n")));
-    let resume_token = resume_token.transpose()?;
-    let format = match (arguments.has("--quoted"), key) {
-        (false, _) => LineFormat::Plain,
-        (true, None) => LineFormat::Log,
-        (true, Some(_)) => LineFormat::List,
+    // With `--key`, all strings go into a single log entry. Otherwise, each string gets its own entry.
+    let texts = arguments.positional.iter().map(String::as_str);
+    let changes = match arguments.value("--key") {
+        Some(key) => vec![Change::write(WriteKind::Append, key, texts)],
+        None => texts.map(|text| Change::Append(text.into())).collect(),
     };
-    let input = spawn_input_reader(io::stdin(), format, key)?;
-    let resume_checker = resume_token.map(|token| ResumeChecker::start(&mut writer, token, key, &input)).transpose()?;
-    let show_progress = true;
-    write_pipelined(writer, &input, resume_checker, ProgressLine::new(show_progress))
+    write_changes(writer, changes)
 }
 
-/// Sends the changes in order, and prints a line for each committed change.
+/// Sends the changes in order, and prints a line for each committed change. Sends nothing if any change is invalid.
 pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure> {
-    changes.iter().try_for_each(Change::check).map_err(Failure::Usage)?;
+    for change in &changes {
+        change.check().map_err(Failure::Usage)?;
+    }
+
+    // `write_pipelined` reads from a channel until the sender is dropped.
     let (sender, receiver) = channel();
-    // `receiver` is still alive, so sending cannot fail.
-    changes.into_iter().for_each(|change| _ = sender.send(Ok(change)));
+    for change in changes {
+        // `receiver` is still alive, so sending cannot fail.
+        let _ = sender.send(Ok(change));
+    }
     drop(sender);
+
+    let resume_checker = None;
     let show_progress = false;
-    write_pipelined(writer, &receiver, None, ProgressLine::new(show_progress))
+    write_pipelined(writer, &receiver, resume_checker, ProgressLine::new(show_progress))
 }
 
-/// Sends the changes with up to [`WINDOW`] requests in flight, and prints a line for each committed change.
-fn write_pipelined(
-    mut writer: Writer,
-    changes: &ChangeReceiver,
-    mut resume_checker: Option<ResumeChecker>,
-    progress: ProgressLine,
-) -> Result<(), Failure> {
-    let started_at = Instant::now();
-    let (mut input_result, mut output_result) = (Ok(()), Ok(()));
-    let mut committed_count = 0;
-    let mut unprinted = Vec::new();
-    let result = loop {
-        // After an input or output error, send nothing new, but still wait for the replies to pending requests.
-        if input_result.is_ok()
-            && output_result.is_ok()
-            && !resume_checker.as_ref().is_some_and(ResumeChecker::has_unchecked_old_lines)
-        {
-            input_result = fill_window(&mut writer, changes);
-        }
-        if writer.pending_count() == 0 {
-            break input_result;
-        }
-        let mut committed = Vec::new();
-        let wait_result = match &mut resume_checker {
-            Some(resume_checker) => resume_checker.wait_for_checked_commits(&mut writer, &mut committed),
-            None => writer.wait_for_commits(&mut committed),
-        };
-        committed_count += committed.len();
-        progress.clear();
-        if output_result.is_ok() {
-            output_result = print(&format_committed(&committed));
-        }
-        if output_result.is_err() {
-            unprinted.append(&mut committed);
-        }
-        progress.show(format_args!("{committed_count} appended"));
-        if wait_result.is_err() {
-            break wait_result;
-        }
-    };
-    if result.is_ok() && committed_count == 0 {
-        print_stderr(
-            "client: nothing was appended: no new lines on standard input (docker exec and docker run need -i)\n",
-        );
+/// Handles `client append -`.
+fn append_stdin_lines(mut writer: Writer, arguments: &Arguments) -> Result<(), Failure> {
+    if arguments.positional.len() > 1 {
+        let message = "append: - cannot be combined with other strings; to append the text \"-\", put -- before it";
+        return Err(Failure::Usage(message.to_string()));
     }
-    progress.finish(format_args!("{committed_count} appended in {:.1} s", started_at.elapsed().as_secs_f64()));
-    let Err(output_error) = output_result else { return result };
-    // Printing has failed, so the error message must say whether any input is left unsent. Wait briefly for the input
-    // thread, which may be about to reach the end of the input.
-    let remaining_input_note = match (result, changes.recv_timeout(Duration::from_millis(200))) {
-        (Err(failure), _) => format!("; {}", failure.message()),
-        (_, Ok(Err(error))) => format!("; {error}"),
-        (_, Err(RecvTimeoutError::Disconnected)) => String::new(),
-        _ => "; the remaining lines were not sent".to_string(),
-    };
-    let last_id = unprinted.iter().filter_map(|committed| committed.id).max();
-    let last_id = last_id.map(|id| format!(", through {id}")).unwrap_or_default();
-    let details = format!("committed, but not printed: {}{last_id}{remaining_input_note}", unprinted.len());
-    Err(report_output_failure(output_error, &details, remaining_input_note.is_empty()))
-}
 
-/// Reports on standard error that a command could not print all replies. `details` describes which strings were
-/// appended.
-///
-/// The returned failure has exit code 0 if `cause` is a closed standard output and `all_appended` is true. Otherwise,
-/// it has exit code 1.
-pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) -> Failure {
-    let (code, cause) = match &cause {
-        Failure::OutputClosed => (u8::from(!all_appended), "standard output was closed"),
-        other => (1, other.message()),
-    };
-    print_stderr(format_args!("client: {cause}\n{details}\n"));
-    Failure::AlreadyReported(code)
-}
+    // Validate the key before reading any input, by checking a dummy change that uses it.
+    let key = arguments.value("--key");
+    let dummy_change = build_append_change(key, "");
+    dummy_change.check().map_err(Failure::Usage)?;
 
-/// Queues changes until [`WINDOW`] requests are pending. Blocks on the input only if no request is pending.
-fn fill_window(writer: &mut Writer, changes: &ChangeReceiver) -> Result<(), Failure> {
-    while writer.pending_count() < WINDOW {
-        let next = match writer.pending_count() {
-            0 => changes.recv().ok(),
-            _ => changes.try_recv().ok(),
-        };
-        match next {
-            Some(change) => writer.push(change.map_err(Failure::Failed)?),
-            None => return Ok(()),
-        }
+    let resume_token = parse_resume_option(arguments)?;
+    writer.on_session_opened = Some(print_resume_hint);
+
+    let changes = spawn_input_reader(io::stdin(), line_format(arguments), key)?;
+    let mut resume_checker = None;
+    if let Some(token) = resume_token {
+        resume_checker = Some(ResumeChecker::start(&mut writer, token, key, &changes)?);
     }
-    Ok(())
+
+    let show_progress = true;
+    write_pipelined(writer, &changes, resume_checker, ProgressLine::new(show_progress))
+}
+
+/// Parses the value of `--resume`, which identifies the session of an interrupted command.
+fn parse_resume_option(arguments: &Arguments) -> Result<Option<ResumeToken>, Failure> {
+    let Some(value) = arguments.value("--resume") else { return Ok(None) };
+
+    match ResumeToken::parse(value) {
+        Some(token) => Ok(Some(token)),
+        None => Err(Failure::Usage(format!(
+            "--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {value:?}"
+        ))),
+    }
+}
+
+fn print_resume_hint(token: ResumeToken) {
+    print_stderr(format_args!("client: if this is cut off, go on with --resume {token}\n"));
+}
+
+fn line_format(arguments: &Arguments) -> LineFormat {
+    if !arguments.has("--quoted") {
+        return LineFormat::Plain;
+    }
+    if arguments.has("--key") { LineFormat::List } else { LineFormat::Log }
 }

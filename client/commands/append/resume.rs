@@ -1,57 +1,51 @@
-//! Checks the input of `client append - --resume` against the data in the cluster.
+//! `client append - --resume SESSION` continues an interrupted command, and must be given the same input again. This
+//! file checks that the input really is the same.
 //!
-//! `--resume` continues an interrupted command, and must be given the same input again. Each input line is sent with a
-//! sequence number. The nodes detect a retry by that number alone, so they report success even if the text differs from
-//! the stored text. To catch such a difference, the resumed command reads each entry back before it prints `ok`.
+//! Each input line is sent as one *change* (a write), with a sequence number within the session. The nodes detect a
+//! retry by that number alone, so they report success even if the text differs from the stored text. To catch such a
+//! difference, the resumed command reads each entry back before it prints `ok`.
 //!
-//! - The last 64 lines that the session has appended are sent again, and must match their entries. If they do not, the
-//!   command fails before it appends anything. If a key's list may have changed since, it only warns.
-//! - Without `--key`, the log must contain all earlier lines, in order. With `--key`, they are not checked. So after
-//!   `--resume SESSION+N`, a restore that has lost some of the first N lines goes unnoticed.
-//! - New lines are checked too, which makes a resumed command slower. The interrupted command may still be running, and
-//!   may have used their sequence numbers for other text.
-
-use std::collections::VecDeque;
-use std::sync::Arc;
+//! The input has three parts. The first two are the *old lines*, which the interrupted command has already appended.
+//!
+//! 1. The earliest old lines are skipped. Without `--key`, the log must contain them, in order. With `--key`, they are
+//!    not checked. So after `--resume SESSION+N`, where N lines were appended in earlier sessions, a restore from a
+//!    backup that has lost some of those N lines goes unnoticed.
+//! 2. The last 64 lines that the session has appended are sent again, and must match their entries. If they do not, the
+//!    command fails before it appends anything. If a key's list may have changed since, it only warns.
+//! 3. New lines are checked too, which makes a resumed command slower. The interrupted command may still be running,
+//!    and may have used their sequence numbers for other text.
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::CommittedChange;
-use raft_lab::session::question::{IdempotentRequest, Page, item_text};
-use raft_lab::text::{quote, shorten};
-use raft_lab::types::{EntryId, Index, LOG_KEY, MAX_NUMBER};
-use raft_lab::wire::client::{Answer, Request};
+use raft_lab::text::shorten;
+use raft_lab::types::Index;
 
-use super::input::{ChangeReceiver, NOT_APPENDED_SUFFIX};
-use crate::net::leader::ClusterConnection;
+use super::compare::{Comparison, StoredData, text_of};
+use super::input::ChangeReceiver;
 use crate::net::writer::{ResumeToken, Writer};
 use crate::terminal::output::{Failure, print_stderr};
 
 pub struct ResumeChecker {
-    leader: ClusterConnection,
-    /// The key of the list to which the lines are appended, or `None` if they are appended to the replicated log.
-    key: Option<Arc<str>>,
-    /// The number of old lines: the input lines that the interrupted command has already appended.
+    /// Reads the entries back from the leader.
+    stored_data: StoredData,
     old_line_count: u64,
     /// The number of input lines checked or skipped so far.
     checked_line_count: u64,
-    /// Log entries that have been fetched but not processed yet. The log is fetched in chunks.
-    buffered_entries: VecDeque<(EntryId, Arc<str>)>,
-    /// True once the user has been warned about a [`Comparison::Unknown`].
-    has_warned_about_unknown: bool,
+    /// True once the user has been warned that some lines cannot be compared.
+    has_warned: bool,
 }
 
-/// The result of comparing consecutive input lines with the stored data.
-enum Comparison {
-    Equal,
-    /// The lines cannot be compared, because later writes may have replaced the data or the entry IDs.
-    Unknown,
-    /// Contains the offset of the first line that differs, and a description of the stored data.
-    Different(usize, String),
+/// The reason why some lines have not passed the check.
+enum CheckError {
+    /// An old line differs from its entry. No new line has been sent yet.
+    OldLineDiffers(String),
+    /// A new line differs from its entry, or the entries cannot be read. New lines may have been appended.
+    Unconfirmed(String),
 }
 
 impl ResumeChecker {
-    /// Resumes the session, and consumes the old lines from `input`. The earliest old lines are skipped. The most
-    /// recent ones are queued in `writer` again, because the interrupted command may not have printed their replies.
+    /// Resumes the session that `token`, the value of `--resume`, identifies. Takes the old lines from `input`, and
+    /// queues the last ones in `writer` again, because the interrupted command may not have printed their replies.
     pub fn start(
         writer: &mut Writer,
         token: ResumeToken,
@@ -64,42 +58,22 @@ impl ResumeChecker {
                 "client: skipping the first {skipped_line_count} lines, which are already appended\n"
             ));
         }
-        let (leader, key) = (writer.new_connection(), key.filter(|key| *key != LOG_KEY).map(Arc::from));
-        let mut checker = Self {
-            leader,
-            key,
-            old_line_count,
-            checked_line_count: skipped_line_count,
-            buffered_entries: VecDeque::new(),
-            has_warned_about_unknown: false,
-        };
-        let mut from = token.min_log_index();
-        for line in 1..=old_line_count {
-            let too_short_message =
-                || format!("the input ends before line {line}, but the session has reached line {old_line_count}");
-            let change = input.recv().map_err(|_| input_mismatch_error(&too_short_message()))?;
-            let change = change.map_err(|error| input_mismatch_error(error.trim_end_matches(NOT_APPENDED_SUFFIX)))?;
-            if line > skipped_line_count {
+
+        let mut stored_data = StoredData::new(writer.new_connection(), key);
+        let mut search_from = token.min_log_index();
+        for line_number in 1..=old_line_count {
+            let change = receive_old_line(input, line_number, old_line_count)?;
+            let is_skipped = line_number <= skipped_line_count;
+            if !is_skipped {
                 writer.push(change);
-            } else if checker.key.is_none() {
-                // A skipped line is not resent, so no reply gives its entry ID. Check instead that the log contains the
-                // skipped lines in input order.
-                let Some(id) = checker.find_in_log(from, text_of(&change))? else {
-                    return Err(input_mismatch_error(&describe_difference(
-                        line,
-                        &change,
-                        "the log does not have that at this point",
-                    )));
-                };
-                from = id.index + 1;
+            } else if stored_data.is_log() {
+                let found_index = find_skipped_line(&mut stored_data, search_from, line_number, &change)?;
+                search_from = found_index + 1;
             }
         }
-        // A node learns of a session only from its first write, so it cannot reject a mistyped session ID.
-        if old_line_count == token.earlier_changes {
-            let line = old_line_count + 1;
-            print_stderr(format!("client: session {token} has committed nothing; appending starts at line {line}\n"));
-        }
-        Ok(checker)
+
+        warn_if_session_is_empty(token, old_line_count);
+        Ok(ResumeChecker { stored_data, old_line_count, checked_line_count: skipped_line_count, has_warned: false })
     }
 
     /// Returns true until all old lines are checked. The caller must not send a new line while this is true.
@@ -108,171 +82,147 @@ impl ResumeChecker {
     }
 
     /// Waits for the replies to all pending changes, and compares the changes with the stored data. Adds them to
-    /// `committed` unless the comparison finds a difference.
+    /// `committed` unless the comparison fails.
     pub fn wait_for_checked_commits(
         &mut self,
         writer: &mut Writer,
         committed: &mut Vec<CommittedChange>,
     ) -> Result<(), Failure> {
-        let (mut answered, mut result) = (Vec::new(), Ok(()));
-        let (first_line, last_line) =
-            (self.checked_line_count + 1, self.checked_line_count + writer.pending_count() as u64);
-        while result.is_ok() && writer.pending_count() > 0 {
-            result = writer.wait_for_commits(&mut answered);
-        }
-        let unconfirmed_error = |reason: &str| {
-            if let Err(failure) = &result {
-                print_stderr(format_args!("client: {}\n", failure.message()));
-            }
-            Failure::Failed(format!("--resume: the input was sent through line {last_line}, but {reason}"))
-        };
-        let unreadable_error = |failure: Failure| {
-            unconfirmed_error(&format!("the entry of line {first_line} cannot be read: {}", failure.message()))
-        };
-        match self.compare(&answered).map_err(unreadable_error)? {
-            Comparison::Different(offset, stored_description) => {
-                let reason =
-                    describe_difference(first_line + offset as u64, &answered[offset].change, &stored_description);
-                return Err(match self.has_unchecked_old_lines() {
-                    true => input_mismatch_error(&reason),
-                    false => unconfirmed_error(&format!(
-                        "it differs: {reason}\nhelp: check whether the interrupted command is still running"
-                    )),
-                });
-            }
-            Comparison::Unknown if !std::mem::replace(&mut self.has_warned_about_unknown, true) => print_stderr(
-                "client: some lines cannot be compared with their entries, because the data may have changed since; \
-                 their ok assumes the same input and --key\n",
-            ),
-            Comparison::Unknown | Comparison::Equal => {}
-        }
-        self.checked_line_count += answered.len() as u64;
-        committed.append(&mut answered);
-        result
-    }
+        let last_sent_line = self.checked_line_count + writer.pending_count() as u64;
 
-    fn compare(&mut self, answered: &[CommittedChange]) -> Result<Comparison, Failure> {
-        let lines: Option<Vec<_>> = answered.iter().map(|line| Some((line.id?, text_of(&line.change)))).collect();
-        match (lines, self.key.clone()) {
-            (None, _) => Ok(Comparison::Unknown),
-            (Some(lines), None) => self.compare_with_log(&lines),
-            (Some(lines), Some(key)) => self.compare_with_list(&key, &lines),
-        }
-    }
+        // Even if the wait fails, the changes that were answered until then must be checked.
+        let mut answered = Vec::new();
+        let wait_result = wait_for_all_commits(writer, &mut answered);
 
-    fn compare_with_log(&mut self, lines: &[(EntryId, &str)]) -> Result<Comparison, Failure> {
-        // Discard the buffer. While `start` searched for a skipped line, it may have matched a later entry with the
-        // same text, and removed entries from the buffer that are needed here.
-        self.buffered_entries.clear();
-        for (offset, (id, text)) in lines.iter().enumerate() {
-            match self.next_in_log(id.index)?.filter(|(found_id, _)| found_id == id) {
-                Some((_, stored)) if *stored == **text => {}
-                Some((_, stored)) => {
-                    return Ok(Comparison::Different(offset, format!("entry {id} has {}", shorten(&stored))));
+        match self.check_lines(&answered) {
+            Ok(()) => {
+                self.checked_line_count += answered.len() as u64;
+                committed.extend(answered);
+                wait_result
+            }
+            Err(CheckError::OldLineDiffers(reason)) => Err(input_mismatch_error(&reason)),
+            Err(CheckError::Unconfirmed(reason)) => {
+                if let Err(wait_failure) = wait_result {
+                    print_stderr(format_args!("client: {}\n", wait_failure.message()));
                 }
-                None => return Ok(Comparison::Different(offset, format!("entry {id} did not append to the log"))),
-            }
-        }
-        Ok(Comparison::Equal)
-    }
-
-    /// Compares `lines` with the last values of the list under `key`. The values cannot be looked up by entry ID,
-    /// because a list stores only the ID of its last change.
-    fn compare_with_list(&mut self, key: &Arc<str>, lines: &[(EntryId, &str)]) -> Result<Comparison, Failure> {
-        let Some(&(last_id, _)) = lines.last() else { return Ok(Comparison::Equal) };
-        let get_request = |from| Request::Get { key: key.clone(), from, local: false };
-        let key_mismatch =
-            Comparison::Different(lines.len() - 1, format!("entry {last_id} did not append to {}", quote(key)));
-        // Get the list's length (`total`) and the entry ID of its last change (`changed`). A read past the end of the
-        // list returns both without any values.
-        let total = match self.read(get_request(MAX_NUMBER))?.end {
-            Answer::EndOfValues { changed, total, .. } if changed == last_id => total,
-            Answer::EndOfValues { changed, .. } if changed > last_id => {
-                // The list has changed since the last line, so its last values cannot be compared. The only mismatch
-                // that can still be detected is an entry that appended to the log instead of the list.
-                let was_appended_to_log = self.next_in_log(last_id.index)?.is_some_and(|(id, _)| id == last_id);
-                return Ok(if was_appended_to_log { key_mismatch } else { Comparison::Unknown });
-            }
-            _ => return Ok(key_mismatch),
-        };
-        let (mut values, mut from) = (Vec::new(), total.saturating_sub(lines.len() as u64) + 1);
-        while from <= total {
-            let page = self.read(get_request(from))?;
-            match page.end {
-                Answer::EndOfValues { changed, next, .. } if changed == last_id && next > from => from = next,
-                _ => return Ok(Comparison::Unknown),
-            }
-            values.extend(page.items.iter().filter_map(item_text).cloned());
-        }
-        Ok(compare_with_values(lines, &values, total == self.checked_line_count + lines.len() as u64))
-    }
-
-    /// Returns the ID of the first entry at or after index `from` whose string equals `text`.
-    fn find_in_log(&mut self, mut from: Index, text: &str) -> Result<Option<EntryId>, Failure> {
-        loop {
-            match self.next_in_log(from)? {
-                Some((id, stored)) if *stored != *text => from = id.index + 1,
-                found => return Ok(found.map(|(id, _)| id)),
+                let message = format!("--resume: the input was sent through line {last_sent_line}, but {reason}");
+                Err(Failure::Failed(message))
             }
         }
     }
 
-    /// Returns the first entry at or after index `from` that contains a string. Drops earlier entries from the buffer.
-    fn next_in_log(&mut self, from: Index) -> Result<Option<(EntryId, Arc<str>)>, Failure> {
-        self.buffered_entries.drain(..self.buffered_entries.partition_point(|(id, _)| id.index < from));
-        if self.buffered_entries.is_empty() {
-            let items = self.read(Request::Log { from, local: false })?.items;
-            let to_entry = |item| if let Answer::Entry { id, text } = item { Some((id, text)) } else { None };
-            self.buffered_entries.extend(items.into_iter().filter_map(to_entry));
+    /// Compares `answered`, the next unchecked lines, with the stored data.
+    fn check_lines(&mut self, answered: &[CommittedChange]) -> Result<(), CheckError> {
+        let first_line_number = self.checked_line_count + 1;
+
+        match self.stored_data.compare(answered, self.checked_line_count) {
+            Ok(Comparison::Equal) => Ok(()),
+            Ok(Comparison::Unknown) => {
+                self.warn_once_about_unchecked_lines();
+                Ok(())
+            }
+            Ok(Comparison::Different { offset, stored_description }) => {
+                let line_number = first_line_number + offset as u64;
+                let difference = describe_difference(line_number, &answered[offset].change, &stored_description);
+                if self.has_unchecked_old_lines() {
+                    return Err(CheckError::OldLineDiffers(difference));
+                }
+
+                let help = "help: check whether the interrupted command is still running";
+                Err(CheckError::Unconfirmed(format!("it differs: {difference}\n{help}")))
+            }
+            Err(read_failure) => {
+                let cause = read_failure.message();
+                Err(CheckError::Unconfirmed(format!("the entry of line {first_line_number} cannot be read: {cause}")))
+            }
         }
-        Ok(self.buffered_entries.front().cloned())
     }
 
-    fn read(&mut self, request: Request) -> Result<Page, Failure> {
-        self.leader.begin_request();
-        self.leader.run(&mut IdempotentRequest::page(request))
+    fn warn_once_about_unchecked_lines(&mut self) {
+        if self.has_warned {
+            return;
+        }
+
+        self.has_warned = true;
+        print_stderr(
+            "client: some lines cannot be compared with their entries, because the data may have changed since; \
+             their ok assumes the same input and --key\n",
+        );
     }
 }
 
-/// Compares `lines` with `values`, the last values of a list. The caller must ensure that the last line's entry is the
-/// list's most recent change. `length_matches_input` is true if the list has exactly one value for each input line so
-/// far.
-fn compare_with_values(lines: &[(EntryId, &str)], values: &[Arc<str>], length_matches_input: bool) -> Comparison {
-    let value_for_line = |offset: usize| values.get((values.len() + offset).checked_sub(lines.len())?);
-    let line_matches = |offset: &usize| value_for_line(*offset).is_some_and(|stored| **stored == *lines[*offset].1);
-    // If the entry indexes of two lines have a gap, another client may have changed the list between them. A mismatch
-    // before such a gap proves nothing, so by default only the lines after the last gap are compared.
-    //
-    // There is one exception. If the list has the expected length, assume that no other client has changed it since the
-    // first matching line, and ignore the gaps after that line.
-    let assumed_intact_from =
-        (0..lines.len()).find(line_matches).filter(|_| length_matches_input).unwrap_or(lines.len() - 1);
-    let first_reliable_offset =
-        (1..=assumed_intact_from).rfind(|offset| lines[offset - 1].0.index + 1 != lines[*offset].0.index).unwrap_or(0);
-    match (first_reliable_offset..lines.len()).find(|offset| !line_matches(offset)) {
-        Some(offset) if let Some(stored) = value_for_line(offset) => {
-            Comparison::Different(offset, format!("the list has {}", shorten(stored)))
-        }
-        _ if (0..lines.len()).all(|offset| line_matches(&offset)) => Comparison::Equal,
-        _ => Comparison::Unknown,
+/// Takes the next line from `input`. The interrupted command has appended this line, so it must exist and be valid.
+fn receive_old_line(input: &ChangeReceiver, line_number: u64, old_line_count: u64) -> Result<Change, Failure> {
+    let Ok(parsed_line) = input.recv() else {
+        let reason =
+            format!("the input ends before line {line_number}, but the session has reached line {old_line_count}");
+        return Err(input_mismatch_error(&reason));
+    };
+
+    parsed_line.map_err(|input_error| input_mismatch_error(&input_error.to_string()))
+}
+
+/// Returns the log index of a skipped line. Such a line is not sent again, so no reply says which entry it has. The log
+/// is searched for its text instead.
+fn find_skipped_line(
+    stored_data: &mut StoredData,
+    search_from: Index,
+    line_number: u64,
+    change: &Change,
+) -> Result<Index, Failure> {
+    let Some(index) = stored_data.find_in_log(search_from, text_of(change))? else {
+        let difference = describe_difference(line_number, change, "the log does not have that at this point");
+        return Err(input_mismatch_error(&difference));
+    };
+    Ok(index)
+}
+
+/// An empty session may mean that the user has mistyped its ID. A node cannot reject such an ID, because it learns of a
+/// session only from the session's first write.
+fn warn_if_session_is_empty(token: ResumeToken, old_line_count: u64) {
+    // The interrupted command may have used several sessions. `earlier_changes` counts the lines of all but the last.
+    let is_session_empty = old_line_count == token.earlier_changes;
+    if is_session_empty {
+        let first_new_line = old_line_count + 1;
+        print_stderr(format!(
+            "client: session {token} has committed nothing; appending starts at line {first_new_line}\n"
+        ));
     }
 }
 
-/// Returns the input line from which `change` was built.
-fn text_of(change: &Change) -> &str {
-    match change {
-        Change::Append(text) => text,
-        Change::Write(write) => write.values.first().map_or("", |text| text),
+fn wait_for_all_commits(writer: &mut Writer, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
+    while writer.pending_count() > 0 {
+        writer.wait_for_commits(committed)?;
     }
+    Ok(())
 }
 
-fn describe_difference(line: u64, change: &Change, stored_description: &str) -> String {
-    format!("line {line} is {}, but {stored_description}", shorten(text_of(change)))
+/// Returns a text such as `line 7 is "pay 6000", but entry 9@1 has "pay 60"`.
+fn describe_difference(line_number: u64, change: &Change, stored_description: &str) -> String {
+    let input_text = shorten(text_of(change));
+    format!("line {line_number} is {input_text}, but {stored_description}")
 }
 
 fn input_mismatch_error(reason: &str) -> Failure {
-    Failure::Failed(format!(
-        "--resume: {reason}; nothing was appended\nhelp: give the whole input and the same --key again, or append only \
-         the missing lines, without --resume"
-    ))
+    let help =
+        "help: give the whole input and the same --key again, or append only the missing lines, without --resume";
+    Failure::Failed(format!("--resume: {reason}; nothing was appended\n{help}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::append::input::{LineFormat, spawn_input_reader};
+
+    #[test]
+    fn invalid_old_line_is_reported_as_different_input() {
+        let input = spawn_input_reader(&b"\xff\n"[..], LineFormat::Plain, None).unwrap();
+
+        let failure = receive_old_line(&input, 1, 2).unwrap_err();
+        assert_eq!(
+            failure.message(),
+            "--resume: standard input, line 1: expected UTF-8; nothing was appended\n\
+             help: give the whole input and the same --key again, or append only the missing lines, without --resume"
+        );
+    }
 }

@@ -1,0 +1,289 @@
+//! Compares input lines of `client append - --resume` with the data that the cluster has stored for them.
+//!
+//! Each line was sent as one *change* (a write), and the leader has replied with the ID of its log entry. A change
+//! appends its string either to the log, or to the list under a key. A string in the log can be looked up by its entry
+//! ID. A list stores only the ID of its last change, so the lines are compared with the end of the list.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use raft_lab::session::change::Change;
+use raft_lab::session::changes::CommittedChange;
+use raft_lab::session::question::{IdempotentRequest, Page, item_text};
+use raft_lab::text::{quote, shorten};
+use raft_lab::types::{EntryId, Index, LOG_KEY, MAX_NUMBER};
+use raft_lab::wire::client::{Answer, Request};
+
+use crate::net::leader::ClusterConnection;
+use crate::terminal::output::Failure;
+
+/// The result of comparing consecutive input lines with the stored data.
+pub enum Comparison {
+    Equal,
+    /// The lines cannot be compared, because later writes may have replaced the data or the entry IDs.
+    Unknown,
+    Different {
+        /// The position of the differing line among the compared lines, starting at 0.
+        offset: usize,
+        /// What the cluster has instead, such as `entry 9@1 has "pay 60"`.
+        stored_description: String,
+    },
+}
+
+/// Reads the log or the list to which the lines are appended.
+pub struct StoredData {
+    leader: ClusterConnection,
+    /// The key of the list, or `None` if the lines are appended to the log.
+    key: Option<Arc<str>>,
+    /// Log entries that have been fetched but not processed yet. The log is fetched in chunks called pages.
+    buffered_entries: VecDeque<LogEntry>,
+}
+
+#[derive(Clone)]
+struct LogEntry {
+    id: EntryId,
+    text: Arc<str>,
+}
+
+/// An input line, and the entry that the leader has reported for it.
+struct Line<'a> {
+    id: EntryId,
+    text: &'a str,
+}
+
+impl StoredData {
+    pub fn new(leader: ClusterConnection, key: Option<&str>) -> StoredData {
+        let key = match key {
+            // `LOG_KEY` is another name for the log.
+            None | Some(LOG_KEY) => None,
+            Some(key) => Some(Arc::from(key)),
+        };
+        StoredData { leader, key, buffered_entries: VecDeque::new() }
+    }
+
+    /// Returns true if the lines are appended to the log, and not to a list.
+    pub fn is_log(&self) -> bool {
+        self.key.is_none()
+    }
+
+    /// Compares consecutive input lines with the stored data. `earlier_line_count` input lines come before them.
+    pub fn compare(&mut self, changes: &[CommittedChange], earlier_line_count: u64) -> Result<Comparison, Failure> {
+        let mut lines = Vec::new();
+        for committed in changes {
+            // The nodes remember the entry IDs of only the most recent changes.
+            let Some(id) = committed.id else { return Ok(Comparison::Unknown) };
+            lines.push(Line { id, text: text_of(&committed.change) });
+        }
+
+        match self.key.clone() {
+            None => self.compare_with_log(&lines),
+            Some(key) => self.compare_with_list(&key, &lines, earlier_line_count),
+        }
+    }
+
+    fn read_page(&mut self, request: Request) -> Result<Page, Failure> {
+        self.leader.begin_request();
+        self.leader.run(&mut IdempotentRequest::page(request))
+    }
+}
+
+/// Returns the input line from which `change` was built.
+pub fn text_of(change: &Change) -> &str {
+    match change {
+        Change::Append(text) => text,
+        Change::Write(write) => match write.values.first() {
+            Some(text) => text,
+            None => "",
+        },
+    }
+}
+
+// Reading the log.
+impl StoredData {
+    fn compare_with_log(&mut self, lines: &[Line]) -> Result<Comparison, Failure> {
+        // An earlier `find_in_log` may have matched a later entry with the same text. It has then dropped entries from
+        // the buffer that are needed here, so fetch them again.
+        self.buffered_entries.clear();
+
+        for (offset, line) in lines.iter().enumerate() {
+            let Some(stored_text) = self.read_log_text(line.id)? else {
+                let stored_description = format!("entry {} did not append to the log", line.id);
+                return Ok(Comparison::Different { offset, stored_description });
+            };
+
+            if stored_text.as_ref() != line.text {
+                let stored_description = format!("entry {} has {}", line.id, shorten(&stored_text));
+                return Ok(Comparison::Different { offset, stored_description });
+            }
+        }
+        Ok(Comparison::Equal)
+    }
+
+    /// Returns the string that entry `id` has appended to the log, if any.
+    fn read_log_text(&mut self, id: EntryId) -> Result<Option<Arc<str>>, Failure> {
+        match self.next_in_log(id.index)? {
+            Some(entry) if entry.id == id => Ok(Some(entry.text)),
+            _ => Ok(None),
+        }
+    }
+
+    /// Returns the index of the first entry at or after index `from` whose string equals `text`.
+    pub fn find_in_log(&mut self, mut from: Index, text: &str) -> Result<Option<Index>, Failure> {
+        while let Some(entry) = self.next_in_log(from)? {
+            if entry.text.as_ref() == text {
+                return Ok(Some(entry.id.index));
+            }
+            from = entry.id.index + 1;
+        }
+        Ok(None)
+    }
+
+    /// Returns the first entry at or after index `from` that contains a string. Drops earlier entries from the buffer.
+    fn next_in_log(&mut self, from: Index) -> Result<Option<LogEntry>, Failure> {
+        let earlier_count = self.buffered_entries.partition_point(|entry| entry.id.index < from);
+        self.buffered_entries.drain(..earlier_count);
+
+        if self.buffered_entries.is_empty() {
+            let page = self.read_page(Request::Log { from, local: false })?;
+            for item in page.items {
+                if let Answer::Entry { id, text } = item {
+                    self.buffered_entries.push_back(LogEntry { id, text });
+                }
+            }
+        }
+
+        Ok(self.buffered_entries.front().cloned())
+    }
+}
+
+// Reading a list. Its positions start at 1.
+impl StoredData {
+    fn compare_with_list(
+        &mut self,
+        key: &Arc<str>,
+        lines: &[Line],
+        earlier_line_count: u64,
+    ) -> Result<Comparison, Failure> {
+        let Some(last_line) = lines.last() else { return Ok(Comparison::Equal) };
+        let wrong_key = Comparison::Different {
+            offset: lines.len() - 1,
+            stored_description: format!("entry {} did not append to {}", last_line.id, quote(key)),
+        };
+
+        // A read past the end of the list returns no values, but the list's length and the ID of its last change.
+        let empty_page = self.read_page(Request::Get { key: key.clone(), from: MAX_NUMBER, local: false })?;
+        let Answer::EndOfValues { total: list_length, changed: last_change, .. } = empty_page.end else {
+            return Ok(wrong_key);
+        };
+        if last_change < last_line.id {
+            return Ok(wrong_key);
+        }
+        if last_change > last_line.id {
+            // The list has changed since the last line, so its last values cannot be compared. The only mismatch that
+            // can still be detected is an entry that appended to the log instead of the list.
+            let text_in_log = self.read_log_text(last_line.id)?;
+            return Ok(if text_in_log.is_some() { wrong_key } else { Comparison::Unknown });
+        }
+
+        let line_count = lines.len() as u64;
+        let Some(values) = self.read_last_values(key, line_count, list_length, last_change)? else {
+            return Ok(Comparison::Unknown);
+        };
+
+        let has_one_value_per_line = list_length == earlier_line_count + line_count;
+        let list_end = ListEnd { lines, values, has_one_value_per_line };
+        Ok(list_end.compare())
+    }
+
+    /// Reads the last `count` values of a list, or all if it is shorter. Returns `None` if the list changes meanwhile,
+    /// so that its most recent change is no longer `last_change`.
+    fn read_last_values(
+        &mut self,
+        key: &Arc<str>,
+        count: u64,
+        list_length: u64,
+        last_change: EntryId,
+    ) -> Result<Option<Vec<Arc<str>>>, Failure> {
+        let mut values = Vec::new();
+        let mut position = list_length.saturating_sub(count) + 1;
+
+        while position <= list_length {
+            let page = self.read_page(Request::Get { key: key.clone(), from: position, local: false })?;
+            let Answer::EndOfValues { changed, next: next_position, .. } = page.end else { return Ok(None) };
+            if changed != last_change || next_position <= position {
+                return Ok(None);
+            }
+
+            values.extend(page.items.iter().filter_map(item_text).cloned());
+            position = next_position;
+        }
+        Ok(Some(values))
+    }
+}
+
+/// The last values of a list, and the input lines that should have appended them. The entry of the last line is the
+/// list's most recent change. An *offset* is an index into `lines`.
+struct ListEnd<'a> {
+    /// Never empty.
+    lines: &'a [Line<'a>],
+    values: Vec<Arc<str>>,
+    /// True if the whole list has exactly one value for each input line so far.
+    has_one_value_per_line: bool,
+}
+
+impl ListEnd<'_> {
+    fn compare(&self) -> Comparison {
+        let first_reliable_offset = self.first_reliable_offset();
+
+        for offset in first_reliable_offset..self.lines.len() {
+            let Some(value) = self.value_for_line(offset) else { return Comparison::Unknown };
+            if value != self.lines[offset].text {
+                return Comparison::Different {
+                    offset,
+                    stored_description: format!("the list has {}", shorten(value)),
+                };
+            }
+        }
+
+        let do_earlier_lines_match = (0..first_reliable_offset).all(|offset| self.line_matches(offset));
+        if do_earlier_lines_match { Comparison::Equal } else { Comparison::Unknown }
+    }
+
+    /// Returns the first line for which a mismatch proves that the input is different.
+    ///
+    /// If the entry indexes of two lines have a gap, another client may have changed the list between them. A mismatch
+    /// before such a gap proves nothing. With the indexes 5, 6, 9 and 10, only the last two lines are reliable.
+    fn first_reliable_offset(&self) -> usize {
+        let mut offset = self.lines.len() - 1;
+
+        // If the list has the expected length, assume that no other client has changed it since the first matching
+        // line, and ignore the gaps after that line.
+        if self.has_one_value_per_line {
+            let first_match = (0..self.lines.len()).find(|&candidate| self.line_matches(candidate));
+            if let Some(first_match) = first_match {
+                offset = first_match;
+            }
+        }
+
+        // Go back to the nearest gap.
+        while offset > 0 {
+            let has_gap_before = self.lines[offset - 1].id.index + 1 != self.lines[offset].id.index;
+            if has_gap_before {
+                break;
+            }
+            offset -= 1;
+        }
+        offset
+    }
+
+    fn line_matches(&self, offset: usize) -> bool {
+        self.value_for_line(offset) == Some(self.lines[offset].text)
+    }
+
+    /// The last line belongs to the last value, and so on backwards. Returns `None` if the list is too short.
+    fn value_for_line(&self, offset: usize) -> Option<&str> {
+        let distance_from_end = self.lines.len() - offset;
+        let value_index = self.values.len().checked_sub(distance_from_end)?;
+        Some(&self.values[value_index])
+    }
+}

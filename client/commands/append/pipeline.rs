@@ -1,0 +1,169 @@
+//! The main loop of `client append` and `client put`. It sends *changes* (writes) to the cluster, without waiting for
+//! one reply before it sends the next request. For each committed change, it prints a line with the entry's index and
+//! term, such as `ok 2@1 "SET 5"`.
+
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::{Duration, Instant};
+
+use raft_lab::session::changes::{CommittedChange, WINDOW};
+
+use super::input::ChangeReceiver;
+use super::resume::ResumeChecker;
+use crate::net::writer::{Writer, format_committed};
+use crate::terminal::output::{Failure, ProgressLine, print, print_stderr};
+
+/// How long to wait for the input thread before reporting that some input was not sent.
+const END_OF_INPUT_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// Sends the changes with up to [`WINDOW`] requests in flight, and prints a line for each committed change.
+///
+/// With `append --resume`, the input starts with *old lines*, which an interrupted command has already appended.
+/// `resume_checker` then compares each change with the data in the cluster before it is printed.
+pub fn write_pipelined(
+    mut writer: Writer,
+    changes: &ChangeReceiver,
+    mut resume_checker: Option<ResumeChecker>,
+    progress: ProgressLine,
+) -> Result<(), Failure> {
+    let started_at = Instant::now();
+    let mut printer = CommitPrinter { progress, committed_count: 0, output_error: None, unprinted: Vec::new() };
+    let write_result = write_until_done(&mut writer, changes, &mut resume_checker, &mut printer);
+
+    let CommitPrinter { progress, committed_count, output_error, unprinted } = printer;
+    if write_result.is_ok() && committed_count == 0 {
+        print_stderr(
+            "client: nothing was appended: no new lines on standard input (docker exec and docker run need -i)\n",
+        );
+    }
+    let seconds = started_at.elapsed().as_secs_f64();
+    progress.finish(format_args!("{committed_count} appended in {seconds:.1} s"));
+
+    match output_error {
+        None => write_result,
+        Some(output_error) => Err(report_unprinted_changes(output_error, &unprinted, write_result, changes)),
+    }
+}
+
+/// Returns an error if the input is invalid or a write fails. An output error is left in `printer` instead.
+fn write_until_done(
+    writer: &mut Writer,
+    changes: &ChangeReceiver,
+    resume_checker: &mut Option<ResumeChecker>,
+    printer: &mut CommitPrinter,
+) -> Result<(), Failure> {
+    let mut input_result = Ok(());
+    loop {
+        // After an input or output error, send nothing new, but still wait for the replies to pending requests.
+        let has_io_error = input_result.is_err() || printer.output_error.is_some();
+        let is_checking_old_lines = resume_checker.as_ref().is_some_and(ResumeChecker::has_unchecked_old_lines);
+        if !has_io_error && !is_checking_old_lines {
+            input_result = queue_changes(writer, changes);
+        }
+        if writer.pending_count() == 0 {
+            return input_result;
+        }
+
+        let mut committed = Vec::new();
+        let wait_result = match resume_checker {
+            Some(checker) => checker.wait_for_checked_commits(writer, &mut committed),
+            None => writer.wait_for_commits(&mut committed),
+        };
+
+        // Some changes may have been committed even if the wait has failed, so print them first.
+        printer.print_committed(committed);
+        wait_result?;
+    }
+}
+
+/// Queues changes until [`WINDOW`] requests are pending. Blocks on the input only if no request is pending.
+fn queue_changes(writer: &mut Writer, changes: &ChangeReceiver) -> Result<(), Failure> {
+    while writer.pending_count() < WINDOW {
+        let may_block = writer.pending_count() == 0;
+        let next_input = if may_block { changes.recv().ok() } else { changes.try_recv().ok() };
+
+        match next_input {
+            Some(Ok(change)) => writer.push(change),
+            Some(Err(input_error)) => return Err(Failure::Failed(input_error.not_appended_message())),
+            None => break,
+        }
+    }
+    Ok(())
+}
+
+/// Prints the committed changes to standard output, and shows their number in the progress line.
+struct CommitPrinter {
+    progress: ProgressLine,
+    committed_count: usize,
+    /// The first error on standard output. Nothing is printed there afterwards.
+    output_error: Option<Failure>,
+    /// The committed changes that were not printed because of `output_error`.
+    unprinted: Vec<CommittedChange>,
+}
+
+impl CommitPrinter {
+    fn print_committed(&mut self, committed: Vec<CommittedChange>) {
+        self.committed_count += committed.len();
+        self.progress.clear();
+
+        if self.output_error.is_none() {
+            let print_result = print(&format_committed(&committed));
+            self.output_error = print_result.err();
+        }
+        if self.output_error.is_some() {
+            self.unprinted.extend(committed);
+        }
+
+        self.progress.show(format_args!("{} appended", self.committed_count));
+    }
+}
+
+/// Tells the user how far the command got before standard output failed. For example:
+/// `committed, but not printed: 64, through 66@1; the remaining lines were not sent`.
+fn report_unprinted_changes(
+    output_error: Failure,
+    unprinted: &[CommittedChange],
+    write_result: Result<(), Failure>,
+    changes: &ChangeReceiver,
+) -> Failure {
+    let mut details = format!("committed, but not printed: {}", unprinted.len());
+    let last_id = unprinted.iter().filter_map(|committed| committed.id).max();
+    if let Some(last_id) = last_id {
+        details.push_str(&format!(", through {last_id}"));
+    }
+
+    let unsent_input = describe_unsent_input(changes);
+    let problem = match write_result {
+        Ok(()) => unsent_input,
+        Err(failure) => Some(failure.message().to_string()),
+    };
+    if let Some(problem) = &problem {
+        details.push_str(&format!("; {problem}"));
+    }
+
+    let all_appended = problem.is_none();
+    report_output_failure(output_error, &details, all_appended)
+}
+
+/// Describes the input that is left in `changes`. Returns `None` if the input has ended.
+fn describe_unsent_input(changes: &ChangeReceiver) -> Option<String> {
+    // Wait briefly for the input thread, which may be about to reach the end of the input.
+    match changes.recv_timeout(END_OF_INPUT_TIMEOUT) {
+        Err(RecvTimeoutError::Disconnected) => None,
+        Ok(Err(input_error)) => Some(input_error.not_appended_message()),
+        Ok(Ok(_)) | Err(RecvTimeoutError::Timeout) => Some("the remaining lines were not sent".to_string()),
+    }
+}
+
+/// Reports on standard error that a command could not print all replies. `details` describes which strings were
+/// appended.
+///
+/// The returned failure has exit code 0 if `cause` is a closed standard output and `all_appended` is true. Otherwise,
+/// it has exit code 1.
+pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) -> Failure {
+    let is_output_closed = matches!(cause, Failure::OutputClosed);
+    let message = if is_output_closed { "standard output was closed" } else { cause.message() };
+    print_stderr(format_args!("client: {message}\n{details}\n"));
+
+    let exit_code = if is_output_closed && all_appended { 0 } else { 1 };
+    Failure::AlreadyReported(exit_code)
+}
