@@ -1,4 +1,8 @@
 //! A latency histogram with logarithmic buckets, so that memory use does not depend on the number of operations.
+//! `client bench` uses it for percentiles and for a bar chart.
+//!
+//! Bucket `n` counts the latencies up to 2^(n/32) µs that fit in no lower bucket. For example, the upper bound is 1 µs
+//! for bucket 0, 2 µs for bucket 32, and 1024 µs for bucket 320.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,11 +12,13 @@ use std::time::Duration;
 const BUCKETS_PER_DOUBLING: u32 = 32;
 /// The width of the longest bar in the chart, in characters.
 const MAX_BAR_WIDTH: u64 = 40;
+const MICROS_PER_SECOND: f64 = 1e6;
 
 #[derive(Clone, Default)]
 pub struct Histogram {
     /// Maps each bucket's index to its number of samples.
     buckets: BTreeMap<u32, u64>,
+    /// The highest latency, which is exact.
     pub max: Duration,
 }
 
@@ -36,44 +42,64 @@ impl Histogram {
     /// Returns the latency at the given percentile. `per_mille` is in thousandths, such as 990 for p99. The result is
     /// rounded up to a bucket's upper bound, so it may be up to 3% too high.
     pub fn percentile(&self, per_mille: u64) -> Duration {
-        let mut remaining = (self.count() * per_mille).div_ceil(1000).max(1);
-        let percentile_bucket = self.buckets.iter().find(|(_, count)| {
-            remaining = remaining.saturating_sub(**count);
-            remaining == 0
-        });
-        percentile_bucket.map_or(self.max, |(bucket, _)| upper_bound(*bucket).min(self.max))
+        // The position of the wanted sample among the sorted samples, starting at 1.
+        let rank = (self.count() * per_mille).div_ceil(1000).max(1);
+
+        let mut samples_so_far = 0;
+        for (&bucket, &count) in &self.buckets {
+            samples_so_far += count;
+            if samples_so_far >= rank {
+                return upper_bound(bucket).min(self.max);
+            }
+        }
+        self.max
     }
 
-    /// Renders a bar chart, from the lowest latency to the highest. Each bar's upper bound is twice that of the
-    /// previous bar.
+    /// Renders a bar chart, from the lowest latency to the highest. Row `n` counts the latencies up to 2^n µs that fit
+    /// in no lower row:
+    ///
+    /// ```text
+    ///   ≤    1.02 ms        320  ████████████████████████████████████████
+    ///   ≤    2.05 ms         80  ██████████
+    /// ```
     pub fn render_chart(&self) -> String {
-        let mut counts_by_exponent: BTreeMap<u32, u64> = BTreeMap::new();
+        let mut counts_by_row: BTreeMap<u32, u64> = BTreeMap::new();
         for (bucket, count) in &self.buckets {
-            *counts_by_exponent.entry(bucket.div_ceil(BUCKETS_PER_DOUBLING)).or_default() += count;
+            let row = bucket.div_ceil(BUCKETS_PER_DOUBLING);
+            *counts_by_row.entry(row).or_default() += count;
         }
-        let max_count = counts_by_exponent.values().copied().max().unwrap_or(1);
-        let (first, last) = (counts_by_exponent.keys().next(), counts_by_exponent.keys().last());
-        let mut text = String::new();
-        for exponent in first.copied().unwrap_or(0)..=last.copied().unwrap_or(0) {
-            let count = counts_by_exponent.get(&exponent).copied().unwrap_or(0);
-            let bar = "█".repeat((count * MAX_BAR_WIDTH).div_ceil(max_count) as usize);
-            text.push_str(&format!(
-                "  ≤ {:>10}  {count:>9}  {bar}\n",
-                format_millis(upper_bound(exponent * BUCKETS_PER_DOUBLING))
-            ));
+
+        let first_row = counts_by_row.keys().copied().min().unwrap_or(0);
+        let last_row = counts_by_row.keys().copied().max().unwrap_or(0);
+        let max_count = counts_by_row.values().copied().max().unwrap_or(1);
+
+        let mut chart = String::new();
+        for row in first_row..=last_row {
+            let last_bucket = row * BUCKETS_PER_DOUBLING;
+            let label = format_millis(upper_bound(last_bucket));
+
+            let count = counts_by_row.get(&row).copied().unwrap_or(0);
+            let bar_width = (count * MAX_BAR_WIDTH).div_ceil(max_count);
+            let bar = "█".repeat(bar_width as usize);
+
+            chart.push_str(&format!("  ≤ {label:>10}  {count:>9}  {bar}\n"));
         }
-        text
+        chart
     }
 }
 
 /// Returns the first bucket whose upper bound is at least `latency`.
 fn bucket_of(latency: Duration) -> u32 {
     let micros = latency.as_micros().max(1) as f64;
-    (micros.log2() * f64::from(BUCKETS_PER_DOUBLING)).ceil() as u32
+    let doublings = micros.log2();
+    (doublings * f64::from(BUCKETS_PER_DOUBLING)).ceil() as u32
 }
 
+/// Returns the highest latency that `bucket` counts.
 fn upper_bound(bucket: u32) -> Duration {
-    Duration::from_secs_f64((f64::from(bucket) / f64::from(BUCKETS_PER_DOUBLING)).exp2() / 1e6)
+    let doublings = f64::from(bucket) / f64::from(BUCKETS_PER_DOUBLING);
+    let micros = doublings.exp2();
+    Duration::from_secs_f64(micros / MICROS_PER_SECOND)
 }
 
 /// Formats a duration in milliseconds, like `0.42 ms`, `12.3 ms` or `123 ms`.

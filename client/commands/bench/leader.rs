@@ -1,5 +1,5 @@
-//! A leader search that all clients of a benchmark share. If each client probed every node separately, the probes would
-//! overload the cluster.
+//! Finds the leader for `client bench`. All clients of the benchmark share one search. If each of them asked every node
+//! separately, these requests would overload the cluster.
 
 use std::time::{Duration, Instant};
 
@@ -14,55 +14,97 @@ use crate::net::status::{poll_all, statuses_of};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
-/// Finds the leader, and caches the result.
-#[derive(Default)]
-pub struct LeaderSearch {
-    /// The end time and the result of the last search. The result is the leader's address or a short error.
-    cached: Option<(Instant, Result<String, NoAnswer>)>,
-    /// The full error message if the last search failed. It includes the state of each node and a `help:` line.
-    pub full_error: Option<String>,
-}
-
 /// If any node is running, waits for a leader, so that the benchmark does not measure an election.
 pub fn wait_for_leader(options: &Options) {
-    if statuses_of(&poll_all(options)).next().is_some() {
-        // Without a leader the benchmark still runs, and reports the errors.
-        let _ = find_leader(&mut ClusterConnection::new(options, Target::Leader));
+    let polled_nodes = poll_all(options);
+    let answering_node_count = statuses_of(&polled_nodes).count();
+    if answering_node_count == 0 {
+        return;
     }
+
+    // Without a leader the benchmark still runs, and reports the errors.
+    let mut connection = ClusterConnection::new(options, Target::Leader);
+    let _ = connect_to_leader(&mut connection);
 }
 
 /// Finds the leader by reading past the end of the log, which returns no entries. A follower redirects the read, and a
 /// leader answers it only if it can reach a majority.
-fn find_leader(connection: &mut ClusterConnection) -> Result<(), Failure> {
-    connection.run(&mut IdempotentRequest::page(Request::Log { from: MAX_NUMBER, local: false })).map(drop)
+fn connect_to_leader(connection: &mut ClusterConnection) -> Result<(), Failure> {
+    let mut read_past_end = IdempotentRequest::page(Request::Log { from: MAX_NUMBER, local: false });
+    connection.run(&mut read_past_end)?;
+    Ok(())
+}
+
+/// Finds the leader, and caches the result.
+#[derive(Default)]
+pub struct LeaderSearch {
+    last_search: Option<FinishedSearch>,
+    /// The full error message if the last search failed. It includes the state of each node and a `help:` line.
+    pub full_error: Option<String>,
+}
+
+struct FinishedSearch {
+    ended_at: Instant,
+    /// The leader's address, or a short error.
+    result: Result<String, NoAnswer>,
 }
 
 impl LeaderSearch {
-    /// Returns the leader's address. `last_error_at` is the time of the caller's last error, if it had one. A cached
-    /// result from after that time is reused. Otherwise, a new search runs for up to `timeout`.
+    /// Returns the leader's address. Reuses the last result, unless the caller has had an error since that search
+    /// ended. A new search runs for up to `timeout`.
     pub fn leader_address(
         &mut self,
         options: &Options,
         timeout: Duration,
         last_error_at: Option<Instant>,
     ) -> Result<String, NoAnswer> {
-        if let Some((_, result)) = self.cached.as_ref().filter(|(ended_at, _)| Some(*ended_at) > last_error_at) {
-            return result.clone();
-        }
-        let mut connection = ClusterConnection::new(&Options { timeout, ..options.clone() }, Target::Leader);
-        connection.is_quiet = true;
-        self.full_error = find_leader(&mut connection).err().map(|failure| failure.message().to_string());
-        let mut problems = connection.route.endpoints().all.iter().filter_map(|endpoint| endpoint.problem.clone());
-        let result = match &self.full_error {
-            None => Ok(connection.route.address().unwrap_or_default().to_string()),
-            // `Crowded` means that a node has reached its connection limit. Prefer that error, which is more specific.
-            Some(_) if let Some(overload) = problems.find(|problem| problem.why == NoAnswerKind::Crowded) => {
-                Err(overload)
+        if let Some(last_search) = &self.last_search {
+            let is_outdated = last_error_at.is_some_and(|error_at| error_at >= last_search.ended_at);
+            if !is_outdated {
+                return last_search.result.clone();
             }
-            // Omit the details of a timeout, so that the benchmark report can count identical errors together.
-            Some(error) => Err(connection.timeout_outcome.as_deref().unwrap_or(error).into()),
-        };
-        self.cached = Some((Instant::now(), result.clone()));
+        }
+
+        let search_options = Options { timeout, ..options.clone() };
+        let mut connection = ClusterConnection::new(&search_options, Target::Leader);
+        connection.is_quiet = true;
+        let result = self.search(&mut connection);
+
+        self.last_search = Some(FinishedSearch { ended_at: Instant::now(), result: result.clone() });
         result
+    }
+
+    /// Returns the leader's address or a short error, and updates `full_error`.
+    fn search(&mut self, connection: &mut ClusterConnection) -> Result<String, NoAnswer> {
+        match connect_to_leader(connection) {
+            Ok(()) => {
+                self.full_error = None;
+                let address = connection.route.address().unwrap_or_default();
+                Ok(address.to_string())
+            }
+            Err(failure) => {
+                self.full_error = Some(failure.message().to_string());
+                Err(short_error(connection, &failure))
+            }
+        }
+    }
+}
+
+/// Describes a failed search briefly, so that the benchmark report can count identical errors together.
+fn short_error(connection: &ClusterConnection, failure: &Failure) -> NoAnswer {
+    // An endpoint is the address of one node. `Crowded` means that the node has reached its connection limit. Prefer
+    // that error, which is more specific.
+    for endpoint in &connection.route.endpoints().all {
+        if let Some(problem) = &endpoint.problem
+            && problem.why == NoAnswerKind::Crowded
+        {
+            return problem.clone();
+        }
+    }
+
+    match &connection.timeout_outcome {
+        // The summary of a timeout, such as `no leader was found`.
+        Some(summary) => NoAnswer::from(summary.as_str()),
+        None => NoAnswer::from(failure.message()),
     }
 }
