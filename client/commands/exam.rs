@@ -1,4 +1,5 @@
-//! `client exam`: tests a student's Python node.
+//! `client exam`: tests a student's Python node. This file has only the help text and the flags. The grader is in
+//! `client/exam/mod.rs`.
 
 use crate::exam;
 use crate::terminal::options::{Action, Command};
@@ -43,8 +44,9 @@ test untrusted files in a container, as described in client/docs/exam.md.
         ("--only", Some("CHECKS")),
         ("--csv", Some("FILE")),
         ("--save", Some("DIR")),
+        // These two flags of earlier releases are still accepted, but have no effect.
         ("--jobs", Some("N")),
         ("--real-time", None),
     ],
-    action: Action::Standalone(|_, arguments| exam::grade(arguments)),
+    action: Action::Standalone(|_options, arguments| exam::grade(arguments)),
 };

@@ -1,4 +1,7 @@
 //! `client get`: prints the list stored under a key.
+//!
+//! In the cluster's key/value store, each key holds a list of strings. A node sends a long list in chunks called pages,
+//! which a [`PageReader`] fetches.
 
 use std::sync::Arc;
 
@@ -28,33 +31,39 @@ Options:
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    let [key] = &arguments.positional[..] else {
-        let count = arguments.positional.len();
-        return Err(Failure::Usage(format!("get expects one KEY, got {count} arguments")));
-    };
-    if key.is_empty() || key.len() > MAX_KEY_BYTES {
-        return Err(Failure::Usage(format!("get: KEY must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len())));
-    }
+    let key = parse_key(arguments)?;
     let mut page_reader = PageReader::new(options, arguments)?;
+
     if key == LOG_KEY {
-        // This key holds the replicated log, which may be long. Print it chunk by chunk instead of reading it all
-        // first.
-        return log::print_from(&mut page_reader, 1, ResponsePage::print_strings);
+        // This key holds the replicated log, which may be long. Print it page by page instead of reading it all first.
+        return log::print_from(&mut page_reader, log::FIRST_INDEX, ResponsePage::print_strings);
     }
-    let key: Arc<str> = key.as_str().into();
-    let list = page_reader.read_list(&key, UNLIMITED_BYTES)?;
-    let quoted_key = quote(&key);
-    let list = list.ok_or_else(|| {
-        Failure::Failed(format!("{quoted_key} changes faster than it can be read\n{CHANGING_LIST_HELP}"))
-    })?;
+
+    let quoted_key = quote(key);
+    let Some(list) = page_reader.read_list(&Arc::from(key), UNLIMITED_BYTES)? else {
+        return Err(Failure::Failed(format!("{quoted_key} changes faster than it can be read\n{CHANGING_LIST_HELP}")));
+    };
+
+    // `end` is the last line of the node's response.
     if let Answer::NoKey { .. } = list.end {
-        return Err(Failure::Failed(format!(
-            "no such key: {quoted_key}\nhelp: `{}` lists all keys",
-            options.client_command("keys")
-        )));
+        let keys_command = options.client_command("keys");
+        return Err(Failure::Failed(format!("no such key: {quoted_key}\nhelp: `{keys_command}` lists all keys")));
     }
+
     if list.items.is_empty() {
         print_stderr(format_args!("-- {quoted_key} has an empty list\n"));
     }
     list.print_strings()
+}
+
+fn parse_key(arguments: &Arguments) -> Result<&str, Failure> {
+    let [key] = arguments.positional.as_slice() else {
+        let count = arguments.positional.len();
+        return Err(Failure::Usage(format!("get expects one KEY, got {count} arguments")));
+    };
+
+    if key.is_empty() || key.len() > MAX_KEY_BYTES {
+        return Err(Failure::Usage(format!("get: KEY must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len())));
+    }
+    Ok(key)
 }

@@ -25,7 +25,11 @@ Options:
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("keys")?;
-    let keys = PageReader::new(options, arguments)?.read_keys(UNLIMITED_BYTES)?;
+
+    // A node sends the keys in chunks called pages. `read_keys` fetches all of them.
+    let mut page_reader = PageReader::new(options, arguments)?;
+    let keys = page_reader.read_keys(UNLIMITED_BYTES)?;
+
     if keys.items.is_empty() {
         print_stderr("-- there are no keys yet\n");
     }

@@ -2,6 +2,8 @@
 //!
 //! The log is read in chunks called pages. By default, the leader serves them. With `--stale` or `--node`, a node
 //! serves them from its local copy of the log, which may be stale.
+//!
+//! A [`PageReader`] holds the connection to the node. A [`LogReader`] remembers the position in the log.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -36,20 +38,33 @@ Options:
     action: Action::WithCluster(run),
 };
 
+/// The index of the first entry of a Raft log.
+pub const FIRST_INDEX: Index = 1;
 /// How often `--follow` polls for new entries.
 const FOLLOW_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// If a local copy yields no new entries for this interval, `--follow` checks whether the copy is stale.
 const STALE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The result of an attempt to read the next page.
+enum NextPage {
+    /// The page is empty if there are no new strings.
+    Found(ResponsePage),
+    /// The node's local copy ends before the entry that was printed last.
+    NodeIsBehind { last_printed: EntryId },
+}
+
 pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("log")?;
-    let from = arguments.number("--from", 1, MAX_NUMBER)?.unwrap_or(1);
+    let from = arguments.number("--from", FIRST_INDEX, MAX_NUMBER)?.unwrap_or(FIRST_INDEX);
     let mut page_reader = PageReader::new(options, arguments)?;
-    if !arguments.has("--follow") {
-        return print_from(&mut page_reader, from, ResponsePage::print);
+
+    if arguments.has("--follow") {
+        let retries_forever = !arguments.has("--timeout");
+        page_reader.enable_follow_mode(retries_forever);
+        follow(&mut page_reader, from)
+    } else {
+        print_from(&mut page_reader, from, ResponsePage::print)
     }
-    page_reader.enable_follow_mode(!arguments.has("--timeout"));
-    follow(&mut page_reader, from)
 }
 
 /// Reads the log starting at index `from`, and prints each page as it arrives.
@@ -59,94 +74,122 @@ pub fn print_from(
     print_page: fn(&ResponsePage) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut log_reader = LogReader::new(from, page_reader.reads_local_copy);
-    // The commit index that came with the first page. Stop at this index, because the log of a busy cluster keeps
-    // growing and the loop would otherwise never end.
-    let mut end_index = None;
-    while let Ok(page) = next_page(page_reader, &mut log_reader)? {
-        let Answer::End { next, commit } = page.end else {
+    let mut first_commit_index = None;
+
+    loop {
+        let page = match read_next_page(page_reader, &mut log_reader)? {
+            NextPage::Found(page) => page,
+            NextPage::NodeIsBehind { .. } => return Err(node_restarted_error()),
+        };
+        let Answer::End { next: next_index, commit: commit_index } = page.end else {
             return Err(Failure::Failed("the node sent an unexpected answer".to_string()));
         };
         print_page(&page)?;
-        let end_index = *end_index.get_or_insert(commit);
-        if next > end_index {
+
+        // Stop at the commit index that came with the first page. The log of a busy cluster keeps growing, so the loop
+        // would otherwise never end.
+        let end_index = first_commit_index.unwrap_or(commit_index);
+        first_commit_index = Some(end_index);
+        if next_index > end_index {
             return Ok(());
-        } else if commit < end_index {
-            break;
+        }
+        if commit_index < end_index {
+            return Err(node_restarted_error());
         }
     }
-    // The node's commit index has moved backwards during the read. This can happen when a node restarts after a power
-    // failure.
-    let reason = "the node restarted during the read, and does not yet know which later entries are committed";
-    Err(Failure::Failed(format!("{reason}\nhelp: run the command again")))
 }
 
-/// Prints new strings until Ctrl-C. When reading a local copy, warns if the node lags or has no contact with a
-/// majority.
+fn read_next_page(page_reader: &mut PageReader, log_reader: &mut LogReader) -> Result<NextPage, Failure> {
+    match page_reader.run(log_reader)? {
+        ReadOutcome::Page(raw_page) => {
+            let page = page_reader.convert_and_report_source(raw_page);
+            Ok(NextPage::Found(page))
+        }
+        ReadOutcome::Behind(last_printed) => Ok(NextPage::NodeIsBehind { last_printed }),
+        ReadOutcome::Replaced(last_printed) => Err(Failure::Failed(format!(
+            "this is a different log: entry {last_printed}, the last one printed, is gone or has changed. \
+             The cluster's data was restored from a backup, or replaced\n\
+             help: run the command again to read the new log"
+        ))),
+    }
+}
+
+/// Returns the error for a node whose commit index has moved backwards during the read. This can happen when a node
+/// restarts after a power failure.
+fn node_restarted_error() -> Failure {
+    let reason = "the node restarted during the read, and does not yet know which later entries are committed";
+    Failure::Failed(format!("{reason}\nhelp: run the command again"))
+}
+
+/// Prints new strings until Ctrl-C. If a local copy yields none for a while, checks whether it may be stale, and warns.
 fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
     let mut log_reader = LogReader::new(from, page_reader.reads_local_copy);
-    let (mut next_stale_check_at, mut last_warning) = (Instant::now() + STALE_CHECK_INTERVAL, String::new());
+    let mut stale_check_at = Instant::now() + STALE_CHECK_INTERVAL;
+    let mut last_warning = None;
+
     loop {
         let started_at = Instant::now();
-        let is_stale_check_due = page_reader.reads_local_copy && started_at >= next_stale_check_at;
+        let is_stale_check_due = page_reader.reads_local_copy && started_at >= stale_check_at;
         if is_stale_check_due {
+            // Another node may have a more recent copy.
             page_reader.prefer_newest_copy();
         }
-        let page = next_page(page_reader, &mut log_reader)?;
-        let non_empty_page = page.as_ref().ok().filter(|page| !page.items.is_empty());
-        if is_stale_check_due || non_empty_page.is_some() {
-            // Schedule the next staleness check. A check opens new connections, which can take a while. Add
-            // four times the duration of this iteration, so that checks do not take up most of the time.
-            next_stale_check_at = started_at + STALE_CHECK_INTERVAL + 4 * started_at.elapsed();
-        }
-        if let Some(page) = non_empty_page {
+
+        let next_page = read_next_page(page_reader, &mut log_reader)?;
+        if let NextPage::Found(page) = &next_page
+            && !page.items.is_empty()
+        {
+            stale_check_at = next_stale_check_time(started_at);
             page.print()?;
-            last_warning.clear();
+            last_warning = None;
             continue;
         }
+
         if is_stale_check_due {
-            let warning = match (page_reader.query_leader_contact()?, page) {
-                ((node, _), Err(id)) => format!(
-                    "client: waiting: {node} does not have entry {id}, the last one printed; it lags, or the log was \
-                     replaced\n"
-                ),
-                ((node, false), _) => {
-                    format!(
-                        "client: waiting: {node} knows no leader that reaches a majority, so its copy may be stale\n"
-                    )
-                }
-                _ => String::new(),
-            };
-            // Print the warning only if it differs from the previous one.
-            if std::mem::replace(&mut last_warning, warning) != last_warning {
-                print_stderr(&last_warning);
+            stale_check_at = next_stale_check_time(started_at);
+            let warning = check_for_stale_copy(page_reader, &next_page)?;
+            if warning != last_warning
+                && let Some(text) = &warning
+            {
+                print_stderr(text);
             }
+            last_warning = warning;
         }
         thread::sleep(FOLLOW_POLL_INTERVAL);
     }
 }
 
-/// Reads the next page. Returns `Ok(Err(id))` if the node's local copy does not contain `id`, the last printed entry.
-fn next_page(
-    page_reader: &mut PageReader,
-    log_reader: &mut LogReader,
-) -> Result<Result<ResponsePage, EntryId>, Failure> {
-    match page_reader.run(log_reader)? {
-        ReadOutcome::Page(page) => Ok(Ok(page_reader.convert_and_report_source(page))),
-        ReadOutcome::Behind(id) => Ok(Err(id)),
-        ReadOutcome::Replaced(id) => Err(Failure::Failed(format!(
-            "this is a different log: entry {id}, the last one printed, is gone or has changed. The cluster's data was \
-             restored from a backup, or replaced\nhelp: run the command again to read the new log"
-        ))),
-    }
+fn next_stale_check_time(read_started_at: Instant) -> Instant {
+    // A check opens new connections, which can make the read slow. Add four times the duration of the read, so that
+    // checks do not take up most of the time.
+    read_started_at + STALE_CHECK_INTERVAL + 4 * read_started_at.elapsed()
 }
 
-/// Finds the first entry that contains exactly `text`, and formats it as `client log` does. Searches only the first
-/// page of the log.
-pub fn find_entry(options: &Options, text: &str) -> Result<Option<String>, Failure> {
-    let page = PageReader::new(options, &Arguments::default())?.read_page(&Request::Log { from: 1, local: false })?;
-    Ok(page
-        .items
-        .iter()
-        .find(|item| matches!(item, Answer::Entry { text: entry_text, .. } if **entry_text == *text))
-        .map(Answer::to_string))
+/// Asks the node for its status. Returns a warning if the node lags, or has no contact with a majority.
+fn check_for_stale_copy(page_reader: &mut PageReader, next_page: &NextPage) -> Result<Option<String>, Failure> {
+    let (node, has_working_leader) = page_reader.query_leader_contact()?;
+
+    let problem = if let NextPage::NodeIsBehind { last_printed } = next_page {
+        format!("does not have entry {last_printed}, the last one printed; it lags, or the log was replaced")
+    } else if !has_working_leader {
+        "knows no leader that reaches a majority, so its copy may be stale".to_string()
+    } else {
+        return Ok(None);
+    };
+    Ok(Some(format!("client: waiting: {node} {problem}\n")))
+}
+
+/// Finds the first entry that contains exactly `wanted_text`, and formats it as `client log` does. Searches only the
+/// first page of the log. `client demo` uses this to find out whether it has run before.
+pub fn find_entry(options: &Options, wanted_text: &str) -> Result<Option<String>, Failure> {
+    let mut page_reader = PageReader::new(options, &Arguments::default())?;
+    let page = page_reader.read_page(&Request::Log { from: FIRST_INDEX, local: false })?;
+
+    for item in &page.items {
+        let Answer::Entry { text, .. } = item else { continue };
+        if text.as_ref() == wanted_text {
+            return Ok(Some(item.to_string()));
+        }
+    }
+    Ok(None)
 }

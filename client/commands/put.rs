@@ -35,9 +35,15 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let Some((key, values)) = arguments.positional.split_first() else {
         return Err(Failure::Usage("put expects KEY VALUE…, or KEY alone for an empty list".to_string()));
     };
-    if arguments.before_separator().skip(1).any(|value| value == "-") {
+
+    // The user may expect `-` to mean standard input, unless it comes after the separator `--`.
+    let mut values_before_separator = arguments.before_separator().skip(1);
+    let has_dash_value = values_before_separator.any(|value| value == "-");
+    if has_dash_value {
         print_stderr("client: put stores \"-\" as a value; only `append --key KEY -` reads standard input\n");
     }
+
     let change = Change::write(WriteKind::Put, key, values.iter().map(String::as_str));
-    write_changes(Writer::from_arguments(options, arguments)?, vec![change])
+    let writer = Writer::from_arguments(options, arguments)?;
+    write_changes(writer, vec![change])
 }
