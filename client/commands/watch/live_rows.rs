@@ -1,13 +1,20 @@
-//! Draws the rows of `client watch` on a terminal. A *group* is a row that counts repeated events, such as heartbeats.
-//! A group is *open* while its count can still grow. Open groups stay at the bottom and are redrawn in place.
+//! Draws the rows of `client watch` and `client cluster` on a terminal:
 //!
-//! This module never changes a terminal mode, so there is nothing to restore if the program is killed.
+//! ```text
+//! 23:47:39 node_1 L t2 COMMIT 3@2 "while node_2 is down"
+//! 23:47:46 node_1 L t2 HEARTBEAT 2 in 2.0 s, sent to node_2, node_3
+//! ```
+//!
+//! A *group* is a row that counts repeated events, like the second one above. A group is *open* while its count can
+//! still grow. Open groups stay at the bottom and are redrawn in place. All other rows are *finished*, and are printed
+//! only once. This module never changes a terminal mode, so there is nothing to restore if the program is killed.
 
 use raft_lab::event::{Event, EventKind, Source, paint};
 use raft_lab::text::{TimeOfDay, format_duration};
 use raft_lab::types::NodeId;
 
-use super::rows::{HeartbeatGroup, RowBuilder, WatchRow};
+use super::heartbeats::HeartbeatGroup;
+use super::rows::{RowBuilder, WatchRow};
 use super::story_faults::{FaultGroup, parse_fault};
 use crate::net::faults::join_nodes;
 use crate::net::feed::WatchedLine;
@@ -19,6 +26,12 @@ const TIME_WIDTH: usize = 9;
 /// The minimum width of a row's text. It applies even if the terminal is too narrow.
 const MIN_TEXT_WIDTH: usize = 20;
 
+// ANSI escape sequences.
+const SAVE_CURSOR: &str = "\x1b7";
+const RESTORE_CURSOR: &str = "\x1b8";
+const ERASE_TO_END_OF_LINE: &str = "\x1b[K";
+const ERASE_TO_END_OF_SCREEN: &str = "\x1b[J";
+
 #[derive(Default)]
 pub struct LiveRows {
     row_builder: RowBuilder,
@@ -29,6 +42,14 @@ pub struct LiveRows {
     /// line below these rows. Typed input, messages on standard error and the shell prompt therefore start on an empty
     /// line.
     redrawable_widths: Vec<usize>,
+}
+
+/// An open group or the footer, truncated to one line of the terminal.
+struct RedrawableRow {
+    /// The text, with its colours and its newline.
+    text: String,
+    /// The number of columns that the text occupies.
+    width: usize,
 }
 
 impl LiveRows {
@@ -60,7 +81,8 @@ impl LiveRows {
     /// Call this after the user has typed a line. The echo has moved the cursor down, so the open groups can no longer
     /// be redrawn in place. They stay on the screen as they are, and counting starts afresh.
     pub fn handle_typed_line(&mut self) {
-        if !std::mem::take(&mut self.redrawable_widths).is_empty() {
+        if !self.redrawable_widths.is_empty() {
+            self.redrawable_widths.clear();
             self.row_builder.discard_groups();
         }
     }
@@ -68,95 +90,154 @@ impl LiveRows {
     /// Returns the text and escape sequences that update the terminal.
     pub fn render(&mut self, screen: Screen) -> String {
         let mut finished = String::new();
-        self.row_builder.take_finished().iter().for_each(|row| self.write_row(&mut finished, row, screen.width));
-        let (widths, redrawable): (Vec<usize>, Vec<String>) = self.redrawable_rows(screen).into_iter().unzip();
-        let old_widths = std::mem::replace(&mut self.redrawable_widths, widths);
-        // Append the new rows if there are no old rows to overwrite, or if overwriting is unsafe. It is unsafe after
-        // the terminal has become narrower, because the old rows may have wrapped.
-        if old_widths.is_empty() || !screen.is_rewritable || old_widths.iter().any(|columns| *columns > screen.width) {
-            finished + &redrawable.concat()
-        } else if finished.is_empty() && old_widths.len() == redrawable.len() {
-            // Only the bottom rows have changed, so overwrite them in place. Save and restore the cursor position,
-            // because the user may be in the middle of typing.
-            format!("\x1b7\x1b[{}A\r\x1b[K{}\x1b8", old_widths.len(), redrawable.join("\x1b[K"))
-        } else {
-            // Move up, erase to the end of the screen, and print the new rows.
-            format!("\x1b[{}A\r\x1b[J{finished}{}", old_widths.len(), redrawable.concat())
+        for row in self.row_builder.take_finished() {
+            finished += &self.format_finished_row(&row, screen.width);
+        }
+        let redrawable = self.redrawable_rows(screen);
+
+        let update = self.replace_bottom_rows(finished, &redrawable, screen);
+        self.redrawable_widths = redrawable.iter().map(|row| row.width).collect();
+        update
+    }
+
+    /// Returns the output that replaces the previous redrawable rows with `finished`, followed by `redrawable`.
+    fn replace_bottom_rows(&self, finished: String, redrawable: &[RedrawableRow], screen: Screen) -> String {
+        let old_row_count = self.redrawable_widths.len();
+        let new_rows: Vec<&str> = redrawable.iter().map(|row| row.text.as_str()).collect();
+
+        // If the terminal has become narrower, the old rows may have wrapped, and overwriting them is unsafe.
+        let may_have_wrapped = self.redrawable_widths.iter().any(|&row_width| row_width > screen.width);
+        let can_overwrite = old_row_count > 0 && screen.is_rewritable && !may_have_wrapped;
+        if !can_overwrite {
+            return finished + &new_rows.concat();
+        }
+
+        let move_to_first_old_row = format!("\x1b[{old_row_count}A\r");
+        let fits_in_place = finished.is_empty() && new_rows.len() == old_row_count;
+        if fits_in_place {
+            // Overwrite row by row. Save and restore the cursor, because the user may be in the middle of typing.
+            let overwrite_rows: String = new_rows.iter().map(|row| format!("{ERASE_TO_END_OF_LINE}{row}")).collect();
+            return format!("{SAVE_CURSOR}{move_to_first_old_row}{overwrite_rows}{RESTORE_CURSOR}");
+        }
+
+        format!("{move_to_first_old_row}{ERASE_TO_END_OF_SCREEN}{finished}{}", new_rows.concat())
+    }
+
+    fn format_finished_row(&self, row: &WatchRow, screen_width: usize) -> String {
+        match row {
+            WatchRow::Event { nodes, event } => self.format_wrapped(event, &event_text(nodes, event), screen_width),
+            WatchRow::Truncate { event, entries, reason } => {
+                let role = event.role.letter();
+                let text = format!("{} {role} t{} TRUNCATE {entries}: {reason}", event.node, event.term);
+                self.format_wrapped(event, &text, screen_width)
+            }
+            WatchRow::Heartbeats(group) => {
+                self.format_wrapped(&group.last_event, &heartbeats_text(group), screen_width)
+            }
+            WatchRow::Faults(group) => self.format_wrapped(&group.last_event, &faults_text(group), screen_width),
+            WatchRow::Text(text) => format!("{text}\n"),
+            // Do not wrap a message, because it may contain a path or command that the user wants to copy.
+            WatchRow::Message(text) => format!("-- {text}\n"),
         }
     }
 
-    fn write_row(&self, out: &mut String, row: &WatchRow, width: usize) {
-        let (event, row_text) = match row {
-            WatchRow::Event { nodes, event } => (event, event_text(nodes, event)),
-            WatchRow::Truncate { event, entries, reason } => {
-                let (role, term) = (event.role.letter(), event.term);
-                (event, format!("{} {role} t{term} TRUNCATE {entries}: {reason}", event.node))
-            }
-            WatchRow::Heartbeats(heartbeats) => (&heartbeats.event, heartbeats_text(heartbeats)),
-            WatchRow::Faults(faults) => (&faults.last, faults_text(faults)),
-            WatchRow::Text(text) => return out.push_str(&format!("{text}\n")),
-            // Do not wrap a message, because it may contain a path or command that the user wants to copy.
-            WatchRow::Message(text) => return out.push_str(&format!("-- {text}\n")),
-        };
-        // Indent continuation lines past the time column.
-        let lines = wrap(&row_text, width.saturating_sub(TIME_WIDTH).max(MIN_TEXT_WIDTH));
-        out.push_str(&self.prefix_with_time(event, &lines.join(&format!("\n{:TIME_WIDTH$}", ""))));
+    /// Formats a row that may take several lines. Its continuation lines are indented past the time column.
+    fn format_wrapped(&self, event: &Event, text: &str, screen_width: usize) -> String {
+        let text_width = screen_width.saturating_sub(TIME_WIDTH).max(MIN_TEXT_WIDTH);
+        let line_break = format!("\n{}", " ".repeat(TIME_WIDTH));
+        let wrapped_text = wrap(text, text_width).join(&line_break);
+        self.add_time_and_color(event, &wrapped_text)
     }
 
-    /// Returns the width and text of each open group and of the footer. Each is truncated to one line.
-    fn redrawable_rows(&self, Screen { width, is_rewritable }: Screen) -> Vec<(usize, String)> {
-        if !is_rewritable || width <= TIME_WIDTH {
+    /// Returns the open groups and the footer, or nothing if this screen cannot redraw them.
+    fn redrawable_rows(&self, screen: Screen) -> Vec<RedrawableRow> {
+        if !screen.is_rewritable || screen.width <= TIME_WIDTH {
             return Vec::new();
         }
-        let faults = self.row_builder.faults().map(|faults| (&faults.last, faults_text(faults)));
-        let heartbeats = self.row_builder.heartbeats().iter().map(|group| (&group.event, heartbeats_text(group)));
-        let groups = faults.into_iter().chain(heartbeats).map(|(event, row_text)| {
-            let text = wrap(&row_text, width - TIME_WIDTH).swap_remove(0);
-            (TIME_WIDTH + display_width(&text), self.prefix_with_time(event, &text))
-        });
-        let footer = self.footer.iter().map(|footer| wrap(&format!("-- {footer}"), width).swap_remove(0));
-        groups.chain(footer.map(|text| (display_width(&text), text + "\n"))).collect()
+
+        let mut rows = Vec::new();
+        if let Some(group) = self.row_builder.faults() {
+            rows.push(self.format_truncated(&group.last_event, &faults_text(group), screen.width));
+        }
+        for group in self.row_builder.heartbeats() {
+            rows.push(self.format_truncated(&group.last_event, &heartbeats_text(group), screen.width));
+        }
+        if let Some(footer) = &self.footer {
+            let text = truncate(&format!("-- {footer}"), screen.width);
+            rows.push(RedrawableRow { width: display_width(&text), text: text + "\n" });
+        }
+        rows
     }
 
-    fn prefix_with_time(&self, event: &Event, row_text: &str) -> String {
-        let row = format!("{} {row_text}", &TimeOfDay(event.at).to_string()[..TIME_WIDTH - 1]);
+    fn format_truncated(&self, event: &Event, text: &str, screen_width: usize) -> RedrawableRow {
+        let truncated = truncate(text, screen_width - TIME_WIDTH);
+        let width = TIME_WIDTH + display_width(&truncated);
+        RedrawableRow { text: self.add_time_and_color(event, &truncated), width }
+    }
+
+    /// Puts the event's time before `text`, and a newline after it. Colours the result if colours are enabled.
+    fn add_time_and_color(&self, event: &Event, text: &str) -> String {
+        let full_time = TimeOfDay(event.at).to_string();
+        let time_without_millis = &full_time[.."12:00:07".len()];
+        let row = format!("{time_without_millis} {text}");
         if !self.colors {
             return row + "\n";
         }
+
         let mut painted = String::new();
         paint::push_line(&mut painted, event, &row);
         painted
     }
 }
 
+/// Returns the part of `text` that fits on the first line if it is wrapped to `width` columns.
+fn truncate(text: &str, width: usize) -> String {
+    wrap(text, width).into_iter().next().unwrap_or_default()
+}
+
 /// Formats an event, like `node_1, node_3 F t2 APPEND 5@2 "SET 5"`.
 fn event_text(nodes: &[NodeId], event: &Event) -> String {
-    let row_text = format!("{} {}", join_nodes(nodes), event.short_text());
+    let text = format!("{} {}", join_nodes(nodes), event.short_text());
+
     match event.fact {
         // Remove "from leader …" to shorten the row. A follower gets all its entries from the leader anyway.
         EventKind::Append { source: Source::Leader(leader), .. } => {
-            row_text.strip_suffix(&format!(" from leader {leader}")).unwrap_or(&row_text).to_string()
+            let source_text = format!(" from leader {leader}");
+            text.strip_suffix(&source_text).unwrap_or(&text).to_string()
         }
-        // Remove the prefix "t1 -> t2: ", because the row already shows the new term.
-        EventKind::Term { from, .. } => row_text.replacen(&format!("t{from} -> t{}: ", event.term), "", 1),
-        _ => row_text,
+        // Remove "t1 -> t2: ", because the row already shows the new term.
+        EventKind::Term { from: old_term, .. } => {
+            let term_change = format!("t{old_term} -> t{}: ", event.term);
+            text.replacen(&term_change, "", 1)
+        }
+        _ => text,
     }
 }
 
 /// Formats a group of heartbeats, like `node_3 L t2 HEARTBEAT 23 in 44 s, sent to node_1, node_2`.
-fn heartbeats_text(heartbeats: &HeartbeatGroup) -> String {
-    let HeartbeatGroup { event, count, duration, .. } = heartbeats;
-    let (row_text, topic) = (event.short_text(), event.fact.topic());
-    let topic_with_count = format!("{topic} {count} in {},", format_duration(*duration));
-    format!("{} {}", event.node, if *count > 1 { row_text.replacen(topic, &topic_with_count, 1) } else { row_text })
+fn heartbeats_text(group: &HeartbeatGroup) -> String {
+    let event = &group.last_event;
+    let mut text = event.short_text();
+
+    if group.count > 1 {
+        // Insert the count after the topic, which is the word HEARTBEAT.
+        let topic = event.fact.topic();
+        let topic_with_count = format!("{topic} {} in {},", group.count, format_duration(group.duration));
+        text = text.replacen(topic, &topic_with_count, 1);
+    }
+    format!("{} {text}", event.node)
 }
 
-/// Formats a group of injected faults, like `node_1, node_2, node_3 FAULT 74 lines, last: heal`.
-fn faults_text(FaultGroup { nodes, last, count }: &FaultGroup) -> String {
-    match parse_fault(last) {
-        Some(fault) if *count > 1 => {
-            format!("{} FAULT {count} lines, last: {fault}", join_nodes(&Vec::from_iter(nodes.clone())))
-        }
-        _ => event_text(&[last.node], last),
+/// Formats a group of injected faults, like `node_1, node_2, node_3 FAULT 74 lines, last: heal`. A group with a single
+/// fault looks like an ordinary event.
+fn faults_text(group: &FaultGroup) -> String {
+    let event = &group.last_event;
+
+    if group.count > 1
+        && let Some(last_fault) = parse_fault(event)
+    {
+        let nodes: Vec<NodeId> = group.nodes.iter().copied().collect();
+        return format!("{} FAULT {} lines, last: {last_fault}", join_nodes(&nodes), group.count);
     }
+    event_text(&[event.node], event)
 }

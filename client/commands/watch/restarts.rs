@@ -7,18 +7,18 @@
 //! Until a node is restarted, this module only keeps an idle connection to it. When that connection fails, the module
 //! reconnects and checks whether the node now runs in a new process.
 //!
-//! The lines come from the running node, so a node that fails to start shows nothing. Its first lines are also lost if
-//! it catches up on more than about 20,000 strings before this module reconnects (`STARTUP_HISTORY_BYTES` in
-//! `src/node/limits.rs`).
+//! The lines come from the running node, which keeps its recent lines in a buffer, its *backlog*. So a node that fails
+//! to start shows nothing. Its first lines are also lost if it catches up on more than about 20,000 log entries before
+//! this module reconnects (`STARTUP_HISTORY_BYTES` in `src/node/limits.rs`).
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::SyncSender;
 use std::thread;
 use std::time::Duration;
 
-use raft_lab::event::EventKind;
 use raft_lab::event::mark::{Mark, RunId};
 use raft_lab::event::notice::Notice;
+use raft_lab::event::{Event, EventKind};
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
@@ -28,13 +28,14 @@ use crate::net::feed::{self, FeedItem, IDLE_TIMEOUT, RECONNECT_DELAY, WatchedLin
 use crate::net::thread::start_thread;
 use crate::terminal::output::{Failure, print_line};
 
-/// How many of a node's oldest buffered lines to search for the notice that the node has restarted itself.
+/// How many of the oldest lines in a node's backlog to search for the notice that the node has restarted itself.
 const STARTUP_LINES: u64 = 100;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The process in which a node is running.
 struct Process {
     node: NodeId,
+    /// Distinguishes the process from the node's earlier processes.
     run_id: RunId,
     /// Whether the node restarted itself after an injected crash (`fault crash --for`). Its container keeps running in
     /// that case, so Compose still shows its output, and this module must not repeat it.
@@ -45,65 +46,107 @@ struct Process {
 /// `sender`.
 pub fn watch(cluster: &Cluster, sender: &SyncSender<FeedItem>) -> Result<(), Failure> {
     for (node, address) in cluster.members() {
-        let (address, sender) = (address.to_string(), sender.clone());
-        start_thread("watch", move || {
-            let node = wait_for_restart(node, &address);
-            // Ignore a write error here. The main thread reports the same error when it prints the next line.
-            let _ = print_line(format_args!("{node} was restarted. Its log output continues here."));
-            feed::watch_node(node, &address, true, &sender);
-        })?;
+        let address = address.to_string();
+        let sender = sender.clone();
+        start_thread("watch", move || stream_after_restart(node, &address, &sender))?;
     }
     Ok(())
 }
 
+fn stream_after_restart(expected_node: NodeId, address: &str, sender: &SyncSender<FeedItem>) {
+    let node = wait_for_restart(expected_node, address);
+
+    // Ignore a write error here. The main thread reports the same error when it prints the next line.
+    let _ = print_line(format_args!("{node} was restarted. Its log output continues here."));
+
+    let backlog_as_lines = true;
+    feed::watch_node(node, address, backlog_as_lines, sender);
+}
+
 /// Blocks until the node at `address` has been restarted, and returns its ID.
-fn wait_for_restart(mut node: NodeId, address: &str) -> NodeId {
-    let mut run_ids = BTreeMap::new();
+fn wait_for_restart(mut expected_node: NodeId, address: &str) -> NodeId {
+    let mut run_id_by_node = BTreeMap::new();
+
     loop {
-        // A different node may answer at this address, because Docker can reassign IP addresses. Accept a changed node
-        // ID only after two consecutive connections have returned it.
-        if let Some((mut idle_connection, process)) = connect_and_identify(address)
-            && std::mem::replace(&mut node, process.node) == node
-        {
-            let is_new_process =
-                run_ids.insert(node, process.run_id).is_some_and(|previous| previous != process.run_id);
-            if is_new_process && !process.is_self_restart {
-                return node;
+        if let Some((mut idle_connection, process)) = connect_and_identify(address) {
+            if process.node == expected_node {
+                let previous_run_id = run_id_by_node.insert(process.node, process.run_id);
+                let is_new_process = previous_run_id.is_some_and(|previous| previous != process.run_id);
+                if is_new_process && !process.is_self_restart {
+                    return process.node;
+                }
+                wait_until_broken(&mut idle_connection);
+            } else {
+                // A different node may answer at this address, because Docker can reassign IP addresses. Accept its ID
+                // only if the next connection returns it too.
+                expected_node = process.node;
             }
-            // Wait until the connection fails. Send a status request after each idle period, because a connection can
-            // break without being closed.
-            while matches!(idle_connection.receive_line(IDLE_TIMEOUT), Ok(None))
-                && query_node_id(&mut idle_connection).is_some()
-            {}
         }
         thread::sleep(RECONNECT_DELAY);
     }
 }
 
-/// Connects to the node, and identifies its current process by a run ID. The run ID is derived from the checksum at the
-/// end of the node's oldest buffered log line. The returned connection is idle.
+/// Connects to the node, and identifies its current process. The returned connection is idle.
 fn connect_and_identify(address: &str) -> Option<(Connection, Process)> {
-    let mut idle_connection = Connection::open(address, REQUEST_TIMEOUT).ok()?;
     // Request the status first. A node replies only after it has logged its startup lines, so they are available below.
+    let mut idle_connection = Connection::open(address, REQUEST_TIMEOUT).ok()?;
     let node = query_node_id(&mut idle_connection)?;
-    let mut log_connection = Connection::open(address, REQUEST_TIMEOUT).ok()?;
-    let line_count = match log_connection.request(&Request::Watch { past: true, marks: true }, REQUEST_TIMEOUT).ok()? {
-        Answer::Watching { node: watched, past } if watched == node => past.min(STARTUP_LINES),
-        _ => return None,
-    };
-    let read_line = |_| Some(WatchedLine::parse(log_connection.receive_line(REQUEST_TIMEOUT).ok()??));
-    let lines: Vec<WatchedLine> = (0..line_count).map(read_line).collect::<Option<_>>()?;
-    let (text, mark) = Mark::split(lines.first()?.text())?;
-    let mut event_kinds = lines.iter().filter_map(|line| Some(&line.event()?.fact));
-    let is_crash_ended_notice = |text: &str| matches!(Notice::parse(text), Some((Notice::CrashEnded { .. }, _)));
-    let is_self_restart =
-        event_kinds.any(|fact| matches!(fact, EventKind::Fault { text } if is_crash_ended_notice(text)));
-    Some((idle_connection, Process { node, run_id: mark.run_id(text), is_self_restart }))
+    let oldest_lines = fetch_oldest_lines(node, address)?;
+
+    // Each line ends with a *mark*, which is a line number and a checksum. The run ID is derived from that checksum.
+    let oldest_line = oldest_lines.first()?;
+    let (text, mark) = Mark::split(oldest_line.text())?;
+    let run_id = mark.run_id(text);
+
+    let is_self_restart = oldest_lines.iter().filter_map(WatchedLine::event).any(reports_self_restart);
+    Some((idle_connection, Process { node, run_id, is_self_restart }))
 }
 
 fn query_node_id(connection: &mut Connection) -> Option<NodeId> {
     match connection.request(&Request::Status, REQUEST_TIMEOUT) {
         Ok(Answer::Status(status)) => Some(status.node),
         _ => None,
+    }
+}
+
+/// Reads up to [`STARTUP_LINES`] lines from the start of the node's backlog, over a connection of its own. Returns
+/// `None` after an error or a timeout, or if another node answers.
+fn fetch_oldest_lines(node: NodeId, address: &str) -> Option<Vec<WatchedLine>> {
+    let mut connection = Connection::open(address, REQUEST_TIMEOUT).ok()?;
+    let request_with_backlog = Request::Watch { past: true, marks: true };
+    let answer = connection.request(&request_with_backlog, REQUEST_TIMEOUT).ok()?;
+
+    let Answer::Watching { node: answering_node, past: backlog_len } = answer else { return None };
+    if answering_node != node {
+        return None;
+    }
+
+    let mut lines = Vec::new();
+    for _ in 0..backlog_len.min(STARTUP_LINES) {
+        let Ok(Some(text)) = connection.receive_line(REQUEST_TIMEOUT) else { return None };
+        lines.push(WatchedLine::parse(text));
+    }
+    Some(lines)
+}
+
+fn reports_self_restart(event: &Event) -> bool {
+    let EventKind::Fault { text } = &event.fact else { return false };
+    matches!(Notice::parse(text), Some((Notice::CrashEnded { .. }, _)))
+}
+
+/// Blocks for as long as the connection is idle and the node still answers.
+fn wait_until_broken(connection: &mut Connection) {
+    loop {
+        let received = connection.receive_line(IDLE_TIMEOUT);
+        let has_timed_out = matches!(received, Ok(None));
+        if !has_timed_out {
+            return;
+        }
+
+        // A connection can break without being closed, so test it with a request.
+        let answering_node = query_node_id(connection);
+        if answering_node.is_none() {
+            return;
+        }
     }
 }

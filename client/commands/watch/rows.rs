@@ -1,22 +1,20 @@
-//! Condenses events into short rows for a terminal. Output to a pipe bypasses this module (see `mod.rs`).
+//! Condenses the nodes' log lines into the rows that `client watch` shows on a terminal.
 //!
-//! When both the sender and the receiver log a message, only the sender's line is shown. Identical events from several
-//! nodes share a row. Consecutive heartbeats are collapsed into a *group*, which is a single row with a count. The
-//! faults that a scenario script injects are also collapsed into a group.
+//! - An event that other rows imply gets no row. For example, a vote is shown when it is granted, not when it arrives.
+//! - Identical events from several nodes share a row: `node_2, node_3 F t1 VOTE granted to node_1`.
+//! - Consecutive heartbeats are collapsed into a *group*, which is a single row with a count. So are the faults that a
+//!   *story* injects. A story is a script that drives the cluster through a scenario.
+//!
+//! A group is *open* while its count can still grow. All other rows are *finished*, and wait here until they are shown.
 
-use std::time::Duration;
+use raft_lab::event::{Event, EventKind, PeerState, Reason, Span, StartSettings};
+use raft_lab::types::{EntryId, NodeId};
 
-use raft_lab::event::order::time_after;
-use raft_lab::event::{Event, EventKind, PeerState, Reason, Source, Span, StartSettings};
-use raft_lab::types::NodeId;
-
-use super::story_faults::{FaultGroup, PausedTimers};
+use super::heartbeats::HeartbeatGroup;
+use super::merge::{can_share_row, is_same_term_change, merge_consecutive};
+use super::story_faults::{FaultGroup, PausedTimers, is_story_fault, is_story_start};
 use super::uncommitted::UncommittedEntries;
 use crate::net::feed::WatchedLine;
-
-/// The maximum time between identical events from two nodes that share a row. After a stall, a single batch of lines
-/// may cover several minutes, and unrelated events would be merged without this limit.
-const MERGE_WINDOW: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub enum WatchRow {
@@ -26,7 +24,7 @@ pub enum WatchRow {
     Truncate { event: Event, entries: Span, reason: Reason },
     /// A group of heartbeats.
     Heartbeats(HeartbeatGroup),
-    /// A group of faults injected by a scenario script.
+    /// A group of faults injected by a story.
     Faults(FaultGroup),
     /// A line that cannot be parsed as an event.
     Text(String),
@@ -34,77 +32,52 @@ pub enum WatchRow {
     Message(String),
 }
 
-/// Consecutive heartbeats of one leader in one term.
-///
-/// The leader and every follower log each heartbeat, so only one node's lines are counted. If a follower's line arrives
-/// first, that follower's lines are counted. The count restarts with the leader's lines as soon as one arrives.
-#[derive(Debug)]
-pub struct HeartbeatGroup {
-    leader: NodeId,
-    /// The last heartbeat.
-    pub event: Event,
-    pub count: u64,
-    /// The time between the first and the last heartbeat.
-    pub duration: Duration,
-}
-
-impl HeartbeatGroup {
-    fn start(leader: NodeId, event: &Event) -> HeartbeatGroup {
-        HeartbeatGroup { leader, event: event.clone(), count: 1, duration: Duration::ZERO }
-    }
-
-    fn add(&mut self, event: &Event) {
-        if event.node == self.event.node {
-            self.count += 1;
-            self.duration += time_after(event.at, self.event.at).saturating_sub(self.event.at);
-            self.event = event.clone();
-        } else if event.node == self.leader {
-            *self = HeartbeatGroup::start(self.leader, event);
-        }
-    }
-}
-
-/// Builds rows from log lines. It holds the finished rows that have not been shown yet, and the open groups. A group is
-/// open while its count can still grow.
+/// Builds rows from log lines.
 #[derive(Default)]
 pub struct RowBuilder {
+    /// The finished rows that have not been shown yet. Until then, later events can still be merged into them.
     rows: Vec<WatchRow>,
+    /// The open groups of heartbeats, one for each leader and term.
     heartbeats: Vec<HeartbeatGroup>,
+    /// The open group of a story's faults.
     faults: Option<FaultGroup>,
+    /// Needed to recognise the start of a story.
     paused_timers: PausedTimers,
+    /// Needed to show the text of truncated entries.
     uncommitted: UncommittedEntries,
 }
 
 impl RowBuilder {
     pub fn push(&mut self, line: &WatchedLine) {
-        let Some(event) = line.event() else { return self.push_text_row(WatchRow::Text(line.text().to_string())) };
+        let Some(event) = line.event() else {
+            self.push_text_row(WatchRow::Text(line.text().to_string()));
+            return;
+        };
         self.observe(event);
-        self.rows.extend(self.faults.take_if(|faults| faults.has_ended_before(event)).map(WatchRow::Faults));
-        let leader = match &event.fact {
-            EventKind::HeartbeatSent { .. } => event.node,
-            EventKind::HeartbeatReceived { from } => *from,
-            fact if is_implied_by_other_rows(fact) => return,
+
+        if self.faults.as_ref().is_some_and(|group| group.has_ended_before(event)) {
+            self.finish_faults();
+        }
+
+        match &event.fact {
+            EventKind::HeartbeatSent { .. } => self.count_heartbeat(event.node, event),
+            EventKind::HeartbeatReceived { from: leader } => self.count_heartbeat(*leader, event),
+            fact if is_implied_by_other_rows(fact) => {}
             _ => {
                 self.finish_heartbeats();
-                return self.push_event(event);
+                self.push_event(event);
             }
-        };
-        match self.heartbeats.iter_mut().find(|group| (group.leader, group.event.term) == (leader, event.term)) {
-            Some(group) => group.add(event),
-            None => self.heartbeats.push(HeartbeatGroup::start(leader, event)),
         }
     }
 
     /// Records the paused timers and uncommitted entries that a line reports, without adding a row for it.
     pub fn skip(&mut self, line: &WatchedLine) {
-        line.event().into_iter().for_each(|event| self.observe(event));
+        if let Some(event) = line.event() {
+            self.observe(event);
+        }
     }
 
-    fn observe(&mut self, event: &Event) {
-        self.paused_timers.observe(event);
-        self.uncommitted.observe(event);
-    }
-
+    /// Adds a [`WatchRow::Text`] or a [`WatchRow::Message`].
     pub fn push_text_row(&mut self, row: WatchRow) {
         self.finish_heartbeats();
         self.rows.push(row);
@@ -112,18 +85,14 @@ impl RowBuilder {
 
     /// Turns the open groups into finished rows.
     pub fn finish_groups(&mut self) {
-        self.rows.extend(self.faults.take().map(WatchRow::Faults));
+        self.finish_faults();
         self.finish_heartbeats();
     }
 
     /// Drops the open groups without adding rows for them.
     pub fn discard_groups(&mut self) {
-        (self.faults, self.heartbeats) = (None, Vec::new());
-    }
-
-    /// Turns the open heartbeat groups into finished rows. A group with a single heartbeat is dropped.
-    fn finish_heartbeats(&mut self) {
-        self.rows.extend(self.heartbeats.drain(..).filter(|heartbeats| heartbeats.count > 1).map(WatchRow::Heartbeats));
+        self.faults = None;
+        self.heartbeats.clear();
     }
 
     /// Removes and returns the finished rows.
@@ -141,66 +110,111 @@ impl RowBuilder {
         self.faults.as_ref()
     }
 
-    fn push_event(&mut self, event: &Event) {
-        if self.faults.as_mut().is_some_and(|faults| faults.try_add(event)) {
-            return;
+    fn observe(&mut self, event: &Event) {
+        self.paused_timers.observe(event);
+        self.uncommitted.observe(event);
+    }
+
+    fn finish_faults(&mut self) {
+        if let Some(group) = self.faults.take() {
+            self.rows.push(WatchRow::Faults(group));
         }
+    }
+
+    /// Turns the open heartbeat groups into finished rows. A group with a single heartbeat is dropped.
+    fn finish_heartbeats(&mut self) {
+        for group in self.heartbeats.drain(..) {
+            if group.count > 1 {
+                self.rows.push(WatchRow::Heartbeats(group));
+            }
+        }
+    }
+
+    fn count_heartbeat(&mut self, leader: NodeId, heartbeat: &Event) {
+        let open_group = self.heartbeats.iter_mut().find(|group| group.accepts(leader, heartbeat));
+        match open_group {
+            Some(group) => group.add(heartbeat),
+            None => self.heartbeats.push(HeartbeatGroup::start(leader, heartbeat)),
+        }
+    }
+
+    fn push_event(&mut self, event: &Event) {
         match &event.fact {
-            EventKind::Fault { .. } if let Some(faults) = FaultGroup::start(event, &self.paused_timers) => {
-                self.faults = Some(faults)
-            }
-            EventKind::Truncate { first, last, why: reason }
-                if let Some(entries) = self.uncommitted.span_with_text(*first, *last) =>
-            {
-                self.rows.push(WatchRow::Truncate { event: event.clone(), entries, reason: reason.clone() });
-            }
+            EventKind::Fault { .. } => self.push_fault(event),
             EventKind::Term { .. } => self.push_term_change(event),
+            EventKind::Truncate { first, last, why: reason } => self.push_truncation(event, *first, *last, reason),
             _ => self.push_or_merge(event),
+        }
+    }
+
+    fn push_fault(&mut self, event: &Event) {
+        if let Some(group) = &mut self.faults
+            && is_story_fault(event)
+        {
+            group.add(event);
+        } else if is_story_start(event, &self.paused_timers) {
+            self.faults = Some(FaultGroup::start(event));
+        } else {
+            self.push_or_merge(event);
         }
     }
 
     /// Adds a TERM row directly after the other nodes' TERM rows for the same term. Each voter logs TERM and then VOTE.
     /// Keeping the TERM rows together puts all VOTE events after them, where they can be merged into one row.
     fn push_term_change(&mut self, event: &Event) {
-        let is_row_of_other_nodes =
-            |row: &&WatchRow| matches!(row, WatchRow::Event { nodes, .. } if !nodes.contains(&event.node));
-        let is_same_term_change = |row: &WatchRow| match row {
-            WatchRow::Event { event: other, .. } => {
-                matches!(other.fact, EventKind::Term { .. })
-                    && other.term == event.term
-                    && within_merge_window(other, event)
-            }
-            _ => false,
+        let row = WatchRow::Event { nodes: vec![event.node], event: event.clone() };
+        match self.find_row_of_other_nodes(event, is_same_term_change) {
+            Some(index) => self.rows.insert(index + 1, row),
+            None => self.rows.push(row),
+        }
+    }
+
+    /// Adds a row with the text of the removed entries `first` and `last`, or an ordinary row if the text is unknown.
+    fn push_truncation(&mut self, event: &Event, first: EntryId, last: EntryId, reason: &Reason) {
+        let Some(entries) = self.uncommitted.span_with_text(first, last) else {
+            self.push_or_merge(event);
+            return;
         };
-        let rows_from_end =
-            self.rows.iter().rev().take_while(is_row_of_other_nodes).position(is_same_term_change).unwrap_or(0);
-        self.rows
-            .insert(self.rows.len() - rows_from_end, WatchRow::Event { nodes: vec![event.node], event: event.clone() });
+        self.rows.push(WatchRow::Truncate { event: event.clone(), entries, reason: reason.clone() });
     }
 
     fn push_or_merge(&mut self, event: &Event) {
-        if let Some(WatchRow::Event { nodes, event: last }) = self.rows.last_mut()
-            && nodes[..] == [event.node]
-            && let Some(merged) = merge_consecutive(last, event)
+        // If the last row is this node's alone, the event may continue that row's range of log entries.
+        if let Some(WatchRow::Event { nodes, event: row_event }) = self.rows.last_mut()
+            && *nodes == [event.node]
+            && let Some(merged) = merge_consecutive(row_event, event)
         {
-            last.fact = merged;
+            row_event.fact = merged;
             return;
         }
-        for row in self.rows.iter_mut().rev() {
-            match row {
-                // Stop searching at the node's own previous row. Merging into a row above it would reorder the node's
-                // events.
-                WatchRow::Event { nodes, event: other } if !nodes.contains(&event.node) => {
-                    if can_share_row(other, event) {
-                        nodes.push(event.node);
-                        nodes.sort_unstable();
-                        return;
-                    }
-                }
-                _ => break,
+
+        // If other nodes have logged the same event, add this node to their row.
+        if let Some(index) = self.find_row_of_other_nodes(event, can_share_row)
+            && let WatchRow::Event { nodes, .. } = &mut self.rows[index]
+        {
+            nodes.push(event.node);
+            nodes.sort_unstable();
+            return;
+        }
+
+        self.rows.push(WatchRow::Event { nodes: vec![event.node], event: abbreviate_start(event) });
+    }
+
+    /// Searches backwards for a row for which `is_match(row_event, event)` holds, and returns its index.
+    ///
+    /// The search stops at a row that is not a plain event. It also stops at the previous row of the event's own node,
+    /// because showing the event above that row would reorder the node's events.
+    fn find_row_of_other_nodes(&self, event: &Event, is_match: fn(&Event, &Event) -> bool) -> Option<usize> {
+        for (index, row) in self.rows.iter().enumerate().rev() {
+            let WatchRow::Event { nodes, event: row_event } = row else { return None };
+            if nodes.contains(&event.node) {
+                return None;
+            }
+            if is_match(row_event, event) {
+                return Some(index);
             }
         }
-        self.rows.push(WatchRow::Event { nodes: vec![event.node], event: abbreviate_start(event) });
+        None
     }
 }
 
@@ -218,46 +232,13 @@ fn is_implied_by_other_rows(fact: &EventKind) -> bool {
     }
 }
 
-fn can_share_row(first: &Event, other: &Event) -> bool {
-    let key = |event: &Event| (event.term, event.role);
-    // The text of a START event names its node, so two nodes cannot share a START row.
-    let is_mergeable = !matches!(other.fact, EventKind::Start { .. });
-    is_mergeable && key(first) == key(other) && first.fact == other.fact && within_merge_window(first, other)
-}
-
-fn within_merge_window(first: &Event, other: &Event) -> bool {
-    first.at.abs_diff(other.at) < MERGE_WINDOW
-}
-
-/// Merges two COMMIT or two APPEND events if they cover consecutive entries. Appends from a client are not merged, so
-/// that the text of every new entry is shown once.
-fn merge_consecutive(first: &Event, next: &Event) -> Option<EventKind> {
-    let join_spans = |first: &Span, next: &Span| {
-        let (opening, closing) = (first.opening.clone(), next.closing.clone());
-        let span = Span { first: first.first, last: next.last, opening, closing, sum: None };
-        (first.last.index + 1 == next.first.index).then_some(span)
-    };
-    if (first.term, first.role) != (next.term, next.role) {
-        return None;
-    }
-    match (&first.fact, &next.fact) {
-        (EventKind::Commit { span: first }, EventKind::Commit { span: next }) => {
-            Some(EventKind::Commit { span: join_spans(first, next)? })
-        }
-        (EventKind::Append { span: first, source }, EventKind::Append { span: next, source: next_source })
-            if source == next_source && *source != Source::Client =>
-        {
-            Some(EventKind::Append { span: join_spans(first, next)?, source: *source })
-        }
-        _ => None,
-    }
-}
-
-/// Removes the settings and the disk ID from a START event, because they are the same at every start.
+/// Copies the event. From a START event, removes the settings and the ID of the node's data directory (`disk`), because
+/// they are the same at every start.
 fn abbreviate_start(event: &Event) -> Event {
-    let mut event = event.clone();
-    if let EventKind::Start { settings, disk, .. } = &mut event.fact {
-        (*settings, *disk) = (StartSettings::Other("…".to_string()), None);
+    let mut copy = event.clone();
+    if let EventKind::Start { settings, disk, .. } = &mut copy.fact {
+        *settings = StartSettings::Other("…".to_string());
+        *disk = None;
     }
-    event
+    copy
 }

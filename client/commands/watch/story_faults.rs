@@ -1,6 +1,11 @@
-//! Collapses the FAULT log lines of a story into one row with a count. A *story* is a script of commands that drives
-//! the cluster through a scenario. A story such as `split-vote` delivers messages one at a time, and each step is an
-//! injected fault that would otherwise get its own row.
+//! Collapses the FAULT log lines of a story into one row of `client watch`:
+//!
+//! ```text
+//! 12:00:05 node_1, node_2, node_3 FAULT 74 lines, last: heal
+//! ```
+//!
+//! A *story* is a script of commands that drives the cluster through a scenario. A story such as `split-vote` delivers
+//! messages one at a time, and each step is an injected fault that would otherwise get its own row.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,53 +22,64 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// with the faults throughout a story.
 #[derive(Debug)]
 pub struct FaultGroup {
+    /// The nodes that have logged the faults.
     pub nodes: BTreeSet<NodeId>,
-    pub last: Event,
+    pub last_event: Event,
     pub count: u64,
+}
+
+impl FaultGroup {
+    pub fn start(event: &Event) -> FaultGroup {
+        FaultGroup { nodes: BTreeSet::from([event.node]), last_event: event.clone(), count: 1 }
+    }
+
+    pub fn add(&mut self, event: &Event) {
+        self.nodes.insert(event.node);
+        self.last_event = event.clone();
+        self.count += 1;
+    }
+
+    pub fn has_ended_before(&self, event: &Event) -> bool {
+        // Events have only a time of day. `time_after` adds a day if midnight has passed.
+        let last_fault_time = self.last_event.at;
+        let event_time = time_after(event.at, last_fault_time);
+        event_time > last_fault_time + IDLE_TIMEOUT
+    }
 }
 
 /// The nodes whose timers are paused by a fault.
 #[derive(Default)]
-pub struct PausedTimers(BTreeSet<NodeId>);
+pub struct PausedTimers {
+    nodes: BTreeSet<NodeId>,
+}
 
 impl PausedTimers {
     pub fn observe(&mut self, event: &Event) {
-        match (&event.fact, parse_fault(event)) {
-            (_, Some(Fault::Timer { runs: false })) => _ = self.0.insert(event.node),
-            (EventKind::Start { .. }, _) | (_, Some(Fault::Timer { .. } | Fault::Heal)) => {
-                _ = self.0.remove(&event.node)
-            }
-            _ => {}
+        let fault = parse_fault(event);
+        let pauses_timers = matches!(fault, Some(Fault::Timer { runs: false }));
+        let resumes_timers = matches!(fault, Some(Fault::Timer { runs: true } | Fault::Heal));
+        let is_node_start = matches!(event.fact, EventKind::Start { .. });
+
+        if pauses_timers {
+            self.nodes.insert(event.node);
+        } else if resumes_timers || is_node_start {
+            self.nodes.remove(&event.node);
         }
     }
 }
 
-impl FaultGroup {
-    /// Starts a group if the event looks like the start of a story. A story first pauses a node's timers, and then
-    /// holds back its messages. The event must therefore be a [`Fault::Held`] on a node in `paused_timers`. Returns
-    /// `None` for any other event, such as a single fault injected by the user.
-    pub fn start(event: &Event, paused_timers: &PausedTimers) -> Option<FaultGroup> {
-        let is_start = matches!(parse_fault(event)?, Fault::Held { .. }) && paused_timers.0.contains(&event.node);
-        is_start.then(|| FaultGroup { nodes: BTreeSet::from([event.node]), last: event.clone(), count: 1 })
-    }
+/// Returns whether the event looks like the start of a story, as opposed to a single fault that the user has injected.
+/// A story first pauses a node's timers, and then holds back its messages.
+pub fn is_story_start(event: &Event, paused_timers: &PausedTimers) -> bool {
+    let holds_messages = matches!(parse_fault(event), Some(Fault::Held { .. }));
+    holds_messages && paused_timers.nodes.contains(&event.node)
+}
 
-    /// Adds the event to the group if it is one of the faults that stories use. Returns whether it was added. Stories
-    /// hold back messages, pause timers, cut links with [`Fault::Loss`], and clear all faults with [`Fault::Heal`].
-    pub fn try_add(&mut self, event: &Event) -> bool {
-        let is_story_fault = matches!(
-            parse_fault(event),
-            Some(Fault::Held { .. } | Fault::Timer { .. } | Fault::Loss { .. } | Fault::Heal)
-        );
-        if is_story_fault {
-            self.nodes.insert(event.node);
-            (self.last, self.count) = (event.clone(), self.count + 1);
-        }
-        is_story_fault
-    }
-
-    pub fn has_ended_before(&self, event: &Event) -> bool {
-        time_after(event.at, self.last.at) > self.last.at + IDLE_TIMEOUT
-    }
+/// Returns whether the event is one of the faults that stories use. Stories hold back messages, pause timers, cut links
+/// with [`Fault::Loss`], and clear all faults with [`Fault::Heal`].
+pub fn is_story_fault(event: &Event) -> bool {
+    let Some(fault) = parse_fault(event) else { return false };
+    matches!(fault, Fault::Held { .. } | Fault::Timer { .. } | Fault::Loss { .. } | Fault::Heal)
 }
 
 /// Parses the fault from the text of a FAULT event, such as `hold 2 3: <description>`. Returns `None` for other events.

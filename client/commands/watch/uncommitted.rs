@@ -1,5 +1,8 @@
 //! Remembers the text of uncommitted log entries for `client watch`. When a node truncates its log, it prints only the
 //! IDs of the removed entries. `watch` looks up their text here, so that it can show what was removed.
+//!
+//! A [`Span`] is the range of entries that one log line shows, like `2@1..4@1 3 entries "a" … "c"`. It has the IDs of
+//! its `first` and `last` entry, and only the texts of these two, `opening` and `closing`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,18 +12,22 @@ use raft_lab::types::{EntryId, NodeId};
 /// The maximum number of APPEND events that are tracked per node.
 const MAX_SPANS_PER_NODE: usize = 1000;
 
-/// For each node, the entries that it has appended but not committed, oldest first. Each [`Span`] is the range of
-/// entries from one APPEND event.
 #[derive(Default)]
-pub struct UncommittedEntries(BTreeMap<NodeId, VecDeque<Span>>);
+pub struct UncommittedEntries {
+    /// The entries that each node has appended but not committed, oldest first, with one span per APPEND event.
+    spans_by_node: BTreeMap<NodeId, VecDeque<Span>>,
+}
 
 impl UncommittedEntries {
     pub fn observe(&mut self, event: &Event) {
-        let spans = self.0.entry(event.node).or_default();
+        let spans = self.spans_by_node.entry(event.node).or_default();
+
         match &event.fact {
             EventKind::Append { span, .. } if spans.len() < MAX_SPANS_PER_NODE => spans.push_back(span.clone()),
-            EventKind::Commit { span: Span { last, .. } } | EventKind::Installed { last, .. } => {
-                spans.retain(|span| span.last.index > last.index);
+            EventKind::Commit { span: committed } => spans.retain(|span| span.last.index > committed.last.index),
+            // The node has installed a snapshot, which contains only committed entries.
+            EventKind::Installed { last: snapshot_end, .. } => {
+                spans.retain(|span| span.last.index > snapshot_end.index)
             }
             _ => {}
         }
@@ -29,16 +36,21 @@ impl UncommittedEntries {
     /// Returns the range from `first` to `last`, including the text of both entries. Returns `None` if either text is
     /// unknown.
     pub fn span_with_text(&self, first: EntryId, last: EntryId) -> Option<Span> {
-        Some(Span { first, last, opening: self.find_text(first)?, closing: self.find_text(last)?, sum: None })
+        let opening = self.find_text(first)?;
+        let closing = self.find_text(last)?;
+        Some(Span { first, last, opening, closing, sum: None })
     }
 
-    /// Returns the text of the entry. A [`Span`] stores only the text of its first entry (`opening`) and its last entry
-    /// (`closing`). The spans of all nodes are searched, because an ID denotes the same entry on every node.
+    /// Searches the spans of all nodes, because an ID denotes the same entry on every node.
     fn find_text(&self, id: EntryId) -> Option<EntryText> {
-        self.0.values().flatten().find_map(|span| match id {
-            _ if id == span.first => Some(span.opening.clone()),
-            _ if id == span.last => Some(span.closing.clone()),
-            _ => None,
-        })
+        for span in self.spans_by_node.values().flatten() {
+            if id == span.first {
+                return Some(span.opening.clone());
+            }
+            if id == span.last {
+                return Some(span.closing.clone());
+            }
+        }
+        None
     }
 }
