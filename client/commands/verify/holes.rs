@@ -1,4 +1,7 @@
-//! Describes *holes* in the log output. A hole is a place where lines are missing or may have been altered.
+//! Describes what is missing from saved log output, for `client verify` and `client columns`.
+//!
+//! A *hole* is a place where lines are missing or may have been altered. An example of a description:
+//! `3 lines of node_2 are missing before run.log:41`.
 
 use raft_lab::verify::logs::{Hole, Logs};
 
@@ -7,34 +10,46 @@ const MAX_LISTED_HOLES: usize = 5;
 
 /// Returns a comma-separated list of the nodes that have no log output, or `None` if there are no such nodes.
 pub fn nodes_without_output(logs: &Logs) -> Option<String> {
-    let nodes: Vec<String> = logs.silent().iter().map(|node| node.to_string()).collect();
-    Some(nodes.join(", ")).filter(|nodes| !nodes.is_empty())
+    let names: Vec<String> = logs.silent().iter().map(|node| node.to_string()).collect();
+    if names.is_empty() {
+        return None;
+    }
+    Some(names.join(", "))
 }
 
 /// Describes the first [`MAX_LISTED_HOLES`] holes. If there are more, a final item states how many were omitted.
 pub fn summarize(logs: &Logs) -> Vec<String> {
-    let mut holes: Vec<String> = logs.holes.iter().filter_map(|hole| describe(logs, hole)).collect();
-    let omitted = holes.len().saturating_sub(MAX_LISTED_HOLES);
-    if omitted > 0 {
-        holes.truncate(MAX_LISTED_HOLES);
-        holes.push(format!("and {omitted} more"));
+    let mut descriptions = describe_all(logs);
+
+    if descriptions.len() > MAX_LISTED_HOLES {
+        let omitted_count = descriptions.len() - MAX_LISTED_HOLES;
+        descriptions.truncate(MAX_LISTED_HOLES);
+        descriptions.push(format!("and {omitted_count} more"));
     }
-    holes
+    descriptions
 }
 
-/// Describes a hole and its location. Returns `None` if the hole is only a truncated last line. That case is not
-/// reported, because no complete line is missing.
-pub fn describe(logs: &Logs, hole: &Hole) -> Option<String> {
+/// Describes each hole that is worth reporting.
+pub fn describe_all(logs: &Logs) -> Vec<String> {
+    logs.holes.iter().filter_map(|hole| describe(logs, hole)).collect()
+}
+
+fn describe(logs: &Logs, hole: &Hole) -> Option<String> {
     let location = logs.format_place(hole.place());
-    Some(match hole {
-        Hole::Missing { node, first, last, .. } if first == last => {
-            format!("1 line of {node} is missing before {location}")
-        }
-        Hole::Missing { node, first, last, .. } => {
-            format!("{} lines of {node} are missing before {location}", last - first + 1)
+
+    let description = match hole {
+        Hole::Missing { node, first: first_missing, last: last_missing, .. } => {
+            let count = last_missing - first_missing + 1;
+            if count == 1 {
+                format!("1 line of {node} is missing before {location}")
+            } else {
+                format!("{count} lines of {node} are missing before {location}")
+            }
         }
         Hole::Changed { node, .. } => format!("the line of {node} at {location} may have been altered"),
         Hole::StartsLate { node, .. } => format!("the first lines of {node} are missing before {location}"),
+        // A truncated last line is not reported, because no complete line is missing.
         Hole::CutOff { .. } => return None,
-    })
+    };
+    Some(description)
 }

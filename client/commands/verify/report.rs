@@ -1,135 +1,215 @@
-//! Formats the report of `client verify`, which is meant to fit on one screen. A *hole* is a place in the log output
-//! where lines are missing or altered.
+//! Formats the report of `client verify`, which is meant to fit on one screen. A shortened example:
+//!
+//! ```text
+//! 96 lines of node_1, node_2, node_3, from 02:30:43.924 to 02:30:46.054
+//! node starts: 4, elections won: 2
+//! gap   1 line of node_2 is missing before run.log:41
+//!
+//!       property (§ of the Raft paper)                         checked
+//! PASS  Election Safety (at most one leader per term, §5.2)    elections: 2
+//!
+//! Checklist for the assignment ("not seen" is not a failure)
+//! not seen  split vote: no line shows a split vote
+//! ```
+//!
+//! The checklist lists situations that a student must demonstrate. A *position* is an index into `Logs::lines`.
 
-use raft_lab::event::{Event, EventKind};
+use raft_lab::event::EventKind;
 use raft_lab::text::TimeOfDay;
-use raft_lab::types::{NodeId, Role};
+use raft_lab::types::NodeId;
 use raft_lab::verify::logs::{Broken, Logs, Verdict, Verdicts};
 use raft_lab::verify::property::Property;
 
-use super::checklist::Observation;
+use super::checklist::{Observation, is_election_win};
 use super::holes;
 use crate::terminal::output::pluralize;
 use crate::terminal::width::wrap;
 
-/// The maximum number of log lines quoted per checklist item. The largest cluster in the Compose file has five nodes,
-/// so this allows one line per node.
-const MAX_QUOTED_LINES: usize = 5;
 /// The width of the report. Only quoted log lines may be wider.
 pub const WIDTH: usize = 80;
 /// The width of the column of properties. The rest of a row has room for any count.
 const PROPERTY_WIDTH: usize = 53;
+/// The indentation that aligns text with the column of properties.
+const PROPERTY_INDENT: usize = 6;
+/// The indentation of the log lines that are quoted below a violation.
+const VIOLATION_QUOTE_INDENT: usize = 8;
+/// The indentation of the log lines that are quoted below a checklist item.
+const CHECKLIST_QUOTE_INDENT: usize = 12;
+/// The maximum number of log lines quoted per checklist item. The largest cluster in the Compose file has five nodes,
+/// so this allows one line per node.
+const MAX_QUOTED_LINES: usize = 5;
 
-struct Report {
-    text: String,
-    colors: bool,
-}
+// ANSI escape sequences for the label at the start of a row.
+const RED: &str = "\x1b[31m";
+const GREEN: &str = "\x1b[32m";
+const YELLOW: &str = "\x1b[33m";
+const DIM: &str = "\x1b[2m";
+const RESET: &str = "\x1b[0m";
 
-impl Report {
-    /// Adds `text`, wrapped to the report's width and indented by `indent` columns.
-    fn push_text(&mut self, indent: usize, text: &str) {
-        self.text.extend(wrap(text, WIDTH - indent).iter().map(|line| format!("{:indent$}{line}\n", "")));
-    }
-
-    /// Adds a row that starts with a coloured label. `color` is an ANSI code: 31 red, 32 green, 33 yellow, 2 dim.
-    fn push_row(&mut self, label: &str, color: &str, text: &str) {
-        let painted = if self.colors { format!("\x1b[{color}m{label}\x1b[0m") } else { label.to_string() };
-        let start = self.text.len();
-        self.push_text(label.len() + 2, text);
-        self.text.replace_range(start..start + label.len(), &painted);
-    }
-
-    /// Explains a violation, and quotes the log lines that show it.
-    fn push_violation(&mut self, logs: &Logs, violation: &Broken, explanation: &str) {
-        self.push_text(6, explanation);
-        violation.earlier.into_iter().chain([violation.line]).for_each(|position| self.quote(8, logs, position));
-    }
-
-    /// Quotes the log line at `position`, prefixed with its file name and line number.
-    fn quote(&mut self, indent: usize, logs: &Logs, position: usize) {
-        if let Some(line) = logs.lines.get(position) {
-            self.text += &format!("{:indent$}{}  {}\n", "", logs.format_place(line.place), line.event);
-        }
-    }
-}
-
-/// Formats the header, the holes, the result for each Raft property, and the checklist.
+/// Formats the report on one cluster's log output. `checklist` has the name and the result of each item.
 pub fn format_report(logs: &Logs, results: &Verdicts, checklist: &[(&str, Observation)], colors: bool) -> String {
-    let mut report = Report { text: String::new(), colors };
-    push_header(&mut report, logs);
-    push_holes(&mut report, logs);
-    report.text += "\n";
-    report.push_text(6, &format!("{:PROPERTY_WIDTH$}  checked", "property (§ of the Raft paper)"));
-    for (property, verdict) in &results.verdicts {
-        push_verdict(&mut report, logs, *property, verdict);
-    }
-    if !results.holds() {
-        report.text += "\nEach FAIL shows the first violation. One bug can make several properties fail.\n";
-    }
-    report.text += "\nChecklist for the assignment (\"not seen\" is not a failure)\n";
-    for (item_name, observation) in checklist {
-        match observation {
-            Observation::Seen { description, lines } => {
-                report.push_row("seen    ", "32", &format!("{item_name}: {description}"));
-                lines.iter().take(MAX_QUOTED_LINES).for_each(|position| report.quote(12, logs, *position));
-            }
-            Observation::NotSeen(reason) => report.push_row("not seen", "33", &format!("{item_name}: {reason}")),
-        }
-    }
+    let mut report = Report { logs, colors, text: String::new() };
+    report.push_header();
+    report.push_gaps();
+    report.push_properties(results);
+    report.push_checklist(checklist);
     report.text
 }
 
-/// Summarises the input: its nodes, time range, starts, elections and skipped lines.
-fn push_header(report: &mut Report, logs: &Logs) {
-    let count = |predicate: fn(&Event) -> bool| logs.lines.iter().filter(|line| predicate(&line.event)).count();
-    let starts = count(|event| matches!(event.fact, EventKind::Start { .. }));
-    let elections = count(|event| event.role == Role::Leader && matches!(event.fact, EventKind::State { .. }));
-    let nodes = logs.nodes().iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
-    if let (Some(first), Some(last)) = (logs.lines.first(), logs.lines.last()) {
-        let (from, to) = (TimeOfDay(first.event.at), TimeOfDay(last.event.at));
-        report.push_text(0, &format!("{} of {nodes}, from {from} to {to}", pluralize(logs.lines.len(), "line")));
-    }
-    report.push_text(0, &format!("node starts: {starts}, elections won: {elections}"));
-    if logs.skipped > 0 {
-        report.push_text(0, &format!("skipped: {} from other programs", pluralize(logs.skipped, "line")));
-    }
-    if logs.repeated > 0 {
-        report.push_text(0, &format!("skipped: {}", pluralize(logs.repeated, "duplicate line")));
-    }
+struct Report<'a> {
+    logs: &'a Logs,
+    colors: bool,
+    text: String,
 }
 
-fn push_holes(report: &mut Report, logs: &Logs) {
-    let silent_nodes = holes::nodes_without_output(logs)
-        .map(|nodes| format!("there is no log output from {nodes}, so only the other nodes' lines are checked"));
-    let unconnected_nodes = (logs.lines.iter().any(|line| line.cluster != logs.lines[0].cluster))
-        .then(|| "no PEER line shows that some nodes were connected, so they are checked separately".to_string());
-    for hole in silent_nodes.into_iter().chain(unconnected_nodes).chain(holes::summarize(logs)) {
-        report.push_row("gap ", "33", &hole);
-    }
-}
+// The sections of the report.
+impl Report<'_> {
+    /// Summarises the input: its nodes, time range, starts, elections and skipped lines.
+    fn push_header(&mut self) {
+        let logs = self.logs;
+        if let (Some(first_line), Some(last_line)) = (logs.lines.first(), logs.lines.last()) {
+            let line_count = pluralize(logs.lines.len(), "line");
+            let nodes: Vec<String> = logs.nodes().iter().map(NodeId::to_string).collect();
+            let start = TimeOfDay(first_line.event.at);
+            let end = TimeOfDay(last_line.event.at);
+            self.push_text(&format!("{line_count} of {}, from {start} to {end}", nodes.join(", ")));
+        }
 
-fn push_verdict(report: &mut Report, logs: &Logs, property: Property, verdict: &Verdict) {
-    let row = |count: &str| format!("{property:PROPERTY_WIDTH$}  {}: {count}", property.count_unit());
-    match verdict {
-        Verdict::Holds(count) => {
-            report.push_row("PASS", "32", &row(&count.to_string()));
-            if property == Property::Heartbeats {
-                report.push_text(6, "the time between heartbeats is not checked");
+        let starts = logs.lines.iter().filter(|line| matches!(line.event.fact, EventKind::Start { .. })).count();
+        let elections = logs.lines.iter().filter(|line| is_election_win(line)).count();
+        self.push_text(&format!("node starts: {starts}, elections won: {elections}"));
+
+        if logs.skipped > 0 {
+            self.push_text(&format!("skipped: {} from other programs", pluralize(logs.skipped, "line")));
+        }
+        if logs.repeated > 0 {
+            self.push_text(&format!("skipped: {}", pluralize(logs.repeated, "duplicate line")));
+        }
+    }
+
+    /// Adds a row for each thing that is missing from the log output.
+    fn push_gaps(&mut self) {
+        let logs = self.logs;
+        let mut gaps = Vec::new();
+        if let Some(nodes) = holes::nodes_without_output(logs) {
+            gaps.push(format!("there is no log output from {nodes}, so only the other nodes' lines are checked"));
+        }
+
+        // A node that no line links to the others counts as a cluster of its own.
+        let has_unconnected_nodes = logs.lines.iter().any(|line| line.cluster != logs.lines[0].cluster);
+        if has_unconnected_nodes {
+            gaps.push("no PEER line shows that some nodes were connected, so they are checked separately".to_string());
+        }
+
+        // A hole is a place where lines are missing or may have been altered.
+        gaps.extend(holes::summarize(logs));
+
+        for gap in gaps {
+            self.push_row("gap ", YELLOW, &gap);
+        }
+    }
+
+    fn push_properties(&mut self, results: &Verdicts) {
+        self.text += "\n";
+        let heading = format!("{:PROPERTY_WIDTH$}  checked", "property (§ of the Raft paper)");
+        self.push_indented(PROPERTY_INDENT, &heading);
+
+        for (property, verdict) in &results.verdicts {
+            self.push_property(*property, verdict);
+        }
+
+        let has_failed = !results.holds();
+        if has_failed {
+            self.text += "\nEach FAIL shows the first violation. One bug can make several properties fail.\n";
+        }
+    }
+
+    fn push_property(&mut self, property: Property, verdict: &Verdict) {
+        let name_and_unit = format!("{property:PROPERTY_WIDTH$}  {}", property.count_unit());
+
+        match verdict {
+            Verdict::Holds(check_count) => {
+                self.push_row("PASS", GREEN, &format!("{name_and_unit}: {check_count}"));
+                if property == Property::Heartbeats {
+                    self.push_indented(PROPERTY_INDENT, "the time between heartbeats is not checked");
+                }
+            }
+            Verdict::NotSeen => self.push_row("----", DIM, &format!("{name_and_unit}: none")),
+            Verdict::Unjudged(violation) => {
+                self.push_row("----", YELLOW, property.name());
+                self.push_violation(violation, ". This is inconclusive: a line below may have been altered");
+            }
+            Verdict::Broken(violation) => {
+                let remark = match violation.more {
+                    0 => String::new(),
+                    further_count => format!(" (also violated in {})", pluralize(further_count, "other place")),
+                };
+                self.push_row("FAIL", RED, property.name());
+                self.push_violation(violation, &remark);
             }
         }
-        Verdict::NotSeen => report.push_row("----", "2", &row("none")),
-        Verdict::Unjudged(violation) => {
-            let reason = format!("{}. This is inconclusive: a line below may have been altered", violation.why);
-            report.push_row("----", "33", property.name());
-            report.push_violation(logs, violation, &reason);
+    }
+
+    /// Explains a violation, appends `remark` to the explanation, and quotes the log lines that show the violation.
+    fn push_violation(&mut self, violation: &Broken, remark: &str) {
+        let Broken { why: explanation, earlier: contradicted_line, line: violating_line, .. } = violation;
+        self.push_indented(PROPERTY_INDENT, &format!("{explanation}{remark}"));
+
+        if let Some(contradicted_line) = contradicted_line {
+            self.push_quote(VIOLATION_QUOTE_INDENT, *contradicted_line);
         }
-        Verdict::Broken(violation) => {
-            let more = match violation.more {
-                0 => String::new(),
-                more => format!(" (also violated in {})", pluralize(more, "other place")),
-            };
-            report.push_row("FAIL", "31", property.name());
-            report.push_violation(logs, violation, &format!("{}{more}", violation.why));
+        self.push_quote(VIOLATION_QUOTE_INDENT, *violating_line);
+    }
+
+    fn push_checklist(&mut self, checklist: &[(&str, Observation)]) {
+        self.text += "\nChecklist for the assignment (\"not seen\" is not a failure)\n";
+
+        for (item_name, observation) in checklist {
+            match observation {
+                Observation::Seen { description, positions } => {
+                    self.push_row("seen    ", GREEN, &format!("{item_name}: {description}"));
+                    for position in positions.iter().take(MAX_QUOTED_LINES) {
+                        self.push_quote(CHECKLIST_QUOTE_INDENT, *position);
+                    }
+                }
+                Observation::NotSeen(reason) => self.push_row("not seen", YELLOW, &format!("{item_name}: {reason}")),
+            }
         }
+    }
+}
+
+// The layout of the lines.
+impl Report<'_> {
+    /// Adds `text`, wrapped to the report's width.
+    fn push_text(&mut self, text: &str) {
+        self.push_indented(0, text);
+    }
+
+    /// Adds `text`, wrapped to the report's width and indented by `indent` columns.
+    fn push_indented(&mut self, indent: usize, text: &str) {
+        let margin = " ".repeat(indent);
+        for line in wrap(text, WIDTH - indent) {
+            self.text += &format!("{margin}{line}\n");
+        }
+    }
+
+    /// Adds a coloured label, and `text` to the right of it. Continuation lines are indented past the label.
+    fn push_row(&mut self, label: &str, color: &str, text: &str) {
+        let separator = "  ";
+        let indent = label.len() + separator.len();
+        let line_break = format!("\n{}", " ".repeat(indent));
+        let wrapped_text = wrap(text, WIDTH - indent).join(&line_break);
+
+        let painted_label = if self.colors { format!("{color}{label}{RESET}") } else { label.to_string() };
+        self.text += &format!("{painted_label}{separator}{wrapped_text}\n");
+    }
+
+    /// Quotes the log line at `position`, prefixed with its file name and line number.
+    fn push_quote(&mut self, indent: usize, position: usize) {
+        let Some(line) = self.logs.lines.get(position) else { return };
+
+        let margin = " ".repeat(indent);
+        let file_and_line = self.logs.format_place(line.place);
+        self.text += &format!("{margin}{file_and_line}  {}\n", line.event);
     }
 }

@@ -1,14 +1,20 @@
-//! Computes the overall verdict of `client verify`: the last line of the report, and the exit code.
+//! Computes the overall verdict of `client verify`, which determines the last line of the report and the exit code:
+//!
+//! ```text
+//! run.log: PASS: no violation found; checked 14 of 14 properties
+//! ```
+//!
+//! A *run* is the log output of one cluster. The library gives each property of Raft a [`Verdict`] of its own, and this
+//! module combines those into an [`OverallVerdict`].
 
-use std::collections::BTreeSet;
+use std::fmt;
 
 use raft_lab::verify::logs::{Logs, Verdict, Verdicts};
 use raft_lab::verify::property::Property;
 
 use super::{checklist, holes};
 
-/// The properties that the log output must contain evidence for. If no line is relevant to one of these properties, the
-/// verdict is INCOMPLETE, and the accompanying message gives the reason.
+/// The properties that a run needs evidence for in order to pass, each with the reason to give if there is none.
 const REQUIRED_PROPERTIES: [(Property, &str); 3] = [
     (Property::ElectionSafety, "no line shows a leader's election"),
     (Property::StateMachineSafety, "there is no COMMIT line"),
@@ -17,44 +23,114 @@ const REQUIRED_PROPERTIES: [(Property, &str); 3] = [
 /// The maximum number of reasons that an INCOMPLETE verdict lists.
 const MAX_LISTED_REASONS: usize = 3;
 
-/// Returns the comma-separated names of the files that contain the lines of `logs`.
-pub fn file_names(logs: &Logs) -> String {
-    let files: BTreeSet<usize> = logs.lines.iter().map(|line| line.place.file).collect();
-    let file_names: Vec<&str> = files.iter().filter_map(|file| logs.files.get(*file)).map(String::as_str).collect();
-    file_names.join(", ")
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    Pass,
+    /// The log output proves that a property is violated.
+    Fail,
+    /// No violation is proven, but the log output is not sufficient to pass.
+    Incomplete,
 }
 
-/// Returns the verdict's message and the exit code: 0 for PASS, 1 for FAIL, or 3 for INCOMPLETE.
-pub fn verdict(logs: &Logs, results: &Verdicts) -> (String, u8) {
-    let violated = results.verdicts.values().filter(|verdict| matches!(verdict, Verdict::Broken(_))).count();
-    match violated {
-        0 => {}
-        1 => return ("FAIL: 1 property of Raft is violated".to_owned(), 1),
-        _ => return (format!("FAIL: {violated} properties of Raft are violated"), 1),
+impl Outcome {
+    fn word(self) -> &'static str {
+        match self {
+            Outcome::Pass => "PASS",
+            Outcome::Fail => "FAIL",
+            Outcome::Incomplete => "INCOMPLETE",
+        }
     }
-    let inconclusive: Vec<String> = results.inconclusive().map(|(property, _)| property.to_string()).collect();
-    if !inconclusive.is_empty() {
-        let reason = "lines that may have been altered seem to violate";
-        return (format!("INCOMPLETE: {reason} these properties: {}", inconclusive.join("; ")), 3);
+
+    /// Exit code 2 is taken by I/O errors and usage errors.
+    pub fn exit_code(self) -> u8 {
+        match self {
+            Outcome::Pass => 0,
+            Outcome::Fail => 1,
+            Outcome::Incomplete => 3,
+        }
     }
-    let reasons = reasons_for_incomplete(logs, results);
+}
+
+pub struct OverallVerdict {
+    pub outcome: Outcome,
+    explanation: String,
+}
+
+impl fmt::Display for OverallVerdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.outcome.word(), self.explanation)
+    }
+}
+
+/// Returns the verdict on one run. `results` are the verdicts on its properties.
+pub fn judge_run(logs: &Logs, results: &Verdicts) -> OverallVerdict {
+    if let Some(explanation) = explain_violations(results) {
+        return OverallVerdict { outcome: Outcome::Fail, explanation };
+    }
+    if let Some(explanation) = explain_unproven_violations(results) {
+        return OverallVerdict { outcome: Outcome::Incomplete, explanation };
+    }
+    if let Some(explanation) = explain_missing_evidence(logs, results) {
+        return OverallVerdict { outcome: Outcome::Incomplete, explanation };
+    }
+
+    let checked = results.verdicts.values().filter(|verdict| **verdict != Verdict::NotSeen).count();
+    let total = results.verdicts.len();
+    let warning = unverified_lines_warning(logs);
+    let explanation = format!("no violation found; checked {checked} of {total} properties{warning}");
+    OverallVerdict { outcome: Outcome::Pass, explanation }
+}
+
+fn explain_violations(results: &Verdicts) -> Option<String> {
+    let violated_count = results.verdicts.values().filter(|verdict| matches!(verdict, Verdict::Broken(_))).count();
+    match violated_count {
+        0 => None,
+        1 => Some("1 property of Raft is violated".to_owned()),
+        _ => Some(format!("{violated_count} properties of Raft are violated")),
+    }
+}
+
+fn explain_unproven_violations(results: &Verdicts) -> Option<String> {
+    let properties: Vec<String> = results.inconclusive().map(|(property, _)| property.to_string()).collect();
+    if properties.is_empty() {
+        return None;
+    }
+    Some(format!("lines that may have been altered seem to violate these properties: {}", properties.join("; ")))
+}
+
+fn explain_missing_evidence(logs: &Logs, results: &Verdicts) -> Option<String> {
+    let mut reasons = list_missing_evidence(logs, results);
     if reasons.is_empty() {
-        let checked = results.verdicts.values().filter(|verdict| **verdict != Verdict::NotSeen).count();
-        let total = results.verdicts.len();
-        return (
-            format!(
-                "PASS: no violation found; checked {checked} of {total} properties{}",
-                unverified_lines_warning(logs)
-            ),
-            0,
-        );
+        return None;
     }
-    let more = match reasons.len().saturating_sub(MAX_LISTED_REASONS) {
-        0 => String::new(),
-        more => format!("; and {more} more"),
-    };
-    let listed: Vec<&str> = reasons.iter().take(MAX_LISTED_REASONS).map(String::as_str).collect();
-    (format!("INCOMPLETE: no violation found, but {}{more}", listed.join("; ")), 3)
+
+    if reasons.len() > MAX_LISTED_REASONS {
+        let omitted_count = reasons.len() - MAX_LISTED_REASONS;
+        reasons.truncate(MAX_LISTED_REASONS);
+        reasons.push(format!("and {omitted_count} more"));
+    }
+    Some(format!("no violation found, but {}", reasons.join("; ")))
+}
+
+fn list_missing_evidence(logs: &Logs, results: &Verdicts) -> Vec<String> {
+    let mut reasons = Vec::new();
+    if let Some(nodes) = holes::nodes_without_output(logs) {
+        reasons.push(format!("there is no log output from {nodes}"));
+    }
+
+    for (property, reason) in REQUIRED_PROPERTIES {
+        // A cluster with a single node sends no heartbeats.
+        let is_exempt = property == Property::Heartbeats && logs.size() == Some(1);
+        let has_no_evidence = results.verdicts.get(&property) == Some(&Verdict::NotSeen);
+        if has_no_evidence && !is_exempt {
+            reasons.push(reason.to_owned());
+        }
+    }
+
+    // A hole is a place where lines are missing or may have been altered.
+    reasons.extend(holes::describe_all(logs));
+    reasons.extend(checklist::describe_failed_rejoins(logs));
+    reasons
 }
 
 /// Returns a warning to append to the verdict if any line lacks a valid mark, and an empty string otherwise. A mark is
@@ -64,32 +140,20 @@ pub fn unverified_lines_warning(logs: &Logs) -> &'static str {
     if all_have_valid_marks { "" } else { "; lines without a valid mark may be incomplete or edited" }
 }
 
-/// Returns the last line of the report for input that contains several clusters. `exit_codes` has one element per
-/// cluster.
-pub fn multi_cluster_verdict(file_names: &[String], exit_codes: &[u8]) -> String {
-    let count = |exit_code: u8| exit_codes.iter().filter(|code| **code == exit_code).count();
-    let (pass, fail) = (count(0), count(1));
-    let label = match (pass, fail) {
-        (pass, _) if pass == exit_codes.len() => "PASS",
-        (_, 0) => "INCOMPLETE",
-        _ => "FAIL",
-    };
-    let counts = format!("of {} runs {pass} pass, {fail} fail, {} are incomplete", exit_codes.len(), count(3));
-    format!("{}: {label}: {counts}", file_names.join(", "))
-}
+/// Returns the verdict on input that contains several runs. `outcomes` has one element per run.
+pub fn judge_all_runs(outcomes: &[Outcome]) -> OverallVerdict {
+    let count = |wanted: Outcome| outcomes.iter().filter(|outcome| **outcome == wanted).count();
+    let passed = count(Outcome::Pass);
+    let failed = count(Outcome::Fail);
+    let incomplete = count(Outcome::Incomplete);
 
-/// Returns the reasons why the log output is incomplete, if any.
-fn reasons_for_incomplete(logs: &Logs, results: &Verdicts) -> Vec<String> {
-    let mut reasons = Vec::new();
-    reasons.extend(holes::nodes_without_output(logs).map(|nodes| format!("there is no log output from {nodes}")));
-    for (property, reason) in REQUIRED_PROPERTIES {
-        // Do not require heartbeats from a single-node cluster, which sends none.
-        let is_required = property != Property::Heartbeats || logs.size() != Some(1);
-        if is_required && results.verdicts.get(&property) == Some(&Verdict::NotSeen) {
-            reasons.push(reason.to_owned());
-        }
-    }
-    reasons.extend(logs.holes.iter().filter_map(|hole| holes::describe(logs, hole)));
-    reasons.extend(checklist::describe_failed_rejoins(logs));
-    reasons
+    let outcome = if failed > 0 {
+        Outcome::Fail
+    } else if incomplete > 0 {
+        Outcome::Incomplete
+    } else {
+        Outcome::Pass
+    };
+    let explanation = format!("of {} runs {passed} pass, {failed} fail, {incomplete} are incomplete", outcomes.len());
+    OverallVerdict { outcome, explanation }
 }

@@ -1,0 +1,128 @@
+//! Searches the nodes' log output for two items of the checklist of `client verify`: "dead follower" and "dead leader".
+//!
+//! A *position* is an index into the merged log lines of all nodes. A [`Process`] is one execution of a node, from a
+//! start until the node stops. Its fields `first_line`, `last_line` and `next_start` are positions.
+
+use std::collections::BTreeSet;
+
+use raft_lab::types::{NodeId, Role};
+use raft_lab::verify::logs::LogLine;
+
+use super::evidence::{Observation, is_election_win, not_seen};
+use super::processes::Process;
+
+/// Looks for a follower that stops and restarts while the leader stays the same.
+pub fn find_dead_follower(lines: &[LogLine], processes: &[Process]) -> Observation {
+    let leader_positions: Vec<usize> =
+        (0..lines.len()).filter(|&position| lines[position].event.role == Role::Leader).collect();
+
+    for process in processes {
+        let Some(restart) = process.next_start else { continue };
+
+        // Find the first line of a leader from the restart on, by binary search.
+        let count_before_restart = leader_positions.partition_point(|&position| position < restart);
+        let Some(&leader_position) = leader_positions.get(count_before_restart) else { continue };
+
+        let before_stop = &lines[process.last_line].event;
+        let leader = &lines[leader_position].event;
+        let was_follower_in_same_term = before_stop.role == Role::Follower && before_stop.term == leader.term;
+        if was_follower_in_same_term && process.has_joined_cluster(lines) {
+            let description =
+                format!("{} restarted, and {} remained the leader of term {}", process.node, leader.node, leader.term);
+            return Observation::Seen { description, positions: vec![process.last_line, restart, leader_position] };
+        }
+    }
+    not_seen("no follower stopped and rejoined within one term")
+}
+
+struct StoppedLeader {
+    node: NodeId,
+    /// The position of its last line before it stopped.
+    last_line: usize,
+    /// The position of the next line in which a node wins a later term, if there is one.
+    next_election: Option<usize>,
+}
+
+/// Looks for a leader that stops, followed by an election in a later term. The new leader must have been running from
+/// the old leader's stop until the election. This excludes a restart of the whole cluster.
+pub fn find_dead_leader(lines: &[LogLine], processes: &[Process]) -> Observation {
+    let stopped_leaders = find_stopped_leaders(lines, processes);
+    // The node and position of each start. In this order, the starts of one node form a range of the set.
+    let starts: BTreeSet<(NodeId, usize)> =
+        processes.iter().map(|process| (process.node, process.first_line)).collect();
+
+    for old_leader in &stopped_leaders {
+        let Some(election) = old_leader.next_election else { continue };
+        let winner = lines[election].event.node;
+        let term = lines[election].event.term;
+
+        let winner_from_stop_to_election = (winner, old_leader.last_line)..(winner, election);
+        let winner_kept_running = starts.range(winner_from_stop_to_election).next().is_none();
+        if winner_kept_running {
+            let description = format!("{} stopped after the line below, and {winner} won term {term}", old_leader.node);
+            return Observation::Seen { description, positions: vec![old_leader.last_line, election] };
+        }
+    }
+
+    let Some(old_leader) = stopped_leaders.first() else { return not_seen("no leader was stopped") };
+    not_seen(&format!("the leader {} was stopped, but no node that kept running replaced it", old_leader.node))
+}
+
+fn find_stopped_leaders(lines: &[LogLine], processes: &[Process]) -> Vec<StoppedLeader> {
+    let next_elections = next_elections(lines);
+
+    let mut stopped_leaders = Vec::new();
+    for process in processes {
+        let ended_as_leader = lines[process.last_line].event.role == Role::Leader;
+        let next_election = next_elections[process.last_line];
+        // Count a leader as stopped only if it restarts, or if another election follows. Otherwise its output may have
+        // ended merely because the recording ended.
+        let has_stopped = process.next_start.is_some() || next_election.is_some();
+
+        if ended_as_leader && has_stopped {
+            stopped_leaders.push(StoppedLeader { node: process.node, last_line: process.last_line, next_election });
+        }
+    }
+    stopped_leaders
+}
+
+/// For each line, returns the position of the next line in which a node wins a later term.
+///
+/// A forward search from each line would take quadratic time. So this function walks backwards once, and keeps a stack
+/// of the wins that it has passed. The top of the stack is the nearest win, and the terms decrease towards the top.
+fn next_elections(lines: &[LogLine]) -> Vec<Option<usize>> {
+    let mut next_elections = vec![None; lines.len()];
+    let mut wins: Vec<usize> = Vec::new();
+
+    for (position, line) in lines.iter().enumerate().rev() {
+        let later_term_count = wins.partition_point(|&win| lines[win].event.term > line.event.term);
+        let wins_of_later_terms = &wins[..later_term_count];
+        next_elections[position] = wins_of_later_terms.last().copied();
+
+        if is_election_win(line) {
+            // For all earlier lines, this win is nearer. Only the wins of later terms can still be a result.
+            wins.truncate(later_term_count);
+            wins.push(position);
+        }
+    }
+    next_elections
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_lab::types::Term;
+    use raft_lab::verify::logs::LogReader;
+
+    use super::*;
+
+    #[test]
+    fn next_election_is_the_nearest_one_of_a_later_term() {
+        let election = |(term, millis): (Term, u32)| {
+            format!("12:00:00.{millis:03} node_1 t{term}  LEADER    STATE      candidate -> leader: 2 of 3 votes\n")
+        };
+        let text: String = [2, 1, 2, 4, 3, 5].into_iter().zip(0..).map(election).collect();
+        let mut reader = LogReader::new();
+        reader.read("läuft.log", text.as_bytes()).unwrap();
+        assert_eq!(next_elections(&reader.finish().lines), [Some(3), Some(2), Some(3), Some(5), Some(5), None]);
+    }
+}

@@ -1,0 +1,34 @@
+//! What the searches for the checklist's items share: their result type, and two facts that they read from a log line.
+//! An item is a situation that a run may show, such as a split vote.
+
+use raft_lab::event::EventKind;
+use raft_lab::types::{Index, Role};
+use raft_lab::verify::logs::LogLine;
+
+/// The result for one item of the checklist.
+pub enum Observation {
+    /// The log output shows the item. `positions` are the indexes of the relevant lines in `Logs::lines`.
+    Seen { description: String, positions: Vec<usize> },
+    /// The log output does not show the item, which is not a failure. Contains the reason.
+    NotSeen(String),
+}
+
+pub fn not_seen(reason: &str) -> Observation {
+    Observation::NotSeen(reason.to_owned())
+}
+
+/// Returns true for a line like `node_1 t1 LEADER STATE candidate -> leader: 2 of 3 votes`.
+pub fn is_election_win(line: &LogLine) -> bool {
+    line.event.role == Role::Leader && matches!(line.event.fact, EventKind::State { .. })
+}
+
+/// Returns the node's commit index, if the line shows it. A snapshot contains only committed entries, so a line about
+/// installing a snapshot, or about starting with one, shows it too.
+pub fn commit_index(line: &LogLine) -> Option<Index> {
+    match &line.event.fact {
+        EventKind::Commit { span } => Some(span.last.index),
+        EventKind::Installed { last, .. } => Some(last.index),
+        EventKind::Start { snapshot, .. } => Some(snapshot.index),
+        _ => None,
+    }
+}
