@@ -1,4 +1,7 @@
-//! Parses the values of `--from` and `--to`, and formats times in the same syntax.
+//! Parses the values of `--from` and `--to` for `client columns`, and formats times in the same syntax.
+//!
+//! A log line shows only the time of day, but a log may cover several days. A *timestamp* is therefore a duration since
+//! a midnight that keeps increasing past 24 hours. The user writes `2/12:00` for 12:00 on the second day of the log.
 
 use std::time::Duration;
 
@@ -11,69 +14,107 @@ use crate::terminal::output::Failure;
 #[derive(Clone, Copy)]
 pub struct TimeBound {
     /// The day of the log, counted from 1. If `None`, [`resolve`] chooses the day.
-    day: Option<u32>,
+    day_of_log: Option<u32>,
     time_of_day: Duration,
 }
 
 /// Parses a time of day with an optional day number, like `12:00` or `2/12:00`. `flag` is used in the error message.
 pub fn parse(flag: &str, text: &str) -> Result<TimeBound, Failure> {
-    let bound = match text.split_once('/') {
-        None => parse_time_of_day(text).map(|time_of_day| TimeBound { day: None, time_of_day }),
-        Some((day, time)) => {
-            let day = day.parse().ok().filter(|day| *day > 0);
-            day.zip(parse_time_of_day(time)).map(|(day, time_of_day)| TimeBound { day: Some(day), time_of_day })
-        }
-    };
-    bound.ok_or_else(|| {
+    let Some(bound) = parse_bound(text) else {
         let expected = "a time of day like 12:00:07 or 12:00:07.416, or 2/12:00 for the second day of the log";
-        Failure::Usage(format!("{flag}: expected {expected}, got {text:?}"))
-    })
+        return Err(Failure::Usage(format!("{flag}: expected {expected}, got {text:?}")));
+    };
+    Ok(bound)
+}
+
+fn parse_bound(text: &str) -> Option<TimeBound> {
+    let Some((day_text, time_text)) = text.split_once('/') else {
+        return Some(TimeBound { day_of_log: None, time_of_day: parse_time_of_day(text)? });
+    };
+
+    let day: u32 = day_text.parse().ok()?;
+    if day == 0 {
+        return None;
+    }
+    Some(TimeBound { day_of_log: Some(day), time_of_day: parse_time_of_day(time_text)? })
 }
 
 /// Parses `12:00`, `12:00:07` or `12:00:07.416`.
 fn parse_time_of_day(text: &str) -> Option<Duration> {
-    let (whole_seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let two_digits = |part: &str| if part.len() == 1 { format!("0{part}") } else { part.to_string() };
-    let mut parts: Vec<String> = whole_seconds.split(':').map(two_digits).collect();
+    let full_form = expand_to_full_form(text);
+    let TimeOfDay(time) = TimeOfDay::read(&full_form)?;
+
+    // `read` also accepts times like 25:61. Such a time differs from the input when it is formatted again.
+    let is_valid = TimeOfDay(time).to_string() == full_form;
+    if is_valid { Some(time) } else { None }
+}
+
+/// Adds the zeros that the user may omit from `HH:MM:SS.mmm`. For example, `9:30` becomes `09:30:00.000`.
+fn expand_to_full_form(text: &str) -> String {
+    let (whole_part, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let add_leading_zero = |field: &str| if field.len() == 1 { format!("0{field}") } else { field.to_string() };
+    let mut fields: Vec<String> = whole_part.split(':').map(add_leading_zero).collect();
+
     // Add the seconds to `12:00`, but not to `12:00.5`, which must be rejected.
-    if parts.len() == 2 && whole_seconds == text {
-        parts.push("00".to_string());
+    let lacks_seconds = fields.len() == 2;
+    if lacks_seconds && !text.contains('.') {
+        fields.push("00".to_string());
     }
-    let normalized = format!("{}.{fraction:0<3}", parts.join(":"));
-    // Accept the time only if formatting it reproduces the normalised input.
-    TimeOfDay::read(&normalized).filter(|time| time.to_string() == normalized).map(|time| time.0)
-}
 
-/// Formats the timestamp `at` in the syntax of `--from`. If `at` is on a later day than `log_start`, the result
-/// includes the day number, like `2/12:00:00.000`.
-pub fn format_with_day(at: Duration, log_start: Duration) -> String {
-    match day_index(at).saturating_sub(day_index(log_start)) {
-        0 => TimeOfDay(at).to_string(),
-        days_later => format!("{}/{}", days_later + 1, TimeOfDay(at)),
-    }
-}
-
-/// Returns the day that contains the timestamp `at`, counted from 0.
-pub fn day_index(at: Duration) -> u64 {
-    at.as_secs() / DAY.as_secs()
+    let millis = format!("{fraction:0<3}");
+    format!("{}.{millis}", fields.join(":"))
 }
 
 /// Converts a [`TimeBound`] to a timestamp. `log_start` and `log_end` are the log's first and last timestamps.
 ///
 /// A bound without a day number, like `12:00`, matches one timestamp per day. Returns the first match between
 /// `not_before` and `log_end`. If there is no match in that range, returns the match that is closest to the log.
-pub fn resolve(
-    TimeBound { day: day_number, time_of_day }: TimeBound,
-    not_before: Duration,
-    log_start: Duration,
-    log_end: Duration,
-) -> Duration {
-    let timestamp_on_day = |day: u64| DAY * u32::try_from(day).unwrap_or(u32::MAX) + time_of_day;
-    if let Some(day_number) = day_number {
-        return timestamp_on_day(day_index(log_start) + u64::from(day_number) - 1);
+pub fn resolve(bound: TimeBound, not_before: Duration, log_start: Duration, log_end: Duration) -> Duration {
+    if let Some(day_of_log) = bound.day_of_log {
+        let days_after_start = u64::from(day_of_log) - 1;
+        return timestamp(day_index(log_start) + days_after_start, bound.time_of_day);
     }
-    let mut candidates = (day_index(log_start).saturating_sub(1)..=day_index(log_end) + 1).map(timestamp_on_day);
-    let in_range = candidates.clone().find(|at| (not_before..=log_end).contains(at));
-    let distance_from_log = |at: &Duration| log_start.saturating_sub(*at).max(at.saturating_sub(log_end));
-    in_range.or_else(|| candidates.by_ref().min_by_key(distance_from_log)).unwrap_or(time_of_day)
+
+    // The closest match may be on the day before the log, or on the day after it.
+    let first_day = day_index(log_start).saturating_sub(1);
+    let last_day = day_index(log_end) + 1;
+    let matches = (first_day..=last_day).map(|day| timestamp(day, bound.time_of_day));
+
+    let wanted_range = not_before..=log_end;
+    if let Some(first_in_range) = matches.clone().find(|time| wanted_range.contains(time)) {
+        return first_in_range;
+    }
+
+    let closest = matches.min_by_key(|time| distance_from_log(*time, log_start, log_end));
+    closest.unwrap_or(bound.time_of_day)
+}
+
+fn timestamp(day_index: u64, time_of_day: Duration) -> Duration {
+    let whole_days = u32::try_from(day_index).unwrap_or(u32::MAX);
+    DAY * whole_days + time_of_day
+}
+
+/// Returns zero for a time within the log.
+fn distance_from_log(time: Duration, log_start: Duration, log_end: Duration) -> Duration {
+    if time < log_start { log_start - time } else { time.saturating_sub(log_end) }
+}
+
+/// Formats a timestamp in the syntax of `--from`. After the first day of the log, the result includes the day number,
+/// like `2/12:00:00.000`.
+pub fn format_with_day(timestamp: Duration, log_start: Duration) -> String {
+    match day_of_log(timestamp, log_start) {
+        1 => TimeOfDay(timestamp).to_string(),
+        day => format!("{day}/{}", TimeOfDay(timestamp)),
+    }
+}
+
+/// Returns the number by which the user knows the day of `timestamp`. The day of `log_start` is day 1.
+pub fn day_of_log(timestamp: Duration, log_start: Duration) -> u64 {
+    let days_after_start = day_index(timestamp).saturating_sub(day_index(log_start));
+    days_after_start + 1
+}
+
+/// Returns the number of whole days in `timestamp`.
+pub fn day_index(timestamp: Duration) -> u64 {
+    timestamp.as_secs() / DAY.as_secs()
 }

@@ -1,0 +1,159 @@
+//! `client columns --html`: writes the table of log lines as a standalone web page.
+//!
+//! The page contains the lines twice: as JSON, from which its script draws the diagram, and as plain text for browsers
+//! without JavaScript. A row of the table is *visible* unless `--from`, `--to` or `--no-heartbeats` hides it.
+
+use raft_lab::text::{Strings, plain};
+use raft_lab::verify::logs::{Logs, check_properties};
+
+use super::table::{Row, Table};
+use crate::commands::verify::verdict::{Outcome, judge_run};
+use crate::page::{self, browser};
+use crate::terminal::file::{OutputFileKind, OutputWriter};
+use crate::terminal::json::{Json, members};
+use crate::terminal::output::{Failure, pluralize, print_line};
+
+const HTML_FILE: OutputFileKind = OutputFileKind {
+    flag: "--html",
+    description: "a page of client columns",
+    has_expected_format: browser::is_standalone_page,
+};
+/// The maximum number of rows in an HTML page. Browsers become slow with more.
+const MAX_PAGE_ROWS: usize = 20_000;
+
+/// The destination of the page: a file, or standard output if the name is `-`.
+pub struct PageFile<'a> {
+    name: &'a str,
+    writer: OutputWriter,
+}
+
+impl<'a> PageFile<'a> {
+    pub fn open(name: &'a str) -> Result<PageFile<'a>, Failure> {
+        let writer = HTML_FILE.open(name.as_ref())?;
+        Ok(PageFile { name, writer })
+    }
+
+    /// Writes the page, and prints a summary unless the page itself went to standard output.
+    pub fn write(mut self, table: &Table) -> Result<(), Failure> {
+        let row_count = table.visible().count();
+        if row_count > MAX_PAGE_ROWS {
+            return Err(too_many_rows_error(table, row_count));
+        }
+
+        let is_stdout = self.writer.is_stdout();
+        self.writer.append(&build_page(table))?;
+        self.writer.finish()?;
+        if is_stdout {
+            return Ok(());
+        }
+
+        let name = plain(self.name);
+        let rows = pluralize(row_count, "row");
+        let (start, end) = table.visible_time_range();
+        print_line(format_args!("{name}: {rows}, {start} to {end}"))
+    }
+}
+
+fn too_many_rows_error(table: &Table, row_count: usize) -> Failure {
+    let problem = format!("the page would have {row_count} rows; the limit is {MAX_PAGE_ROWS}");
+
+    let mut help = String::new();
+    let heartbeat_count = table.visible().filter(|row| row.is_heartbeat).count();
+    if heartbeat_count > 0 {
+        help += &format!("use --no-heartbeats (remaining rows: {}), ", row_count - heartbeat_count);
+    }
+    let (start, end) = table.visible_time_range();
+    help += &format!("select a range with --from and --to (between {start} and {end}), or omit --html");
+
+    Failure::Failed(format!("{problem}\nhelp: {help}"))
+}
+
+fn build_page(table: &Table) -> String {
+    let html = browser::standalone_page(&page_data(table));
+    // A browser without JavaScript would show only a notice. Show the log lines in its place.
+    html.replacen(browser::NO_SCRIPT_NOTICE, &lines_as_html(table), 1)
+}
+
+/// Builds the JSON object that the page's script reads.
+pub fn page_data(table: &Table) -> Json {
+    let visible_lines: Vec<Json> = table.visible().map(row_to_json).collect();
+
+    let files = plain(&table.logs.files.join(", "));
+    let mut header_notes = vec![format!("{} from {files}", pluralize(visible_lines.len(), "line"))];
+    header_notes.extend(table.notes());
+
+    // `whole: true` stops the page from collapsing bursts of lines. It still collapses heartbeats.
+    Json::object(members! {
+        before: lines_before_visible_range(table),
+        lines: visible_lines,
+        notes: header_notes,
+        verdict: page_verdict(table.logs),
+        whole: true
+    })
+}
+
+/// Returns the lines that precede the first visible row. The page computes each node's initial role from them.
+fn lines_before_visible_range(table: &Table) -> Vec<Json> {
+    let first_visible = table.rows.iter().position(|row| row.visible).unwrap_or(0);
+    let first_included = first_visible.saturating_sub(MAX_PAGE_ROWS);
+
+    let earlier_rows = &table.rows[first_included..first_visible];
+    earlier_rows.iter().filter(|row| !row.is_heartbeat).map(row_to_json).collect()
+}
+
+fn row_to_json(row: &Row) -> Json {
+    let mut members = page::line::event_members(&row.line.event);
+    if row.line.after_hole {
+        // The member `hole` tells the page that log lines are missing before this line.
+        members.push(("hole", Json::from(true)));
+    }
+    Json::object(members)
+}
+
+/// Checks the log output against the rules of Raft, and returns the result as JSON. If `client verify` would report
+/// INCOMPLETE, returns `{"error": message}` with the message of that command.
+fn page_verdict(logs: &Logs) -> Json {
+    let verdict = judge_run(logs, &check_properties(logs));
+    match verdict.outcome {
+        Outcome::Pass | Outcome::Fail => page::verdict::check_logs(logs),
+        Outcome::Incomplete => Json::object(members! { error: verdict.to_string() }),
+    }
+}
+
+/// Formats the visible lines for browsers without JavaScript.
+fn lines_as_html(table: &Table) -> String {
+    let text: String = table.visible().map(|row| format!("{}\n", row.line.event)).collect();
+    let escaped_text = text.replace('&', "&amp;").replace('<', "&lt;");
+
+    let mut html = String::from("<p>Times are UTC.</p>\n<pre class=\"notranslate\" translate=\"no\">");
+    for line in escaped_text.lines() {
+        push_with_isolated_strings(&mut html, line);
+        html.push('\n');
+    }
+    html.push_str("</pre>");
+    html
+}
+
+/// Appends `line`, and wraps each quoted string in `<bdi>`, so that right-to-left text does not reorder the rest of the
+/// line. For example, `COMMIT 2@1 "a"` becomes `COMMIT 2@1 <bdi>"a"</bdi>`.
+fn push_with_isolated_strings(html: &mut String, line: &str) {
+    let mut quote_tracker = Strings::default();
+    let mut was_in_string = false;
+
+    for c in line.chars() {
+        let is_in_string = quote_tracker.step(c);
+        if is_in_string && !was_in_string {
+            html.push_str("<bdi>\"");
+        } else if was_in_string && !is_in_string {
+            html.push_str("\"</bdi>");
+        } else {
+            html.push(c);
+        }
+        was_in_string = is_in_string;
+    }
+
+    // Close the element even if the closing quote is missing.
+    if was_in_string {
+        html.push_str("</bdi>");
+    }
+}
