@@ -28,6 +28,7 @@ pub enum Bug {
 }
 
 impl Bug {
+    /// All bugs, in the order of their declaration.
     pub const ALL: &'static [Bug] = &[
         Bug::VotesTwice,
         Bug::HalfIsMajority,
@@ -38,7 +39,9 @@ impl Bug {
         Bug::ComparesLengths,
     ];
 
+    /// Returns the Raft rules with this bug in them.
     pub fn rules(self) -> &'static dyn Rules {
+        // A reference to `self` would not be `'static`, but one to the same bug in `ALL` is.
         &Bug::ALL[self as usize]
     }
 }
@@ -74,7 +77,10 @@ impl Rules for Bug {
     }
 
     fn is_stale(&self, message: &Message, current_term: Term) -> bool {
-        let is_vote = message.body == Body::RequestVoteReply { granted: true };
-        Paper.is_stale(message, current_term) && !(is_vote && *self == Bug::BelievesOldVotes)
+        let is_granted_vote = message.body == Body::RequestVoteReply { granted: true };
+        if *self == Bug::BelievesOldVotes && is_granted_vote {
+            return false;
+        }
+        Paper.is_stale(message, current_term)
     }
 }

@@ -1,7 +1,8 @@
 //! Client requests to simulated nodes, and their replies.
 //!
-//! Each request has a *label*, such as `append "SET 5"`, which stands for its client in the simulation's output. An
-//! [`Answer`] is a reply in the client protocol.
+//! Each request has a *label*, which stands for its client. The simulation prints the label and a short form of the
+//! reply, as in `append "SET 5": ok 2@1` or `append "SET 5": redirect node_2`. (`2@1` is the entry with index 2 and
+//! term 1.) While the Raft algorithm works on a request, it refers to it by a [`Token`].
 
 use super::state::{ClientAnswer, TraceItem, VirtualCluster};
 use crate::event::notice::NotLeader;
@@ -15,27 +16,44 @@ use crate::wire::client::{Answer, ErrorCode, Request};
 /// The beginning of a redirect in the simulation's output. The leader's name follows.
 const REDIRECT: &str = "redirect ";
 const NO_LEADER: &str = "no leader";
+/// A read of a longer list shows only the number of strings.
+const MAX_LISTED_STRINGS: usize = 100;
 
 impl VirtualCluster {
     /// Submits labelled write requests to a node, which handles them in one step.
-    pub fn propose(&mut self, id: NodeId, requests: Vec<(String, Command)>) -> Result<(), String> {
-        self.submit(id, requests.into_iter().filter_map(|(label, cmd)| Some((label, Request::for_command(cmd)?))))
+    pub fn propose(&mut self, id: NodeId, writes: Vec<(String, Command)>) -> Result<(), String> {
+        let mut requests = Vec::new();
+        for (label, command) in writes {
+            // There is no request for a command that only a leader creates, such as a no-op.
+            if let Some(request) = Request::for_command(command) {
+                requests.push((label, request));
+            }
+        }
+        self.submit(id, requests)
     }
 
-    /// Submits read requests to a node, which handles them in one step. Each is a pair of a label and a key.
+    /// Submits linearizable reads to a node, which handles them in one step. Each is a pair of a label and a key.
     pub fn read(&mut self, id: NodeId, reads: Vec<(String, String)>) -> Result<(), String> {
-        let get = |key: String| Request::Get { key: key.into(), from: 1, local: false };
-        self.submit(id, reads.into_iter().map(|(label, key)| (label, get(key))))
+        let mut requests = Vec::new();
+        for (label, key) in reads {
+            // Positions in a list start at 1.
+            let request = Request::Get { key: key.into(), from: 1, local: false };
+            requests.push((label, request));
+        }
+        self.submit(id, requests)
     }
 
     /// Passes labelled requests to a node, which handles them in one step.
     pub fn submit(&mut self, id: NodeId, requests: impl IntoIterator<Item = (String, Request)>) -> Result<(), String> {
-        let (now, mut inputs) = (self.now, Vec::new());
+        let now = self.now;
+        let mut inputs = Vec::new();
         for (label, request) in requests {
-            // Each request counts as a move in the user's score.
-            self.trace.extend([TraceItem::Move, TraceItem::Client { at: now, request: label.clone(), answer: None }]);
-            // The request is routed either to the Raft algorithm or to the node itself.
-            match self.node(id).requests.submit(request, label, now) {
+            // In a puzzle, the user is scored by the number of moves. Each request counts as one.
+            self.trace.push(TraceItem::Move);
+            self.trace.push(TraceItem::Client { at: now, request: label.clone(), answer: None });
+
+            let routing = self.node(id).requests.submit(request, label, now);
+            match routing {
                 Routing::Algorithm(input) => inputs.push(input),
                 // A real node answers these requests without the algorithm. The simulation does not support them.
                 Routing::Node(_, label) => return Err(format!("{label}: a story can only write, read and readmit")),
@@ -44,64 +62,96 @@ impl VirtualCluster {
         self.handle_inputs(id, inputs)
     }
 
-    /// Records the reply to the request with this label. `entry_id` is the appended entry, if any.
-    fn record_reply(&mut self, label: String, text: String, entry_id: Option<EntryId>) {
-        self.work_used += label.len() + text.len();
-        self.trace.push(TraceItem::Client {
-            at: self.now,
-            request: label,
-            answer: Some(ClientAnswer { words: text, place: entry_id }),
-        });
-    }
-
     /// Replies to a request that the algorithm has rejected.
     pub fn refuse(&mut self, id: NodeId, token: Token, refusal: Refusal) {
-        if let Some(response) = self.node(id).requests.refused(token, refusal) {
-            let text = summarize_reply(&response, None);
-            self.record_reply(response.client, text, None);
-        }
+        let Some(response) = self.node(id).requests.refused(token, refusal) else { return };
+
+        let text = summarize_reply(&response, None);
+        self.record_reply(response.client, text, None);
     }
 
     /// Applies a committed entry, and replies to its client if one is waiting.
-    pub fn apply(&mut self, id: NodeId, Committed { entry, token }: Committed) {
+    pub fn apply(&mut self, id: NodeId, committed: Committed) {
         let node = self.node(id);
-        let applied = node.store.apply(&entry);
-        if let Some(response) = node.requests.applied(token, applied) {
-            let entry_id = if let Applied::Ok(entry_id) = applied { Some(entry_id) } else { None };
-            let text = summarize_reply(&response, Some(applied));
-            self.record_reply(response.client, text, entry_id);
-        }
+        let applied = node.store.apply(&committed.entry);
+        let Some(response) = node.requests.applied(committed.token, applied) else { return };
+
+        let text = summarize_reply(&response, Some(applied));
+        let appended_entry = if let Applied::Ok(entry_id) = applied { Some(entry_id) } else { None };
+        self.record_reply(response.client, text, appended_entry);
     }
 
     /// Replies to a linearizable read that the algorithm has confirmed.
     pub fn serve_read(&mut self, id: NodeId, token: Token) {
         let node = self.node(id);
-        if let Some((Request::Get { key, .. }, label)) = node.requests.take_confirmed_read(token) {
-            let text = format_list(&node.store, &key);
-            self.record_reply(label, text, None);
-        }
+        let Some((Request::Get { key, .. }, label)) = node.requests.take_confirmed_read(token) else { return };
+
+        let text = format_list(&node.store, &key);
+        self.record_reply(label, text, None);
+    }
+
+    /// Adds the reply to the output of the run.
+    fn record_reply(&mut self, label: String, text: String, appended_entry: Option<EntryId>) {
+        // A user's script may do only a limited amount of work, and each byte of a reply counts.
+        self.work_used += label.len() + text.len();
+
+        let answer = ClientAnswer { words: text, place: appended_entry };
+        self.trace.push(TraceItem::Client { at: self.now, request: label, answer: Some(answer) });
     }
 }
 
 /// Formats a reply in the short form that the simulation prints. `applied` is the state machine's result, if the
 /// request was applied.
-fn summarize_reply(Response { request, answer, .. }: &Response<String>, applied: Option<Applied>) -> String {
-    match (answer, applied) {
-        (Answer::Appended(id), Some(Applied::Repeated(_))) => format!("ok {id} (its first place; not appended again)"),
-        (Answer::Appended(id), Some(Applied::Readmitted(_))) => format!("readmitted by {id}"),
-        (Answer::Redirect { leader, .. }, _) => format!("{REDIRECT}{leader}"),
-        (Answer::Unknown { id, .. }, _) => format!("unknown, {id} may still be committed"),
-        (Answer::Error { .. }, Some(Applied::Full { id })) => format!("full, refused by {id}"),
-        (Answer::Error { code, text }, _) => match (code, request) {
-            (ErrorCode::NoLeader, _) => NO_LEADER.to_string(),
-            (ErrorCode::Busy, _) => "busy".to_string(),
-            (ErrorCode::NotRefused, Request::Readmit { node }) => format!("{node} is trusted: there is nothing to do"),
-            (ErrorCode::SessionGap { expected }, _) => format!("session-gap, expected {expected}"),
-            (ErrorCode::SessionExpired, _) => "session-expired".to_string(),
-            (ErrorCode::SessionForgotten, _) => "session-forgotten".to_string(),
-            _ => text.clone(),
+fn summarize_reply(response: &Response<String>, applied: Option<Applied>) -> String {
+    let answer = &response.answer;
+    match answer {
+        Answer::Appended(id) => match applied {
+            // The request was a retry, and `id` is the entry of the first attempt.
+            Some(Applied::Repeated(_)) => format!("ok {id} (its first place; not appended again)"),
+            // The request was to let a node rejoin after it has lost its data.
+            Some(Applied::Readmitted(_)) => format!("readmitted by {id}"),
+            _ => answer.to_string(),
         },
-        (other, _) => other.to_string(),
+        Answer::Redirect { leader, .. } => format!("{REDIRECT}{leader}"),
+        Answer::Unknown { id, .. } => format!("unknown, {id} may still be committed"),
+        Answer::Error { code, text } => match applied {
+            Some(Applied::Full { id }) => format!("full, refused by {id}"),
+            _ => summarize_error(code, text, &response.request),
+        },
+        _ => answer.to_string(),
+    }
+}
+
+fn summarize_error(code: &ErrorCode, full_text: &str, request: &Request) -> String {
+    match code {
+        ErrorCode::NoLeader => NO_LEADER.to_string(),
+        ErrorCode::Busy => "busy".to_string(),
+        ErrorCode::SessionGap { expected } => format!("session-gap, expected {expected}"),
+        ErrorCode::SessionExpired => "session-expired".to_string(),
+        ErrorCode::SessionForgotten => "session-forgotten".to_string(),
+        ErrorCode::NotRefused if let Request::Readmit { node } = request => {
+            format!("{node} is trusted: there is nothing to do")
+        }
+        _ => full_text.to_string(),
+    }
+}
+
+/// Formats the list stored under `key`. A long list is shown only by its length, so an assertion about the output
+/// cannot match its strings.
+pub fn format_list(store: &Store, key: &str) -> String {
+    let strings: Vec<String> = if key == LOG_KEY {
+        // This is the list that `append` adds to. Each of its strings is preceded by its entry id.
+        store.strings().iter().map(|(id, text)| format!("{id} {text:?}")).collect()
+    } else if let Some(list) = store.lists().get(key) {
+        list.values().iter().map(|text| format!("{text:?}")).collect()
+    } else {
+        Vec::new()
+    };
+
+    match strings.len() {
+        0 => "nothing".to_string(),
+        1..=MAX_LISTED_STRINGS => strings.join(", "),
+        count => format!("{count} strings"),
     }
 }
 
@@ -109,25 +159,13 @@ impl ClientAnswer {
     /// Parses a reply that rejects a request because the node is not the leader. Returns `None` for other replies.
     #[doc(hidden)]
     pub fn not_leader(&self) -> Option<NotLeader> {
-        match self.words.strip_prefix(REDIRECT) {
-            Some(leader) => node_id(leader).map(|leader| NotLeader::Redirected { leader }),
-            None => (self.words == NO_LEADER).then_some(NotLeader::NoLeader),
+        if self.words == NO_LEADER {
+            return Some(NotLeader::NoLeader);
         }
-    }
-}
 
-/// Formats the list stored under `key`. For [`LOG_KEY`], the list that `append` adds to, each string is preceded by its
-/// entry id. For more than 100 strings, returns only their number, so a claim cannot match them.
-pub fn format_list(store: &Store, key: &str) -> String {
-    let strings: Vec<String> = match store.lists().get(key) {
-        _ if key == LOG_KEY => store.strings().iter().map(|(id, text)| format!("{id} {text:?}")).collect(),
-        Some(list) => list.values().iter().map(|text| format!("{text:?}")).collect(),
-        None => Vec::new(),
-    };
-    match strings.len() {
-        0 => "nothing".to_string(),
-        1..=100 => strings.join(", "),
-        count => format!("{count} strings"),
+        let leader_name = self.words.strip_prefix(REDIRECT)?;
+        let leader = node_id(leader_name)?;
+        Some(NotLeader::Redirected { leader })
     }
 }
 

@@ -1,64 +1,99 @@
 //! Executes the instructions of a *story*, a script with one command per line, on the simulated cluster.
+//!
+//! For example, `timer 1` fires a timer of node_1, `deliver 1->2` delivers the messages on the one-way link from node_1
+//! to node_2, and `crash 2` stops node_2. An error is a message for the author of the story.
 
 use super::instruction::Instruction;
-use super::members::Direction;
 use super::node_loop::STEP_COST;
 use super::state::VirtualCluster;
 use crate::types::{LOG_KEY, NodeId};
 
+/// The number of records of an unfinished disk write that survive the command `crash`.
+const SURVIVING_RECORDS: usize = 0;
+
 impl VirtualCluster {
     /// Executes one instruction.
     pub fn execute_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
-        // A story may do only a limited amount of work. Each message in flight counts, because `MessageLog::record`
-        // scans all of them after each instruction.
+        // A story may do only a limited amount of work. Each message in flight counts, because the playback scans all
+        // of them after each instruction.
         self.spend_work_budget(STEP_COST + self.in_flight.len())?;
+
         match instruction {
-            // Comments (`Words`), quiz questions, assertions and goals do not affect the cluster.
-            Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => Ok(()),
             // `lab` creates the cluster.
             Instruction::Lab { size, pre_vote, bug } => {
-                *self = VirtualCluster::for_story(*size, pre_vote.unwrap_or(true), *bug, self.disk_seed)?;
-                Ok(())
+                let pre_vote = pre_vote.unwrap_or(true);
+                *self = VirtualCluster::for_story(*size, pre_vote, *bug, self.disk_seed)?;
             }
-            // The story command `vote` sends a single vote request, and `play` replaces a node with a stub.
-            Instruction::Vote(..) | Instruction::Play(..) => {
-                Err("this command needs your own Python node: run `client play node_JaneDoe.py`".to_string())
-            }
-            Instruction::Timer(id) => self.fire_timer(*id),
-            Instruction::Run(duration) => self.run(*duration),
-            Instruction::DeliverAll => self.deliver_all(),
+
+            // Time.
+            Instruction::Timer(id) => self.fire_timer(*id)?,
+            Instruction::Run(duration) => self.run(*duration)?,
+
+            // Messages. A `position` selects a single message on the link.
+            Instruction::DeliverAll => self.deliver_all()?,
             Instruction::Deliver((links, position)) => {
-                self.take_messages(links, *position)?.into_iter().try_for_each(|envelope| self.deliver(envelope))
+                let messages = self.take_messages(links, *position)?;
+                for message in messages {
+                    self.deliver(message)?;
+                }
             }
-            Instruction::Drop((links, position)) => self.take_messages(links, *position).map(drop),
-            Instruction::Duplicate((links, position)) => self.duplicate(links, *position),
-            Instruction::Write(id, command) => self.propose(*id, vec![(instruction.request(), command.clone())]),
+            Instruction::Drop((links, position)) => {
+                self.take_messages(links, *position)?;
+            }
+            Instruction::Duplicate((links, position)) => self.duplicate(links, *position)?,
+
+            // Client requests. The label names the request in the output.
+            Instruction::Write(id, command) => {
+                let label = instruction.request();
+                self.propose(*id, vec![(label, command.clone())])?;
+            }
             Instruction::Read(id, key) => {
-                self.read(*id, vec![(instruction.request(), key.as_deref().unwrap_or(LOG_KEY).to_string())])
+                let label = instruction.request();
+                // `LOG_KEY` is the key of the list that `append` adds to.
+                let key = key.as_deref().unwrap_or(LOG_KEY);
+                self.read(*id, vec![(label, key.to_string())])?;
             }
-            Instruction::Crash(nodes) => nodes.iter().try_for_each(|id| self.crash(*id, 0)),
-            Instruction::Restart(nodes) => nodes.iter().try_for_each(|id| self.restart(*id)),
-            Instruction::Snapshot(nodes) => nodes.iter().try_for_each(|id| self.compact(*id)),
-            Instruction::Cut(links) => {
-                self.cut(links);
-                Ok(())
+
+            // Nodes.
+            Instruction::Crash(nodes) => {
+                for id in nodes {
+                    self.crash(*id, SURVIVING_RECORDS)?;
+                }
             }
-            Instruction::Heal(links) => {
-                self.heal(links);
-                Ok(())
+            Instruction::Restart(nodes) => {
+                for id in nodes {
+                    self.restart(*id)?;
+                }
             }
-            Instruction::Partition(cut_links) => {
-                self.cut_all_except(|from, to| !cut_links.contains(&(from, to)));
-                Ok(())
+            Instruction::Snapshot(nodes) => {
+                for id in nodes {
+                    self.compact(*id)?;
+                }
+            }
+
+            // Links.
+            Instruction::Cut(links) => self.cut(links),
+            Instruction::Heal(links) => self.heal(links),
+            Instruction::Partition(cut_links) => self.cut_all_except(|from, to| !cut_links.contains(&(from, to))),
+
+            // Comments (`Words`), quiz questions, assertions and goals do not affect the cluster.
+            Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => {}
+
+            // `vote` sends a single vote request, and `play` replaces a node with a stub.
+            Instruction::Vote(..) | Instruction::Play(..) => {
+                return Err("this command needs your own Python node: run `client play node_JaneDoe.py`".to_string());
             }
         }
+        Ok(())
     }
 
     /// Heals the links for which `is_open` returns true, and cuts all others.
     pub fn cut_all_except(&mut self, is_open: impl Fn(NodeId, NodeId) -> bool) {
-        let to_cut: Vec<Direction> =
-            self.members().links().into_iter().filter(|(from, to)| !is_open(*from, *to)).collect();
-        self.heal(&self.members().links());
-        self.cut(&to_cut);
+        let all_links = self.members().links();
+        let mut links_to_cut = all_links.clone();
+        links_to_cut.retain(|&(from, to)| !is_open(from, to));
+
+        self.heal(&all_links);
+        self.cut(&links_to_cut);
     }
 }

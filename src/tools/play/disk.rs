@@ -1,4 +1,8 @@
 //! The in-memory disks of simulated nodes: synced write-ahead log records, and snapshots.
+//!
+//! A snapshot is the state machine ([`Store`]) as text. Its `meta` identifies it, by its last entry, size and
+//! checksums. A node creates one in `compact`. A leader sends it in chunks (`send_chunk`), and a follower collects and
+//! verifies them (`store_chunk`), saves the snapshot (`write`), and replaces its state machine (`install`).
 
 use std::time::Duration;
 
@@ -13,19 +17,26 @@ use crate::types::{EntryId, NodeId, Persistent, Record, SnapshotMeta};
 
 impl Snapshot {
     /// Serializes `store`, and verifies that parsing the text gives the same state.
-    fn new(store: &Store, last: EntryId, checksum: u32) -> Result<Snapshot, String> {
-        let mut text = Vec::new();
-        let meta = snapshot::write(store, last, checksum, &mut text).map_err(|error| error.to_string())?;
-        let text = String::from_utf8(text).map_err(|error| error.to_string())?;
+    fn new(store: &Store, last: EntryId, log_checksum: u32) -> Result<Snapshot, String> {
+        let mut bytes = Vec::new();
+        let meta = snapshot::write(store, last, log_checksum, &mut bytes).map_err(|error| error.to_string())?;
+        let text = String::from_utf8(bytes).map_err(|error| error.to_string())?;
         let snapshot = Snapshot { meta, text };
-        let round_trips = snapshot.read()? == *store;
-        round_trips.then_some(snapshot).ok_or_else(|| "the snapshot does not match the saved state".to_string())
+
+        let parsed_store = snapshot.read()?;
+        if parsed_store != *store {
+            return Err("the snapshot does not match the saved state".to_string());
+        }
+        Ok(snapshot)
     }
 
     /// Parses the snapshot. Fails if the text is corrupt or does not match `meta`.
     pub fn read(&self) -> Result<Store, String> {
         let (meta, store) = snapshot::read(&mut self.text.as_bytes()).map_err(|error| error.to_string())?;
-        if meta == self.meta { Ok(store) } else { Err(format!("expected snapshot {:?}, got {meta:?}", self.meta)) }
+        if meta != self.meta {
+            return Err(format!("expected snapshot {:?}, got {meta:?}", self.meta));
+        }
+        Ok(store)
     }
 }
 
@@ -60,54 +71,76 @@ impl VirtualNode {
     /// needed, so the older records are dropped.
     pub fn write(&mut self, records: Vec<Record>, to_install: Option<SnapshotMeta>) -> Result<(), String> {
         let id = self.config.id;
-        if matches!(records.first(), Some(Record::Base { .. })) {
+
+        let starts_new_file = matches!(records.first(), Some(Record::Base { .. }));
+        if starts_new_file {
             self.synced = Persistent::default();
         }
         for record in records {
             self.synced.apply(record).map_err(|error| format!("{id} wrote an out-of-order record: {error}"))?;
         }
+
         if let Some(meta) = to_install {
-            let verified = self.verified_snapshot.as_ref().filter(|verified| verified.snapshot.meta == meta);
-            let verified = verified.ok_or_else(|| format!("{id} cannot save a snapshot that it has not received"))?;
-            self.snapshot = Some(verified.snapshot.clone());
+            let received = match &self.verified_snapshot {
+                Some(verified) if verified.snapshot.meta == meta => &verified.snapshot,
+                _ => return Err(format!("{id} cannot save a snapshot that it has not received")),
+            };
+            self.snapshot = Some(received.clone());
         }
         Ok(())
     }
 
     /// Replaces the state machine with the verified snapshot.
     pub fn install(&mut self, meta: SnapshotMeta) -> Result<(), String> {
-        let verified = self.verified_snapshot.take().filter(|verified| verified.snapshot.meta == meta);
-        self.store = verified.ok_or_else(|| format!("{} has no such snapshot to install", self.config.id))?.store;
+        self.store = match self.verified_snapshot.take() {
+            Some(verified) if verified.snapshot.meta == meta => verified.store,
+            _ => return Err(format!("{} has no such snapshot to install", self.config.id)),
+        };
         Ok(())
     }
 
-    /// Stores a snapshot chunk, as a real node's snapshot thread does, and queues the result for the algorithm. After
-    /// the last chunk, it parses and verifies the snapshot.
-    pub fn store_chunk(&mut self, StoreChunk { meta, offset, data }: StoreChunk) -> Result<(), String> {
+    /// Stores a snapshot chunk, as a real node's snapshot thread does, and queues the result for the Raft algorithm.
+    /// After the last chunk, it verifies the snapshot.
+    pub fn store_chunk(&mut self, chunk: StoreChunk) -> Result<(), String> {
+        let StoreChunk { meta, offset, data } = chunk;
         if offset == 0 {
             self.partial_snapshot = Some(Snapshot { meta, text: String::new() });
         }
-        let id = self.config.id;
-        let partial = self.partial_snapshot.as_mut().filter(|p| p.meta == meta && p.text.len() as u64 == offset);
-        let partial = partial.ok_or_else(|| format!("{id} got an unexpected snapshot chunk at offset {offset}"))?;
+
+        let partial = match &mut self.partial_snapshot {
+            Some(partial) if partial.meta == meta && partial.text.len() as u64 == offset => partial,
+            _ => return Err(format!("{} got an unexpected snapshot chunk at offset {offset}", self.config.id)),
+        };
         partial.text.push_str(&data);
+
         let stored_bytes = partial.text.len() as u64;
         if stored_bytes < meta.bytes {
             self.chunk_results.push(Input::ChunkStored { meta, through: stored_bytes });
             return Ok(());
         }
-        let Some(snapshot) = self.partial_snapshot.take() else { return Ok(()) };
-        self.chunk_results.push(match snapshot.read() {
-            Ok(store) => {
-                // Report the cluster and disk ids in the snapshot, and whether it extends this node's applied state.
-                let identity = store.identity().clone();
-                let extends_state = store.descends_from(&self.store, [].iter());
-                self.verified_snapshot = Some(VerifiedSnapshot { snapshot, store });
-                Input::SnapshotStored { meta, identity, goes_on: extends_state }
-            }
-            Err(error) => Input::SnapshotBroken { meta, why: error },
-        });
+
+        let complete = Snapshot { meta, text: std::mem::take(&mut partial.text) };
+        self.partial_snapshot = None;
+        let result = self.verify_received_snapshot(complete);
+        self.chunk_results.push(result);
         Ok(())
+    }
+
+    /// Parses a completely received snapshot, and keeps it if it is intact. Returns the report for the algorithm.
+    fn verify_received_snapshot(&mut self, snapshot: Snapshot) -> Input {
+        let meta = snapshot.meta;
+        let store = match snapshot.read() {
+            Ok(store) => store,
+            Err(error) => return Input::SnapshotBroken { meta, why: error },
+        };
+
+        // Report the cluster and disk ids in the snapshot, and whether it extends this node's applied state.
+        let identity = store.identity().clone();
+        let unapplied_entries = std::iter::empty();
+        let extends_state = store.descends_from(&self.store, unapplied_entries);
+
+        self.verified_snapshot = Some(VerifiedSnapshot { snapshot, store });
+        Input::SnapshotStored { meta, identity, goes_on: extends_state }
     }
 
     /// Checks the snapshot after a follower has rejected it. If it is corrupt, schedules a rewrite from memory.
@@ -120,35 +153,42 @@ impl VirtualCluster {
     /// Replaces the node's committed entries with a snapshot. Starts a new log file, and drops the older files.
     pub fn compact(&mut self, id: NodeId) -> Result<(), String> {
         let node = self.node(id);
-        let raft = node.raft.as_ref().ok_or_else(|| format!("{id} is down"))?;
+        let Some(raft) = &node.raft else { return Err(format!("{id} is down")) };
         if node.pending_sync.is_some() {
             return Err(format!("{id} is waiting for a disk write"));
         }
-        let index = raft.commit_index();
-        let last = raft.log().id(index).unwrap_or_default();
-        // The new log file starts with records for the term, the vote, the disk ids and the entries after `index`.
-        let (base_records, checksum) = (raft.opening_records(index), raft.log().checksum(index));
-        node.write(base_records, None)?;
-        let snapshot = Snapshot::new(&node.store, last, checksum)?;
+
+        let commit_index = raft.commit_index();
+        let last_committed = raft.log().id(commit_index).unwrap_or_default();
+        let log_checksum = raft.log().checksum(commit_index);
+
+        // The new log file starts with records for the term, the vote, the disk ids and the uncommitted entries.
+        let opening_records = raft.opening_records(commit_index);
+        node.write(opening_records, None)?;
+
+        let snapshot = Snapshot::new(&node.store, last_committed, log_checksum)?;
         let meta = snapshot.meta;
         node.snapshot = Some(snapshot);
+
+        // A user's script may do only a limited amount of work, and each byte of a snapshot counts.
         self.spend_work_budget(meta.bytes as usize)?;
         self.handle_inputs(id, vec![Input::SnapshotMade { meta }])
     }
 
     /// Sends a snapshot chunk, shortened if necessary so that it ends at a character boundary.
-    pub fn send_chunk(
-        &mut self,
-        id: NodeId,
-        SendChunk { to, term, meta, offset, bytes }: SendChunk,
-    ) -> Result<(), String> {
-        let snapshot = self.node(id).snapshot.as_ref().filter(|snapshot| snapshot.meta == meta);
-        let text = &snapshot.ok_or_else(|| format!("{id} has no such snapshot to send: {meta:?}"))?.text;
+    pub fn send_chunk(&mut self, id: NodeId, chunk: SendChunk) -> Result<(), String> {
+        let SendChunk { to, term, meta, offset, bytes: max_len } = chunk;
+        let text = match &self.node(id).snapshot {
+            Some(snapshot) if snapshot.meta == meta => &snapshot.text,
+            _ => return Err(format!("{id} has no such snapshot to send: {meta:?}")),
+        };
+
         let start = offset as usize;
-        let mut end = text.len().min(start + bytes);
+        let mut end = text.len().min(start + max_len);
         while !text.is_char_boundary(end) {
             end -= 1;
         }
+
         let body = Body::InstallSnapshot { meta, offset, data: text[start..end].into() };
         self.send(id, to, &Message { term, body });
         Ok(())

@@ -1,9 +1,10 @@
 //! Finds the Raft entries that hold the strings written by a *story*, a script that drives a cluster. Assertions such
 //! as `see COMMIT "SET 5"` need this mapping.
 //!
-//! The entry ids come from the nodes' log output. A [`Span`] is a range of entries in a log line. A line shows only the
-//! first and the last entry of a range. The ids in between can be derived from the terms: all entries of a term come
-//! from its leader, and they follow the last entry that the leader had when elected.
+//! The entry ids come from the nodes' log output. The line `APPEND 2@1 "SET 5" from client` shows that this string is
+//! in the entry with index 2 and term 1. A line about a range of entries, a [`Span`], shows only the first and the last
+//! one, as in `5@1..7@1`. The ids in between can be derived from the terms: all entries of a term come from its leader,
+//! and they follow the last entry that the leader had when elected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ pub struct Entries {
     /// The story's writes, in request order.
     writes: Vec<RequestedWrite>,
     /// For each term, the entry that precedes its first entry.
-    before_term: BTreeMap<Term, EntryId>,
+    entry_before_term: BTreeMap<Term, EntryId>,
     /// The last entry of each node's log.
     last_entries: BTreeMap<NodeId, EntryId>,
 }
@@ -51,81 +52,116 @@ impl Entries {
     /// Updates the known entries from a logged event.
     pub fn learn(&mut self, event: &Event) {
         match &event.fact {
-            EventKind::Append { span, source } => {
-                let last = self.last_entries.insert(event.node, span.last).unwrap_or(EntryId::ZERO);
-                match source {
-                    // The line reports a new leader's no-op entry, the first entry of its term.
-                    Source::OpensTerm => _ = self.before_term.insert(event.term, last),
-                    Source::Client => {
-                        // `opening` and `closing` are the texts of the first and the last entry.
-                        self.assign_id(event.node, &span.opening, span.first);
-                        self.assign_id(event.node, &span.closing, span.last);
-                    }
-                    // Disk registrations and entries replicated from the leader are not new writes.
-                    Source::NamesDisks | Source::Leader(_) => {}
-                }
-            }
+            EventKind::Append { span, source } => self.learn_append(event, span, source),
+            // The node has started, or has installed a leader's snapshot.
             EventKind::Start { last, .. } | EventKind::Installed { last, .. } => {
-                _ = self.last_entries.insert(event.node, *last)
+                self.last_entries.insert(event.node, *last);
             }
             _ => {}
         }
     }
 
+    fn learn_append(&mut self, event: &Event, span: &Span, source: &Source) {
+        let previous_last = self.last_entries.insert(event.node, span.last);
+
+        match source {
+            // The line reports a new leader's no-op entry, the first entry of its term.
+            Source::OpensTerm => {
+                self.entry_before_term.insert(event.term, previous_last.unwrap_or(EntryId::ZERO));
+            }
+            Source::Client => {
+                let Span { first, last, opening: first_text, closing: last_text, .. } = span;
+                self.assign_id(event.node, first_text, *first);
+                self.assign_id(event.node, last_text, *last);
+            }
+            // Entries that register the nodes' disks, and entries replicated from the leader, are not new writes.
+            Source::NamesDisks | Source::Leader(_) => {}
+        }
+    }
+
     /// Assigns `id` to the latest write to `node` that has this text and no id yet.
     fn assign_id(&mut self, node: NodeId, text: &EntryText, id: EntryId) {
-        let is_match = |write: &&mut RequestedWrite| write.node == node && write.id.is_none() && write.text == *text;
-        if let Some(write) = self.writes.iter_mut().rev().find(is_match) {
-            write.id = Some(id);
+        for write in self.writes.iter_mut().rev() {
+            if write.node == node && write.id.is_none() && write.text == *text {
+                write.id = Some(id);
+                return;
+            }
         }
     }
 
     /// Returns a query for the entries that contain `string`.
     pub fn query_for(&self, string: &str) -> Sought<'_> {
         let mut query = Sought::default();
-        for write in self.writes.iter().filter(|write| write.strings.iter().any(|other| **other == *string)) {
-            // `Text` is an appended string, and `Words` is another command, such as a put.
-            let is_unabridged = matches!(write.text, EntryText::Text(_) | EntryText::Words(_));
-            if is_unabridged && !query.texts.contains(&&write.text) {
-                query.texts.push(&write.text);
+        for write in &self.writes {
+            let contains_string = write.strings.iter().any(|written| written.as_ref() == string);
+            if !contains_string {
+                continue;
             }
-            query.ids.extend(write.id);
+
+            let text = &write.text;
+            if shows_whole_command(text) && !query.texts.contains(&text) {
+                query.texts.push(text);
+            }
+            if let Some(id) = write.id {
+                query.ids.insert(id);
+            }
         }
         query
     }
 
     /// Returns whether `event` covers one of the entries in `query`.
     pub fn event_matches(&self, event: &Event, query: &Sought) -> bool {
-        if let EventKind::Append { span, .. } | EventKind::Commit { span } = &event.fact
-            && let Span { first, last, closing: text @ (EntryText::Text(_) | EntryText::Words(_)), .. } = span
-            && first == last
-        {
-            // Compare texts, not ids: buggy nodes can have different entries with the same id.
-            return query.texts.contains(&text);
+        match whole_text_of_single_entry(event) {
+            // Compare texts where possible, because buggy nodes can have different entries with the same id.
+            Some(text) => query.texts.contains(&text),
+            None => query.ids.iter().any(|id| self.is_about(event, *id)),
         }
-        query.ids.iter().any(|id| self.is_about(event, *id))
     }
 
     /// Returns whether `event` covers the entry `id`.
     pub fn is_about(&self, event: &Event, id: EntryId) -> bool {
-        let (first, last) = match &event.fact {
+        let (first_index, last) = match &event.fact {
             EventKind::Append { span, .. } | EventKind::Commit { span } => (span.first.index, span.last),
             EventKind::Replicated { first, last, .. } | EventKind::Truncate { first, last, .. } => (first.index, *last),
+            // A snapshot covers the log from its beginning.
             EventKind::Compacted { last, .. } | EventKind::Installed { last, .. } => (1, *last),
             _ => return false,
         };
-        (first..=last.index).contains(&id.index) && self.id_at(id.index, last) == id
+
+        let covers_index = (first_index..=last.index).contains(&id.index);
+        covers_index && self.term_at(id.index, last) == id.term
     }
 
-    /// Returns the id of the entry at `index` in any log that contains `last`.
-    fn id_at(&self, index: Index, last: EntryId) -> EntryId {
+    /// Returns the term of the entry at `index` in any log that contains the later entry `last`.
+    fn term_at(&self, index: Index, last: EntryId) -> Term {
+        // Walk back through the terms of that log, until one starts at or before `index`.
         let mut term = last.term;
-        // A story can plant a bug in the nodes, so do not assume that the terms in a log increase.
-        while let Some(before) =
-            self.before_term.get(&term).filter(|before| before.index >= index && before.term < term)
-        {
-            term = before.term;
+        while let Some(entry_before) = self.entry_before_term.get(&term) {
+            let term_contains_index = entry_before.index < index;
+            // A story can plant a bug in the nodes, so do not assume that the terms in a log increase.
+            let is_out_of_order = entry_before.term >= term;
+            if term_contains_index || is_out_of_order {
+                break;
+            }
+            term = entry_before.term;
         }
-        EntryId { index, term }
+        term
     }
+}
+
+/// If `event` appends or commits a single entry, and shows the client's whole command, returns that text.
+fn whole_text_of_single_entry(event: &Event) -> Option<&EntryText> {
+    let span = match &event.fact {
+        EventKind::Append { span, .. } | EventKind::Commit { span } => span,
+        _ => return None,
+    };
+
+    let Span { first, last, closing: last_text, .. } = span;
+    if first == last && shows_whole_command(last_text) { Some(last_text) } else { None }
+}
+
+/// Returns false for a no-op, and for a command that the log output abbreviates because it is long.
+fn shows_whole_command(text: &EntryText) -> bool {
+    // `Text` is an appended string, and `Words` is another command, such as a put.
+    matches!(text, EntryText::Text(_) | EntryText::Words(_))
 }

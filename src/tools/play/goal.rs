@@ -35,49 +35,73 @@ pub struct Score {
 impl Score {
     /// Computes the score, or returns `None` if there are no goals.
     ///
-    /// `setup_moves` is the number of moves before the first goal. `move_counts` has the count at each output line of
-    /// the run, followed by the total. `holds` checks a claim against a range of lines.
+    /// `setup_moves` is the number of moves before the first goal. `move_counts` has the number of moves made up to
+    /// each output line of the run, followed by the total. `holds` checks a claim against a range of output lines.
     pub fn of(
         goals: &[Goal],
         setup_moves: usize,
         move_counts: &[usize],
         holds: impl Fn(&Claim, Range<usize>) -> bool,
     ) -> Option<Score> {
-        let fewest = goals.last()?.min_moves;
+        let last_goal = goals.last()?;
         let line_count = move_counts.len() - 1;
-        let end = goals.iter().try_fold(0, |previous_end, Goal { claim, line_index, .. }| {
-            // A `judge:` claim checks a safety property of the whole run, so it also needs the lines before the goal.
-            let from = if claim.is_about_violation() { 0 } else { previous_end.max(*line_index) };
-            // Once a claim holds it stays true, so a binary search finds the line that made it true.
-            let (mut low, mut end) = (from, line_count);
-            if !holds(claim, from..end) {
-                return None;
-            }
-            while end - low > 1 {
-                let middle = usize::midpoint(low, end);
-                if holds(claim, from..middle) { end = middle } else { low = middle }
-            }
-            Some(end)
-        });
-        let net_moves = |moves: usize| moves.saturating_sub(setup_moves) as u64;
-        Some(Score {
-            moves: net_moves(move_counts[line_count]),
-            reached: end.map(|end| net_moves(move_counts[end - 1])),
-            fewest,
-        })
+        let total_moves = move_counts[line_count];
+        let without_setup = |moves: usize| moves.saturating_sub(setup_moves) as u64;
+
+        let final_line = line_reaching_all(goals, line_count, &holds);
+        let reached = final_line.map(|line| without_setup(move_counts[line]));
+        Some(Score { moves: without_setup(total_moves), reached, fewest: last_goal.min_moves })
     }
+}
+
+/// Returns the index of the output line that reaches the last goal, or `None` if the goals are not reached in order.
+fn line_reaching_all(goals: &[Goal], line_count: usize, holds: impl Fn(&Claim, Range<usize>) -> bool) -> Option<usize> {
+    // The number of lines that it took to reach the goals so far.
+    let mut lines_used = 0;
+    for goal in goals {
+        // A claim about a safety violation is about the whole run, so it also needs the lines before the goal.
+        let start = if goal.claim.is_about_violation() { 0 } else { lines_used.max(goal.line_index) };
+        let prefix = shortest_prefix(start..line_count, |lines| holds(&goal.claim, lines))?;
+        lines_used = prefix.end;
+    }
+    Some(lines_used - 1)
+}
+
+/// Returns the shortest prefix of `lines` for which `holds` is true, or `None` if it is false even for all `lines`.
+fn shortest_prefix(lines: Range<usize>, holds: impl Fn(Range<usize>) -> bool) -> Option<Range<usize>> {
+    if !holds(lines.clone()) {
+        return None;
+    }
+
+    // Once a claim holds it stays true, so a binary search finds the line that made it true.
+    let mut too_early_end = lines.start;
+    let mut sufficient_end = lines.end;
+    while sufficient_end - too_early_end > 1 {
+        let middle = usize::midpoint(too_early_end, sufficient_end);
+        if holds(lines.start..middle) {
+            sufficient_end = middle;
+        } else {
+            too_early_end = middle;
+        }
+    }
+    Some(lines.start..sufficient_end)
 }
 
 impl fmt::Display for Score {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let count = |moves: u64| format!("{moves} move{}", if moves == 1 { "" } else { "s" });
-        match (self.reached, self.fewest) {
-            (None, _) => write!(f, "not reached; {} so far", count(self.moves)),
-            (Some(moves), Some(fewest)) if moves <= fewest => write!(f, "reached with {}, the fewest", count(moves)),
-            (Some(moves), Some(fewest)) => write!(f, "reached with {}; it can be done with {fewest}", count(moves)),
-            (Some(moves), None) => write!(f, "reached with {}", count(moves)),
+        let Some(moves) = self.reached else { return write!(f, "not reached; {} so far", format_moves(self.moves)) };
+
+        write!(f, "reached with {}", format_moves(moves))?;
+        match self.fewest {
+            Some(fewest) if moves <= fewest => write!(f, ", the fewest"),
+            Some(fewest) => write!(f, "; it can be done with {fewest}"),
+            None => Ok(()),
         }
     }
+}
+
+fn format_moves(count: u64) -> String {
+    if count == 1 { "1 move".to_string() } else { format!("{count} moves") }
 }
 
 #[cfg(test)]

@@ -45,7 +45,8 @@ pub const COMMANDS: [CommandHelp; 21] = [
     CommandHelp {
         usage: "lab 3",
         in_virtual_time: Some(
-            "starts three nodes. Add pre-vote=off for the paper's basic protocol, or one of bug=1 to bug=7 for buggy nodes",
+            "starts three nodes. Add pre-vote=off for the paper's basic protocol, or one of bug=1 to bug=7 for buggy \
+             nodes",
         ),
         with_processes: Differs("starts three processes, without bugs"),
         with_student: Differs("starts your file as three nodes"),
@@ -67,7 +68,8 @@ pub const COMMANDS: [CommandHelp; 21] = [
     CommandHelp {
         usage: "deliver 1->2",
         in_virtual_time: Some(
-            "delivers all messages from node_1 to node_2. 1->2.3 selects only the third, and *->2 all messages to node_2",
+            "delivers all messages from node_1 to node_2. 1->2.3 selects only the third, and *->2 all messages to \
+             node_2",
         ),
         with_processes: Differs("the same, without 1->2.3"),
         with_student: Same,

@@ -6,20 +6,26 @@ use std::sync::Arc;
 use crate::event::Event;
 use crate::text::nearest;
 use crate::tools::verify::audit::Audit;
-use crate::tools::verify::property::Property;
+use crate::tools::verify::property::{Property, Violation};
 
 /// Looks up a property by its short name, such as `election-safety`.
 pub fn property(name: &str) -> Result<Property, String> {
-    let properties = || Property::ALL.into_iter();
-    properties().find(|property| property.short_name() == name).ok_or_else(|| {
-        match nearest(&name.to_lowercase(), properties().map(Property::short_name)) {
-            Some(suggestion) => format!("unknown property {name:?}; did you mean {suggestion}?"),
-            None => format!(
-                "unknown property {name:?}; expected one of {}",
-                properties().map(Property::short_name).collect::<Vec<_>>().join(", ")
-            ),
-        }
-    })
+    if let Some(property) = Property::ALL.into_iter().find(|property| property.short_name() == name) {
+        return Ok(property);
+    }
+
+    let known_names = Property::ALL.map(Property::short_name);
+    let hint = match nearest(&name.to_lowercase(), known_names.into_iter()) {
+        Some(suggestion) => format!("did you mean {suggestion}?"),
+        None => format!("expected one of {}", known_names.join(", ")),
+    };
+    Err(format!("unknown property {name:?}; {hint}"))
+}
+
+/// An event, and the index of its line in the run's output.
+struct LoggedEvent {
+    line_index: usize,
+    event: Arc<Event>,
 }
 
 /// Returns the first violation of `property`, if any: the indexes of the log lines involved, and an explanation. `run`
@@ -28,12 +34,36 @@ pub fn first_violation<'a>(
     property: Property,
     run: impl Iterator<Item = (usize, &'a Event)>,
 ) -> Option<(Vec<usize>, String)> {
-    let (indexes, events): (Vec<usize>, Vec<Arc<Event>>) =
-        run.map(|(index, event)| (index, Arc::new(event.clone()))).unzip();
+    let mut log = Vec::new();
+    for (line_index, event) in run {
+        log.push(LoggedEvent { line_index, event: Arc::new(event.clone()) });
+    }
+
+    let violation = all_violations(&log).into_iter().find(|violation| violation.property == property)?;
+
+    // A violation has an offending event, and possibly an earlier event that it contradicts.
+    let Violation { earlier: earlier_event, event: offending_event, why: explanation, .. } = violation;
+    let mut line_indexes = Vec::new();
+    if let Some(earlier_event) = earlier_event {
+        line_indexes.extend(find_line_index(&log, &earlier_event));
+    }
+    line_indexes.extend(find_line_index(&log, &offending_event));
+    Some((line_indexes, explanation))
+}
+
+fn all_violations(log: &[LoggedEvent]) -> Vec<Violation> {
     let mut audit = Audit::new();
-    let mut violations = events.iter().flat_map(|event| audit.observe(event)).collect::<Vec<_>>();
+    let mut violations = Vec::new();
+    for logged in log {
+        let new_violations = audit.observe(&logged.event);
+        violations.extend(new_violations);
+    }
     violations.extend(audit.finish());
-    let violation = violations.into_iter().find(|violation| violation.property == property)?;
-    let index_of = |line: &Arc<Event>| events.iter().position(|event| Arc::ptr_eq(event, line)).map(|i| indexes[i]);
-    Some((violation.earlier.iter().chain([&violation.event]).filter_map(index_of).collect(), violation.why))
+    violations
+}
+
+/// Finds an event that the checker has returned. It compares pointers, because two lines can have equal events.
+fn find_line_index(log: &[LoggedEvent], event: &Arc<Event>) -> Option<usize> {
+    let logged = log.iter().find(|logged| Arc::ptr_eq(&logged.event, event))?;
+    Some(logged.line_index)
 }

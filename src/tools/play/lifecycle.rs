@@ -3,16 +3,18 @@
 //! A *story* is a script that a user writes. It runs the cluster in `story_mode`: connections open and close by
 //! themselves, and faults are logged. Most tests leave this mode off. A *hello* is the handshake on a connection. It
 //! includes the id of the sender's disk, so that peers notice when a node has lost its data.
+//!
+//! A *link* is one direction of a connection, as `(from, to)`. A *move* is an action that counts in the user's score.
 
 use std::time::Duration;
 
 use super::bugs::Bug;
 use super::members::Direction;
-use super::state::{Snapshot, TraceItem, VirtualCluster, VirtualNode};
+use super::state::{TraceItem, VirtualCluster, VirtualNode};
 use crate::event::{Event, EventKind, PeerState, Reason, StartSettings};
 use crate::policy::Window;
-use crate::raft::ready::{Input, Unsynced};
-use crate::raft::rules::Paper;
+use crate::raft::ready::{Batch, Input};
+use crate::raft::rules::{Paper, Rules};
 use crate::raft::{Config, Raft};
 use crate::store::Store;
 use crate::text::random::Random;
@@ -23,6 +25,9 @@ use crate::wire::fault::Fault;
 pub const START_TIME: Duration = Duration::from_millis(26_892_417);
 /// The virtual time that one step of a node takes.
 const STEP_DURATION: Duration = Duration::from_micros(700);
+/// The minimum and the maximum election timeout.
+const ELECTION_TIMEOUT: (Duration, Duration) = (Duration::from_secs(6), Duration::from_secs(10));
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
 impl VirtualCluster {
     /// Creates the cluster for a story, with all nodes started and connected.
@@ -38,108 +43,176 @@ impl VirtualCluster {
             window,
             ..VirtualCluster::default()
         };
+
         cluster.start_all(size, pre_vote)?;
-        cluster.members().links().into_iter().try_for_each(|link| cluster.connect(link))?;
+        for link in cluster.members().links() {
+            cluster.connect(link)?;
+        }
         Ok(cluster)
     }
 
+    /// Creates `size` nodes with empty disks, starts them, and exchanges their hellos.
     pub fn start_all(&mut self, size: u64, pre_vote: bool) -> Result<(), String> {
         for id in (1..=size).map(NodeId) {
-            let election_timeout = (Duration::from_secs(6), Duration::from_secs(10));
-            let heartbeat_interval = Duration::from_secs(2);
-            let (disk, settings) = if self.story_mode {
-                let settings = StartSettings::Known { election_timeout, heartbeat_interval, pre_vote, faults: true };
-                (Random::from_seed(self.disk_seed << 8 | id.0).next_u64(), settings)
-            } else {
-                (id.0, format!("pre-vote {}", if pre_vote { "on" } else { "off" }).into())
-            };
-            let config = Config {
-                id,
-                size,
-                disk: DiskId(disk),
-                new_disk: true,
-                pre_vote,
-                election_timeout,
-                heartbeat_interval,
-                settings,
-                rules: self.bug.map_or(&Paper, Bug::rules),
-            };
+            let config = self.new_config(id, size, pre_vote);
             self.nodes.insert(id, VirtualNode::new(config));
             self.start(id)?;
         }
-        self.ids().into_iter().try_for_each(|id| self.exchange_hellos(id))
+
+        for id in self.ids() {
+            self.exchange_hellos(id)?;
+        }
+        Ok(())
     }
 
+    fn new_config(&self, id: NodeId, size: u64, pre_vote: bool) -> Config {
+        let rules: &dyn Rules = match self.bug {
+            Some(bug) => bug.rules(),
+            // The correct rules of the Raft paper.
+            None => &Paper,
+        };
+        Config {
+            id,
+            size,
+            disk: self.new_disk_id(id),
+            new_disk: true,
+            pre_vote,
+            election_timeout: ELECTION_TIMEOUT,
+            heartbeat_interval: HEARTBEAT_INTERVAL,
+            settings: self.printed_settings(pre_vote),
+            rules,
+        }
+    }
+
+    /// In a story, a disk has a random id, as on a real node. Otherwise its id is the node's number.
+    fn new_disk_id(&self, NodeId(node_number): NodeId) -> DiskId {
+        if !self.story_mode {
+            return DiskId(node_number);
+        }
+
+        // The lowest byte makes the seed differ between the nodes.
+        let seed = (self.disk_seed << 8) | node_number;
+        DiskId(Random::from_seed(seed).next_u64())
+    }
+
+    /// Returns the settings that a node prints when it starts. Outside of a story, they show only `pre_vote`.
+    fn printed_settings(&self, pre_vote: bool) -> StartSettings {
+        if !self.story_mode {
+            let text = if pre_vote { "pre-vote on" } else { "pre-vote off" };
+            return StartSettings::Other(text.to_string());
+        }
+
+        StartSettings::Known {
+            election_timeout: ELECTION_TIMEOUT,
+            heartbeat_interval: HEARTBEAT_INTERVAL,
+            pre_vote,
+            faults: true,
+        }
+    }
+
+    /// Starts a node from the content of its disk.
     fn start(&mut self, id: NodeId) -> Result<(), String> {
         self.now += self.step_duration;
-        let (now, window) = (self.now, self.window);
+        let now = self.now;
+        let window = self.window;
+
         let node = self.node(id);
         if node.raft.is_some() {
             return Err(format!("{id} is already running"));
         }
-        node.store = node.snapshot.as_ref().map_or_else(|| Ok(Store::new()), Snapshot::read)?;
-        let meta = node.snapshot.as_ref().map(|snapshot| snapshot.meta);
-        let (mut raft, ready) = Raft::new(node.config.clone(), node.synced.clone(), meta, now);
+
+        node.store = match &node.snapshot {
+            Some(snapshot) => snapshot.read()?,
+            None => Store::new(),
+        };
+
+        let snapshot_meta = node.snapshot.as_ref().map(|snapshot| snapshot.meta);
+        let (mut raft, ready) = Raft::new(node.config.clone(), node.synced.clone(), snapshot_meta, now);
         raft.set_window(window);
         node.raft = Some(raft);
         node.config.new_disk = false;
+
         self.handle_ready(id, ready)
     }
 
     /// Restarts a node from its disk, and connects it to all reachable peers.
     pub fn restart(&mut self, id: NodeId) -> Result<(), String> {
-        // A restart counts as a move in the user's score.
         self.trace.push(TraceItem::Move);
         self.start(id)?;
-        // A real node forgets its faults, but a story's links stay cut. Log them again, so that the output shows it.
-        let cut_links = self.members().links().into_iter().filter(|link| link.0 == id && self.cuts.contains(link));
-        self.cut(&cut_links.collect::<Vec<_>>());
+
+        // A real node forgets its faults, but a story's links stay cut. Cut them again, so that the node logs it.
+        let mut cut_links = self.members().links();
+        cut_links.retain(|&(from, to)| from == id && self.cuts.contains(&(from, to)));
+        self.cut(&cut_links);
+
         self.exchange_hellos(id)?;
-        self.live_links(id).into_iter().try_for_each(|link| self.connect(link))
+        for link in self.live_links(id) {
+            self.connect(link)?;
+        }
+        Ok(())
     }
 
-    /// Crashes a node. If a write is not synced yet, only its first `surviving_records` reach the disk. A write that
-    /// installs a snapshot survives completely or not at all.
+    /// Crashes a node. If a write is not synced yet, only its first `surviving_records` reach the disk.
     pub fn crash(&mut self, id: NodeId, surviving_records: usize) -> Result<(), String> {
         if self.raft(id).is_none() {
             return Err(format!("{id} is already down"));
         }
+
         self.trace.push(TraceItem::Move);
         self.log_fault(id, &Fault::Crash { back_after: None });
-        let live_links = self.live_links(id);
+        // List the links now, because a node that is down has no live links.
+        let links_before_crash = self.live_links(id);
         let forgets_vote = self.bug == Some(Bug::ForgetsVote);
+
         let node = self.node(id);
-        if let Some(batch) = node.pending_sync.take().as_ref().and_then(Unsynced::batch)
-            && (surviving_records >= batch.records.len() || batch.installs.is_none())
+        let interrupted_sync = node.pending_sync.take();
+        if let Some(unsynced) = &interrupted_sync
+            && let Some(batch) = unsynced.batch()
         {
-            node.write(batch.records.iter().take(surviving_records).cloned().collect(), batch.installs)?;
+            node.write_partially(batch, surviving_records)?;
         }
         if forgets_vote {
             node.synced.voted_for = None;
         }
-        let (synced, snapshot) = (std::mem::take(&mut node.synced), node.snapshot.take());
-        let timeout_count = node.timeout_count;
-        *node = VirtualNode { synced, snapshot, timeout_count, ..VirtualNode::new(node.config.clone()) };
-        live_links.into_iter().filter(|link| link.1 == id).try_for_each(|link| self.disconnect(link))
+        node.erase_memory();
+
+        // Each peer notices that its connection to the node is closed.
+        for (from, to) in links_before_crash {
+            if to == id {
+                self.disconnect((from, to))?;
+            }
+        }
+        Ok(())
     }
 
-    /// Returns the uncut links, as `(from, to)`, between `id` and other running nodes. Empty unless the cluster is in
+    /// Returns the uncut links from and to `id` whose two nodes are running. Empty unless the cluster is in
     /// `story_mode`.
     fn live_links(&self, id: NodeId) -> Vec<Direction> {
-        let is_running = |node| self.raft(node).is_some();
-        let is_usable = |link: &Direction| is_running(link.0) && is_running(link.1) && !self.cuts.contains(link);
-        let links = self.members().links().into_iter().filter(|link| link.0 == id || link.1 == id);
-        links.filter(|link| self.story_mode && is_usable(link)).collect()
+        if !self.story_mode {
+            return Vec::new();
+        }
+
+        let mut live_links = Vec::new();
+        for (from, to) in self.members().links() {
+            let involves_node = from == id || to == id;
+            let are_both_running = self.raft(from).is_some() && self.raft(to).is_some();
+            if involves_node && are_both_running && !self.cuts.contains(&(from, to)) {
+                live_links.push((from, to));
+            }
+        }
+        live_links
     }
 
-    /// Exchanges hellos, which carry the disk ids, between `id` and each reachable peer.
+    /// Exchanges hellos between `id` and each reachable peer.
     fn exchange_hellos(&mut self, id: NodeId) -> Result<(), String> {
         for peer in self.ids() {
             let is_cut = self.cuts.contains(&(id, peer)) || self.cuts.contains(&(peer, id));
-            if peer == id || is_cut || self.raft(peer).is_none() {
+            let is_down = self.raft(peer).is_none();
+            if peer == id || is_cut || is_down {
                 continue;
             }
-            for (receiver, sender) in [(id, peer), (peer, id)] {
+
+            for (sender, receiver) in [(peer, id), (id, peer)] {
                 let hello = self.hello(sender);
                 self.handle_inputs(receiver, vec![Input::Hello { hello }])?;
             }
@@ -150,30 +223,68 @@ impl VirtualCluster {
     /// Builds the node's hello from the state on its disk.
     pub fn hello(&mut self, id: NodeId) -> Hello {
         let VirtualNode { config, synced, .. } = self.node(id);
-        // If the log records this disk, use that record: `since` is set if the disk has replaced a lost one.
-        let recorded = synced.identity.disks.get(&id).filter(|recorded| recorded.id == config.disk);
-        let disk = recorded.copied().unwrap_or(Disk { id: config.disk, since: EntryId::ZERO });
+
+        // Prefer the log's record of this disk. If the disk has replaced a lost one, the record's `since` is the entry
+        // that has readmitted the node.
+        let disk = match synced.identity.disks.get(&id) {
+            Some(recorded) if recorded.id == config.disk => *recorded,
+            _ => Disk { id: config.disk, since: EntryId::ZERO },
+        };
         Hello { node: id, size: config.size, cluster: synced.identity.cluster, disk }
     }
 
+    /// Tells the sender of `link` that its connection to the receiver is open.
     pub fn connect(&mut self, link: Direction) -> Result<(), String> {
-        let input = Input::Peer { peer: link.1, state: PeerState::Connected, why: format!("{}:1234", link.1).into() };
-        self.handle_inputs(link.0, vec![input])
+        let (from, to) = link;
+        // In place of a reason, the log line of a new connection shows the peer's address.
+        let address = Reason::Other(format!("{to}:1234"));
+        let input = Input::Peer { peer: to, state: PeerState::Connected, why: address };
+        self.handle_inputs(from, vec![input])
     }
 
-    /// Closes a connection, and drops the messages in flight on it.
+    /// Drops the messages in flight on `link`, and tells its sender that the connection is closed.
     pub fn disconnect(&mut self, link: Direction) -> Result<(), String> {
         self.in_flight.retain(|envelope| envelope.link != link);
-        let input = Input::Peer { peer: link.1, state: PeerState::Lost, why: Reason::Closed };
-        self.handle_inputs(link.0, vec![input])
+
+        let (from, to) = link;
+        let input = Input::Peer { peer: to, state: PeerState::Lost, why: Reason::Closed };
+        self.handle_inputs(from, vec![input])
     }
 
-    /// Makes the node print a log line for an injected fault. Does nothing unless the cluster is in `story_mode`.
+    /// Makes a running node print a log line for an injected fault. Does nothing unless the cluster is in `story_mode`.
     pub fn log_fault(&mut self, id: NodeId, fault: &Fault) {
-        if let Some(raft) = self.raft(id).filter(|_| self.story_mode) {
-            let fact = EventKind::Fault { text: fault.log_text(&fault.meaning()) };
-            let event = Event { at: self.now, node: id, term: raft.current_term(), role: raft.role(), fact };
-            self.log(event);
+        if !self.story_mode {
+            return;
         }
+        let Some(raft) = self.raft(id) else { return };
+
+        let kind = EventKind::Fault { text: fault.log_text(&fault.meaning()) };
+        let event = Event { at: self.now, node: id, term: raft.current_term(), role: raft.role(), fact: kind };
+        self.log(event);
+    }
+}
+
+// The effects of a crash.
+impl VirtualNode {
+    /// Writes the first `record_count` records of `batch`. A batch that installs a snapshot is written completely or
+    /// not at all.
+    fn write_partially(&mut self, batch: &Batch, record_count: usize) -> Result<(), String> {
+        let snapshot_to_install = batch.installs;
+        let is_incomplete = record_count < batch.records.len();
+        if is_incomplete && snapshot_to_install.is_some() {
+            return Ok(());
+        }
+
+        let records = batch.records.iter().take(record_count).cloned().collect();
+        self.write(records, snapshot_to_install)
+    }
+
+    /// Replaces this node with a stopped one that has the same disk, and continues its sequence of election timeouts.
+    fn erase_memory(&mut self) {
+        let mut stopped = VirtualNode::new(self.config.clone());
+        stopped.synced = std::mem::take(&mut self.synced);
+        stopped.snapshot = self.snapshot.take();
+        stopped.timeout_count = self.timeout_count;
+        *self = stopped;
     }
 }

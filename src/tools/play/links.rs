@@ -2,6 +2,8 @@
 //!
 //! A [`Direction`] is a one-way link, as `(from, to)`. A *story* (a user's script) runs in `story_mode`, where
 //! cutting a link loses its messages. Most tests leave that mode off, so the messages stay in flight.
+//!
+//! A story has a *work budget*, which limits how much it may simulate. Each byte sent counts towards it.
 
 use super::members::Direction;
 use super::network;
@@ -14,38 +16,53 @@ use crate::wire::peer;
 /// The maximum number of deliveries, and of timer firings, in one command. It stops endless message storms.
 pub const MAX_EVENTS_PER_COMMAND: usize = 10_000;
 
+/// [`abbreviate`] shortens a message of more than this many bytes to [`SHORTENED_CHARS`] characters.
+const MAX_DISPLAYED_BYTES: usize = 160;
+const SHORTENED_CHARS: usize = 120;
+
 impl VirtualCluster {
     /// Returns whether a message on `link` can be delivered: the link is not cut, and the receiver is up.
     pub fn is_open(&self, link: Direction) -> bool {
-        !self.cuts.contains(&link) && self.raft(link.1).is_some()
+        let (_, receiver) = link;
+        !self.cuts.contains(&link) && self.raft(receiver).is_some()
     }
 
+    /// Puts a message in flight. In `story_mode`, it is lost instead if the link is not open.
     pub fn send(&mut self, from: NodeId, to: NodeId, message: &Message) {
-        if self.story_mode && !self.is_open((from, to)) {
+        let link = (from, to);
+        if self.story_mode && !self.is_open(link) {
             return;
         }
+
         let mut line = String::new();
         peer::encode(message, &mut line);
-        // Sent bytes count towards the story's work budget.
         self.work_used += line.len();
+
         // Each message carries the sender's handshake (`hello`), which a real node sends once per connection.
-        let (hello, id) = (self.hello(from), self.next_id());
-        self.in_flight.push(Envelope { id, link: (from, to), hello, line });
+        let hello = self.hello(from);
+        let id = self.new_message_id();
+        self.in_flight.push(Envelope { id, link, hello, line });
     }
 
-    pub fn next_id(&mut self) -> u64 {
+    fn new_message_id(&mut self) -> u64 {
+        let id = self.next_id;
         self.next_id += 1;
-        self.next_id - 1
+        id
     }
 
-    pub fn deliver(&mut self, Envelope { link, hello, line, .. }: Envelope) -> Result<(), String> {
+    /// Passes a message to its receiver. The message is lost if its link is not open.
+    pub fn deliver(&mut self, envelope: Envelope) -> Result<(), String> {
+        let Envelope { link, hello, line, .. } = envelope;
         if !self.is_open(link) {
             return Ok(());
         }
-        // Each delivery counts as a move in the user's score.
+
+        // In a puzzle, the user is scored by the number of moves. Each delivery counts as one.
         self.trace.push(TraceItem::Move);
+
+        let (_, receiver) = link;
         let message = peer::decode(&line).map_err(|error| format!("{line}: {error}"))?;
-        self.handle_inputs(link.1, vec![Input::Message { from: hello, message }])
+        self.handle_inputs(receiver, vec![Input::Message { from: hello, message }])
     }
 
     /// Delivers messages, including the new ones that this causes, until none is in flight.
@@ -54,69 +71,86 @@ impl VirtualCluster {
             if self.in_flight.is_empty() {
                 return Ok(());
             }
-            let next = self.in_flight.remove(0);
-            self.deliver(next)?;
+
+            let oldest = self.in_flight.remove(0);
+            self.deliver(oldest)?;
         }
         Err(format!("messages are still in flight after {MAX_EVENTS_PER_COMMAND} deliveries"))
     }
 
-    /// Removes the selected messages from the network, and returns them.
+    /// Removes and returns the messages on `links`, or only the one at the 1-based `position` among them.
     pub fn take_messages(&mut self, links: &[Direction], position: Option<usize>) -> Result<Vec<Envelope>, String> {
         network::take(&mut self.in_flight, links, position)
     }
 
-    /// Queues a copy of each selected message, behind all other messages.
+    /// Selects messages as `take_messages` does, and queues a copy of each behind all other messages.
     pub fn duplicate(&mut self, links: &[Direction], position: Option<usize>) -> Result<(), String> {
-        let selected = network::select(&self.in_flight, links, position)?;
-        let originals: Vec<Envelope> =
-            self.in_flight.iter().filter(|envelope| selected.contains(&envelope.id)).cloned().collect();
-        for original in originals {
-            let id = self.next_id();
-            self.work_used += original.line.len();
-            self.in_flight.push(Envelope { id, ..original });
+        let selected_ids = network::select(&self.in_flight, links, position)?;
+        let selected = self.in_flight.iter().filter(|envelope| selected_ids.contains(&envelope.id));
+        let copies: Vec<Envelope> = selected.cloned().collect();
+
+        for mut copy in copies {
+            copy.id = self.new_message_id();
+            self.work_used += copy.line.len();
+            self.in_flight.push(copy);
         }
+
         // Adds no further cost, but fails if the copies exceed the work budget or the limit on messages in flight.
         self.spend_work_budget(0)
     }
 
     /// Blocks `links`. In `story_mode`, this also drops the messages in flight on them.
     pub fn cut(&mut self, links: &[Direction]) {
-        let is_cut = |envelope: &Envelope| links.contains(&envelope.link);
-        self.in_flight.retain(|envelope| !self.story_mode || !is_cut(envelope));
-        for (id, fault) in self.cuts.cut(links) {
-            self.log_fault(id, &fault);
+        if self.story_mode {
+            self.in_flight.retain(|envelope| !links.contains(&envelope.link));
+        }
+
+        let faults = self.cuts.cut(links);
+        for (sender, fault) in faults {
+            self.log_fault(sender, &fault);
         }
     }
 
     /// Unblocks `links`.
     pub fn heal(&mut self, links: &[Direction]) {
-        for (id, fault) in self.cuts.heal(links) {
-            self.log_fault(id, &fault);
+        let faults = self.cuts.heal(links);
+        for (sender, fault) in faults {
+            self.log_fault(sender, &fault);
         }
     }
 }
 
-/// Shortens a message for display. Omits the checksum, replaces the data of a snapshot chunk with its length, and
-/// truncates a long message. Also omits `round=0`: this counter for linearizable reads stays 0 until the first read.
+/// Shortens a message in wire format for display. Omits the checksum, replaces the data of a snapshot chunk with its
+/// length, and truncates a long message.
 pub fn abbreviate(line: &str) -> String {
-    let mut line = line.to_owned();
-    match peer::decode(&line) {
+    let without_checksum = match peer::decode(line) {
         Ok(Message { body: Body::InstallSnapshot { data, .. }, .. }) => {
-            let start = line.split(" data ").next().unwrap_or(&line);
-            return format!("{start} data ({} bytes)", data.len());
+            let before_data = line.split(" data ").next().unwrap_or(line);
+            return format!("{before_data} data ({} bytes)", data.len());
         }
         Ok(message) => {
-            line.clear();
-            peer::encode(&message.without_sum(), &mut line);
+            let mut encoded = String::new();
+            peer::encode(&message.without_sum(), &mut encoded);
+            encoded
         }
-        Err(_) => {}
+        Err(_) => line.to_string(),
+    };
+
+    let text = without_round_zero(&without_checksum);
+    if text.len() <= MAX_DISPLAYED_BYTES {
+        return text;
     }
-    let (start, rest) = line.split_at(line.find('"').unwrap_or(line.len()));
-    let header = start.split(' ').filter(|word| *word != "round=0").collect::<Vec<_>>().join(" ");
-    let line = &format!("{header}{rest}");
-    if line.len() <= 160 {
-        return line.to_string();
-    }
-    let start: String = line.chars().take(120).collect();
-    format!("{start}… ({} bytes)", line.len())
+
+    let start: String = text.chars().take(SHORTENED_CHARS).collect();
+    format!("{start}… ({} bytes)", text.len())
+}
+
+/// Removes the field `round=0`. This counter for linearizable reads stays 0 until the first read.
+fn without_round_zero(line: &str) -> String {
+    // A client's string may contain the same text, so change nothing from the first quotation mark on.
+    let first_quote = line.find('"').unwrap_or(line.len());
+    let (header, strings) = line.split_at(first_quote);
+
+    let fields: Vec<&str> = header.split(' ').filter(|field| *field != "round=0").collect();
+    fields.join(" ") + strings
 }

@@ -1,10 +1,20 @@
 //! Parses the command arguments in a *story*, a script that drives a cluster: nodes, links, messages and strings.
+//!
+//! ```text
+//! crash 1 node_2       nodes, by number or by name
+//! cut 1->2 *->3        one-way links; `*` is any node
+//! deliver 1->2.3       the third message in flight on a link
+//! partition 1 | 2 3    groups of nodes
+//! append 1 "SET 5"     a node and a string
+//! ```
 
 use std::sync::Arc;
 
 use crate::text::{Strings, TextError, Tokens, quote};
 use crate::types::NodeId;
 use crate::types::field::named_node;
+
+const NO_NODE_ERROR: &str = "expected a node";
 
 /// A one-way link, as `(from, to)`.
 pub type Direction = (NodeId, NodeId);
@@ -18,20 +28,32 @@ pub type Messages = (Vec<Direction>, Option<usize>);
 pub struct Members(pub u64);
 
 impl Members {
+    fn size(self) -> u64 {
+        self.0
+    }
+
+    /// Returns true until the story has created the cluster.
+    pub(super) fn is_empty(self) -> bool {
+        self.size() == 0
+    }
+
     pub fn all(self) -> Vec<NodeId> {
-        (1..=self.0).map(NodeId).collect()
+        (1..=self.size()).map(NodeId).collect()
     }
 
     /// Returns all one-way links between different nodes.
     pub fn links(self) -> Vec<Direction> {
-        let pairs = self.all().into_iter().flat_map(|from| self.all().into_iter().map(move |to| (from, to)));
-        pairs.filter(|(from, to)| from != to).collect()
+        let nodes = self.all();
+        links_between(&nodes, &nodes)
     }
 
     /// Parses a node: `2` or `node_2`.
     pub fn node(self, word: &str) -> Result<NodeId, String> {
-        let id = named_node(word).filter(|id| id.0 <= self.0);
-        id.ok_or_else(|| format!("expected a node, 1 to {}, got {word:?}", self.0))
+        let size = self.size();
+        match named_node(word) {
+            Some(NodeId(number)) if number <= size => Ok(NodeId(number)),
+            _ => Err(format!("expected a node, 1 to {size}, got {word:?}")),
+        }
     }
 
     pub fn one_node(self, words: &[&str]) -> Result<NodeId, String> {
@@ -42,15 +64,13 @@ impl Members {
     /// Parses one or more distinct nodes.
     pub fn some_nodes(self, words: &[&str]) -> Result<Vec<NodeId>, String> {
         if words.is_empty() {
-            return Err("expected a node".to_string());
+            return Err(NO_NODE_ERROR.to_string());
         }
+
         let mut nodes = Vec::new();
         for word in words {
-            let id = self.node(word)?;
-            if nodes.contains(&id) {
-                return Err(format!("{id} is given twice"));
-            }
-            nodes.push(id);
+            let node = self.node(word)?;
+            push_distinct(&mut nodes, node)?;
         }
         Ok(nodes)
     }
@@ -58,80 +78,165 @@ impl Members {
     /// Parses a partition, and returns the links to cut. The groups are written `1 | 2 3`, or `1 2,3` as in the command
     /// `client partition`. A node that is in no group is isolated.
     pub fn partition_links(self, text: &str) -> Result<Vec<Direction>, String> {
-        let parse_group = |group: &str| {
-            let words = group.split(|c: char| c.is_whitespace() || c == ',');
-            words.filter(|word| !word.is_empty()).map(|word| self.node(word)).collect::<Result<Vec<_>, _>>()
-        };
-        let groups: Vec<Vec<NodeId>> = match text.contains('|') || !text.contains(',') {
-            true => text.split('|').map(parse_group).collect::<Result<_, _>>()?,
-            false => text.split_whitespace().map(parse_group).collect::<Result<_, _>>()?,
-        };
-        let is_ambiguous = text.contains(',')
-            && !text.contains('|')
-            && (groups.len() < 2 || text.contains(", ") || text.contains(" ,"));
-        if is_ambiguous {
+        let groups = self.parse_groups(text)?;
+
+        let mut listed_nodes = Vec::new();
+        for &node in groups.iter().flatten() {
+            push_distinct(&mut listed_nodes, node)?;
+        }
+        if listed_nodes.is_empty() {
+            return Err(NO_NODE_ERROR.to_string());
+        }
+
+        let share_group = |from, to| groups.iter().any(|group| group.contains(&from) && group.contains(&to));
+        let mut links_to_cut = self.links();
+        links_to_cut.retain(|&(from, to)| !share_group(from, to));
+        Ok(links_to_cut)
+    }
+
+    fn parse_groups(self, text: &str) -> Result<Vec<Vec<NodeId>>, String> {
+        let is_comma_form = text.contains(',') && !text.contains('|');
+        if !is_comma_form {
+            return text.split('|').map(|group| self.parse_group(group)).collect();
+        }
+
+        let mut groups = Vec::new();
+        for group in text.split_whitespace() {
+            groups.push(self.parse_group(group)?);
+        }
+
+        // In `1,2` or `1, 2 3`, the user may have meant the comma to separate the groups.
+        let has_space_at_comma = text.contains(", ") || text.contains(" ,");
+        if groups.len() < 2 || has_space_at_comma {
             return Err("expected groups of nodes, like 1 | 2 3".to_string());
         }
-        let names: Vec<String> = groups.iter().flatten().map(ToString::to_string).collect();
-        // Reject an empty partition, and a node that is listed twice.
-        self.some_nodes(&names.iter().map(String::as_str).collect::<Vec<_>>())?;
-        let group_of = |id| groups.iter().position(|group| group.contains(&id));
-        let is_cut = |link: &Direction| group_of(link.0).is_none() || group_of(link.0) != group_of(link.1);
-        Ok(self.links().into_iter().filter(is_cut).collect())
+        Ok(groups)
+    }
+
+    fn parse_group(self, text: &str) -> Result<Vec<NodeId>, String> {
+        split_list(text).into_iter().map(|word| self.node(word)).collect()
     }
 
     /// Parses exactly one link.
     pub fn link(self, word: &str) -> Result<Direction, String> {
-        let [link] = self.some_links(&[word])?[..] else { return Err(format!("expected one link, got {word:?}")) };
+        let links = self.some_links(&[word])?;
+        let [link] = links[..] else { return Err(format!("expected one link, got {word:?}")) };
         Ok(link)
     }
 
     /// Parses one or more links: `1->2`, `*->2` or `1->*`.
     pub fn some_links(self, words: &[&str]) -> Result<Vec<Direction>, String> {
-        if words.len() > 1 && words.iter().any(|word| word.starts_with("->") || word.ends_with("->")) {
+        let has_loose_arrow = words.iter().any(|word| word.starts_with("->") || word.ends_with("->"));
+        if words.len() > 1 && has_loose_arrow {
             return Err("write the link without spaces: 1->2".to_string());
         }
+
         let mut links = Vec::new();
         for word in words {
-            let (from, to) = word.split_once("->").ok_or_else(|| format!("expected a link like 1->2, got {word:?}"))?;
-            let parse_end = |end: &str| if end == "*" { Ok(None) } else { self.node(end).map(Some) };
-            let (from, to) = (parse_end(from)?, parse_end(to)?);
-            let end_matches = |end: Option<NodeId>, id| end.is_none_or(|end| end == id);
-            let selected = self.links().into_iter().filter(|link| end_matches(from, link.0) && end_matches(to, link.1));
-            links.extend(selected.filter(|link| !links.contains(link)).collect::<Vec<_>>());
+            for link in self.parse_link_pattern(word)? {
+                if !links.contains(&link) {
+                    links.push(link);
+                }
+            }
         }
-        if links.is_empty() { Err("expected links like 1->2".to_string()) } else { Ok(links) }
+
+        if links.is_empty() {
+            return Err("expected links like 1->2".to_string());
+        }
+        Ok(links)
+    }
+
+    /// Returns all links that a word such as `*->2` stands for.
+    fn parse_link_pattern(self, word: &str) -> Result<Vec<Direction>, String> {
+        let Some((from, to)) = word.split_once("->") else {
+            return Err(format!("expected a link like 1->2, got {word:?}"));
+        };
+        let senders = self.parse_link_end(from)?;
+        let receivers = self.parse_link_end(to)?;
+        Ok(links_between(&senders, &receivers))
+    }
+
+    fn parse_link_end(self, word: &str) -> Result<Vec<NodeId>, String> {
+        if word == "*" { Ok(self.all()) } else { Ok(vec![self.node(word)?]) }
     }
 
     /// Parses a message selection: `1->2 *->3` selects all messages on these links, `1->2.3` only the third on `1->2`.
     pub fn messages(self, words: &[&str]) -> Result<Messages, String> {
-        let [word] = words else { return Ok((self.some_links(words)?, None)) };
-        let Some((link, position)) = word.split_once('.') else { return Ok((self.some_links(words)?, None)) };
-        let position = position.parse().ok().filter(|position| *position > 0);
-        let position = position.ok_or_else(|| format!("expected a message like 1->2.3, got {word:?}"))?;
-        Ok((vec![self.link(link)?], Some(position)))
+        if let [word] = words
+            && let Some((link_text, position_text)) = word.split_once('.')
+        {
+            let position = match position_text.parse() {
+                Ok(position) if position > 0 => position,
+                _ => return Err(format!("expected a message like 1->2.3, got {word:?}")),
+            };
+            let link = self.link(link_text)?;
+            return Ok((vec![link], Some(position)));
+        }
+
+        let links = self.some_links(words)?;
+        Ok((links, None))
     }
 
     /// Parses a node and at least one string: `1 "SET 5"`. A one-word string needs no quotation marks.
-    pub fn strings(self, rest: &str) -> Result<(NodeId, Vec<Arc<str>>), String> {
-        let rest = rest.trim();
-        let (node, text) = rest.split_once(char::is_whitespace).ok_or("expected a node and a string: 1 \"SET 5\"")?;
-        let (mut tokens, mut strings) = (Tokens::new(text.trim_start()), Vec::new());
-        while strings.is_empty() || !tokens.is_empty() {
-            let string = match tokens.peek() {
-                word if word.is_empty() || word.starts_with('"') => tokens.string("the string").map_err(error_text)?,
-                _ => tokens.word("the string").map_err(error_text)?.into(),
-            };
-            strings.push(string.into());
-        }
-        Ok((self.node(node.trim_end_matches(','))?, strings))
+    pub fn strings(self, arguments: &str) -> Result<(NodeId, Vec<Arc<str>>), String> {
+        let Some((node_text, strings_text)) = arguments.trim().split_once(char::is_whitespace) else {
+            return Err("expected a node and a string: 1 \"SET 5\"".to_string());
+        };
+        let strings = parse_strings(strings_text.trim_start()).map_err(error_text)?;
+        let node = self.node(node_text.trim_end_matches(','))?;
+        Ok((node, strings))
     }
 
     /// Parses a node and exactly one string.
-    pub fn string(self, rest: &str) -> Result<(NodeId, Arc<str>), String> {
-        match self.strings(rest)? {
-            (node, strings) if strings.len() == 1 => Ok((node, strings[0].clone())),
-            (node, strings) => Err(format!("expected one string: {} {}", node.0, quote(&strings.join(" ")))),
+    pub fn string(self, arguments: &str) -> Result<(NodeId, Arc<str>), String> {
+        let (node, strings) = self.strings(arguments)?;
+        if let [string] = strings.as_slice() {
+            return Ok((node, string.clone()));
+        }
+
+        // The user has probably forgotten the quotation marks, so the error shows the arguments with them.
+        let NodeId(node_number) = node;
+        let quoted = quote(&strings.join(" "));
+        Err(format!("expected one string: {node_number} {quoted}"))
+    }
+}
+
+/// Returns the link from each sender to each receiver, except from a node to itself.
+fn links_between(senders: &[NodeId], receivers: &[NodeId]) -> Vec<Direction> {
+    let mut links = Vec::new();
+    for &from in senders {
+        for &to in receivers {
+            if from != to {
+                links.push((from, to));
+            }
+        }
+    }
+    links
+}
+
+/// Appends `node` to `nodes`. Fails if it is already there.
+fn push_distinct(nodes: &mut Vec<NodeId>, node: NodeId) -> Result<(), String> {
+    if nodes.contains(&node) {
+        return Err(format!("{node} is given twice"));
+    }
+    nodes.push(node);
+    Ok(())
+}
+
+/// Parses one or more strings. Each is either quoted or a single word.
+fn parse_strings(text: &str) -> Result<Vec<Arc<str>>, TextError> {
+    let mut tokens = Tokens::new(text);
+    let mut strings = Vec::new();
+    loop {
+        let next_word = tokens.peek();
+        let is_bare_word = !next_word.is_empty() && !next_word.starts_with('"');
+        // "the string" is the name that an error message uses for this argument.
+        let string =
+            if is_bare_word { Arc::from(tokens.word("the string")?) } else { Arc::from(tokens.string("the string")?) };
+        strings.push(string);
+
+        if tokens.is_empty() {
+            return Ok(strings);
         }
     }
 }
@@ -148,10 +253,18 @@ pub fn error_text(error: TextError) -> String {
     error.to_string()
 }
 
-/// Splits a line into words, keeping a trailing `:` or `,`. A quoted string is one word.
-pub fn words(line: &str) -> impl Iterator<Item = &str> + Clone {
-    // `Strings` tracks quotation marks: `step` returns true while inside a quoted string.
-    let mut strings = Strings::default();
-    let is_separator = move |c: char| !strings.step(c) && c.is_whitespace();
+/// Splits a list such as `1, 2 3` at whitespace and commas.
+pub(super) fn split_list(text: &str) -> Vec<&str> {
+    let is_separator = |c: char| c.is_whitespace() || c == ',';
+    text.split(is_separator).filter(|word| !word.is_empty()).collect()
+}
+
+/// Splits a line at whitespace, except inside a quoted string. Punctuation stays attached to its word.
+pub(super) fn split_words(line: &str) -> impl Iterator<Item = &str> + Clone {
+    let mut quote_scanner = Strings::default();
+    let is_separator = move |c: char| {
+        let is_inside_quotes = quote_scanner.step(c);
+        c.is_whitespace() && !is_inside_quotes
+    };
     line.split(is_separator).filter(|word| !word.is_empty())
 }

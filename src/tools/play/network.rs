@@ -2,6 +2,8 @@
 //!
 //! It selects messages for a command, tracks cut links, and records when each message was sent and delivered. The
 //! simulated cluster uses it, and so does the test harness for students' nodes, each with its own message type.
+//!
+//! A *link* ([`Direction`]) is a pair `(from, to)`, and carries messages one way. A *cut* link carries none.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,21 +21,31 @@ pub trait Pending {
 
 /// Returns the ids of the messages on `links`, or only of the one at the given 1-based `position` among them.
 pub fn select(pending: &[impl Pending], links: &[Direction], position: Option<usize>) -> Result<BTreeSet<u64>, String> {
-    let on_links = pending.iter().filter(|message| links.contains(&message.link())).map(Pending::id);
+    let on_links = pending.iter().filter(|message| links.contains(&message.link()));
+    let ids = on_links.map(|message| message.id());
     let selected: BTreeSet<u64> = match position {
-        Some(position) => on_links.skip(position.wrapping_sub(1)).take(1).collect(),
-        None => on_links.collect(),
+        None => ids.collect(),
+        Some(0) => BTreeSet::new(),
+        Some(position) => ids.skip(position - 1).take(1).collect(),
     };
-    if selected.is_empty() { Err("no such message is in flight".to_string()) } else { Ok(selected) }
+
+    if selected.is_empty() {
+        return Err("no such message is in flight".to_string());
+    }
+    Ok(selected)
 }
 
 /// Removes the messages that [`select`] finds, and returns them in send order.
 pub fn take<M: Pending>(pending: &mut Vec<M>, links: &[Direction], position: Option<usize>) -> Result<Vec<M>, String> {
-    let selected = select(pending, links, position)?;
-    Ok(pending.extract_if(.., |message| selected.contains(&message.id())).collect())
+    let selected_ids = select(pending, links, position)?;
+    let removed = pending.extract_if(.., |message| selected_ids.contains(&message.id()));
+    Ok(removed.collect())
 }
 
-/// The set of cut links. Each update returns the equivalent fault injection commands, which the nodes must log.
+/// The set of cut links.
+///
+/// On real nodes, a link is cut or healed by injecting a [`Fault`] into its sender, which logs the fault. Each update
+/// returns these faults with their nodes, so that the caller can log the same lines.
 #[derive(Debug, Default)]
 pub struct Cuts(BTreeSet<Direction>);
 
@@ -42,23 +54,41 @@ impl Cuts {
         self.0.contains(link)
     }
 
+    /// Cuts `links`, and returns one fault for each sender.
     #[must_use]
     pub fn cut(&mut self, links: &[Direction]) -> Vec<(NodeId, Fault)> {
         self.0.extend(links);
-        let mut peers: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
-        for (from, to) in links {
-            peers.entry(*from).or_default().push(*to);
+
+        let mut receivers_by_sender: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
+        for &(sender, receiver) in links {
+            receivers_by_sender.entry(sender).or_default().push(receiver);
         }
-        peers.into_iter().map(|(node, peers)| (node, Fault::Cut { way: CutDirection::To, peers })).collect()
+
+        let mut faults = Vec::new();
+        for (sender, receivers) in receivers_by_sender {
+            faults.push((sender, Fault::Cut { way: CutDirection::To, peers: receivers }));
+        }
+        faults
     }
 
-    /// Heals `links`. [`Fault::Heal`] clears all cuts of a node. If some of the node's links stay cut, the result
-    /// therefore continues with a [`Fault::Cut`] for them.
+    /// Heals `links`, and returns the faults for the senders of those that were cut.
     #[must_use]
     pub fn heal(&mut self, links: &[Direction]) -> Vec<(NodeId, Fault)> {
-        let senders: BTreeSet<NodeId> = links.iter().filter(|link| self.0.remove(link)).map(|link| link.0).collect();
-        let remaining: Vec<Direction> = self.0.iter().filter(|link| senders.contains(&link.0)).copied().collect();
-        senders.into_iter().map(|node| (node, Fault::Heal)).chain(self.cut(&remaining)).collect()
+        let mut healed_senders = BTreeSet::new();
+        for &(sender, receiver) in links {
+            let was_cut = self.0.remove(&(sender, receiver));
+            if was_cut {
+                healed_senders.insert(sender);
+            }
+        }
+        let mut faults: Vec<(NodeId, Fault)> = healed_senders.iter().map(|&sender| (sender, Fault::Heal)).collect();
+
+        // `Fault::Heal` clears all cuts of a node, so those that remain must be injected again.
+        let still_cut: Vec<Direction> =
+            self.0.iter().copied().filter(|(sender, _)| healed_senders.contains(sender)).collect();
+        let repeated_cuts = self.cut(&still_cut);
+        faults.extend(repeated_cuts);
+        faults
     }
 }
 
@@ -86,16 +116,23 @@ pub struct MessageLog {
 impl MessageLog {
     /// Records the messages that are pending after story line `step`. `format` formats each new message.
     pub fn record<M: Pending>(&mut self, step: usize, pending: &[M], mut format: impl FnMut(&M) -> String) {
-        let mut previous = std::mem::take(&mut self.pending);
+        let mut previously_pending = std::mem::take(&mut self.pending);
         for message in pending {
-            let index = previous.remove(&message.id()).unwrap_or_else(|| {
-                let (from, to) = message.link();
-                self.messages.push(InFlight { from, to, text: format(message), sent: step, gone: None });
-                self.messages.len() - 1
-            });
-            self.pending.insert(message.id(), index);
+            let id = message.id();
+            if let Some(index) = previously_pending.remove(&id) {
+                self.pending.insert(id, index);
+                continue;
+            }
+
+            // This line of the story has sent the message.
+            let (from, to) = message.link();
+            let text = format(message);
+            self.pending.insert(id, self.messages.len());
+            self.messages.push(InFlight { from, to, text, sent: step, gone: None });
         }
-        for index in previous.into_values() {
+
+        // The remaining messages are no longer pending, so this line has delivered or dropped them.
+        for index in previously_pending.into_values() {
             self.messages[index].gone = Some(step);
         }
     }

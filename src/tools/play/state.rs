@@ -50,7 +50,8 @@ pub struct ClientAnswer {
 /// An observable event of a run.
 #[derive(Debug)]
 pub enum TraceItem {
-    /// An action that [`Score`](super::Score) counts, such as a delivery or a timeout, even one during `run`.
+    /// An action that counts in the user's [`Score`](super::Score), such as a delivery or a timeout. It also counts if
+    /// it happens by itself during the command `run`.
     Move,
     /// A node logged this event, formatted as this line.
     Logged(Event, String),
@@ -72,45 +73,55 @@ pub struct VerifiedSnapshot {
     pub store: Store,
 }
 
+/// A simulated node. A crash erases its memory, but not its disk.
 #[derive(Debug)]
 pub struct VirtualNode {
     pub config: Config,
     /// `None` while the node is down.
     pub raft: Option<Raft>,
+    /// The state machine.
     pub store: Store,
-    /// The pending client requests. Each client is identified by the label of its request.
+    /// The pending client requests. Each client is identified by the text of its request, such as `append "SET 5"`.
     pub requests: Requests<String>,
+
     /// The synced content of the disk.
     pub synced: Persistent,
     /// The snapshot on disk, which replaces a prefix of the log.
     pub snapshot: Option<Snapshot>,
+
     /// The chunks of a leader's snapshot received so far.
     pub partial_snapshot: Option<Snapshot>,
     /// A received snapshot that is ready to be installed.
     pub verified_snapshot: Option<VerifiedSnapshot>,
     /// Set if the snapshot is corrupt and must be rewritten from memory.
     pub needs_new_snapshot: bool,
-    /// Results of the snapshot thread that have not been passed to the algorithm yet.
+    /// The results of storing chunks that have not been passed to the algorithm yet.
     pub chunk_results: Vec<Input>,
     /// If set, `chunk_results` are held back until a test releases them.
     pub delays_chunk_results: bool,
+
     /// Records that a slow disk has not synced yet, with the effects that depend on them. See `finish_sync`.
     pub pending_sync: Option<Unsynced>,
     /// If set, each sync stays pending until a test completes it.
     pub slow_disk: bool,
+
     /// Inputs queued since the last step. The next step handles them together.
     pub inbox: Vec<Input>,
     pub election_deadline: Duration,
+    /// `None` while the heartbeat timer is stopped.
     pub next_heartbeat: Option<Duration>,
     /// The number of election timeouts chosen so far, which determines the next one.
     pub timeout_count: u64,
 }
 
+/// The simulated nodes, the network between them, and the clock.
 #[derive(Debug, Default)]
 pub struct VirtualCluster {
+    /// The virtual time.
     pub now: Duration,
     /// The virtual time that one step of a node takes.
     pub step_duration: Duration,
+
     /// If set, connections open and close automatically, faults are logged, and limits are enforced. It is set for all
     /// stories. Most tests leave it off, and control the connections with explicit commands.
     pub story_mode: bool,
@@ -121,12 +132,15 @@ pub struct VirtualCluster {
     pub disk_seed: u64,
     /// The size limits for replicating and applying entries.
     pub window: Window,
+
     pub nodes: BTreeMap<NodeId, VirtualNode>,
+    /// The messages that are sent but not yet delivered, the oldest first.
     pub in_flight: Vec<Envelope>,
     /// The links that are currently cut.
     pub cuts: Cuts,
     /// The id of the next message.
     pub next_id: u64,
+
     /// The simulation's cost so far. `node_loop` defines the unit and the limit.
     pub work_used: usize,
     /// The events since the caller last drained this list.
@@ -139,6 +153,7 @@ impl VirtualCluster {
         self.nodes.get_mut(&id).unwrap_or_else(|| unreachable!("{id} is not in this cluster"))
     }
 
+    /// Returns the Raft algorithm of node `id`, or `None` if the node is down.
     pub fn raft(&self, id: NodeId) -> Option<&Raft> {
         self.nodes.get(&id).and_then(|node| node.raft.as_ref())
     }

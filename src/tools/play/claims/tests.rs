@@ -1,7 +1,9 @@
 //! Tests for claims: the `see` and `never` assertions in a *story*, a script that drives a simulated cluster.
 
+use super::formats::{LINE_FORMATS, ValuePosition, matches_format};
 use super::*;
 use crate::event::line::tests::SAMPLE;
+use crate::tools::play::members::{Members, ReadClaim, split_words};
 use crate::tools::play::{LineContent, story};
 
 const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
@@ -83,12 +85,15 @@ fn a_claim_that_can_never_match_is_an_error() {
 #[test]
 fn every_line_format_matches_a_sample_log_line() {
     let kinds = |line: &str| -> Vec<String> {
-        words(line).map(|word| Word::parse(word.trim_end_matches([':', ','])).token().to_string()).collect()
+        split_words(line).map(|word| Word::parse(word.trim_end_matches([':', ','])).token().to_string()).collect()
     };
     let lines: Vec<String> = SAMPLE.lines().map(|line| kinds(line).join(" ")).collect();
     for line_format in LINE_FORMATS {
         let expected: Vec<&str> = line_format.split(' ').filter(|word| *word != "values").collect();
-        assert!(lines.iter().any(|line| matches_format(line, &expected, true)), "no line has: {line_format}");
+        assert!(
+            lines.iter().any(|line| matches_format(line, &expected, ValuePosition::AsInFormat)),
+            "no line has: {line_format}"
+        );
     }
 }
 
