@@ -1,250 +1,373 @@
-// Explains an entry of the logs: is it committed, what does it wait for, or where has it gone? why.js uses this, and
-// so does a click on an entry.
+// Explains a log entry: is it committed, what does it wait for, or where has it gone? The page shows this when the
+// reader clicks an entry, and why.js uses it too. An example:
+//
+//   Entry 2 ("x") is not committed: it is on 1 of 3 nodes, and needs 2. Missing on node_2 and node_3 (link cut).
+//
+// An entry is `{i, t, w}`: its index, its term and its text. Its *holders* are the nodes that have it. Its *fate* is
+// the record that fold.js keeps if the entry was overwritten, or skipped by the state machine.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, meaning, sentences } = Page;
-  const { clipped, isBlocked, names } = sentences;
+  const { cluster, fold, lineKinds, phrases } = Page;
+  const { currentLeader, majority, replyObstacle, requestObstacle } = cluster;
+  const { hasClientString } = lineKinds;
+  const { join, listIds, listNodes, listWithReasons, ruleOfRaft, shorten } = phrases;
   /**
-   * @typedef {any} Node see fold.js
-   * @typedef {{i: number, t: number, w?: string}} Id the index, term and text of an entry. The text matters if a bug
-   * gives a term two leaders, because then two different entries can have the same index and term.
-   *
-   * A state of fold.js, with two optional members. `messages`: those in flight, if they are known. `factsOnly`: leave
-   * out what follows from the rules of Raft, because the nodes may have a bug, or the reader is to find it out.
-   * @typedef {any} State
+   * @typedef {import('./types.js').Entry} Entry
+   * @typedef {import('./types.js').EntryId} EntryId
+   * @typedef {import('./types.js').Fate} Fate
+   * @typedef {import('./types.js').Node} Node
+   * @typedef {import('./types.js').State} State
    */
 
-  // The messages that bring entries to a follower.
-  const ENTRIES = /^append-entries [^"]*entries=[1-9]|^install-snapshot /;
-
-  const needs = (/** @type {State} */ state) => Math.floor((state.size || state.nodes.length) / 2) + 1;
-  const rule = (/** @type {State} */ state, /** @type {string} */ words) => (state.factsOnly ? '' : words);
-  const ids = (/** @type {Node[]} */ nodes) => names(nodes.map(({ id }) => id));
+  // Matches the messages that bring entries to a follower: a non-empty AppendEntries, or InstallSnapshot.
+  const MESSAGE_WITH_ENTRIES = /^append-entries [^"]*entries=[1-9]|^install-snapshot /;
+  // Matches a follower's reply that acknowledges entries.
+  const ACKNOWLEDGEMENT = / matched=/;
 
   /**
-   * A message of this term that is in flight on this link, if the messages are known.
    * @param {State} state
-   * @param {[Node, Node]} link
-   * @param {RegExp} kind matches the text of the message
-   * @param {number} term
+   * @param {EntryId} id
+   * @returns {string}
    */
-  function inFlight(state, [from, to], kind, term) {
-    /** @type {{from: number, to: number, text: string}[]} */
-    const messages = state.messages ?? [];
-    const onLink = messages.filter((message) => message.from === from.id && message.to === to.id);
-    return onLink.find(({ text }) => kind.test(text) && text.split(' ')[1] === `term=${term}`);
+  function explain(state, id) {
+    const entry = { i: id.i, t: id.t, w: id.w || fold.textOf(state, id.i, id.t) };
+    const name = nameEntry(entry);
+    const fate = fateOf(state, id);
+
+    const skipped = fate?.skipped;
+    if (skipped?.retry) {
+      const original = skipped.first ? `entry ${skipped.first}` : 'an earlier entry';
+      return `${name} is a client's retry of ${original}: it is in the log twice, but applied only once.`;
+    }
+    if (skipped?.why) return `${name} is committed, but has no effect: ${skipped.why}.`;
+
+    const holders = holdersOf(state, id);
+    if (fold.isCommitted(state, id.i, id.t)) return explainCommitted(state, entry, holders, fate);
+
+    const isCommitStatusKnown = Boolean(fate) || fold.isKnown(state, id.i, id.t);
+    if (!isCommitStatusKnown) return `${name}: the page has skipped the lines that show whether it is committed.`;
+
+    // Without the leader's lines (`heard`), the page does not know what the leader has committed.
+    const leader = currentLeader(state);
+    if (leader?.heard && holders.includes(leader)) return explainUncommittedOnLeader(state, entry, holders, leader);
+    return explainUncommittedElsewhere(state, entry, holders);
   }
 
   /**
-   * Why a message has not got from one node to the other, or '' if no reason is known. `peer` is the one of them that
-   * the sentence names.
    * @param {State} state
-   * @param {Node} peer
-   * @param {[Node, Node]} link
-   * @param {RegExp} kind matches the text of the message
+   * @param {Entry} entry
+   * @param {Node[]} holders
+   * @param {Fate | undefined} fate
    */
-  function obstacle(state, peer, [from, to], kind) {
-    const sent = inFlight(state, [from, to], kind, (from === peer ? to : from).term);
-    if (sent) return `${from === peer ? 'reply' : meaning.message(sent.text)[1]} in flight`;
-    if (!peer.up) return fold.absence(peer);
-    if (peer.pausedUntil > state.at) return 'paused';
-    if (isBlocked(state, from, to)) return 'link cut';
-    const trouble = fold.trouble(state, from.id, to.id);
-    return !trouble ? '' : trouble.kind === 'loss' ? 'link drops messages' : from.hold[to.id] ? 'messages held' : 'link delayed';
+  function explainCommitted(state, entry, holders, fate) {
+    const name = nameEntry(entry);
+    const whereabouts = join(`on ${copies(state, holders)} nodes.`, describeMissing(state, holders));
+
+    // If a bug gave the term two leaders, the committed entry with this index and term may be another one.
+    const winners = state.candidacies.filter(({ term, won }) => won && term === entry.t);
+    const isDoubtful = winners.length > 1 && holders.every((node) => node.commit < entry.i);
+    if (isDoubtful) return `${name} is not known to be committed, and is ${whereabouts}`;
+
+    if (fate?.wasCommitted) return `${name} was committed, and then ${whoOverwrote(fate)} on node_${fate.line.node}.`;
+    return `${name} was committed, and is ${whereabouts}`;
   }
 
   /**
-   * `node_1 and node_3 (down), node_2 (link cut), node_4 (up)`
-   * @param {Node[]} nodes
-   * @param {(node: Node) => string} why
-   */
-  function grouped(nodes, why) {
-    const whys = nodes.map(why).map((one, _, all) => one || (all.some(Boolean) ? 'up' : ''));
-    return [...new Set(whys)].map((one) => `${ids(nodes.filter((_, n) => whys[n] === one))}${one && ` (${one})`}`).join(', ');
-  }
-
-  /**
-   * The leader of the newest term, unless so many nodes are in later terms that it has no majority left.
+   * Explains an entry that the leader has, but has not committed.
    * @param {State} state
-   * @returns {Node | undefined}
+   * @param {Entry} entry
+   * @param {Node[]} holders
+   * @param {Node} leader
    */
-  function currentLeader(state) {
-    const lead = fold.leader(state);
-    const later = state.nodes.filter((/** @type {Node} */ node) => node.term > lead?.term).length;
-    return state.student || state.nodes.length - later >= needs(state) ? lead : undefined;
+  function explainUncommittedOnLeader(state, entry, holders, leader) {
+    const name = nameEntry(entry);
+    const count = copies(state, holders);
+    const isOnMajority = holders.length >= majority(state);
+
+    // No number of copies commits an entry of an earlier term (Figure 8).
+    if (entry.t < leader.term) {
+      const rule = 'A leader may commit an earlier term\'s entry only together with one from its own term (§5.4.2).';
+      return join(
+        `${name} from term ${entry.t} is on ${count} nodes.`,
+        `node_${leader.id}, the leader of term ${leader.term}, has not committed it.`,
+        isOnMajority ? ruleOfRaft(state, rule) : describeMissing(state, holders),
+      );
+    }
+
+    if (isOnMajority) {
+      const facts = `${name} is on ${count} nodes, but node_${leader.id} has not committed it`;
+      const awaited = listAwaitedAcknowledgements(state, entry, holders, leader);
+      return awaited ? `${facts}: it has no acknowledgement from ${awaited}.` : `${facts}.`;
+    }
+
+    return join(
+      `${notCommitted(state, entry, holders)}: it is on ${count} nodes, and needs ${majority(state)}.`,
+      describeMissing(state, holders),
+    );
   }
 
   /**
-   * The entry of this node that a reader waits for: its first uncommitted string, or else its last uncommitted no-op.
+   * Lists the followers that have the entry although the leader does not know that. Returns '' if the leader already
+   * knows of a majority.
    * @param {State} state
-   * @param {Node} node
-   * @returns {Required<Id> | undefined}
+   * @param {Entry} entry
+   * @param {Node[]} holders
+   * @param {Node} leader
    */
-  function uncommitted(state, node) {
-    const all = node.cells.map((/** @type {any} */ { t, w }, /** @type {number} */ n) => ({ i: node.first + n, t, w }));
-    const open = all.filter((/** @type {any} */ { i, t, w }) => w && i > node.commit && !fold.isCommitted(state, i, t) && fold.isKnown(state, i, t));
-    return open.find((/** @type {any} */ { w }) => w.includes('"')) || open.at(-1);
-  }
+  function listAwaitedAcknowledgements(state, entry, holders, leader) {
+    const counted = holders.filter((node) => node === leader || leader.match[node.id] >= entry.i);
+    if (counted.length >= majority(state)) return '';
 
-  /** @type {(state: State, id: Id) => Node[]} */
-  function holdersOf(state, { i, t, w }) {
-    return state.nodes.filter((/** @type {Node} */ node) => fold.holds(state, node, i, t) && (!w || (fold.cell(node, i)?.w || w) === w));
+    const awaited = holders.filter((node) => !counted.includes(node));
+    /** @param {Node} follower */
+    const reasonOf = (follower) => replyObstacle(state, leader, follower, ACKNOWLEDGEMENT);
+    return listWithReasons(awaited, reasonOf);
   }
 
   /**
-   * The other nodes that may have an entry, because the lines do not show their logs.
-   * @type {(state: State, holders: Node[]) => Node[]}
+   * Explains an entry for which the lines show no commit, if there is no leader that is known to have it.
+   * @param {State} state
+   * @param {Entry} entry
+   * @param {Node[]} holders
    */
-  const possibleHolders = (state, holders) => state.nodes.filter((/** @type {Node} */ node) => !holders.includes(node) && !fold.isLogKnown(node));
+  function explainUncommittedElsewhere(state, entry, holders) {
+    const fate = fateOf(state, entry);
+    const isInNoLog = holders.length === 0;
+    if (fate && (isInNoLog || isSurelyUncommitted(state, entry, holders))) {
+      return explainOverwritten(state, nameEntry(entry), fate, holders);
+    }
+    if (isInNoLog) return `${nameEntry(entry)} is no longer in any log.`;
 
-  /** @type {(state: State, holders: Node[], atLeast?: string) => string} `2 of 3`, or `at least 2 of 3` */
-  const copies = (state, holders, atLeast = 'at least ') => `${possibleHolders(state, holders).length ? atLeast : ''}${holders.length} of ${state.nodes.length}`;
+    const status = notCommitted(state, entry, holders);
+    const leader = currentLeader(state);
+    if (leader?.heard && leader.term > entry.t) {
+      return join(
+        `${status}: it is on ${listNodes(holders)}, but not on the leader, node_${leader.id}.`,
+        describeLaterCopy(state, entry),
+      );
+    }
+    return join(`${status}, and is on ${copies(state, holders)} nodes.`, describeMissing(state, holders));
+  }
 
   /**
-   * Names the nodes that lack an entry, and why.
+   * Explains an uncommitted entry that a leader has overwritten on at least one node.
+   * @param {State} state
+   * @param {string} name
+   * @param {Fate} fate
+   * @param {Node[]} holders
+   */
+  function explainOverwritten(state, name, fate, holders) {
+    const status = `${name} from term ${fate.t} is not committed.`;
+    const overwrite = `${whoOverwrote(fate)} on node_${fate.line.node}`;
+    if (holders.length > 0) return `${status} ${overwrite}, but it remains on ${listNodes(holders)}.`;
+
+    // A message in flight can bring the entry back, until a later term has committed a log without it.
+    const hasLaterTermCommitted = Object.keys(state.committed).some((term) => Number(term) > fate.t);
+    const mayReturn = !hasLaterTermCommitted || possibleHolders(state, holders).length > 0;
+    if (mayReturn) return join(status, `${overwrite}.`, describeLaterCopy(state, fate));
+
+    const formerHolders = listIds(fate.had);
+    const wasOnMajority = fate.had.length >= majority(state);
+    const verdict = wasOnMajority
+      ? `${name} was never committed, although ${formerHolders} had it.`
+      : `${name} was never committed: only ${formerHolders} had it.`;
+    return join(verdict, `${whoOverwrote(fate)}.`, describeLostString(state, fate));
+  }
+
+  /**
+   * Says what has become of the client's string in an entry that is gone for good, or returns ''.
+   * @param {State} state
+   * @param {Entry} entry
+   */
+  function describeLostString(state, entry) {
+    const laterCopy = describeLaterCopy(state, entry);
+    if (laterCopy) return laterCopy;
+
+    // The page knows a node's entries only from index `first` on. Without all later entries, it cannot rule out a copy.
+    const areLaterEntriesKnown = state.nodes.every((node) => node.first <= entry.i);
+    if (!hasClientString(entry.w) || !areLaterEntriesKnown) return '';
+    return ruleOfRaft(state, 'The client must send it again.');
+  }
+
+  // --- Parts of sentences
+
+  /**
+   * Returns `Entry 2 ("x")`, or `Entry 2` if the text is unknown.
+   * @param {Entry} entry
+   */
+  function nameEntry({ i: index, w: text }) {
+    return text ? `Entry ${index} (${shorten(text)})` : `Entry ${index}`;
+  }
+
+  /**
+   * Says that the entry is not committed, or not known to be.
+   * @param {State} state
+   * @param {Entry} entry
+   * @param {Node[]} holders
+   */
+  function notCommitted(state, entry, holders) {
+    const status = isSurelyUncommitted(state, entry, holders) ? 'not committed' : 'not known to be committed';
+    return `${nameEntry(entry)} is ${status}`;
+  }
+
+  /**
+   * Returns `2 of 3`, or `at least 2 of 3` if further nodes may have the entry.
    * @param {State} state
    * @param {Node[]} holders
    */
-  function missing(state, holders) {
-    const lead = currentLeader(state);
-    const lacking = state.nodes.filter((/** @type {Node} */ node) => !holders.includes(node) && fold.isLogKnown(node));
-    const unknown = ids(possibleHolders(state, holders));
-    const senders = holders.includes(lead) ? [lead] : holders.filter(({ up }) => up);
-    const why = (/** @type {Node} */ node) => {
-      const all = senders.map((sender) => obstacle(state, node, [sender, node], ENTRIES));
-      return !node.up ? fold.absence(node) : all.every((one) => one === all[0]) ? all[0] || '' : '';
-    };
-    return (lacking.length ? ` Missing on ${grouped(lacking, why)}.` : '') + (unknown && ` The page cannot tell whether it is on ${unknown}.`);
+  function copies(state, holders, atLeast = 'at least ') {
+    const count = `${holders.length} of ${state.nodes.length}`;
+    return possibleHolders(state, holders).length > 0 ? atLeast + count : count;
+  }
+
+  /** @param {Fate} fate of an overwritten entry */
+  function whoOverwrote({ line }) {
+    // The line that installs a snapshot has the leader in `source`. The line that deletes entries has it in `reason`.
+    const leaderId = line.source || line.reason?.node;
+    return `node_${leaderId}, the leader of term ${line.term}, overwrote it`;
   }
 
   /**
-   * Says where a later term has the string of this entry, which a client has probably sent again; or returns ''.
+   * Says which nodes lack an entry and why, and for which nodes that is unknown. Returns '' if all nodes have it.
    * @param {State} state
-   * @param {{t: number, w: string}} entry
+   * @param {Node[]} holders
    */
-  function copyOf(state, { t, w }) {
-    for (const { cells, first } of w.includes('"') ? state.nodes : []) {
-      const n = cells.findIndex((/** @type {any} */ cell) => cell.t > t && cell.w === w);
-      if (n >= 0) return ` The same string was ${fold.isCommitted(state, first + n, cells[n].t) ? 'committed' : 'appended again'} at index ${first + n}.`;
+  function describeMissing(state, holders) {
+    const sentences = [];
+
+    const lacking = state.nodes.filter((node) => !holders.includes(node) && fold.isLogKnown(node));
+    if (lacking.length > 0) {
+      /** @param {Node} node */
+      const reasonOf = (node) => whyLacking(state, node, holders);
+      sentences.push(`Missing on ${listWithReasons(lacking, reasonOf)}.`);
+    }
+
+    const unknown = possibleHolders(state, holders);
+    if (unknown.length > 0) sentences.push(`The page cannot tell whether it is on ${listNodes(unknown)}.`);
+
+    return join(...sentences);
+  }
+
+  /**
+   * Says why this node has not got an entry from its holders. Returns '' if there is no single known reason.
+   * @param {State} state
+   * @param {Node} node
+   * @param {Node[]} holders
+   */
+  function whyLacking(state, node, holders) {
+    if (!node.up) return fold.absence(node);
+
+    const leader = currentLeader(state);
+    const senders = holders.includes(leader) ? [leader] : holders.filter((holder) => holder.up);
+    const obstacles = senders.map((sender) => replicationObstacle(state, sender, node));
+    const isSameForAllSenders = new Set(obstacles).size === 1;
+    return isSameForAllSenders ? obstacles[0] : '';
+  }
+
+  /**
+   * Says why entries have not got from one node to another, such as 'link cut'. Returns '' if no reason is known.
+   * @param {State} state
+   * @param {Node} sender
+   * @param {Node} receiver
+   * @returns {string}
+   */
+  function replicationObstacle(state, sender, receiver) {
+    return requestObstacle(state, sender, receiver, MESSAGE_WITH_ENTRIES);
+  }
+
+  /**
+   * Says where an entry of a later term has the same string, which a client has probably sent again; or returns ''.
+   * @param {State} state
+   * @param {Entry} entry
+   */
+  function describeLaterCopy(state, entry) {
+    if (!hasClientString(entry.w)) return '';
+
+    for (const node of state.nodes) {
+      const copy = entriesOf(node).find((other) => other.t > entry.t && other.w === entry.w);
+      if (!copy) continue;
+
+      const outcome = fold.isCommitted(state, copy.i, copy.t) ? 'committed' : 'appended again';
+      return `The same string was ${outcome} at index ${copy.i}.`;
     }
     return '';
   }
 
+  // --- Facts about entries
+
   /**
-   * The record of how this entry was overwritten or skipped, if there is one: see fold.js.
-   * @type {(state: State, id: Id) => any}
+   * @param {State} state
+   * @param {EntryId} id
+   * @returns {Fate | undefined}
    */
-  function fateOf(state, { i, t, w }) {
-    const fate = fold.fateOf(state, i, t);
-    const isOfRival = w && fate?.line && fate.w && fate.w !== w;
-    return isOfRival ? undefined : fate;
+  function fateOf(state, id) {
+    const fate = fold.fateOf(state, id.i, id.t);
+    const isOverwritten = Boolean(fate?.line);
+    if (isOverwritten && textsDiffer(id.w, fate.w)) return undefined;
+    return fate;
   }
 
-  /** @param {any} fate of an overwritten entry: see fold.js */
-  const overwrote = ({ line }) => `node_${line.source || line.reason?.node}, the leader of term ${line.term}, overwrote it`;
+  /**
+   * @param {State} state
+   * @param {EntryId} id
+   */
+  function holdersOf(state, { i, t, w }) {
+    return state.nodes.filter((node) => fold.holds(state, node, i, t) && !textsDiffer(w, fold.cell(node, i)?.w));
+  }
 
   /**
-   * An uncommitted entry that a leader has overwritten on at least one node.
+   * Returns true if both texts are known, and differ. That tells two entries with the same index and term apart, which
+   * exist if a bug gives a term two leaders.
+   * @param {string | undefined} a
+   * @param {string | undefined} b
+   */
+  function textsDiffer(a, b) {
+    return Boolean(a) && Boolean(b) && a !== b;
+  }
+
+  /**
+   * Returns the other nodes that may have an entry, because the lines do not show their logs.
    * @param {State} state
-   * @param {any} fate see fold.js
-   * @param {string} subject
    * @param {Node[]} holders
    */
-  function overwritten(state, fate, subject, holders) {
-    const { i, t, w, line, had } = fate;
-    const soFar = `${subject} from term ${t} is not committed. ${overwrote(fate)} on node_${line.node}`;
-    if (holders.length) return `${soFar}, but it remains on ${ids(holders)}.`;
-
-    // A message in flight can bring the entry back, until a later term has committed a log without it.
-    const isFinal = Object.keys(state.committed).some((term) => Number(term) > t);
-    if (!isFinal || possibleHolders(state, holders).length) return `${soFar}.${copyOf(state, fate)}`;
-
-    // Without all later entries, a copy cannot be ruled out.
-    const isLost = w.includes('"') && state.nodes.every((/** @type {Node} */ node) => node.first <= i);
-    const next = copyOf(state, fate) || (isLost ? rule(state, ' The client must send it again.') : '');
-    const link = had.length < needs(state) ? ': only' : ', although';
-    return `${subject} was never committed${link} ${names(had)} had it. ${overwrote(fate)}.${next}`;
+  function possibleHolders(state, holders) {
+    return state.nodes.filter((node) => !holders.includes(node) && !fold.isLogKnown(node));
   }
 
   /**
-   * Names the followers that have the entry at index `i` although the leader does not know that; or returns ''.
-   * @type {(state: State, i: number, lead: Node, holders: Node[]) => string}
-   */
-  function unacknowledged(state, i, lead, holders) {
-    const silent = holders.filter((node) => node !== lead && !(lead.match[node.id] >= i));
-    if (holders.length - silent.length >= needs(state)) return '';
-
-    const list = grouped(silent, (node) => obstacle(state, node, [node, lead], / matched=/));
-    return `: it has no acknowledgement from ${list}`;
-  }
-
-  /**
-   * An entry that no node has committed, as far as the lines show.
+   * An entry on a majority may be committed (§5.3) although no node knows it. So may an entry without a text, which was
+   * appended before the first line that the page has.
    * @param {State} state
-   * @param {Required<Id>} id
-   * @param {string} subject
+   * @param {Entry} entry for which the lines show no commit
    * @param {Node[]} holders
    */
-  function pending(state, { i, t, w }, subject, holders) {
-    const lead = currentLeader(state);
-    // Without the leader's lines, the page does not know what the leader has committed.
-    const leaderHasIt = holders.includes(lead) && lead.heard;
-    const isOnMajority = holders.length >= needs(state);
-    const on = `on ${copies(state, holders)} nodes`;
-
-    // No number of copies commits an entry of an earlier term (Figure 8).
-    if (leaderHasIt && t < lead.term) {
-      const facts = `${subject} from term ${t} is ${on}. node_${lead.id}, the leader of term ${lead.term}, has not committed it.`;
-      if (!isOnMajority) return facts + missing(state, holders);
-      return facts + rule(state, ' A leader may commit an earlier term\'s entry only together with one from its own term (§5.4.2).');
-    }
-    if (leaderHasIt && isOnMajority) {
-      return `${subject} is ${on}, but node_${lead.id} has not committed it${unacknowledged(state, i, lead, holders)}.`;
-    }
-
-    // An entry on a majority may be committed (§5.3) although no node knows it. So may an entry without a text, which
-    // was appended before the first line.
-    const isCertain = w && holders.length + possibleHolders(state, holders).length < needs(state);
-    const open = `${subject} is not ${isCertain ? '' : 'known to be '}committed`;
-    if (leaderHasIt) return `${open}: it is ${on}, and needs ${needs(state)}.${missing(state, holders)}`;
-
-    const fate = fateOf(state, { i, t, w });
-    if (fate && (isCertain || !holders.length)) return overwritten(state, fate, subject, holders);
-    if (!holders.length) return `${subject} is no longer in any log.`;
-    if (lead?.term > t && lead.heard) return `${open}: it is on ${ids(holders)}, but not on the leader, node_${lead.id}.${copyOf(state, { t, w })}`;
-    return `${open}, and is ${on}.${missing(state, holders)}`;
+  function isSurelyUncommitted(state, entry, holders) {
+    const mostCopies = holders.length + possibleHolders(state, holders).length;
+    return Boolean(entry.w) && mostCopies < majority(state);
   }
 
   /**
+   * Returns the uncommitted entry of this node that matters most to the reader: the first one with a client's string,
+   * or else the last one.
    * @param {State} state
-   * @param {Id} id
-   * @returns {string}
+   * @param {Node} node
    */
-  function explain(state, id) {
-    const { i, t } = id;
-    const w = id.w || fold.textOf(state, i, t);
-    const subject = `Entry ${i}${w && ` (${clipped(w)})`}`;
-
-    const fate = fateOf(state, id);
-    const { retry, first, why } = fate?.skipped || {};
-    if (retry) return `${subject} is a client's retry of ${first ? `entry ${first}` : 'an earlier entry'}: it is in the log twice, but applied only once.`;
-    if (why) return `${subject} is committed, but has no effect: ${why}.`;
-
-    const holders = holdersOf(state, id);
-    if (fold.isCommitted(state, i, t)) {
-      const where = `on ${copies(state, holders)} nodes.${missing(state, holders)}`;
-      // If a bug gave the term two leaders, the committed entry with this index and term may be another one.
-      const leaders = state.candidacies.filter((/** @type {any} */ { term, won }) => won && term === t);
-      const isDoubtful = leaders.length > 1 && holders.every(({ commit }) => commit < i);
-      if (isDoubtful) return `${subject} is not known to be committed, and is ${where}`;
-      if (fate?.wasCommitted) return `${subject} was committed, and then ${overwrote(fate)} on node_${fate.line.node}.`;
-      return `${subject} was committed, and is ${where}`;
-    }
-
-    if (!fate && !fold.isKnown(state, i, t)) return `${subject}: the page has skipped the lines that show whether it is committed.`;
-    return pending(state, { i, t, w }, subject, holders);
+  function awaitedEntry(state, node) {
+    const uncommitted = entriesOf(node)
+      .filter(({ i: index, w: text }) => text && index > node.commit)
+      .filter(({ i, t }) => !fold.isCommitted(state, i, t) && fold.isKnown(state, i, t));
+    return uncommitted.find((entry) => hasClientString(entry.w)) ?? uncommitted.at(-1);
   }
 
-  const entries = { ENTRIES, copies, currentLeader, explain, grouped, holdersOf, ids, inFlight, needs, obstacle, rule, uncommitted };
+  /**
+   * Returns the entries of the node that the page knows.
+   * @param {Node} node
+   * @returns {Entry[]}
+   */
+  function entriesOf(node) {
+    return node.cells.map(({ t, w }, offset) => ({ i: node.first + offset, t, w }));
+  }
+
+  const entries = { awaitedEntry, copies, explain, holdersOf, replicationObstacle };
   Object.assign(Page, { entries });
 })();

@@ -1,252 +1,386 @@
-// Finds the last event of a run, and names it in a sentence. steps.js has its steps.
+// Finds the last *event* of a run, such as an election, a crash or a commit, and writes the *headline*: the text at the
+// top of the page. The headline says what has happened, and then why the cluster is in its state (why.js):
+//
+//   node_3 stopped. node_1 is the leader of term 1.
+//
+// The *tape* (tape.js) has all log lines in their order. The nodes may also run a student's program (`state.student`),
+// whose lines show only calls. steps.js breaks an event into steps.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { entries, fold, meaning, sentences, why } = Page;
-  const { clipped, isNetworkFault, isPause, isRejection, names, ofCrash, stopped } = sentences;
+  const {
+    MAX_ELECTION_LINES, candidates, cluster, describeElection, entries, fold, lineKinds, phrases, sentences, why,
+  } = Page;
+  const { whyAbsent } = cluster;
+  const {
+    citesActiveLeader, hasClientString, isElected, isNetworkFault, isPause, isRejection, stoppedNodeId,
+  } = lineKinds;
+  const { isOrAre, join, listNodes, shorten } = phrases;
+  const { describeCrash, describeLine } = sentences;
   /**
-   * @typedef {any} Line see client/page/line.rs
-   * @typedef {any} State see entries.js
-   * @typedef {{lines: Line[], stateAt: (pos: number) => State, posOf: (line: Line) => number,
-   *   sameCluster: (pos: number, from: number, to: number) => Line[]}} Tape
-   * @typedef {'election' | 'candidates' | 'denial' | 'string' | 'rejection' | 'truncate' | 'crash' | 'start' | 'fault'} Kind
-   *
-   * `line`: the line that makes it an event. `parts(state)`: what happened, and then optional details.
-   * @typedef {{kind: Kind, line: Line, parts: (state: State) => string[]}} RunEvent
+   * @typedef {import('./types.js').Line} Line
+   * @typedef {import('./types.js').State} State
+   * @typedef {import('./types.js').Tape} Tape
+   * @typedef {{summary: string, details?: string}} Description
    */
-  // The lines of one election are at most this many positions apart.
-  const NEAR = 1000;
-  // If the sentence on top would have more characters than this, it leaves out the details of the last event.
-  const ROOM = 190;
-
-  const near = (/** @type {Tape} */ tape, /** @type {number} */ pos) => tape.sameCluster(pos, pos - NEAR, pos + 1);
-  const isElected = (/** @type {Line} */ line) => line.kind === 'state' && line.role === 'LEADER';
 
   /**
-   * Is the string of this APPEND or COMMIT line skipped as a retry, or that of an earlier entry that was not committed?
-   * @param {Line} line
-   * @param {State} state
+   * The kinds of events:
+   * - election: a node has become the leader
+   * - candidates: a node has started an election in a term that has no leader
+   * - denial: a pre-vote was denied, because the leader is active
+   * - string: a client's string was appended or committed
+   * - rejection: a node has rejected a client's request
+   * - truncate: a node has deleted entries
+   * - crash, start: a node has stopped or started
+   * - fault: the condition of a link has changed, or a node was paused
+   * @typedef {'election' | 'candidates' | 'denial' | 'string' | 'rejection' | 'truncate' | 'crash' | 'start'
+   *   | 'fault'} EventKind
    */
-  function isRetry({ last: { i, t }, end }, state) {
-    const earlier = [...state.nodes.map((/** @type {any} */ node) => entries.uncommitted(state, node)), ...state.fates.filter((/** @type {any} */ { line }) => line?.term === t)];
-    return Boolean(fold.fateOf(state, i, t)?.skipped) || earlier.some((entry) => entry?.w === end && entry.t < t);
-  }
 
   /**
-   * The kind of event that the line at `pos` is, or null.
+   * @typedef {object} RunEvent
+   * @property {EventKind} kind
+   * @property {Line} line the line that makes it an event
+   * @property {(state: State) => Description} describe takes the state that the page shows, because the description can
+   *   change after the event: an appended string is committed later, for example
+   */
+
+  // If the headline would have more characters than this, it leaves out the details of the event.
+  const MAX_HEADLINE_LENGTH = 190;
+
+  // --- Finding the last event
+
+  /**
+   * Returns the last event in the first `lineCount` lines, or null.
    * @param {Tape} tape
-   * @param {number} pos
-   * @param {State} state at the moment that is shown
-   * @returns {Kind | null}
-   */
-  function kindOf(tape, pos, state) {
-    const line = tape.lines[pos];
-    if (stopped(line)) {
-      // Several lines report the same crash. The first one counts.
-      const node = state.nodes[stopped(line) - 1];
-      return !node.up && node.downLine === line ? 'crash' : null;
-    }
-    if (!state.student && isRejection(line)) return 'rejection';
-    // A client's retry must not hide the election that has caused it. why.js explains it together with the first try.
-    if ((line.kind === 'append' || line.kind === 'commit') && line.role === 'LEADER' && isRetry(line, state)) return null;
-    switch (line.kind) {
-      case 'state': return isElected(line) ? 'election' : null;
-      case 'voteSelf': return near(tape, pos).some((one) => one.role === 'LEADER' && one.term >= line.term) ? null : 'candidates';
-      // Other denials belong to an election.
-      case 'denied': return sentences.citesLeader(line) ? 'denial' : null;
-      case 'append': return line.client ? 'string' : null;
-      // A new leader also commits the strings of earlier terms. That is part of its election.
-      case 'commit': return line.role === 'LEADER' && line.last.t === line.term && line.end.includes('"') ? 'string' : null;
-      case 'send': case 'passes': case 'took': return state.student && line.words ? 'string' : null;
-      case 'truncate': return 'truncate';
-      case 'start': return 'start';
-      case 'fault': return isNetworkFault(line) || isPause(line) ? 'fault' : null;
-      default: return null;
-    }
-  }
-
-  /** @param {Line} line @param {State} state */
-  function ofString(line, state) {
-    if (state.student) {
-      const send = state.sends.findLast((/** @type {any} */ one) => one.words === line.words);
-      const count = Object.values(send?.signs || {}).filter(Boolean).length;
-      const answer = send?.state === 'ok' ? 'The client got True.' : send?.state === 'failed' ? 'The client did not get True.' : 'The client is waiting.';
-      return `${clipped(line.words)} has reached ${count} of ${state.nodes.length} nodes. ${answer}`;
-    }
-    const { i, t } = line.last;
-    if (line.kind === 'append' || fold.fateOf(state, i, t)) return entries.explain(state, { i, t, w: line.end });
-    const holders = entries.holdersOf(state, { i, t, w: line.end });
-    return `node_${line.node}, the leader of term ${t}, committed ${clipped(line.end)} at index ${i}: the entry is on ${entries.copies(state, holders)} nodes.`;
-  }
-
-  /**
-   * The other nodes that timed out before this one was elected, each with a denial because of its log, if it got one.
-   * @param {State} state just before the election
-   * @param {number} winner
-   * @returns {{id: number, timedOut: Line, denial: Line | undefined}[]}
-   */
-  function rivalsOf(state, winner) {
-    const rivals = /** @type {any[]} */ (state.nodes).filter(({ id, timedOut }) => id !== winner && timedOut && !state.student);
-    return rivals.map(({ id, timedOut, denials }) => {
-      const denial = Object.values(denials).find((line) => line.at >= timedOut.at && meaning.hasNewerLog(line));
-      return { id, timedOut, denial };
-    });
-  }
-
-  /**
-   * Why this node has won, or '' if the lines do not tell.
-   * @param {Tape} tape
-   * @param {number} pos of the line in which it becomes the leader
-   * @param {Line[]} votes the lines of its term
-   */
-  function whyElected(tape, pos, votes) {
-    const state = tape.stateAt(pos);
-    const { id, timedOut } = state.nodes[tape.lines[pos].node - 1];
-    const rivals = rivalsOf(state, id);
-    const [behind, earlier] = [rivals.filter(({ denial }) => denial), rivals.filter((one) => one.timedOut.at < timedOut?.at)];
-    if (behind.length) {
-      const did = behind.every((one) => earlier.includes(one)) ? 'timed out earlier' : 'also timed out';
-      return `${entries.ids(behind)} ${did}, but ${behind.length > 1 ? 'their logs were' : 'its log was'} less up-to-date than a voter's (§5.4.1).`;
-    }
-    const term = tape.lines[pos].term - 1;
-    const previous = state.candidacies.filter((/** @type {any} */ one) => one.term === term);
-    if (why.isSplitVote(state, term)) return `In term ${term}, ${entries.ids(previous)} had split the vote.`;
-    if (earlier.length) return `${entries.ids(earlier)} timed out earlier, but did not win.`;
-    // With several candidates the timers do not tell why this one has won.
-    if (!timedOut || votes.filter((one) => one.kind === 'voteSelf').length !== 1) return '';
-    if (timedOut.kind === 'fault') return `A fault fired node_${id}'s election timer.`;
-    const old = entries.currentLeader(tape.stateAt(Math.max(0, tape.posOf(timedOut))));
-    if (old) return `node_${id} timed out while node_${old.id} was still the leader of term ${old.term}.`;
-    // The random timeouts have decided only if each running node could have timed out, and no other one did.
-    const isExcluded = (/** @type {any} */ node) => node.up && (node.timerOff || node.missing || node.pausedUntil > state.at || !node.heard || !node.known);
-    if (rivals.length || state.nodes.some(isExcluded)) return '';
-    const [next] = votes.filter(meaning.hasTimer).sort((a, b) => a.timerLeft - b.timerLeft);
-    return next?.timerLeft ? `node_${id}'s random election timeout expired first; node_${next.node} had ${meaning.timerLeft(next)} left.` : '';
-  }
-
-  /**
-   * @param {Tape} tape
-   * @param {number} pos of the line in which a node becomes the leader
-   */
-  function ofElection(tape, pos) {
-    const { node, term } = tape.lines[pos];
-    const votes = near(tape, pos).filter((one) => one.term === term && !one.pre);
-    // The leader does not wait for further votes. A student's candidate has no line for a vote.
-    const voters = votes.filter((one) => one.kind === 'received' && one.node === node);
-    const by = voters.length ? `: it counted ${voters.length + 1} of ${voters[0].size} votes, from itself${voters.length > 1 ? ',' : ' and'} ${names(voters.map(({ peer }) => peer))}` : '';
-    return [`node_${node} was elected leader of term ${term}${by}.`, whyElected(tape, pos, votes)];
-  }
-
-  /** @param {Line} line a START line @param {State} state */
-  function ofStart({ node, term, last, snapshot }, state) {
-    if (!last?.i) return [`node_${node} ${term ? 'restarted' : 'started'}.`];
-    const progress = state.nodes[node - 1].commit > snapshot.i ? 'learned it again from a leader' : 'must learn it again';
-    return [`node_${node} restarted with its log.`, `commitIndex is volatile: the node ${progress}.`];
-  }
-
-  /**
-   * The sentences of an event, as a function of the state: a string is committed later, for example.
-   * @param {Kind} kind
-   * @param {Tape} tape
-   * @param {number} pos
-   * @returns {(state: State) => string[]}
-   */
-  function partsOf(kind, tape, pos) {
-    const line = tape.lines[pos];
-    const always = (/** @type {string[]} */ parts) => () => parts;
-    switch (kind) {
-      case 'crash': return always([ofCrash(line, tape.stateAt(pos))]);
-      case 'election': return always(ofElection(tape, pos));
-      case 'string': return (state) => [ofString(line, state)];
-      case 'truncate': return (state) => [entries.explain(state, state.notice?.line ? state.notice : line.first)];
-      case 'start': return (state) => ofStart(line, state);
-      default: return (state) => [sentences.ofLine(line, state)];
-    }
-  }
-
-  /**
-   * The last event in the first `count` lines. A fault does not replace an election that has several candidates.
-   * @param {Tape} tape
-   * @param {number} count
+   * @param {number} lineCount
    * @param {State} state after these lines
    * @returns {RunEvent | null}
    */
-  function lastEvent(tape, count, state) {
-    const { lines } = tape;
-    const hasSeveral = Boolean(why.severalCandidates(state));
-    for (let pos = count - 1; pos >= 0; pos--) {
-      const kind = kindOf(tape, pos, state);
-      if (!kind || (hasSeveral && kind === 'fault')) continue;
-      // The page may show the middle of an election whose winner is on the tape already.
-      const won = kind === 'candidates' && tape.sameCluster(pos, pos, pos + NEAR).find((one) => isElected(one) && one.term === lines[pos].term);
-      return { kind: won ? 'election' : kind, line: won || lines[pos], parts: partsOf(kind, tape, pos) };
+  function lastEvent(tape, lineCount, state) {
+    // A fault does not replace an open election that has several candidates.
+    const skipsFaults = Boolean(candidates.describeContest(state));
+
+    for (let pos = lineCount - 1; pos >= 0; pos--) {
+      const kind = eventKindAt(tape, pos, state);
+      if (!kind || (kind === 'fault' && skipsFaults)) continue;
+
+      const describe = makeDescriber(kind, tape, pos);
+      if (kind === 'candidates') {
+        // The page may show the middle of an election whose winner is on the tape already.
+        const elected = findLaterWin(tape, pos);
+        if (elected) return { kind: 'election', line: elected, describe };
+      }
+      return { kind, line: tape.lines[pos], describe };
     }
     return null;
   }
 
   /**
-   * If this line stops or pauses a node, names the other nodes that do not run either; else returns ''.
+   * Returns null if the line at `pos` is no event.
+   * @param {Tape} tape
+   * @param {number} pos
+   * @param {State} state at the moment that the page shows
+   * @returns {EventKind | null}
+   */
+  function eventKindAt(tape, pos, state) {
+    const line = tape.lines[pos];
+
+    const stoppedId = stoppedNodeId(line);
+    if (stoppedId) {
+      // Several lines report the same crash. The first one, `downLine`, counts.
+      const node = state.nodes[stoppedId - 1];
+      return !node.up && node.downLine === line ? 'crash' : null;
+    }
+    if (!state.student && isRejection(line)) return 'rejection';
+
+    // A client's retry must not hide the election that has caused it. why.js explains it together with the first try.
+    if (isClientRetry(line, state)) return null;
+
+    if (isElected(line)) return 'election';
+    if (line.kind === 'voteSelf' && !isTermAlreadyLed(tape, pos)) return 'candidates';
+    // Other denials belong to an election.
+    if (line.kind === 'denied' && citesActiveLeader(line)) return 'denial';
+    if (advancesClientString(line, state)) return 'string';
+    if (line.kind === 'truncate') return 'truncate';
+    if (line.kind === 'start') return 'start';
+    if (isNetworkFault(line) || isPause(line)) return 'fault';
+    return null;
+  }
+
+  /**
+   * Returns true if a leader appends or commits a string that a client has sent again: the state machine has skipped
+   * the entry, or an entry of an earlier term has the same text, and is uncommitted or was overwritten.
    * @param {Line} line
    * @param {State} state
    */
-  function alsoAbsent(line, state) {
-    const own = state.nodes[(isPause(line) ? line.node : stopped(line)) - 1];
-    const condition = (/** @type {any} */ node) => (!node.up ? fold.absence(node) : node.pausedUntil > state.at && 'paused');
-    const others = /** @type {any[]} */ (state.nodes).filter((node) => own && node !== own && condition(node));
-    return [...new Set(others.map(condition))].map((word) => {
-      const nodes = others.filter((node) => condition(node) === word);
-      return `${entries.ids(nodes)} ${nodes.length > 1 ? 'are' : 'is'} ${word === condition(own) ? 'also ' : ''}${word}.`;
-    }).join(' ');
+  function isClientRetry(line, state) {
+    const isAppendOrCommit = line.kind === 'append' || line.kind === 'commit';
+    if (!isAppendOrCommit || line.role !== 'LEADER') return false;
+
+    // A fate is the record of an entry that was skipped, or that was overwritten in the line `fate.line`.
+    const { last: { i: index, t: term }, end: text } = line;
+    if (fold.fateOf(state, index, term)?.skipped) return true;
+
+    const uncommitted = state.nodes.map((node) => entries.awaitedEntry(state, node)).filter(Boolean);
+    const overwritten = state.fates.filter((fate) => fate.line?.term === term);
+    return [...uncommitted, ...overwritten].some((entry) => entry.w === text && entry.t < term);
   }
 
   /**
-   * What the headline begins with: the chosen line, or else the last event. A reason why the cluster cannot commit
-   * replaces the event, unless that is a crash, a restart or a rejected request.
+   * Returns true if, shortly before the line at `pos`, some node was the leader of that line's term or of a later one.
+   * @param {Tape} tape
+   * @param {number} pos
+   */
+  function isTermAlreadyLed(tape, pos) {
+    const { term } = tape.lines[pos];
+    const recentLines = tape.sameCluster(pos, pos - MAX_ELECTION_LINES, pos + 1);
+    return recentLines.some((line) => line.role === 'LEADER' && line.term >= term);
+  }
+
+  /**
+   * Returns true if the line takes a client's string a step further, for example by appending or committing it.
+   * @param {Line} line
+   * @param {State} state
+   */
+  function advancesClientString(line, state) {
+    switch (line.kind) {
+      case 'append':
+        return line.client;
+      case 'commit': {
+        // A new leader also commits the strings of earlier terms. That is part of its election.
+        const isFromCurrentTerm = line.last.t === line.term;
+        return line.role === 'LEADER' && isFromCurrentTerm && hasClientString(line.end);
+      }
+      // With a student's nodes: the client sends the string, the leader passes it on, and the nodes take it.
+      case 'send':
+      case 'passes':
+      case 'took':
+        return state.student && Boolean(line.words);
+      default:
+        return false;
+    }
+  }
+
+  /**
+   * Returns the line in which a node wins the term of the line at `pos`, if that follows soon.
+   * @param {Tape} tape
+   * @param {number} pos
+   */
+  function findLaterWin(tape, pos) {
+    const { term } = tape.lines[pos];
+    const followingLines = tape.sameCluster(pos, pos, pos + MAX_ELECTION_LINES);
+    return followingLines.find((line) => isElected(line) && line.term === term);
+  }
+
+  // --- Describing an event
+
+  /**
+   * Returns the function `describe` of the event at `pos`.
+   * @param {EventKind} kind
+   * @param {Tape} tape
+   * @param {number} pos
+   * @returns {(state: State) => Description}
+   */
+  function makeDescriber(kind, tape, pos) {
+    const line = tape.lines[pos];
+
+    switch (kind) {
+      // These two descriptions depend only on the past, so they are computed once.
+      case 'crash': {
+        const summary = describeCrash(line, tape.stateAt(pos));
+        return () => ({ summary });
+      }
+      case 'election': {
+        const description = describeElection(tape, pos);
+        return () => description;
+      }
+
+      case 'string': return (state) => ({ summary: describeString(line, state) });
+      case 'truncate': return (state) => ({ summary: describeTruncation(line, state) });
+      case 'start': return (state) => describeStart(line, state);
+      default: return (state) => ({ summary: describeLine(line, state) });
+    }
+  }
+
+  /**
+   * Says how far a client's string has come.
+   * @param {Line} line
+   * @param {State} state
+   */
+  function describeString(line, state) {
+    if (state.student) return describeStringOfStudent(line.words, state);
+
+    const { last: { i: index, t: term }, end: text } = line;
+    const entry = { i: index, t: term, w: text };
+    const isSkippedOrOverwritten = Boolean(fold.fateOf(state, index, term));
+    if (line.kind === 'append' || isSkippedOrOverwritten) return entries.explain(state, entry);
+
+    const commit = `node_${line.node}, the leader of term ${term}, committed ${shorten(text)} at index ${index}`;
+    const holders = entries.holdersOf(state, entry);
+    return `${commit}: the entry is on ${entries.copies(state, holders)} nodes.`;
+  }
+
+  /**
+   * @param {string} string
+   * @param {State} state
+   */
+  function describeStringOfStudent(string, state) {
+    // `signs` has a non-empty value for each node that has got the string.
+    const request = state.sends.filter((send) => send.words === string).at(-1);
+    const holderCount = Object.values(request?.signs ?? {}).filter(Boolean).length;
+    const progress = `${shorten(string)} has reached ${holderCount} of ${state.nodes.length} nodes.`;
+
+    switch (request?.state) {
+      case 'ok': return `${progress} The client got True.`;
+      case 'failed': return `${progress} The client did not get True.`;
+      default: return `${progress} The client is waiting.`;
+    }
+  }
+
+  /**
+   * Explains the overwritten entry that fold.js has noted as the most important one, or else the first deleted entry.
+   * @param {Line} line
+   * @param {State} state
+   */
+  function describeTruncation(line, state) {
+    const { notice: notedEntry } = state;
+    const wasOverwritten = Boolean(notedEntry?.line);
+    return entries.explain(state, wasOverwritten ? notedEntry : line.first);
+  }
+
+  /**
+   * @param {Line} line
+   * @param {State} state
+   * @returns {Description}
+   */
+  function describeStart({ node: id, term, last: lastEntry, snapshot }, state) {
+    const hasEntries = Boolean(lastEntry?.i);
+    if (!hasEntries) return { summary: term ? `node_${id} restarted.` : `node_${id} started.` };
+
+    // After a restart, commitIndex begins at the last index of the snapshot.
+    const hasAdvanced = state.nodes[id - 1].commit > snapshot.i;
+    const progress = hasAdvanced ? 'learned it again from a leader' : 'must learn it again';
+    return {
+      summary: `node_${id} restarted with its log.`,
+      details: `commitIndex is volatile: the node ${progress}.`,
+    };
+  }
+
+  // --- The headline
+
+  /**
+   * The beginning of the headline, which says what has happened in `line`.
+   * @typedef {Description & {line: Line}} Opening
+   */
+
+  /**
+   * The rest of the headline, which explains the state: see why.js.
+   * @typedef {{sentences: string[], reportsDenial?: boolean}} Reason
+   */
+
+  /**
+   * @param {State} state
+   * @param {RunEvent | null} event the last event
+   * @param {Line | null} chosenLine a line that takes the place of the event, for example because the reader clicked it
+   * @returns {string}
+   */
+  function headline(state, event, chosenLine) {
+    // After a line that completes a majority, the reason may be outdated in the node's next line.
+    if (chosenLine && countsMajority(chosenLine)) return describeLine(chosenLine, state);
+
+    // If the reason describes the candidate of the chosen line, a sentence about that line adds nothing.
+    const blockingReason = why.blockingReason(state);
+    const isLineOfCandidate = chosenLine && chosenLine.node === blockingReason?.candidateId;
+    if (isLineOfCandidate && chosenLine.kind !== 'denied') return join(...blockingReason.sentences);
+
+    const opening = chooseOpening(state, event, chosenLine, { isBlocked: Boolean(blockingReason) });
+
+    let reason = blockingReason ?? why.sideNote(state);
+    if (!reason) {
+      // The sentence about a crash, a fault or a start does not tell who the leader is now.
+      const isAboutDisturbance = !chosenLine && event && ['crash', 'fault', 'start'].includes(event.kind);
+      const needsStatus = !opening || isAboutDisturbance;
+      reason = { sentences: needsStatus ? [why.status(state)] : [] };
+    }
+
+    return opening ? combine(state, opening, reason) : join(...reason.sentences);
+  }
+
+  /**
+   * Returns true if a candidate counts a majority of votes in this line, or a leader a majority of replicas.
+   * @param {Line} line
+   */
+  function countsMajority({ kind, votes, copies, size: clusterSize }) {
+    if (kind === 'received') return votes > clusterSize / 2;
+    if (kind === 'replicated') return copies > clusterSize / 2;
+    return false;
+  }
+
+  /**
+   * Describes the chosen line, or else the last event. If the cluster cannot commit, the reason for that replaces the
+   * event, unless the event is a crash, a restart or a rejected request.
    * @param {State} state
    * @param {RunEvent | null} event
-   * @param {Line | null} chosen
-   * @param {boolean} isBlocked there is such a reason
-   * @returns {{line: Line, parts: string[]} | null}
+   * @param {Line | null} chosenLine
+   * @param {{isBlocked: boolean}} situation `isBlocked`: there is a reason why the cluster cannot commit
+   * @returns {Opening | null}
    */
-  function openingOf(state, event, chosen, isBlocked) {
-    const words = chosen && sentences.ofLine(chosen, state);
-    if (words) return { line: chosen, parts: [words] };
+  function chooseOpening(state, event, chosenLine, { isBlocked }) {
+    if (chosenLine) {
+      const summary = describeLine(chosenLine, state);
+      if (summary) return { line: chosenLine, summary };
+    }
     if (!event) return null;
 
     const isRestart = event.kind === 'start' && event.line.term > 0;
-    const isBrief = isRestart || event.kind === 'crash' || event.kind === 'rejection';
-    return isBrief || !isBlocked ? { line: event.line, parts: event.parts(state) } : null;
+    const isAlwaysShown = isRestart || event.kind === 'crash' || event.kind === 'rejection';
+    if (isBlocked && !isAlwaysShown) return null;
+    return { line: event.line, ...event.describe(state) };
   }
 
   /**
-   * The sentence on top of the page: what has happened, and then the reason for the cluster's state.
+   * Puts the headline together, without saying anything twice.
    * @param {State} state
-   * @param {RunEvent | null} event
-   * @param {Line | null} chosen a line that takes the place of the event
+   * @param {Opening} opening
+   * @param {Reason} reason
    */
-  function headline(state, event, chosen) {
-    // This line completes a majority, so the reason may be outdated in the node's next line.
-    const isCount = chosen?.kind === 'received' || chosen?.kind === 'replicated';
-    if (isCount && (chosen.votes ?? chosen.copies) > chosen.size / 2) return sentences.ofLine(chosen, state);
+  function combine(state, { line, summary, details = '' }, reason) {
+    const reasonText = join(...reason.sentences);
+    const otherAbsences = describeOtherAbsences(line, state);
 
-    // The reason describes this candidate anyway.
-    const blocker = why.blockingReason(state);
-    if (chosen && chosen.kind !== 'denied' && blocker?.candidate === chosen.node) return why.join(...blocker.parts);
-
-    const opening = openingOf(state, event, chosen, Boolean(blocker));
-    const namesLeader = opening && (chosen || !['crash', 'fault', 'start'].includes(event?.kind ?? ''));
-    const reason = blocker || why.aside(state) || { parts: namesLeader ? [] : [why.status(state)] };
-    const reasonWords = why.join(...reason.parts);
-    if (!opening) return reasonWords;
-
-    const [summary, details] = opening.parts;
-    const others = state.nodes.some((/** @type {any} */ node) => node.up) && alsoAbsent(opening.line, state);
     // Of several denials, one is enough.
-    const isRepeated = reason.parts.includes(summary) || (opening.line.kind === 'denied' && reason.hasDenial);
-    if (isRepeated) return why.join(others, reasonWords);
+    const bothReportDenial = line.kind === 'denied' && reason.reportsDenial;
+    if (bothReportDenial || reason.sentences.includes(summary)) return join(otherAbsences, reasonText);
 
-    const isLong = reasonWords && why.join(summary, details).length + reasonWords.length > ROOM;
-    return why.join(summary, !isLong && details, others, reasonWords);
+    const isTooLong = join(summary, details).length + reasonText.length > MAX_HEADLINE_LENGTH;
+    if (reasonText && isTooLong) return join(summary, otherAbsences, reasonText);
+    return join(summary, details, otherAbsences, reasonText);
   }
 
-  Object.assign(Page, { headline, isElected, lastEvent, rivalsOf });
+  /**
+   * If this line stops or pauses a node, names the other nodes that do not work either: "node_2 is also down."
+   * Otherwise, and if no node is up, returns ''.
+   * @param {Line} line
+   * @param {State} state
+   */
+  function describeOtherAbsences(line, state) {
+    const affectedId = isPause(line) ? line.node : stoppedNodeId(line);
+    const affected = state.nodes.find((node) => node.id === affectedId);
+    const isAnyNodeUp = state.nodes.some((node) => node.up);
+    if (!affected || !isAnyNodeUp) return '';
+
+    const absentOthers = state.nodes.filter((node) => node !== affected && whyAbsent(state, node));
+    const conditions = new Set(absentOthers.map((node) => whyAbsent(state, node)));
+
+    const statements = [];
+    for (const condition of conditions) {
+      const nodes = absentOthers.filter((node) => whyAbsent(state, node) === condition);
+      const also = condition === whyAbsent(state, affected) ? 'also ' : '';
+      statements.push(`${listNodes(nodes)} ${isOrAre(nodes)} ${also}${condition}.`);
+    }
+    return join(...statements);
+  }
+
+  Object.assign(Page, { headline, lastEvent });
 })();

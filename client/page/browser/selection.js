@@ -1,183 +1,329 @@
-// The selected node, and the buttons next to it: Time out, Stop or Start, and Cut off or Reconnect. Stop and
-// Start are offered only where the page can start a node.
+// The node that the reader has selected in the drawing of the cluster (the *ring*), and the popup next to it with three
+// buttons: Time out, Stop or Start, and Cut off or Reconnect.
+//
+// The buttons work in two modes of the page. In the mode 'live' they send requests to the web server, which acts on
+// real nodes. In the mode 'play' they add a command to a simulation.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { Orders, button, make, say, sentences } = Page;
+  const { Orders, button, cluster, make, say } = Page;
   /**
-   * @typedef {any} Node see fold.js
+   * @typedef {import('./types.js').Node} Node
+   * @typedef {import('./types.js').State} State
    * @typedef {'timeout' | 'stop' | 'start' | 'cut' | 'reconnect'} Action
    */
-  // In pixels: the distance from the node, and the least one from the tip to a corner.
-  const [GAP, TIP] = [9, 20];
 
-  /**
-   * The nodes to which Reconnect restores the links of this one. Others that were cut off themselves stay cut off,
-   * unless there are only such nodes.
-   * @param {Node[]} nodes
-   * @param {Node} node
-   */
-  function peersToReconnect(nodes, node) {
-    const peers = nodes.filter((peer) => peer !== node);
-    return peers.some(({ isolated }) => !isolated) ? peers.filter(({ isolated }) => !isolated) : peers;
-  }
-
-  /**
-   * The faults of a node, in the words of `client fault`, without those on its links to these peers.
-   * @param {Node} node
-   * @param {number[]} healed
-   */
-  function otherFaults({ cut, delay, loss, hold, timerOff }, healed) {
-    const kept = (/** @type {object} */ links) => Object.entries(links).filter(([peer, value]) => value && !healed.includes(Number(peer)));
-    return [
-      ...kept(cut).map(([peer, way]) => `cut ${way === 'both' ? '' : `--${way} `}${peer}`), ...kept(delay).map(([peer, by]) => `delay ${peer} ${by}`),
-      ...kept(loss).map(([peer, by]) => `loss ${peer} ${by}`), ...kept(hold).map(([peer]) => `hold ${peer}`), ...(timerOff ? ['timer off'] : []),
-    ];
-  }
+  // The distance between the node and the popup.
+  const GAP_PX = 9;
+  // The popup has a tip that points at the node. This is the least distance from the tip to a corner of the popup.
+  const TIP_MARGIN_PX = 20;
 
   class Selection {
     /**
-     * @param {HTMLElement} box it lies over the ring
-     * @param {(id: number) => SVGElement} shapeOf a node in the ring
-     * @param {{change: () => void, play: (action: Action, node: Node, peers: Node[]) => void}} on `change`: another
-     * node is selected, or none. `play`: carries out an action in a story.
+     * @param {HTMLElement} popup lies over the ring
+     * @param {(id: number) => SVGElement} shapeOf returns the element of a node in the ring
+     * @param {object} page
+     * @param {() => void} page.change is called when another node is selected, or none
+     * @param {(action: Action, node: Node, peers: Node[]) => void} page.play carries out an action in the simulation
      */
-    constructor(box, shapeOf, on) {
-      this.on = on;
-      this.box = box;
+    constructor(popup, shapeOf, page) {
+      this.popup = popup;
+      this.ringArea = /** @type {HTMLElement} */ (popup.parentElement);
       this.shapeOf = shapeOf;
-      // The selected node, or 0; and whether one has ever been.
+      this.page = page;
+
+      // The id of the selected node, or 0.
       this.id = 0;
+      // Whether the popup has ever been open.
       this.wasUsed = false;
       // Who can start a node of a live run: 'here' (the program that serves this page), 'docker' or 'by-hand'.
       this.starter = 'by-hand';
-      // The mode of the page (see main.js), and the nodes on which the buttons act (see fold.js).
+
+      // What `show` has last seen.
       this.mode = '';
       /** @type {any} */
       this.state = null;
       this.wasUp = true;
-      const [row, outcome] = [make('div', 'buttons'), make('p', 'outcome')];
+
+      const outcome = make('p', 'outcome');
       outcome.setAttribute('role', 'status');
       this.orders = new Orders(outcome);
-      // `aria-disabled` and not `disabled`: the button keeps the keyboard focus.
-      const offer = (/** @type {() => Action} */ action) => {
-        const one = button('', () => { if (one.getAttribute('aria-disabled') !== 'true') this.act(action()); });
-        return row.appendChild(one);
-      };
-      this.timeout = offer(() => 'timeout');
-      this.power = offer(() => (this.node.up ? 'stop' : 'start'));
-      this.cut = offer(() => (sentences.isCutOff(this.state, this.node) ? 'reconnect' : 'cut'));
-      box.append(row, outcome);
-      new ResizeObserver(() => this.place()).observe(/** @type {HTMLElement} */ (box.parentElement));
+
+      this.timeoutButton = this.makeButton(() => 'timeout');
+      this.powerButton = this.makeButton(() => (this.node.up ? 'stop' : 'start'));
+      this.linkButton = this.makeButton(() => (this.isCutOff() ? 'reconnect' : 'cut'));
+      const buttonRow = make('div', 'buttons');
+      buttonRow.append(this.timeoutButton, this.powerButton, this.linkButton);
+
+      popup.append(buttonRow, outcome);
+      new ResizeObserver(() => this.placePopup()).observe(this.ringArea);
     }
 
-    get node() { return this.state.nodes[this.id - 1]; }
+    /**
+     * @param {() => Action} chooseAction is called on each click
+     * @returns {HTMLButtonElement}
+     */
+    makeButton(chooseAction) {
+      const element = button('', () => {
+        if (isEnabled(element)) this.act(chooseAction());
+      });
+      return element;
+    }
+
+    /** @returns {Node} the selected node */
+    get node() {
+      return this.state.nodes[this.id - 1];
+    }
+
+    isCutOff() {
+      return cluster.isCutOff(this.state, this.node);
+    }
+
+    // --- Showing the popup
 
     /**
-     * Selects a node, or none (0). The keyboard focus goes from the node to its buttons, and back.
+     * Selects a node, or none (0). The keyboard focus moves from the node to its buttons, and back.
      * @param {number} id
      */
     select(id) {
       const focused = document.activeElement;
-      if (!id && this.box.contains(focused)) this.shapeOf(this.id).focus({ preventScroll: true });
+      if (!id && this.popup.contains(focused)) this.shapeOf(this.id).focus({ preventScroll: true });
+
       this.id = id;
-      this.box.hidden = !id || !['live', 'play'].includes(this.mode);
-      this.on.change();
-      if (this.box.hidden) return;
+      const canAct = this.mode === 'live' || this.mode === 'play';
+      this.popup.hidden = !id || !canAct;
+      this.page.change();
+      if (this.popup.hidden) return;
+
       this.wasUsed = true;
-      this.box.setAttribute('aria-label', `node_${id}`);
+      this.popup.setAttribute('aria-label', `node_${id}`);
       this.orders.say('');
       this.show(this.state, this.mode);
-      this.place();
-      if (focused === this.shapeOf(id)) [this.timeout, this.power, this.cut].find((one) => !one.hidden && one.ariaDisabled !== 'true')?.focus({ preventScroll: true });
+      this.placePopup();
+      if (focused === this.shapeOf(id)) this.focusFirstButton();
     }
 
-    // Puts the buttons on the side of the node that faces the middle of the ring: its name is on the other side.
-    place() {
-      if (this.box.hidden) return;
-      const frame = /** @type {HTMLElement} */ (this.box.parentElement).getBoundingClientRect();
-      const [disc, name] = ['.disc', '.name'].map((part) => /** @type {Element} */ (this.shapeOf(this.id).querySelector(part)).getBoundingClientRect());
-      const { offsetWidth, style } = this.box;
-      const middle = (disc.left + disc.right) / 2 - frame.left;
-      // As near to the middle of the ring as the tip allows, which points at the node.
-      const left = Math.max(middle - offsetWidth + TIP, Math.min((frame.width - offsetWidth) / 2, middle - TIP));
-      const isBelow = name.top < disc.top;
+    focusFirstButton() {
+      const buttons = [this.timeoutButton, this.powerButton, this.linkButton];
+      const firstUsable = buttons.find((element) => !element.hidden && element.ariaDisabled !== 'true');
+      firstUsable?.focus({ preventScroll: true });
+    }
+
+    /** Puts the popup on the side of the node that faces the middle of the ring. The node's name is on the other. */
+    placePopup() {
+      if (this.popup.hidden) return;
+
+      const area = this.ringArea.getBoundingClientRect();
+      const disc = this.boundsOfNodePart('.disc');
+      const name = this.boundsOfNodePart('.name');
+      const { offsetWidth: width, style } = this.popup;
+
+      // Move the popup as near to the middle of the ring as its tip allows.
+      const tipX = (disc.left + disc.right) / 2 - area.left;
+      const centredLeft = (area.width - width) / 2;
+      const minLeft = tipX - width + TIP_MARGIN_PX;
+      const maxLeft = tipX - TIP_MARGIN_PX;
+      const left = Math.max(minLeft, Math.min(centredLeft, maxLeft));
       style.left = `${left}px`;
-      style.setProperty('--tip', `${middle - left}px`);
-      style.top = isBelow ? `${disc.bottom - frame.top + GAP}px` : '';
-      style.bottom = isBelow ? '' : `${frame.bottom - disc.top + GAP}px`;
-      this.box.classList.toggle('above', !isBelow);
+      style.setProperty('--tip', `${tipX - left}px`);
+
+      const isNameAbove = name.top < disc.top;
+      if (isNameAbove) {
+        style.top = `${disc.bottom - area.top + GAP_PX}px`;
+        style.bottom = '';
+      } else {
+        style.top = '';
+        style.bottom = `${area.bottom - disc.top + GAP_PX}px`;
+      }
+      this.popup.classList.toggle('above', !isNameAbove);
+    }
+
+    /** @param {string} selector finds a part of the selected node's drawing */
+    boundsOfNodePart(selector) {
+      const part = /** @type {Element} */ (this.shapeOf(this.id).querySelector(selector));
+      return part.getBoundingClientRect();
     }
 
     /**
-     * The buttons close afterwards, unless they have something to say.
+     * Updates the popup.
+     * @param {State} state
+     * @param {string} mode the mode of the page: see main.js
+     */
+    show(state, mode) {
+      this.state = state;
+      this.mode = mode;
+      if (this.id > state.nodes.length) this.select(0);
+      if (this.popup.hidden) return;
+
+      // Once the node is up again, the hint on how to start it is outdated.
+      const { up } = this.node;
+      if (up && !this.wasUp) this.orders.say('');
+      this.wasUp = up;
+
+      // Stop and Start are offered only where the page can start a node.
+      const canStart = mode === 'play' || this.starter === 'here';
+      this.powerButton.hidden = !canStart;
+      if (!canStart && !up) this.showHowToStart();
+
+      this.updateButtons();
+    }
+
+    showHowToStart() {
+      const { id, returns: restartsByItself } = this.node;
+      if (restartsByItself) {
+        this.orders.say(`node_${id} restarts by itself.`);
+      } else if (this.starter === 'docker') {
+        this.orders.say('To start it, type in a terminal: ', `docker container start node_${id}`);
+      } else {
+        this.orders.say('Restart it in the terminal where you started it.');
+      }
+    }
+
+    updateButtons() {
+      const { up, role } = this.node;
+      const isSimulated = this.mode === 'play';
+      const isLeader = role === 'LEADER';
+
+      // In a simulation, a leader's timer sends a heartbeat. Live nodes that run a student's program cannot be made to
+      // time out.
+      const sendsHeartbeat = isSimulated && up && isLeader;
+      const canFireTimer = isSimulated || (!isLeader && !this.state.student);
+      say(this.timeoutButton, sendsHeartbeat ? 'Heartbeat' : 'Time out');
+      setEnabled(this.timeoutButton, up && canFireTimer);
+
+      say(this.powerButton, up ? 'Stop' : 'Start');
+      setEnabled(this.powerButton, true);
+
+      const hasPeers = this.state.nodes.length > 1;
+      say(this.linkButton, this.isCutOff() ? 'Reconnect' : 'Cut off');
+      setEnabled(this.linkButton, up && hasPeers);
+    }
+
+    // --- Acting on the node
+
+    /**
+     * Carries out an action, and closes the popup. If the action is not done, the popup stays open to show why.
      * @param {Action} action
      */
     async act(action) {
-      const { id, node, state: { nodes } } = this;
-      const peers = action === 'reconnect' ? peersToReconnect(nodes, node) : nodes.filter((/** @type {Node} */ peer) => peer !== node);
-      if (this.mode === 'play') this.on.play(action, node, peers);
-      else if (!await this.order(action, node, peers)) return;
+      const { id, node } = this;
+      const peers = affectedPeers(this.state, node, action);
+
+      if (this.mode === 'play') {
+        this.page.play(action, node, peers);
+      } else {
+        const isDone = await this.actOnLiveNode(action, node, peers);
+        if (!isDone) return;
+      }
+
+      // The reader may have selected another node meanwhile.
       if (this.id === id) this.select(0);
     }
 
     /**
-     * Carries out an action in a live run, and returns whether that is done.
      * @param {Action} action
      * @param {Node} node
      * @param {Node[]} peers
+     * @returns {Promise<boolean>} whether the action is done
      */
-    async order(action, node, peers) {
-      const { id, returns } = node;
-      const ids = peers.map((peer) => peer.id);
-      if (action === 'reconnect') return this.reconnect(node, peers);
-      if (action !== 'start') return this.orders.fault(id, { timeout: 'timeout', stop: 'crash', cut: `cut ${ids.join(' ')}` }[action]);
-      if (!returns) return this.orders.post('admin/start', { node: String(id) });
-      this.orders.say(`node_${id} restarts by itself.`);
-      return false;
+    async actOnLiveNode(action, node, peers) {
+      const peerIds = peers.map((peer) => peer.id);
+      switch (action) {
+        case 'timeout': return this.orders.fault(node.id, 'timeout');
+        case 'stop': return this.orders.fault(node.id, 'crash');
+        case 'start': return this.startLiveNode(node);
+        case 'cut': return this.orders.fault(node.id, `cut ${peerIds.join(' ')}`);
+        case 'reconnect': return this.reconnectLiveNode(node, peers);
+      }
     }
 
     /**
-     * Either end of a link can have the cut. `heal` removes all faults of a node, so its others are injected again.
+     * @param {Node} node
+     * @returns {Promise<boolean>} whether the node was started
+     */
+    async startLiveNode({ id, returns: restartsByItself }) {
+      if (restartsByItself) {
+        this.orders.say(`node_${id} restarts by itself.`);
+        return false;
+      }
+      return this.orders.post('admin/start', { node: String(id) });
+    }
+
+    /**
+     * Heals the node, and each peer that cuts or drops messages on its link to the node.
      * @param {Node} node
      * @param {Node[]} peers
+     * @returns {Promise<boolean>} whether all requests have succeeded
      */
-    async reconnect(node, peers) {
-      const others = peers.filter(({ up, cut, loss }) => up && (cut[node.id] || loss[node.id]));
-      const all = this.state.nodes.map((/** @type {Node} */ { id }) => id);
-      const plan = [node, ...others].map((one) => ({ id: one.id, faults: ['heal', ...otherFaults(one, one === node ? all : [node.id])] }));
-      for (const { id, faults } of plan) {
-        for (const fault of faults) if (!await this.orders.fault(id, fault)) return false;
+    async reconnectLiveNode(node, peers) {
+      // The nodes change with each request, so plan all commands before sending the first.
+      const plan = [{ id: node.id, commands: commandsToHealLinks(node, this.state.nodes) }];
+      for (const peer of peers) {
+        const blocksLink = peer.up && (peer.cut[node.id] || peer.loss[node.id]);
+        if (blocksLink) plan.push({ id: peer.id, commands: commandsToHealLinks(peer, [node]) });
+      }
+
+      for (const { id, commands } of plan) {
+        for (const command of commands) {
+          const isDone = await this.orders.fault(id, command);
+          if (!isDone) return false;
+        }
       }
       return true;
     }
+  }
 
-    /** @param {any} state @param {string} mode */
-    show(state, mode) {
-      Object.assign(this, { state, mode });
-      if (this.id > state.nodes.length) this.select(0);
-      if (this.box.hidden) return;
-      const { id, up, role, returns } = this.node;
-      // The command that starts the node is outdated.
-      if (up && !this.wasUp) this.orders.say('');
-      this.wasUp = up;
-      this.power.hidden = mode !== 'play' && this.starter !== 'here';
-      if (this.power.hidden && !up) {
-        if (returns) this.orders.say(`node_${id} restarts by itself.`);
-        else if (this.starter === 'docker') this.orders.say('To start it, type in a terminal: ', `docker container start node_${id}`);
-        else this.orders.say('Restart it in the terminal where you started it.');
-      }
-      // In a story, a leader's timer sends a heartbeat. Running nodes of a student cannot be made to time out.
-      const beats = mode === 'play' && up && role === 'LEADER';
-      const offers = [
-        [this.timeout, beats ? 'Heartbeat' : 'Time out', up && (mode === 'play' || (role !== 'LEADER' && !state.student))],
-        [this.power, up ? 'Stop' : 'Start', true],
-        [this.cut, sentences.isCutOff(state, this.node) ? 'Reconnect' : 'Cut off', up && state.nodes.length > 1],
-      ];
-      for (const [one, text, works] of offers) {
-        say(one, text);
-        if (one.getAttribute('aria-disabled') !== String(!works)) one.setAttribute('aria-disabled', String(!works));
-      }
+  /**
+   * Returns the nodes at the other ends of the links that the action affects. Reconnect leaves out the peers that were
+   * cut off themselves, unless all were.
+   * @param {State} state
+   * @param {Node} node
+   * @param {Action} action
+   */
+  function affectedPeers(state, node, action) {
+    const peers = state.nodes.filter((peer) => peer !== node);
+    if (action !== 'reconnect') return peers;
+
+    const connectedPeers = peers.filter((peer) => !peer.isolated);
+    return connectedPeers.length > 0 ? connectedPeers : peers;
+  }
+
+  /**
+   * Returns the commands, in the syntax of `client fault`, that remove a node's faults on its links to these peers.
+   * `heal` removes all faults of a node, so the further commands inject the other ones again.
+   * @param {Node} node
+   * @param {Node[]} healedPeers
+   */
+  function commandsToHealLinks(node, healedPeers) {
+    const healedIds = healedPeers.map((peer) => String(peer.id));
+    /** @param {object} faultsByPeer */
+    function remaining(faultsByPeer) {
+      return Object.entries(faultsByPeer).filter(([peerId, fault]) => fault && !healedIds.includes(peerId));
     }
+
+    const commands = ['heal'];
+    for (const [peerId, direction] of remaining(node.cut)) {
+      commands.push(direction === 'both' ? `cut ${peerId}` : `cut --${direction} ${peerId}`);
+    }
+    for (const [peerId, delay] of remaining(node.delay)) commands.push(`delay ${peerId} ${delay}`);
+    for (const [peerId, rate] of remaining(node.loss)) commands.push(`loss ${peerId} ${rate}`);
+    for (const [peerId] of remaining(node.hold)) commands.push(`hold ${peerId}`);
+    if (node.timerOff) commands.push('timer off');
+    return commands;
+  }
+
+  /**
+   * Uses `aria-disabled` and not `disabled`, so that the button keeps the keyboard focus.
+   * @param {HTMLElement} element
+   * @param {boolean} enabled
+   */
+  function setEnabled(element, enabled) {
+    const ariaDisabled = String(!enabled);
+    if (element.getAttribute('aria-disabled') !== ariaDisabled) element.setAttribute('aria-disabled', ariaDisabled);
+  }
+
+  /** @param {HTMLElement} element */
+  function isEnabled(element) {
+    return element.getAttribute('aria-disabled') !== 'true';
   }
 
   Object.assign(Page, { Selection });

@@ -1,178 +1,288 @@
-// Short sentences for the top of the page: what one line did. why.js explains the resulting state.
+// Says in a short sentence what one log line did, such as "node_2 voted for node_1." These sentences appear at the top
+// of the page. why.js explains the resulting state.
+//
+// The nodes may also run a student's program (`state.student`). Their lines show only the calls between the nodes.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, lasted, meaning } = Page;
-  const { isBlocked } = fold;
+  const { cluster, fold, lasted, lineKinds, meaning, phrases } = Page;
+  const { isCutOff, isLinkCut } = cluster;
+  const { hasClientString, isNetworkFault, isPause, isRejection, stoppedNodeId } = lineKinds;
+  const { isOrAre, listIds, listNodes, shorten } = phrases;
   /**
-   * A line of the tape: see client/page/line.rs. `State` and `Node`: see fold.js.
-   * @typedef {any} Line
-   * @typedef {any} Node
-   * @typedef {{nodes: Node[], size: number, student: boolean}} State
+   * @typedef {import('./types.js').Line} Line
+   * @typedef {import('./types.js').Node} Node
+   * @typedef {import('./types.js').State} State
+   * @typedef {{a: Node, b: Node}} Link the connection between two nodes, in both directions
    */
-  // The most characters of a string in a sentence.
-  const MAX_STRING = 40;
 
   /**
-   * `node_1, node_2 and node_3`
-   * @param {number[]} ids
-   */
-  function names(ids) {
-    const all = [...new Set(ids)].sort().map((id) => `node_${id}`);
-    return all.length > 1 ? `${all.slice(0, -1).join(', ')} and ${all.at(-1)}` : all.join();
-  }
-
-  /** @param {string} words a string in quotes, or what is written to a key */
-  function clipped(words) {
-    const chars = [...words];
-    return chars.length > MAX_STRING ? `${chars.slice(0, MAX_STRING - 2).join('').replace(/\\+$/, '')}…"` : words;
-  }
-
-  const isCut = (/** @type {State} */ state, /** @type {Node} */ a, /** @type {Node} */ b) => isBlocked(state, a, b) || isBlocked(state, b, a);
-
-  /**
-   * Are all links of this node cut?
-   * @param {State} state
-   * @param {Node} node
-   */
-  const isCutOff = (state, node) => state.nodes.length > 1 && state.nodes.every((peer) => peer === node || isCut(state, node, peer));
-
-  /** @param {State} state */
-  function network(state) {
-    const { nodes } = state;
-    const alone = nodes.filter((node) => isCutOff(state, node)).map(({ id }) => id);
-    const links = nodes.flatMap((a) => nodes.slice(a.id).map((b) => [a, b]));
-    const cut = links.filter(([a, b]) => isCut(state, a, b));
-    if (alone.length === nodes.length) return 'All links are cut.';
-    const isAll = alone.length && cut.every((ends) => ends.some(({ id }) => alone.includes(id)));
-    if (isAll) return `${names(alone)} ${alone.length > 1 ? 'are' : 'is'} cut off from the others.`;
-    if (cut.length === 1) {
-      const [[a, b], back] = [cut[0], [...cut[0]].reverse()].filter(([from, to]) => isBlocked(state, from, to));
-      return `The link ${back ? `between node_${a.id} and` : `from node_${a.id} to`} node_${b.id} is cut.`;
-    }
-    if (cut.length) return `${cut.length} links are cut.`;
-    const isSlow = links.some(([a, b]) => fold.trouble(state, a.id, b.id) || fold.trouble(state, b.id, a.id));
-    return isSlow ? 'A link delays, holds or drops messages.' : `All links ${nodes.every(({ up }) => up) ? '' : 'between running nodes '}work.`;
-  }
-
-  /**
-   * The node that has stopped according to this line, or 0.
-   * @param {Line} line
-   * @returns {number}
-   */
-  function stopped(line) {
-    if (line.kind === 'fault') return line.does === 'crash' ? line.node : 0;
-    return line.isStop ? line.peer : 0;
-  }
-
-  /** @param {Line} line that says that a node has stopped, or seems to */
-  const fate = (line) => (line.unresolved ? 'became unreachable' : 'stopped');
-
-  /**
-   * @param {Line} line that says that a node has stopped, or seems to
-   * @param {State} before the state before that
-   */
-  function ofCrash(line, before) {
-    const id = stopped(line);
-    return `${fold.leader(before)?.id === id ? `The leader, node_${id},` : `node_${id}`} ${fate(line)}.`;
-  }
-
-  /** @param {Line} line */
-  const isPause = (line) => line.kind === 'fault' && line.does === 'pause' && line.by > 0;
-
-  /** @param {Line} line */
-  const isNetworkFault = (line) => line.kind === 'fault' && !line.keepsLinks && ['cut', 'delay', 'loss', 'hold', 'flow', 'heal'].includes(line.does);
-
-  /** @param {Line} line that denies a vote. True if the reason is that the voter has an active leader, or is one. */
-  const citesLeader = (line) => line.pre && ['leads', 'heardLeader'].includes(line.reason?.type);
-
-  /** @param {Line} line an APPEND or COMMIT line */
-  const entry = (line) => (line.end === 'no-op' ? 'the no-op' : line.end.includes('"') ? clipped(line.end) : `entry ${line.last.i}`);
-  const majority = (/** @type {number} */ count, /** @type {number} */ size) => (count > size / 2 ? ': a majority' : '');
-
-  /**
-   * What a node did, without its name. These are in the past tense, so they fit one node and several.
-   * @type {Record<string, (line: Line) => string | undefined>}
-   */
-  const DID = {
-    start: (line) => (line.term ? `restarted in term ${line.term}, in the follower state` : 'started in the follower state'),
-    state: (line) => /** @type {Record<string, string>} */ ({
-      FOLLOWER: `stepped down: ${meaning.reason(line)}`,
-      'PRE-CAND': 'timed out, and asked whether the others would vote (pre-vote)',
-      CANDIDATE: `started an election in term ${line.term}`,
-      LEADER: `became the leader of term ${line.term}`,
-    })[line.role],
-    askedAgain: () => 'retried the pre-vote',
-    voteSelf: (line) => `started an election in term ${line.term}, voted for itself, and sent RequestVote`,
-    term: (line) => `moved to term ${line.term}${meaning.hasTimer(line) ? `, ${meaning.timerLeft(line)} before its own election timeout` : ''}`,
-    granted: (line) => (line.pre ? `would vote for node_${line.peer}` : `voted for node_${line.peer}`),
-    denied: (line) => `denied ${meaning.request(line.peer, line)}${line.why ? `: ${meaning.reason(line)}` : ''}`,
-    received: (line) => `counted ${line.votes} of ${line.size} ${line.pre ? 'pre-votes' : 'votes'}${majority(line.votes, line.size)}`,
-    refused: (line) => `received a denial from node_${line.peer}`,
-    beatSent: () => 'sent a heartbeat',
-    beatHeard: (line) => `received a heartbeat from node_${line.peer}`,
-    append(line) {
-      if (line.source) return `appended ${entry(line)} from the leader`;
-      return `appended ${line.end === 'no-op' ? 'a no-op' : entry(line)} at index ${line.last.i}, and sent AppendEntries`;
-    },
-    replicated({ copies, size, last, term }) {
-      // A majority commits only an entry of the leader's own term (§5.4.2).
-      const result = last.t === term ? majority(copies, size) : `, which is from term ${last.t}`;
-      return `counted ${copies} of ${size} replicas of entry ${last.i}${result}`;
-    },
-    commit: (line) => (line.role === 'LEADER' ? `committed ${entry(line)}` : `learned that ${entry(line)} is committed`),
-    truncate: (line) => `deleted its entries from index ${line.first.i} on${line.words ? ` (${clipped(line.words)})` : ''}: they conflict with the leader's log`,
-    peer: (line) => (line.state === 'connected' ? `connected to node_${line.peer}` : `lost the connection to node_${line.peer}`),
-    fault: (line) => (isPause(line) ? `was paused for ${lasted(line.by)}` : undefined),
-    // Only a student's nodes have these.
-    passes: (line) => (line.words ? `sent ${clipped(line.words)} to the others` : undefined),
-    took(line) {
-      if (!line.words) return undefined;
-      return line.peer ? `${line.yes ? 'accepted' : 'rejected'} ${clipped(line.words)}` : `replied ${line.yes ? 'True' : 'False'} to the client`;
-    },
-  };
-
-  /** @param {Line} line a request of a client, or its reply. In a story, `peer` is the node that got the request. */
-  function client({ state, words, notice, peer }) {
-    if (state === 'asked') return `A client asked ${peer ? `node_${peer}` : 'the cluster'} to ${words[0] === '"' ? 'append ' : ''}${clipped(words)}.`;
-    if (peer && notice) return rejection(peer, words, notice.leader);
-    return `The client got ${state === 'ok' ? 'a' : 'no'} confirmation for ${clipped(words)}.`;
-  }
-
-  /**
-   * @param {number} node that has rejected a client's request, because it was not the leader
-   * @param {string} words the request
-   * @param {number | undefined} leader if the node knew one
-   */
-  function rejection(node, words, leader) {
-    return `node_${node} did not store ${clipped(words)}: node_${node} was not the leader, and ${leader ? `redirected the client to node_${leader}` : 'knew of no leader'}.`;
-  }
-
-  /** @param {Line} line */
-  const isRejection = (line) => (line.kind === 'send' ? line.state === 'failed' && line.peer > 0 : Boolean(line.notice?.string));
-
-  /** @param {Line} line */
-  const did = (line) => DID[line.kind]?.(line);
-
-  /**
-   * What this line did; '' for the commands of a story and the like.
+   * Says what this line did. Returns '' if there is no sentence for it, as for a command of a simulation.
    * @param {Line} line
    * @param {State} state after the line
-   * @param {number[]} nodes all that did the same
+   * @param {number[]} nodeIds all nodes that did the same, if the sentence is to cover several lines
    * @returns {string}
    */
-  function ofLine(line, state, nodes = [line.node]) {
-    if (line.kind === 'send') return client(line);
-    if (isRejection(line)) return rejection(line.node, line.notice.string, line.notice.leader);
-    const effect = line.kind === 'fault' && /** @type {Record<string, string>} */ ({ delay: `delayed by ${line.by}`, loss: `dropped at a rate of ${line.by}`, hold: 'held' })[line.does];
-    if (effect) return `Messages from node_${line.node} to ${names(line.peers)} are ${effect}.`;
-    if (isNetworkFault(line)) return network(state);
-    if (stopped(line) && line.kind !== 'peer') return `node_${stopped(line)} ${fate(line)}.`;
-    const words = line.node && did(line);
-    if (words && line.kind === 'voteSelf' && nodes.length > 1) return `${names(nodes)} started elections in term ${line.term}. Each voted for itself.`;
-    if (words) return `${names(nodes)} ${words}.`;
-    return line.node && state?.student ? `node_${line.node}: ${meaning.short(line)}.` : '';
+  function describeLine(line, state, nodeIds = [line.node]) {
+    if (line.kind === 'send') return describeClientLine(line);
+    if (isRejection(line)) return describeRejection(line.node, line.notice.string, line.notice.leader);
+
+    const effect = effectOnMessages(line);
+    if (effect) return `Messages from node_${line.node} to ${listIds(line.peers)} are ${effect}.`;
+    if (isNetworkFault(line)) return describeNetwork(state);
+
+    // A 'peer' line may show a stop too, but it is described as a lost connection.
+    const stoppedId = stoppedNodeId(line);
+    if (stoppedId && line.kind !== 'peer') return `node_${stoppedId} ${stopVerb(line)}.`;
+
+    // The remaining sentences are about a node. The web server's own lines have none.
+    if (!line.node) return '';
+    if (line.kind === 'voteSelf' && nodeIds.length > 1) {
+      return `${listIds(nodeIds)} started elections in term ${line.term}. Each voted for itself.`;
+    }
+
+    const action = actionOf(line);
+    if (action) return `${listIds(nodeIds)} ${action}.`;
+    return state.student ? `node_${line.node}: ${meaning.short(line)}.` : '';
   }
 
-  const sentences = { clipped, did, isBlocked, isCut, isCutOff, citesLeader, isNetworkFault, isPause, isRejection, names, ofCrash, ofLine, stopped };
+  // --- Clients
+
+  /**
+   * Describes a client's request, or the reply to it. Only in a simulation is it known which node got the request.
+   * @param {Line} line
+   */
+  function describeClientLine({ state: progress, words: request, peer: receiverId, notice }) {
+    if (progress === 'asked') {
+      const receiver = receiverId ? `node_${receiverId}` : 'the cluster';
+      // A bare string is to be appended. Other requests begin with their own verb, such as `put`.
+      const verb = request[0] === '"' ? 'append ' : '';
+      return `A client asked ${receiver} to ${verb}${shorten(request)}.`;
+    }
+    if (receiverId && notice) return describeRejection(receiverId, request, notice.leader);
+    if (progress === 'ok') return `The client got a confirmation for ${shorten(request)}.`;
+    return `The client got no confirmation for ${shorten(request)}.`;
+  }
+
+  /**
+   * @param {number} nodeId the node that has rejected a client's request, because it was not the leader
+   * @param {string} request
+   * @param {number | undefined} leaderId the leader, if the node knew one
+   */
+  function describeRejection(nodeId, request, leaderId) {
+    const name = `node_${nodeId}`;
+    const reaction = leaderId ? `redirected the client to node_${leaderId}` : 'knew of no leader';
+    return `${name} did not store ${shorten(request)}: ${name} was not the leader, and ${reaction}.`;
+  }
+
+  // --- Faults
+
+  /**
+   * Completes "Messages are …" for a fault that delays, drops or holds messages. Returns '' for any other line.
+   * @param {Line} line
+   */
+  function effectOnMessages({ kind, does: faultType, by: amount }) {
+    if (kind !== 'fault') return '';
+
+    switch (faultType) {
+      case 'delay': return `delayed by ${amount}`;
+      case 'loss': return `dropped at a rate of ${amount}`;
+      case 'hold': return 'held';
+      default: return '';
+    }
+  }
+
+  /**
+   * Summarises the condition of all links.
+   * @param {State} state
+   */
+  function describeNetwork(state) {
+    const cutOffNodes = state.nodes.filter((node) => isCutOff(state, node));
+    if (cutOffNodes.length === state.nodes.length) return 'All links are cut.';
+
+    const links = allLinks(state);
+    const cutLinks = links.filter(({ a, b }) => isLinkCut(state, a, b));
+    const otherCutLinks = cutLinks.filter(({ a, b }) => !cutOffNodes.includes(a) && !cutOffNodes.includes(b));
+    if (cutOffNodes.length > 0 && otherCutLinks.length === 0) {
+      return `${listNodes(cutOffNodes)} ${isOrAre(cutOffNodes)} cut off from the others.`;
+    }
+    if (cutLinks.length === 1) return describeCutLink(state, cutLinks[0]);
+    if (cutLinks.length > 1) return `${cutLinks.length} links are cut.`;
+
+    const hasFaultyLink = links.some(({ a, b }) => fold.trouble(state, a.id, b.id) || fold.trouble(state, b.id, a.id));
+    if (hasFaultyLink) return 'A link delays, holds or drops messages.';
+    return state.nodes.every((node) => node.up) ? 'All links work.' : 'All links between running nodes work.';
+  }
+
+  /**
+   * Returns each pair of nodes once.
+   * @param {State} state
+   * @returns {Link[]}
+   */
+  function allLinks({ nodes }) {
+    const links = [];
+    for (const a of nodes) {
+      for (const b of nodes) {
+        if (a.id < b.id) links.push({ a, b });
+      }
+    }
+    return links;
+  }
+
+  /**
+   * @param {State} state
+   * @param {Link} link is cut in at least one direction
+   */
+  function describeCutLink(state, { a, b }) {
+    const isCutFromA = fold.isBlocked(state, a, b);
+    const isCutFromB = fold.isBlocked(state, b, a);
+    if (isCutFromA && isCutFromB) return `The link between node_${a.id} and node_${b.id} is cut.`;
+    if (isCutFromA) return `The link from node_${a.id} to node_${b.id} is cut.`;
+    return `The link from node_${b.id} to node_${a.id} is cut.`;
+  }
+
+  /**
+   * Says that a node has stopped, and mentions it if that node was the leader.
+   * @param {Line} line shows that a node has stopped, or seems to have
+   * @param {State} stateBefore
+   */
+  function describeCrash(line, stateBefore) {
+    const id = stoppedNodeId(line);
+    const wasLeader = fold.leader(stateBefore)?.id === id;
+    const subject = wasLeader ? `The leader, node_${id},` : `node_${id}`;
+    return `${subject} ${stopVerb(line)}.`;
+  }
+
+  /**
+   * A node whose host name does not resolve may still be running.
+   * @param {Line} line shows that a node has stopped, or seems to have
+   */
+  function stopVerb(line) {
+    return line.unresolved ? 'became unreachable' : 'stopped';
+  }
+
+  // --- Actions of a node
+
+  /**
+   * Says what the node did, without a subject: "voted for node_1". The past tense fits one node as well as several.
+   * Returns '' if there is no phrase for the line.
+   * @param {Line} line
+   * @returns {string}
+   */
+  function actionOf(line) {
+    const { term } = line;
+    const peer = `node_${line.peer}`;
+
+    switch (line.kind) {
+      case 'start': return term ? `restarted in term ${term}, in the follower state` : 'started in the follower state';
+      case 'peer': return line.state === 'connected' ? `connected to ${peer}` : `lost the connection to ${peer}`;
+      case 'fault': return isPause(line) ? `was paused for ${lasted(line.by)}` : '';
+
+      // Elections
+      case 'state': return changedRole(line);
+      case 'term': return changedTerm(line);
+      case 'askedAgain': return 'retried the pre-vote';
+      case 'voteSelf': return `started an election in term ${term}, voted for itself, and sent RequestVote`;
+      case 'granted': return line.pre ? `would vote for ${peer}` : `voted for ${peer}`;
+      case 'denied': return deniedVote(line);
+      case 'received': return countedVotes(line);
+      case 'refused': return `received a denial from ${peer}`;
+
+      // Replication
+      case 'beatSent': return 'sent a heartbeat';
+      case 'beatHeard': return `received a heartbeat from ${peer}`;
+      case 'append': return appendedEntry(line);
+      case 'replicated': return countedReplicas(line);
+      case 'commit': return committedEntry(line);
+      case 'truncate': return deletedEntries(line);
+
+      // Only a student's nodes have these lines.
+      case 'passes': return line.words ? `sent ${shorten(line.words)} to the others` : '';
+      case 'took': return answeredCall(line);
+
+      default: return '';
+    }
+  }
+
+  /** @param {Line} line */
+  function changedRole(line) {
+    switch (line.role) {
+      case 'FOLLOWER': return `stepped down: ${meaning.reason(line)}`;
+      case 'PRE-CAND': return 'timed out, and asked whether the others would vote (pre-vote)';
+      case 'CANDIDATE': return `started an election in term ${line.term}`;
+      case 'LEADER': return `became the leader of term ${line.term}`;
+      default: return '';
+    }
+  }
+
+  /** @param {Line} line */
+  function changedTerm(line) {
+    const action = `moved to term ${line.term}`;
+    if (!meaning.hasTimer(line)) return action;
+    return `${action}, ${meaning.timerLeft(line)} before its own election timeout`;
+  }
+
+  /** @param {Line} line */
+  function deniedVote(line) {
+    const action = `denied ${meaning.request(line.peer, line)}`;
+    return line.why ? `${action}: ${meaning.reason(line)}` : action;
+  }
+
+  /** @param {Line} line */
+  function countedVotes({ votes, size: clusterSize, pre: isPreVote }) {
+    const noun = isPreVote ? 'pre-votes' : 'votes';
+    const action = `counted ${votes} of ${clusterSize} ${noun}`;
+    return votes > clusterSize / 2 ? `${action}: a majority` : action;
+  }
+
+  /** @param {Line} line */
+  function appendedEntry(line) {
+    const isFromLeader = Boolean(line.source);
+    if (isFromLeader) return `appended ${nameLastEntry(line)} from the leader`;
+
+    const entry = line.end === 'no-op' ? 'a no-op' : nameLastEntry(line);
+    return `appended ${entry} at index ${line.last.i}, and sent AppendEntries`;
+  }
+
+  /** @param {Line} line */
+  function countedReplicas({ copies, size: clusterSize, last: { i: index, t: entryTerm }, term: leaderTerm }) {
+    const action = `counted ${copies} of ${clusterSize} replicas of entry ${index}`;
+
+    // A majority commits only an entry of the leader's own term (§5.4.2).
+    if (entryTerm !== leaderTerm) return `${action}, which is from term ${entryTerm}`;
+    return copies > clusterSize / 2 ? `${action}: a majority` : action;
+  }
+
+  /** @param {Line} line */
+  function committedEntry(line) {
+    const entry = nameLastEntry(line);
+    return line.role === 'LEADER' ? `committed ${entry}` : `learned that ${entry} is committed`;
+  }
+
+  /**
+   * Names the last of the entries that a line appends or commits.
+   * @param {Line} line
+   */
+  function nameLastEntry({ end: text, last: { i: index } }) {
+    if (text === 'no-op') return 'the no-op';
+    return hasClientString(text) ? shorten(text) : `entry ${index}`;
+  }
+
+  /** @param {Line} line */
+  function deletedEntries({ first: { i: firstIndex }, words: strings }) {
+    const quote = strings ? ` (${shorten(strings)})` : '';
+    return `deleted its entries from index ${firstIndex} on${quote}: they conflict with the leader's log`;
+  }
+
+  /**
+   * A student's node has answered a call that brought it a string, from another node or from a client.
+   * @param {Line} line
+   */
+  function answeredCall({ words: string, peer: callingNodeId, yes: isAccepted }) {
+    if (!string) return '';
+    if (!callingNodeId) return isAccepted ? 'replied True to the client' : 'replied False to the client';
+    return isAccepted ? `accepted ${shorten(string)}` : `rejected ${shorten(string)}`;
+  }
+
+  const sentences = { actionOf, describeCrash, describeLine };
   Object.assign(Page, { sentences });
 })();

@@ -1,285 +1,210 @@
-// The steps of an event (events.js): the few lines that explain it, each with a sentence.
+// Breaks an event (events.js), such as an election or a crash, into *steps*: the few log lines that explain it, each
+// with a sentence. A step is `{line, words}`. walkthrough.js shows the steps one by one.
+//
+// For each kind of event, a function searches the lines around the event. It returns *findings* in any order: lines,
+// or steps for the lines that need a sentence of their own, or undefined for a line that was not found. The *tape*
+// (tape.js) has all lines. In a line, `n` is its number and `at` its time in milliseconds.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { entries, fold, isElected, meaning, rivalsOf, sentences, why } = Page;
-  const { did, isNetworkFault, isPause, names, ofCrash, stopped } = sentences;
+  const { electionSteps, entrySteps, fold, lineKinds, sentences, stepSearch, why } = Page;
+  const { isNetworkFault, stoppedNodeId } = lineKinds;
+  const { actionOf, describeLine } = sentences;
+  const { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances, stateAfter, stateBefore } = stepSearch;
   /**
-   * @typedef {any} Line see client/page/line.rs
-   * @typedef {{lines: Line[], head: any, stateAt: (pos: number) => any, posOf: (line: Line) => number,
-   *   sameCluster: (pos: number, from: number, to: number) => Line[]}} Tape
-   * @typedef {{line: Line, words: string}} Step
-   *
-   * The line of an event, and the lines before and after it.
-   * @typedef {{tape: Tape, line: Line, before: Line[], after: Line[]}} Place
-   * A line gets its usual sentence. A step brings its own.
-   * @typedef {Line | Step | undefined | false} Found
+   * @typedef {import('./types.js').Finding} Finding
+   * @typedef {import('./types.js').Line} Line
+   * @typedef {import('./types.js').Step} Step
+   * @typedef {import('./types.js').Surroundings} Surroundings
+   * @typedef {import('./types.js').Tape} Tape
+   * @typedef {{line: Line, words?: string}} Draft a step that may not have its sentence yet
    */
+
   // How many lines before and after an event are searched.
-  const FAR = 20000;
-  // The most faults and starts in one event.
-  const MAX_CHANGES = 6;
-  // Lines within this many milliseconds belong together: the faults of one partition, for example.
-  const TOGETHER = 500;
-  // The other nodes react to a line within this many milliseconds, if they do.
-  const REACTION = 2000;
+  const SEARCH_RANGE = 20000;
+  // The fault lines of one partition are at most this many positions apart.
+  const MAX_PARTITION_LINES = 100;
 
   /**
-   * The lines after the last one that fits. If none fits, all.
-   * @param {Line[]} lines
-   * @param {(line: Line) => boolean} fits
+   * The search for each kind of event.
+   * @type {Record<string, (surroundings: Surroundings) => Finding[]>}
    */
-  const since = (lines, fits) => lines.slice(lines.map(fits).lastIndexOf(true) + 1);
-  /** @type {(lines: Line[], fits: (line: Line) => boolean) => Line} */
-  const last = (lines, fits) => lines.filter(fits).at(-1);
-  const stateAfter = (/** @type {Tape} */ tape, /** @type {Line} */ line) => tape.stateAt(tape.posOf(line) + 1);
-  const covers = (/** @type {Line} */ line, /** @type {number} */ i) => line.first.i <= i && i <= line.last.i;
-  const isVote = (/** @type {Line} */ line) => (line.kind === 'granted' || line.kind === 'denied') && !line.pre;
-  const isLeaderAppend = (/** @type {Line} */ line) => line.kind === 'append' && !line.source;
-
-  /**
-   * The first line of each node.
-   * @param {Line[]} lines
-   */
-  const firstOfEach = (lines) => [...new Set(lines.map(({ node }) => node))].map((node) => lines.find((line) => line.node === node));
-
-  /**
-   * The last crashes, starts and faults among these lines.
-   * @param {Tape} tape
-   * @param {Line[]} lines
-   * @returns {Found[]}
-   */
-  function changes(tape, lines) {
-    const faults = lines.filter(isNetworkFault);
-    const lastFaults = new Set(faults.filter((line, n) => !faults[n + 1] || faults[n + 1].at - line.at > TOGETHER));
-    const isChange = (/** @type {Line} */ line) => line.kind === 'start' || lastFaults.has(line) || stopped(line) || isPause(line);
-    return lines.filter(isChange).slice(-10 * MAX_CHANGES).flatMap((line) => {
-      const id = stopped(line);
-      if (!id) return [line];
-      const before = tape.stateAt(tape.posOf(line));
-      return before.nodes[id - 1].up ? [{ line, words: ofCrash(line, before) }] : [];
-    }).slice(-MAX_CHANGES);
-  }
-
-  /**
-   * The candidates of a term and the votes for them.
-   * @param {Line[]} lines
-   * @param {number} term
-   */
-  function votes(lines, term) {
-    const own = lines.filter((line) => line.kind === 'voteSelf' && line.term === term);
-    const from = lines.indexOf(own[0]);
-    // A student's voter shows the term of its last vote, so the term of the line does not count.
-    const next = lines.findIndex((line, n) => n > from && line.kind === 'voteSelf' && line.term > term);
-    return own.length ? [...own, ...lines.slice(from, next < 0 ? undefined : next).filter(isVote).slice(0, 12)] : [];
-  }
-
-  /**
-   * An election that no candidate has won in these lines.
-   * @param {Tape} tape
-   * @param {Line[]} lines
-   * @param {number} term
-   * @returns {Found[]}
-   */
-  function failed(tape, lines, term) {
-    const all = votes(lines, term);
-    // Each candidate denies its vote to all others. One denial shows why.
-    const denied = all.find((one) => one.kind === 'denied');
-    const shown = all.filter((one) => one.kind !== 'denied' || one === denied);
-
-    const line = all.reduce((a, b) => (b.n > a.n ? b : a));
-    const state = stateAfter(tape, lines.at(-1));
-    if (why.isSplitVote(state, term)) {
-      return [...shown, { line, words: `A split vote in term ${term}: a node may vote only once per term, and too few votes remain for any candidate to get a majority.` }];
-    }
-
-    const candidates = all.filter((one) => one.kind === 'voteSelf').map(({ node }) => node);
-    const hasWinner = state.candidacies.some((/** @type {any} */ one) => one.term === term && one.won);
-    const words = `${names(candidates)} ${candidates.length > 1 ? 'have' : 'has'} not won term ${term}.`;
-    return hasWinner ? shown : [...shown, { line, words }];
-  }
-
-  /**
-   * The lines since the last heartbeat that this node received or sent. The leader may stop before it arrives.
-   * @param {Line[]} lines
-   * @param {Line} line of the node, in a later term
-   */
-  function withoutLeader(lines, { node, term }) {
-    const heard = last(lines, (one) => one.node === node && one.kind.startsWith('beat') && one.term < term);
-    return since(lines, (one) => one.kind === 'beatSent' && one.n <= heard?.n);
-  }
-
-  /**
-   * How an entry is copied and committed, also by the leader of a later term.
-   * @param {Tape} tape
-   * @param {Line} written the leader's APPEND line
-   * @param {Line[]} lines those after it
-   * @returns {Found[]}
-   */
-  function replication(tape, { node, last: { i, t }, end }, lines) {
-    /** @param {Line} line */
-    function hasEntry(line) {
-      const state = stateAfter(tape, line);
-      return entries.holdersOf(state, { i, t, w: end }).includes(state.nodes[line.node - 1]);
-    }
-    // If a bug gives the term a second leader, that one has another entry with the same index and term.
-    const isRival = (/** @type {Line} */ line) => line.role === 'LEADER' && line.term === t && line.node !== node;
-    const about = lines.filter((line) => line.first && covers(line, i) && !isRival(line) && hasEntry(line));
-    const appends = firstOfEach(about.filter((line) => line.kind === 'append'));
-    const commits = firstOfEach(about.filter((line) => line.kind === 'commit'));
-
-    // A later leader commits the entry by counting the replicas of an entry of its own term.
-    const { node: leader, term } = commits[0] ?? { node, term: t };
-    const counts = lines.filter((line) => line.kind === 'replicated' && line.node === leader && line.term === term);
-    const majority = counts.find((line) => line.last.i >= i && line.last.t === term && line.copies > line.size / 2);
-    return [...appends, majority, ...commits];
-  }
-
-  /**
-   * The last step of an entry whose lines show no commit: its state, within the cluster's reason if that names it.
-   * @param {Tape} tape
-   * @param {Line} written the leader's APPEND line
-   * @param {Line} line the last one that was searched
-   * @returns {Step}
-   */
-  function unfinished(tape, written, line) {
-    const state = stateAfter(tape, line);
-    const words = entries.explain(state, { ...written.last, w: written.end });
-    const reason = why.blockingReason(state);
-    return { line, words: reason?.parts.includes(words) ? why.join(...reason.parts) : words };
-  }
-
-  /** @type {Record<string, (place: Place) => Found[]>} */
-  const STEPS = {
-    election({ tape, line, before, after }) {
-      const lines = withoutLeader(since(before, (one) => isElected(one) && one.term < line.term), line);
-      const own = lines.filter((one) => one.node === line.node);
-      const stood = last(own, (one) => one.kind === 'voteSelf');
-      const asked = last(own, (one) => one.role === 'PRE-CAND' && (one.kind === 'state' || one.kind === 'askedAgain'));
-      const promises = asked && stood ? lines.filter((one) => one.kind === 'granted' && one.pre && one.peer === line.node && one.n > asked.n && one.n < stood.n) : [];
-      const earlier = last(lines, (one) => one.kind === 'voteSelf' && one.term < line.term);
-      const written = after.find((one) => isLeaderAppend(one) && one.node === line.node && one.term === line.term);
-      const copied = written ? replication(tape, written, after.slice(after.indexOf(written) + 1)).filter(Boolean) : [];
-      const committed = copied.find((one) => one.kind === 'commit' && one.node === line.node);
-      const soon = after.filter((one) => one.at - line.at < TOGETHER);
-      const beats = tape.head.student ? firstOfEach(soon.filter((one) => one.kind.startsWith('beat'))) : [];
-      const timers = lines.filter((one) => meaning.hasTimer(one) && one.term === line.term);
-      /** @type {{timedOut: Line, denial: Line}[]} */
-      const rivals = rivalsOf(tape.stateAt(tape.posOf(line)), line.node);
-      const behind = rivals.flatMap(({ timedOut, denial }) => (denial ? [timedOut, denial] : []));
-      return [
-        ...behind.filter((one) => before.includes(one)),
-        ...changes(tape, lines), ...(earlier ? failed(tape, lines, earlier.term) : []), asked, ...promises, ...timers, ...votes(lines, line.term),
-        last(own, (one) => one.kind === 'received' && !one.pre), line, written, ...copied.filter((one) => one.n <= committed?.n), ...beats,
-      ];
-    },
-
-    candidates({ tape, line, before, after }) {
-      const lines = withoutLeader(since(before, isElected), line);
-      return [...changes(tape, lines), ...failed(tape, [...lines, line, ...after.filter((one) => one.at - line.at < REACTION)], line.term)];
-    },
-
-    string({ tape, line, before, after }) {
-      const all = [...before, line, ...after];
-      if (tape.head.student) {
-        const same = (/** @type {Line} */ one) => one.words === line.words;
-        const asked = last([...before, line], (one) => same(one) && one.state === 'asked');
-        const lines = all.filter((one) => same(one) && one.n >= (asked?.n ?? 0));
-        return lines.slice(0, lines.findIndex((one) => one.kind === 'send' && one.state !== 'asked') + 1 || 12);
-      }
-      const { i, t } = line.last;
-      const written = all.find((one) => isLeaderAppend(one) && covers(one, i) && one.term === t && (one.node === line.node || line.term > t));
-      if (!written) return [line];
-      const later = all.slice(all.indexOf(written) + 1);
-      const copied = replication(tape, written, later).filter(Boolean);
-      const asked = written.causes.find((/** @type {Line} */ one) => one.kind === 'send');
-      const committed = copied.find((one) => one.kind === 'commit');
-      const waiting = all.filter((one) => one.n > (asked || written).n && one.n < (committed || written).n);
-      const removed = later.find((one) => one.kind === 'truncate' && one.node === written.node && covers(one, i));
-      const missing = !committed && (removed || unfinished(tape, written, all.at(-1)));
-      return [asked, ...changes(tape, waiting), ...waiting.filter(isElected).slice(-1), written, ...copied, later.find((one) => one.id === `${i}@${t}`), missing];
-    },
-
-    truncate({ tape, line, before, after }) {
-      const { i, t } = line.first;
-      const lost = last(before, (one) => isLeaderAppend(one) && covers(one, i) && one.term === t);
-      const lines = before.filter((one) => one.n > (lost?.n ?? 0));
-      const wins = last(lines, (one) => isLeaderAppend(one) && covers(one, i));
-      const again = lost && lines.find((one) => one.client && one.term > t && one.end === lost.end && one.causes.some((/** @type {Line} */ cause) => lost.causes.includes(cause)));
-      const retry = again && { line: again, words: `The client had no confirmation, and sent its string again: node_${again.node} appended it at index ${again.last.i}.` };
-      // The fault that kept the entry from the others may have come before the entry.
-      const earlier = lost ? changes(tape, before.filter((one) => one.n < lost.n && lost.at - one.at < 20000 && one.kind !== 'start')).slice(-1) : [];
-      return [
-        ...earlier, lost, ...changes(tape, lines), last(lines, (one) => isElected(one) && one.n < (wins || line).n), wins, retry,
-        last(lines, (one) => one.kind === 'term' && one.node === line.node), line,
-        ...firstOfEach(after.filter((one) => one.kind === 'append' && one.node === line.node)),
-      ];
-    },
-
-    crash({ tape, line, after }) {
-      const id = stopped(line);
-      const lost = firstOfEach(after.filter((one) => one.kind === 'peer' && one.peer === id && one.state !== 'connected' && one.at - line.at < REACTION));
-      const end = lost.at(-1) || line;
-      const state = stateAfter(tape, end);
-      const wasLeader = fold.leader(tape.stateAt(tape.posOf(line)))?.id === id;
-      return [
-        ...changes(tape, [line]), ...lost,
-        wasLeader && state.nodes.some((/** @type {any} */ node) => node.up) && { line: end, words: 'Heartbeats no longer reset the followers\' election timeouts.' },
-        { line: end, words: why.blocker(state) || `${why.status(state)} The running nodes are still a majority.` },
-      ];
-    },
-
-    start({ line, after }) {
-      const next = after.find((one) => one.node === line.node && one.kind === 'start');
-      const own = after.filter((one) => one.node === line.node && one.n < (next?.n ?? Infinity));
-      const heard = own.find((one) => one.kind === 'beatHeard');
-      const then = own.filter((one) => heard && one.at - heard.at < TOGETHER);
-      const [term, copied, committed] = ['term', 'append', 'commit'].map((kind) => last(then, (one) => one.kind === kind));
-      return [
-        line, heard, term,
-        copied && { line: copied, words: `node_${line.node} received the entries that it lacked, up to index ${copied.last.i}.` },
-        committed && { line: committed, words: `node_${line.node} learned that the entries up to index ${committed.last.i} are committed.` },
-      ];
-    },
-
-    denial({ line, before }) {
-      const asked = last(before, (one) => one.node === line.peer && (one.kind === 'state' || one.kind === 'askedAgain'));
-      return [asked, ...before.filter((one) => one.kind === 'denied' && one.peer === line.peer && one.n > asked?.n), line];
-    },
-
+  const SEARCHES = {
+    election: electionSteps.wonElectionSteps,
+    candidates: electionSteps.openElectionSteps,
+    denial: electionSteps.denialSteps,
+    string: entrySteps.stringSteps,
+    truncate: entrySteps.truncationSteps,
+    crash: crashSteps,
+    start: startSteps,
+    fault: faultSteps,
     rejection: ({ line }) => [line],
-
-    fault: ({ tape, line }) => [line, { line, words: why.status(stateAfter(tape, line)) }],
   };
 
   /**
+   * Returns the steps in the order of their lines. The first one shows the moment before the event, if there is
+   * something to say about it.
    * @param {Tape} tape
    * @param {{kind: string, line: Line}} event
-   * @returns {Step[]} in the order of the tape. The first one shows the moment before the event.
+   * @returns {Step[]}
    */
   function stepsOf(tape, { kind, line }) {
-    const { lines } = tape;
     const pos = tape.posOf(line);
-    const place = { tape, line, before: tape.sameCluster(pos, pos - FAR, pos), after: tape.sameCluster(pos, pos + 1, pos + FAR) };
-    const found = [...new Set(STEPS[kind](place))].filter(Boolean).map((one) => (one.line ? one : { line: one }));
-    found.sort((a, b) => a.line.n - b.line.n);
-    /** @type {Step[]} */
+    const before = tape.sameCluster(pos, pos - SEARCH_RANGE, pos);
+    const after = tape.sameCluster(pos, pos + 1, pos + SEARCH_RANGE);
+    const findings = SEARCHES[kind]({ tape, line, before, after });
+
+    const drafts = sortedDrafts(findings);
+    const steps = addSentences(tape, drafts);
+    const introduction = introductoryStep(tape, drafts[0].line);
+    return introduction ? [introduction, ...steps] : steps;
+  }
+
+  /**
+   * Drops the duplicates and the lines that were not found, and sorts the rest by line.
+   * @param {Finding[]} findings
+   * @returns {Draft[]}
+   */
+  function sortedDrafts(findings) {
+    const drafts = [];
+    for (const finding of new Set(findings)) {
+      if (!finding) continue;
+      drafts.push('line' in finding ? finding : { line: finding });
+    }
+    return drafts.sort((a, b) => a.line.n - b.line.n);
+  }
+
+  /**
+   * Gives each draft its sentence, and drops those that have none. Nodes that do the same one after the other share a
+   * step: "node_2 and node_3 voted for node_1."
+   * @param {Tape} tape
+   * @param {Draft[]} drafts
+   * @returns {Step[]}
+   */
+  function addSentences(tape, drafts) {
     const steps = [];
-    /** @type {number[]} */
-    let nodes = [];
-    found.forEach((step, n) => {
-      nodes.push(step.line.node);
-      // Nodes that do the same one after the other share a step.
-      const next = found[n + 1];
-      if (!step.words && next && !next.words && did(step.line) && did(step.line) === did(next.line)) return;
-      steps.push({ line: step.line, words: step.words ?? sentences.ofLine(step.line, stateAfter(tape, step.line), nodes) });
-      nodes = [];
-    });
-    // A partition has a line for each node, and only the last one is a step.
-    const opening = found[0].line;
-    const together = lines.slice(Math.max(0, tape.posOf(opening) - 100), tape.posOf(opening)).filter((one) => opening.at - one.at <= TOGETHER);
-    const first = tape.posOf((isNetworkFault(opening) && together.find(isNetworkFault)) || opening);
-    const status = first > 0 && why.status(tape.stateAt(first));
-    return [...(status ? [{ line: lines[first - 1], words: `Before: ${status.replace(/^./, (/** @type {string} */ first) => first.toLowerCase())}` }] : []), ...steps.filter(({ words }) => words)];
+    let nodeIds = [];
+    for (const [index, draft] of drafts.entries()) {
+      const { line } = draft;
+      nodeIds.push(line.node);
+
+      const next = drafts[index + 1];
+      if (next && canShareStep(draft, next)) continue;
+
+      const words = draft.words ?? describeLine(line, stateAfter(tape, line), nodeIds);
+      if (words) steps.push({ line, words });
+      nodeIds = [];
+    }
+    return steps;
+  }
+
+  /**
+   * @param {Draft} a
+   * @param {Draft} b
+   */
+  function canShareStep(a, b) {
+    if (a.words || b.words) return false;
+
+    const action = actionOf(a.line);
+    return action !== '' && action === actionOf(b.line);
+  }
+
+  /**
+   * Returns a step such as "Before: node_1 is the leader of term 1.", or null if there is nothing to say.
+   * @param {Tape} tape
+   * @param {Line} firstLine the first line that was found for the event
+   * @returns {Step | null}
+   */
+  function introductoryStep(tape, firstLine) {
+    const eventStart = isNetworkFault(firstLine) ? firstFaultOfPartition(tape, firstLine) : firstLine;
+    const startPos = tape.posOf(eventStart);
+    if (startPos <= 0) return null;
+
+    const status = why.status(tape.stateAt(startPos));
+    if (!status) return null;
+
+    const lowerCaseStatus = status[0].toLowerCase() + status.slice(1);
+    return { line: tape.lines[startPos - 1], words: `Before: ${lowerCaseStatus}` };
+  }
+
+  /**
+   * A partition has a fault line for each node, and only the last one is a step. This returns the first one.
+   * @param {Tape} tape
+   * @param {Line} lastFault
+   */
+  function firstFaultOfPartition(tape, lastFault) {
+    const pos = tape.posOf(lastFault);
+    const precedingLines = tape.lines.slice(Math.max(0, pos - MAX_PARTITION_LINES), pos);
+    const firstFault = precedingLines.find((line) => isNetworkFault(line) && lastFault.at - line.at <= TOGETHER_MS);
+    return firstFault ?? lastFault;
+  }
+
+  // --- The searches for crashes, starts and faults
+
+  /**
+   * Shows the crash, how the other nodes notice it, and what it means for the cluster.
+   * @param {Surroundings} surroundings
+   * @returns {Finding[]}
+   */
+  function crashSteps({ tape, line: crash, after }) {
+    const crashedId = stoppedNodeId(crash);
+    const reactions = after.filter((line) => line.at - crash.at < REACTION_MS);
+    const lostConnections = firstOfEachNode(
+      reactions.filter((line) => line.kind === 'peer' && line.peer === crashedId && line.state !== 'connected'),
+    );
+    const findings = [...lastDisturbances(tape, [crash]), ...lostConnections];
+
+    const wasLeader = fold.leader(stateBefore(tape, crash))?.id === crashedId;
+    const lastLine = lostConnections.at(-1) ?? crash;
+    /** @type {import('./types.js').State} */
+    const state = stateAfter(tape, lastLine);
+    if (wasLeader && state.nodes.some((node) => node.up)) {
+      findings.push({ line: lastLine, words: 'Heartbeats no longer reset the followers\' election timeouts.' });
+    }
+
+    const blocker = why.blocker(state);
+    const outcome = blocker || `${why.status(state)} The running nodes are still a majority.`;
+    return [...findings, { line: lastLine, words: outcome }];
+  }
+
+  /**
+   * Shows how a node starts, hears from the leader, and catches up.
+   * @param {Surroundings} surroundings
+   * @returns {Finding[]}
+   */
+  function startSteps({ line: start, after }) {
+    const ownLines = after.filter((line) => line.node === start.node);
+    const nextStart = ownLines.find((line) => line.kind === 'start');
+    const linesUntilRestart = nextStart ? ownLines.slice(0, ownLines.indexOf(nextStart)) : ownLines;
+
+    const heartbeat = linesUntilRestart.find((line) => line.kind === 'beatHeard');
+    if (!heartbeat) return [start];
+
+    const catchUpLines = linesUntilRestart.filter((line) => line.at - heartbeat.at < TOGETHER_MS);
+    const termChange = catchUpLines.filter((line) => line.kind === 'term').at(-1);
+    const lastAppend = catchUpLines.filter((line) => line.kind === 'append').at(-1);
+    const lastCommit = catchUpLines.filter((line) => line.kind === 'commit').at(-1);
+
+    /** @type {Finding[]} */
+    const findings = [start, heartbeat, termChange];
+    if (lastAppend) {
+      const words = `node_${start.node} received the entries that it lacked, up to index ${lastAppend.last.i}.`;
+      findings.push({ line: lastAppend, words });
+    }
+    if (lastCommit) {
+      const words = `node_${start.node} learned that the entries up to index ${lastCommit.last.i} are committed.`;
+      findings.push({ line: lastCommit, words });
+    }
+    return findings;
+  }
+
+  /**
+   * Shows the fault, and then the status of the cluster.
+   * @param {Surroundings} surroundings
+   * @returns {Finding[]}
+   */
+  function faultSteps({ tape, line }) {
+    const status = why.status(stateAfter(tape, line));
+    return [line, { line, words: status }];
   }
 
   Object.assign(Page, { stepsOf });

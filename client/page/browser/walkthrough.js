@@ -1,100 +1,145 @@
-// "See it again, slowly": shows the steps of an event (steps.js) one by one, each long enough to read its sentence.
+// The walkthrough "See it again, slowly": shows the steps of an event (steps.js) one by one, each long enough to read
+// its sentence. A step is a log line with a sentence. Shortly before the next step, the messages that cause it fly
+// between the nodes.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { meaning } = Page;
   /**
-   * @typedef {any} Line see client/page/line.rs
-   * @typedef {{line: Line, words: string}} Step
+   * @typedef {import('./types.js').Line} Line
+   * @typedef {import('./types.js').Step} Step
+   * @typedef {import('./types.js').Tape} Tape all log lines in their order
    */
-  const calm = matchMedia('(prefers-reduced-motion: reduce)');
-  // In milliseconds: the least time of a step, the time for each character of its sentence, and the flight of a
-  // message.
-  const [STEP, CHARACTER, FLIGHT] = [900, 25, 900];
-  // How many lines before the next step are searched for messages.
-  const MAX_LINES = 40;
+
+  const reducedMotion = matchMedia('(prefers-reduced-motion: reduce)');
+
+  // A step is shown for a base time, plus some time for each character of its sentence.
+  const STEP_BASE_MS = 900;
+  const MS_PER_CHARACTER = 25;
+  // How long a message flies.
+  const FLIGHT_MS = 900;
+  // How many lines up to the next step are searched for arriving messages.
+  const MAX_ARRIVAL_LINES = 40;
 
   class Walkthrough {
     /**
-     * `on.show(line)`: the page is to show the moment of this line. `on.change()`: the page is to be drawn again.
-     * @param {{lines: Line[], posOf: (line: Line) => number}} tape
-     * @param {{show: (line: Line) => void, change: () => void}} on
+     * @param {Tape} tape
+     * @param {object} page
+     * @param {(line: Line) => void} page.show makes the page show the moment of this line
+     * @param {() => void} page.change makes the page draw itself again
      */
-    constructor(tape, on) {
+    constructor(tape, page) {
       this.tape = tape;
-      this.on = on;
+      this.page = page;
+
       /** @type {Step[]} */
       this.steps = [];
+      // The index of the step that is shown.
       this.at = 0;
+      this.onEnd = () => {};
+
       this.playing = false;
       // When the next step is due, by `performance.now()`.
-      this.due = 0;
-      this.frame = 0;
-      this.end = () => {};
+      this.nextStepTime = 0;
+      this.frameRequest = 0;
     }
 
-    get isOpen() { return this.steps.length > 0; }
+    get isOpen() {
+      return this.steps.length > 0;
+    }
 
     /**
      * @param {Step[]} steps
-     * @param {() => void} end is called after the last step
+     * @param {() => void} onEnd is called after the last step
      */
-    start(steps, end) {
-      Object.assign(this, { steps, end, playing: true });
-      this.go(0);
+    start(steps, onEnd) {
+      this.steps = steps;
+      this.onEnd = onEnd;
+      this.playing = true;
+      this.goTo(0);
     }
 
     close() {
-      Object.assign(this, { steps: [], playing: false });
-      cancelAnimationFrame(this.frame);
+      this.steps = [];
+      this.playing = false;
+      cancelAnimationFrame(this.frameRequest);
     }
 
-    // Pauses, or goes on.
+    /** Pauses, or continues. */
     toggle() {
       this.playing = !this.playing;
-      this.go(this.at);
+      this.goTo(this.at);
     }
 
     /**
-     * Goes to the next step (1) or the previous one (-1), and pauses there.
-     * @param {number} by
+     * Goes to a neighbouring step, and pauses there.
+     * @param {number} offset 1 for the next step, -1 for the previous one
      */
-    step(by) {
+    step(offset) {
       this.playing = false;
-      this.go(Math.max(0, this.at + by));
+      this.goTo(Math.max(0, this.at + offset));
     }
 
-    /** @param {number} at */
-    go(at) {
-      cancelAnimationFrame(this.frame);
-      const step = this.steps[at];
-      // A busy run may have pushed the line off the tape.
-      if (!step || this.tape.posOf(step.line) < 0) {
+    /**
+     * Shows the step with this index. After the last step, ends the walkthrough.
+     * @param {number} index
+     */
+    goTo(index) {
+      cancelAnimationFrame(this.frameRequest);
+
+      // The tape drops its oldest lines, so in a busy run the line of the step may be gone.
+      const step = this.steps[index];
+      const canShow = step && this.tape.posOf(step.line) >= 0;
+      if (!canShow) {
         this.close();
-        this.end();
+        this.onEnd();
         return;
       }
-      Object.assign(this, { at, due: performance.now() + STEP + CHARACTER * step.words.length });
-      this.on.show(step.line);
-      if (this.playing) this.wait();
+
+      this.at = index;
+      this.nextStepTime = performance.now() + STEP_BASE_MS + MS_PER_CHARACTER * step.words.length;
+      this.page.show(step.line);
+      if (this.playing) this.requestFrame();
     }
 
-    wait() {
-      this.frame = requestAnimationFrame(() => {
-        if (performance.now() >= this.due) return this.go(this.at + 1);
-        if (this.flights().length) this.on.change();
-        return this.wait();
-      });
+    requestFrame() {
+      this.frameRequest = requestAnimationFrame(() => this.onFrame());
     }
 
-    // The messages that arrive between this step and the next one. See `flight` in meaning.js.
+    onFrame() {
+      if (performance.now() >= this.nextStepTime) {
+        this.goTo(this.at + 1);
+        return;
+      }
+
+      if (this.flights().length > 0) this.page.change();
+      this.requestFrame();
+    }
+
+    /**
+     * Returns the messages to draw now: those that were sent up to this step, and arrive up to the next one. See
+     * `flight` in meaning.js.
+     */
     flights() {
-      const share = 1 - (this.due - performance.now()) / FLIGHT;
-      const [shown, next] = this.steps.slice(this.at, this.at + 2).map(({ line }) => this.tape.posOf(line));
-      if (!this.playing || calm.matches || share < 0 || next === undefined) return [];
-      const arriving = this.tape.lines.slice(Math.max(shown, next - MAX_LINES) + 1, next + 1);
-      return arriving.flatMap((line) => line.causes
-        .filter((/** @type {Line} */ cause) => this.tape.posOf(cause) <= shown)
-        .flatMap((/** @type {Line} */ cause) => meaning.flight(cause, line, Math.min(1, share))));
+      const nextStep = this.steps[this.at + 1];
+      if (!this.playing || !nextStep || reducedMotion.matches) return [];
+
+      const remainingMs = this.nextStepTime - performance.now();
+      if (remainingMs > FLIGHT_MS) return [];
+      // 0 at the sender, 1 at the receiver.
+      const progress = Math.min(1, 1 - remainingMs / FLIGHT_MS);
+
+      const shownPos = this.tape.posOf(this.steps[this.at].line);
+      const nextPos = this.tape.posOf(nextStep.line);
+      const firstPos = Math.max(shownPos, nextPos - MAX_ARRIVAL_LINES) + 1;
+
+      const flights = [];
+      for (const arrival of this.tape.lines.slice(firstPos, nextPos + 1)) {
+        for (const cause of arrival.causes) {
+          const isAlreadySent = this.tape.posOf(cause) <= shownPos;
+          if (isAlreadySent) flights.push(...meaning.flight(cause, arrival, progress));
+        }
+      }
+      return flights;
     }
   }
 

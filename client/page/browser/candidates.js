@@ -1,0 +1,210 @@
+// Describes an election that is under way: who the candidates are, how many votes they have, and whether the vote is
+// split. A *pre-candidate* asks whether the others would vote for it, before it increments its term (pre-vote).
+//
+// The nodes may also run a student's program (`state.student`). Their calls do not show which votes they have counted.
+(() => {
+  const { Page } = /** @type {any} */ (window);
+  const { cluster, phrases } = Page;
+  const { currentLeader, findInFlight, majority, replyObstacle, requestObstacle } = cluster;
+  const { join, listNodes, listWithReasons } = phrases;
+  /**
+   * @typedef {import('./types.js').Candidacy} Candidacy
+   * @typedef {import('./types.js').Line} Line
+   * @typedef {import('./types.js').Node} Node
+   * @typedef {import('./types.js').State} State
+   */
+
+  // Patterns for the texts of the messages.
+  const VOTE = { request: /^request-vote /, reply: /^request-vote-reply / };
+  const PRE_VOTE = { request: /^pre-vote /, reply: /^pre-vote-reply / };
+
+  /** @param {Node} node */
+  function isPreCandidate(node) {
+    return node.role === 'PRE-CAND';
+  }
+
+  /**
+   * Returns true for a candidate or pre-candidate that is up.
+   * @param {Node} node
+   */
+  function isCampaigning(node) {
+    return node.up && (node.role === 'CANDIDATE' || isPreCandidate(node));
+  }
+
+  /**
+   * Returns the candidates and pre-candidates of the newest term that has any. The closest to winning comes first.
+   * @param {State} state
+   */
+  function newestCandidates(state) {
+    const campaigning = state.nodes.filter(isCampaigning);
+    const newestTerm = Math.max(...campaigning.map((node) => node.term));
+    return campaigning.filter((node) => node.term === newestTerm).sort(closestToWinningFirst);
+  }
+
+  /**
+   * @param {Node} a
+   * @param {Node} b
+   */
+  function closestToWinningFirst(a, b) {
+    if (a.role !== b.role) return isPreCandidate(a) ? 1 : -1;
+    return b.votes - a.votes;
+  }
+
+  /**
+   * Returns the log lines in which voters have denied this node their vote, in its current round of requests.
+   * @param {Node} node
+   * @returns {Line[]}
+   */
+  function currentDenials(node) {
+    if (!isCampaigning(node)) return [];
+
+    // A voter's ballot is either the line of its denial, or a boolean.
+    const denials = [];
+    for (const ballot of Object.values(node.ballots)) {
+      if (typeof ballot === 'object') denials.push(ballot);
+    }
+    return denials;
+  }
+
+  // --- One candidate
+
+  /**
+   * Says how far a candidate or pre-candidate has come, and which replies it lacks.
+   * @param {State} state
+   * @param {Node} candidate
+   */
+  function describeCandidate(state, candidate) {
+    const name = `node_${candidate.id}`;
+    if (state.student) return `${name} has requested votes in term ${candidate.term}.`;
+
+    const role = isPreCandidate(candidate)
+      ? `${name} is a pre-candidate: it asks whether it could win term ${candidate.term + 1}.`
+      : `${name} is a candidate in term ${candidate.term}.`;
+    if (candidate.votes >= majority(state)) return `${role} It has counted ${voteCount(candidate)}, a majority.`;
+
+    const progress = `It has ${voteCount(candidate)} and needs ${majority(state)}.`;
+    return join(role, progress, describeMissingReplies(state, candidate));
+  }
+
+  /**
+   * Returns a phrase such as `1 vote` or `2 pre-votes`. A candidate always has its own vote.
+   * @param {Node} candidate
+   */
+  function voteCount(candidate) {
+    const noun = isPreCandidate(candidate) ? 'pre-vote' : 'vote';
+    return candidate.votes > 1 ? `${candidate.votes} ${noun}s` : `1 ${noun}`;
+  }
+
+  /**
+   * Says which nodes have not replied to the candidate, and why; or returns ''.
+   * @param {State} state
+   * @param {Node} candidate
+   */
+  function describeMissingReplies(state, candidate) {
+    const silentPeers = state.nodes.filter((peer) => peer !== candidate && candidate.ballots[peer.id] === undefined);
+    if (silentPeers.length === 0) return '';
+
+    /** @param {Node} peer */
+    const reasonOf = (peer) => whyNoReply(state, candidate, peer);
+    return `No reply has arrived from ${listWithReasons(silentPeers, reasonOf)}.`;
+  }
+
+  /**
+   * Returns a phrase such as 'link cut', or '' if no reason is known.
+   * @param {State} state
+   * @param {Node} candidate
+   * @param {Node} peer
+   */
+  function whyNoReply(state, candidate, peer) {
+    const patterns = isPreCandidate(candidate) ? PRE_VOTE : VOTE;
+    const obstacle = replyObstacle(state, candidate, peer, patterns.reply);
+    if (obstacle) return obstacle;
+    return requestObstacle(state, candidate, peer, patterns.request);
+  }
+
+  // --- Several candidates
+
+  /**
+   * Describes an election with several candidates, none of which has counted a majority. Returns '' if there is none.
+   * @param {State} state
+   */
+  function describeContest(state) {
+    const rivals = newestCandidates(state).filter((node) => !isPreCandidate(node));
+    if (state.student || rivals.length < 2) return '';
+
+    const { term, votes: mostVotes } = rivals[0];
+    const leader = currentLeader(state);
+    const isDecided = mostVotes >= majority(state) || (leader && leader.term >= term);
+    if (isDecided) return '';
+
+    const standings = `${listVoteCounts(rivals)}, and a candidate needs ${majority(state)}`;
+    if (!isSplitVote(state, term)) return `Several candidates in term ${term}: ${standings}.`;
+    return join(
+      `Split vote in term ${term}: ${standings}.`,
+      'A node may vote only once per term. Random election timeouts make split votes rare.',
+    );
+  }
+
+  /**
+   * Returns a list such as `node_1 and node_2 have 2 votes each, node_3 has 1 vote`.
+   * @param {Node[]} rivals
+   */
+  function listVoteCounts(rivals) {
+    const groups = [];
+    for (const count of new Set(rivals.map(voteCount))) {
+      const members = rivals.filter((node) => voteCount(node) === count);
+      const predicate = members.length > 1 ? `have ${count} each` : `has ${count}`;
+      groups.push(`${listNodes(members)} ${predicate}`);
+    }
+    return groups.join(', ');
+  }
+
+  /**
+   * Returns true if a majority has voted in this term, but so that no candidate can get a majority any more.
+   * @param {State} state
+   * @param {number} term
+   */
+  function isSplitVote(state, term) {
+    // The conclusion rests on the rules of Raft, which the page must not assume if `factsOnly` is set.
+    if (state.factsOnly) return false;
+
+    const candidacies = state.candidacies.filter((candidacy) => candidacy.term === term);
+    if (candidacies.some((candidacy) => candidacy.won)) return false;
+
+    const voterIds = new Set(candidacies.flatMap((candidacy) => candidacy.granted));
+    if (voterIds.size < majority(state)) return false;
+
+    for (const candidacy of candidacies) {
+      const possibleVoters = state.nodes.filter((voter) => mayVoteFor(state, voter, candidacy, voterIds));
+      if (possibleVoters.length >= majority(state)) return false;
+    }
+    return true;
+  }
+
+  /**
+   * Returns true if the voter has voted for this candidate, or if that cannot be ruled out yet.
+   * @param {State} state
+   * @param {Node} voter
+   * @param {Candidacy} candidacy
+   * @param {Set<number>} voterIds the nodes that have voted for any candidate in this term
+   */
+  function mayVoteFor(state, voter, candidacy, voterIds) {
+    if (candidacy.granted.includes(voter.id)) return true;
+    if (candidacy.lost.includes(voter.id)) return false;
+
+    const areMessagesKnown = Boolean(state.messages);
+    if (areMessagesKnown) {
+      const link = { from: state.nodes[candidacy.id - 1], to: voter };
+      return Boolean(findInFlight(state, link, VOTE.request, candidacy.term));
+    }
+
+    // The request may be in flight. A node with a bug may also have voted a second time, which it does not log.
+    return voter.term <= candidacy.term || voterIds.has(voter.id);
+  }
+
+  const candidates = {
+    currentDenials, describeCandidate, describeContest, isCampaigning, isPreCandidate, isSplitVote, newestCandidates,
+    voteCount,
+  };
+  Object.assign(Page, { candidates });
+})();

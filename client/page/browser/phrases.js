@@ -1,0 +1,94 @@
+// The building blocks of the page's explanations: lists of nodes, shortened strings, and joined sentences.
+(() => {
+  const { Page } = /** @type {any} */ (window);
+  /**
+   * @typedef {import('./types.js').Node} Node
+   * @typedef {import('./types.js').State} State
+   */
+
+  // The most characters of a client's string that a sentence quotes.
+  const MAX_STRING_LENGTH = 40;
+
+  /**
+   * Joins sentences with spaces, and leaves out the empty ones.
+   * @param {string[]} sentences
+   */
+  function join(...sentences) {
+    return sentences.filter(Boolean).join(' ');
+  }
+
+  /**
+   * Returns a list such as `node_1, node_2 and node_3`, sorted and without duplicates.
+   * @param {number[]} ids
+   */
+  function listIds(ids) {
+    const names = [...new Set(ids)].sort().map((id) => `node_${id}`);
+    if (names.length <= 1) return names.join('');
+
+    const lastName = names.pop();
+    return `${names.join(', ')} and ${lastName}`;
+  }
+
+  /**
+   * Like `listIds`, for objects that have an id.
+   * @param {{id: number}[]} nodes
+   */
+  function listNodes(nodes) {
+    return listIds(nodes.map((node) => node.id));
+  }
+
+  /**
+   * Returns a list such as `node_1 and node_3 (down), node_2 (link cut), node_4 (up)`. A node without a reason is
+   * labelled "up". If no node has a reason, the list has no labels.
+   * @param {Node[]} nodes
+   * @param {(node: Node) => string} reasonOf returns '' if no reason is known
+   */
+  function listWithReasons(nodes, reasonOf) {
+    const reasons = nodes.map(reasonOf);
+    if (!reasons.some(Boolean)) return listNodes(nodes);
+
+    const labels = reasons.map((reason) => reason || 'up');
+    const groups = [];
+    for (const label of new Set(labels)) {
+      const members = nodes.filter((_, index) => labels[index] === label);
+      groups.push(`${listNodes(members)} (${label})`);
+    }
+    return groups.join(', ');
+  }
+
+  /**
+   * Returns the verb for a sentence with these subjects.
+   * @param {unknown[]} subjects
+   */
+  function isOrAre(subjects) {
+    return subjects.length > 1 ? 'are' : 'is';
+  }
+
+  /**
+   * Cuts off a long text, and ends it with `…"`.
+   * @param {string} text a string in quotes, or what is written to a key
+   */
+  function shorten(text) {
+    const characters = [...text];
+    if (characters.length <= MAX_STRING_LENGTH) return text;
+
+    const ending = '…"';
+    const beginning = characters.slice(0, MAX_STRING_LENGTH - ending.length).join('');
+    // The cut may have split an escape sequence.
+    const withoutTrailingBackslashes = beginning.replace(/\\+$/, '');
+    return withoutTrailingBackslashes + ending;
+  }
+
+  /**
+   * Returns a sentence that states a rule of Raft, or '' if the page must stick to the facts. That is the case if the
+   * nodes may have a bug, or if the reader is to find out the rule.
+   * @param {State} state
+   * @param {string} sentence
+   */
+  function ruleOfRaft(state, sentence) {
+    return state.factsOnly ? '' : sentence;
+  }
+
+  const phrases = { isOrAre, join, listIds, listNodes, listWithReasons, ruleOfRaft, shorten };
+  Object.assign(Page, { phrases });
+})();

@@ -1,0 +1,98 @@
+// Searches log lines for the steps of an event. steps.js explains what steps are. These functions serve all kinds of
+// events.
+(() => {
+  const { Page } = /** @type {any} */ (window);
+  const { lineKinds, sentences } = Page;
+  const { isNetworkFault, isPause, stoppedNodeId } = lineKinds;
+  /**
+   * @typedef {import('./types.js').Finding} Finding
+   * @typedef {import('./types.js').Line} Line
+   * @typedef {import('./types.js').Tape} Tape all log lines in their order
+   */
+
+  // Lines within this many milliseconds belong together: the faults of one partition, for example.
+  const TOGETHER_MS = 500;
+  // If the other nodes react to a line, they do so within this many milliseconds.
+  const REACTION_MS = 2000;
+  // The most crashes, starts and faults that one search returns.
+  const MAX_DISTURBANCES = 6;
+  // The most lines that are examined for them. There are more lines than results, because several report one crash.
+  const MAX_DISTURBANCE_LINES = 10 * MAX_DISTURBANCES;
+
+  /**
+   * Returns the state of the cluster just before this line.
+   * @param {Tape} tape
+   * @param {Line} line
+   */
+  function stateBefore(tape, line) {
+    return tape.stateAt(tape.posOf(line));
+  }
+
+  /**
+   * Returns the state of the cluster just after this line.
+   * @param {Tape} tape
+   * @param {Line} line
+   */
+  function stateAfter(tape, line) {
+    return tape.stateAt(tape.posOf(line) + 1);
+  }
+
+  /**
+   * Returns the first line of each node.
+   * @param {Line[]} lines
+   */
+  function firstOfEachNode(lines) {
+    const firstLines = new Map();
+    for (const line of lines) {
+      if (!firstLines.has(line.node)) firstLines.set(line.node, line);
+    }
+    return [...firstLines.values()];
+  }
+
+  /**
+   * Returns the last crashes, starts and faults among these lines.
+   * @param {Tape} tape
+   * @param {Line[]} lines
+   * @returns {Finding[]}
+   */
+  function lastDisturbances(tape, lines) {
+    const networkFaults = lastOfEachBurst(lines.filter(isNetworkFault));
+    const disturbances = lines.filter(
+      (line) => line.kind === 'start' || stoppedNodeId(line) || isPause(line) || networkFaults.has(line),
+    );
+
+    const findings = [];
+    for (const line of disturbances.slice(-MAX_DISTURBANCE_LINES)) {
+      findings.push(stoppedNodeId(line) ? crashStep(tape, line) : line);
+    }
+    return findings.filter(Boolean).slice(-MAX_DISTURBANCES);
+  }
+
+  /**
+   * Returns the lines that no other one follows within `TOGETHER_MS`. So a partition, which has a fault line for each
+   * node, becomes a single step.
+   * @param {Line[]} lines
+   */
+  function lastOfEachBurst(lines) {
+    const lastLines = new Set();
+    for (const [index, line] of lines.entries()) {
+      const next = lines[index + 1];
+      if (!next || next.at - line.at > TOGETHER_MS) lastLines.add(line);
+    }
+    return lastLines;
+  }
+
+  /**
+   * Returns the step for a line that reports a crash, or undefined if an earlier line has already reported it.
+   * @param {Tape} tape
+   * @param {Line} line
+   */
+  function crashStep(tape, line) {
+    const state = stateBefore(tape, line);
+    const wasUp = state.nodes[stoppedNodeId(line) - 1].up;
+    return wasUp ? { line, words: sentences.describeCrash(line, state) } : undefined;
+  }
+
+  const stepSearch = { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances, stateAfter, stateBefore };
+  Object.assign(Page, { stepSearch });
+})();

@@ -1,0 +1,253 @@
+// Finds the steps of the events that concern elections: a node wins, nobody has won yet, or a pre-vote is denied.
+//
+// Each search gets the log line of the event, and the lines `before` and `after` it. It returns *findings* in any
+// order: lines, or `{line, words}` for a line with a sentence of its own, or undefined for a line that was not found.
+// steps.js turns them into steps. In a line, `n` is its number, `at` its time, and `pre` marks a pre-vote. A line of
+// the kind 'voteSelf' starts an election, and a line of the kind 'state' changes the node's role.
+(() => {
+  const { Page } = /** @type {any} */ (window);
+  const { candidates, entrySteps, lineKinds, meaning, phrases, rivalsOf, stepSearch } = Page;
+  const { isLeaderAppend, replicationLines } = entrySteps;
+  const { isElected } = lineKinds;
+  const { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances, stateAfter, stateBefore } = stepSearch;
+  /**
+   * @typedef {import('./types.js').Finding} Finding
+   * @typedef {import('./types.js').Line} Line
+   * @typedef {import('./types.js').State} State
+   * @typedef {import('./types.js').Surroundings} Surroundings
+   * @typedef {import('./types.js').Tape} Tape
+   */
+
+  // The most granted and denied votes that are shown of one term.
+  const MAX_VOTES = 12;
+
+  // --- A won election
+
+  /**
+   * Shows an election from the loss of the old leader to the first commit of the new one.
+   * @param {Surroundings} surroundings
+   * @returns {Finding[]}
+   */
+  function wonElectionSteps(surroundings) {
+    const { tape, line: elected, before } = surroundings;
+    const previousWin = before.filter((line) => isElected(line) && line.term < elected.term).at(-1);
+    const lines = sinceLastHeartbeat(linesAfter(before, previousWin), elected);
+
+    const failedAttempt = lines.filter((line) => line.kind === 'voteSelf' && line.term < elected.term).at(-1);
+    const failedElection = failedAttempt ? failedElectionSteps(tape, lines, failedAttempt.term) : [];
+
+    // When a voter enters the term, it logs how much time its own election timer had left.
+    const timerReports = lines.filter((line) => meaning.hasTimer(line) && line.term === elected.term);
+    const winnerLines = lines.filter((line) => line.node === elected.node);
+    const decidingVote = winnerLines.filter((line) => line.kind === 'received' && !line.pre).at(-1);
+
+    return [
+      ...outdatedRivalLines(surroundings),
+      ...lastDisturbances(tape, lines),
+      ...failedElection,
+      ...preVoteLines(lines, elected.node),
+      ...timerReports,
+      ...voteLines(lines, elected.term),
+      decidingVote,
+      elected,
+      ...firstEntryLines(surroundings),
+      ...firstHeartbeatsOfStudent(surroundings),
+    ];
+  }
+
+  /**
+   * For each other node that was denied a vote because of its log, returns its timeout and that denial.
+   * @param {Surroundings} surroundings
+   */
+  function outdatedRivalLines({ tape, line: elected, before }) {
+    const lines = [];
+    for (const { timedOut, logDenial } of rivalsOf(stateBefore(tape, elected), elected.node)) {
+      if (logDenial) lines.push(timedOut, logDenial);
+    }
+    return lines.filter((line) => before.includes(line));
+  }
+
+  /**
+   * Returns the winner's last request for pre-votes, and the pre-votes that were granted before it became a candidate.
+   * @param {Line[]} lines
+   * @param {number} winnerId
+   */
+  function preVoteLines(lines, winnerId) {
+    const winnerLines = lines.filter((line) => line.node === winnerId);
+    const request = winnerLines.filter((line) => line.role === 'PRE-CAND' && isRoleChangeOrRetry(line)).at(-1);
+    if (!request) return [];
+
+    const electionStart = winnerLines.filter((line) => line.kind === 'voteSelf').at(-1);
+    if (!electionStart) return [request];
+
+    const preVotes = lines
+      .filter((line) => line.kind === 'granted' && line.pre && line.peer === winnerId)
+      .filter((line) => request.n < line.n && line.n < electionStart.n);
+    return [request, ...preVotes];
+  }
+
+  /**
+   * Returns the line in which the new leader appends its first entry. If the leader commits that entry, also returns
+   * the lines of its replication, up to that commit.
+   * @param {Surroundings} surroundings
+   */
+  function firstEntryLines({ tape, line: elected, after }) {
+    const leaderLines = after.filter((line) => line.node === elected.node && line.term === elected.term);
+    const appended = leaderLines.find(isLeaderAppend);
+    if (!appended) return [];
+
+    /** @type {Line[]} */
+    const replication = replicationLines(tape, appended, linesAfter(after, appended));
+    const committed = replication.find((line) => line.kind === 'commit' && line.node === elected.node);
+    if (!committed) return [appended];
+    return [appended, ...replication.filter((line) => line.n <= committed.n)];
+  }
+
+  /**
+   * A leader that runs a student's program shows no first entry. Its first heartbeats end the election instead.
+   * @param {Surroundings} surroundings
+   * @returns {Line[]}
+   */
+  function firstHeartbeatsOfStudent({ tape, line: elected, after }) {
+    if (!tape.head.student) return [];
+    return firstOfEachNode(after.filter((line) => isHeartbeat(line) && line.at - elected.at < TOGETHER_MS));
+  }
+
+  // --- An election without a winner
+
+  /**
+   * Shows an election that has begun, and for which no winner is known.
+   * @param {Surroundings} surroundings
+   * @returns {Finding[]}
+   */
+  function openElectionSteps({ tape, line: electionStart, before, after }) {
+    const previousWin = before.filter(isElected).at(-1);
+    const lines = sinceLastHeartbeat(linesAfter(before, previousWin), electionStart);
+    const reactions = after.filter((line) => line.at - electionStart.at < REACTION_MS);
+
+    return [
+      ...lastDisturbances(tape, lines),
+      ...failedElectionSteps(tape, [...lines, electionStart, ...reactions], electionStart.term),
+    ];
+  }
+
+  /**
+   * Shows the candidates and the votes of a term, and then says that nobody has won it, if that is so.
+   * @param {Tape} tape
+   * @param {Line[]} lines at least one of them starts an election in `term`
+   * @param {number} term
+   * @returns {Finding[]}
+   */
+  function failedElectionSteps(tape, lines, term) {
+    const votes = voteLines(lines, term);
+
+    // Each candidate denies its vote to all others. One denial shows why.
+    const firstDenial = votes.find((line) => line.kind === 'denied');
+    const shownVotes = votes.filter((line) => line.kind !== 'denied' || line === firstDenial);
+
+    const finalState = stateAfter(tape, lines[lines.length - 1]);
+    const outcome = describeFailure(finalState, term, votes);
+    if (!outcome) return shownVotes;
+
+    const [latestVote] = [...votes].sort((a, b) => b.n - a.n);
+    return [...shownVotes, { line: latestVote, words: outcome }];
+  }
+
+  /**
+   * Says that no candidate has won this term. Returns '' if one has.
+   * @param {State} state
+   * @param {number} term
+   * @param {Line[]} votes the `voteLines` of the term
+   */
+  function describeFailure(state, term, votes) {
+    if (candidates.isSplitVote(state, term)) {
+      const cause = 'a node may vote only once per term, and too few votes remain for any candidate to get a majority';
+      return `A split vote in term ${term}: ${cause}.`;
+    }
+
+    const hasWinner = state.candidacies.some((candidacy) => candidacy.term === term && candidacy.won);
+    if (hasWinner) return '';
+
+    const candidateIds = votes.filter((line) => line.kind === 'voteSelf').map((line) => line.node);
+    const verb = candidateIds.length > 1 ? 'have' : 'has';
+    return `${phrases.listIds(candidateIds)} ${verb} not won term ${term}.`;
+  }
+
+  // --- A denied pre-vote
+
+  /**
+   * Shows the last request of the pre-candidate `denial.peer`, and the denials that followed it.
+   * @param {Surroundings} surroundings
+   * @returns {Finding[]}
+   */
+  function denialSteps({ line: denial, before }) {
+    const request = before.filter((line) => line.node === denial.peer && isRoleChangeOrRetry(line)).at(-1);
+    if (!request) return [denial];
+
+    const sinceRequest = linesAfter(before, request);
+    const earlierDenials = sinceRequest.filter((line) => line.kind === 'denied' && line.peer === denial.peer);
+    return [request, ...earlierDenials, denial];
+  }
+
+  // --- Selecting lines
+
+  /**
+   * Returns the lines in which nodes start an election in this term, and then those that grant or deny them a vote.
+   * @param {Line[]} lines
+   * @param {number} term
+   */
+  function voteLines(lines, term) {
+    const electionStarts = lines.filter((line) => line.kind === 'voteSelf' && line.term === term);
+    if (electionStarts.length === 0) return [];
+
+    // A voter that runs a student's program shows the term of its last vote, not that of the request. So this takes the
+    // votes up to the start of a later election, whatever their terms are.
+    const votes = [];
+    for (const line of linesAfter(lines, electionStarts[0])) {
+      if (line.kind === 'voteSelf' && line.term > term) break;
+
+      const isVote = line.kind === 'granted' || line.kind === 'denied';
+      if (isVote && !line.pre) votes.push(line);
+    }
+    return [...electionStarts, ...votes.slice(0, MAX_VOTES)];
+  }
+
+  /**
+   * Returns the lines since the last heartbeat of an earlier term that a candidate received or sent. They begin when
+   * the heartbeat was sent, because the leader may stop before it arrives.
+   * @param {Line[]} lines
+   * @param {Line} candidateLine a line of the candidate, in its new term
+   */
+  function sinceLastHeartbeat(lines, { node: candidateId, term }) {
+    const heartbeat = lines.filter((line) => line.node === candidateId && isHeartbeat(line) && line.term < term).at(-1);
+    if (!heartbeat) return lines;
+
+    const sent = lines.filter((line) => line.kind === 'beatSent' && line.n <= heartbeat.n).at(-1);
+    return linesAfter(lines, sent);
+  }
+
+  /**
+   * Returns the lines after `boundary`, which is one of them. Without a boundary, returns all lines.
+   * @param {Line[]} lines
+   * @param {Line | undefined} boundary
+   */
+  function linesAfter(lines, boundary) {
+    return boundary ? lines.slice(lines.indexOf(boundary) + 1) : lines;
+  }
+
+  /** @param {Line} line */
+  function isHeartbeat(line) {
+    return line.kind === 'beatSent' || line.kind === 'beatHeard';
+  }
+
+  /**
+   * A pre-candidate asks for pre-votes in these lines: when it takes that role, and when it asks again.
+   * @param {Line} line
+   */
+  function isRoleChangeOrRetry(line) {
+    return line.kind === 'state' || line.kind === 'askedAgain';
+  }
+
+  const electionSteps = { denialSteps, openElectionSteps, wonElectionSteps };
+  Object.assign(Page, { electionSteps });
+})();

@@ -1,0 +1,239 @@
+// Explains the state of one node, when the reader clicks it. An example:
+//
+//   node_3 is a follower of node_1 in term 1. node_3 lacks the leader's entry 2 (link cut).
+//
+// why.js explains the whole cluster, and reuses some of these sentences. A function that has nothing to say returns ''.
+// The nodes may also run a student's program (`state.student`), of which the page sees only the calls.
+(() => {
+  const { Page } = /** @type {any} */ (window);
+  const { candidates, cluster, entries, fold, lineKinds, phrases, sentences } = Page;
+  const { currentDenials, describeCandidate, isCampaigning } = candidates;
+  const { currentLeader, isObserved, isPaused, isUnreachable, majority, reachableFrom, upNodes, whyAbsent } = cluster;
+  const { hasClientString } = lineKinds;
+  const { join, listWithReasons, ruleOfRaft } = phrases;
+  const { describeLine } = sentences;
+  /**
+   * @typedef {import('./types.js').Line} Line
+   * @typedef {import('./types.js').Node} Node
+   * @typedef {import('./types.js').State} State
+   */
+
+  /**
+   * @param {State} state
+   * @param {Node} node
+   * @returns {string}
+   */
+  function explainNode(state, node) {
+    if (isUnreachable(node)) return `node_${node.id} is unreachable, but may still be running.`;
+    if (!node.up) return explainDownNode(state, node);
+    if (!isObserved(node)) return `The page receives no log output from node_${node.id}.`;
+    if (isCampaigning(node)) return explainCandidate(state, node);
+    if (node.role === 'LEADER') return explainLeader(state, node);
+    return explainFollower(state, node);
+  }
+
+  /**
+   * @param {State} state
+   * @param {Node} node
+   */
+  function explainDownNode(state, node) {
+    // A student's node needs no disk.
+    const diskRule = state.student ? '' : ruleOfRaft(state, 'Its disk must keep currentTerm, votedFor and the log.');
+    return join(`node_${node.id} is down.`, diskRule, describeStrandedEntry(state, node));
+  }
+
+  /**
+   * @param {State} state
+   * @param {Node} node
+   */
+  function explainCandidate(state, node) {
+    const progress = describeCandidate(state, node);
+    const [denial] = currentDenials(node);
+    return denial ? join(progress, describeLine(denial, state)) : progress;
+  }
+
+  // --- A leader
+
+  /**
+   * @param {State} state
+   * @param {Node} node
+   */
+  function explainLeader(state, node) {
+    const role = `node_${node.id} is the leader of term ${node.term}.`;
+
+    if (node !== currentLeader(state)) {
+      const { top: newestTerm } = state;
+      // Only a bug gives the newest term a second leader.
+      if (node.term >= newestTerm) return role;
+      return `node_${node.id} still acts as the leader of term ${node.term}: it has not learned of term ${newestTerm}.`;
+    }
+
+    const stall = explainStall(state, node);
+    if (stall?.namesLeader) return join(...stall.sentences);
+    if (stall) return join(role, ...stall.sentences);
+    return node.commit > 0 ? `${role} Its commitIndex is ${node.commit}.` : role;
+  }
+
+  /**
+   * Says what keeps the leader from committing. Returns null if nothing does.
+   * @param {State} state
+   * @param {Node} leader
+   * @returns {{sentences: string[], namesLeader: boolean} | null} `namesLeader`: the sentences say who the leader is
+   */
+  function explainStall(state, leader) {
+    const role = `node_${leader.id} is the leader of term ${leader.term}`;
+    if (isPaused(state, leader)) return { sentences: [`${role}, but it is paused.`], namesLeader: true };
+
+    const entry = entries.awaitedEntry(state, leader);
+    if (entry) {
+      const explanation = entries.explain(state, entry);
+      const isNoOp = entry.w === 'no-op';
+      if (isNoOp) return { sentences: [`${role}.`, explanation], namesLeader: true };
+      return { sentences: [explanation], namesLeader: false };
+    }
+
+    /** @type {Node[]} */
+    const reachable = reachableFrom(state, leader);
+    const available = reachable.filter((node) => !isPaused(state, node));
+    if (available.length >= majority(state)) return null;
+
+    const unavailable = state.nodes.filter((node) => !available.includes(node));
+    /** @param {Node} node */
+    const reasonOf = (node) => whyAbsent(state, node) || 'link cut';
+    const sentence = `${role}, but has no majority without ${listWithReasons(unavailable, reasonOf)}.`;
+    return { sentences: [sentence], namesLeader: true };
+  }
+
+  // --- A follower
+
+  /**
+   * @param {State} state
+   * @param {Node} node
+   */
+  function explainFollower(state, node) {
+    const pause = isPaused(state, node) ? `node_${node.id} is paused.` : '';
+    return join(describeFollowerRole(state, node), pause, mainFactAboutFollower(state, node));
+  }
+
+  /**
+   * @param {State} state
+   * @param {Node} node
+   */
+  function describeFollowerRole(state, node) {
+    if (node.steppedDown) return describeLine(node.steppedDown, state);
+
+    const ofLeader = node.leader ? ` of node_${node.leader}` : '';
+    const inTerm = state.student ? '' : ` in term ${node.term}`;
+    return `node_${node.id} is a follower${ofLeader}${inTerm}.`;
+  }
+
+  /**
+   * Returns the first sentence that applies, in the order of their importance.
+   * @param {State} state
+   * @param {Node} node
+   */
+  function mainFactAboutFollower(state, node) {
+    /** @type {Line[]} */
+    const allDenials = upNodes(state).flatMap(currentDenials);
+    const ownDenial = allDenials.find((line) => line.node === node.id);
+    if (ownDenial) return describeLine(ownDenial, state);
+
+    if (node.missing) {
+      return `node_${node.id} lost the committed entry ${node.missing}, and cannot start an election without it.`;
+    }
+
+    const logLag = describeLogLag(state, node);
+    if (logLag) return logLag;
+
+    const commitLag = describeCommitLag(state, node);
+    if (commitLag) return commitLag;
+
+    const knownLeader = state.nodes.find(({ id }) => id === node.leader);
+    const missingHeartbeats = describeMissingHeartbeats(state, node, knownLeader);
+    if (missingHeartbeats) return missingHeartbeats;
+
+    return describeTimer(node);
+  }
+
+  /**
+   * Says that the follower lacks the leader's last entry.
+   * @param {State} state
+   * @param {Node} node
+   */
+  function describeLogLag(state, node) {
+    const leader = currentLeader(state);
+    if (!leader || leader.cells.length === 0 || !node.hasLog) return '';
+
+    const lastIndex = fold.end(leader);
+    const lastTerm = leader.cells.at(-1).t;
+    if (fold.holds(state, node, lastIndex, lastTerm)) return '';
+
+    const strandedEntry = describeStrandedEntry(state, node);
+    if (strandedEntry) return strandedEntry;
+
+    const fact = `node_${node.id} lacks the leader's entry ${lastIndex}`;
+    const obstacle = entries.replicationObstacle(state, leader, node);
+    return obstacle ? `${fact} (${obstacle}).` : `${fact}.`;
+  }
+
+  /**
+   * Explains a client's string that this node has from an earlier term, uncommitted, and that the leader lacks.
+   * @param {State} state
+   * @param {Node} node
+   */
+  function describeStrandedEntry(state, node) {
+    const leader = currentLeader(state);
+    const entry = entries.awaitedEntry(state, node);
+    if (!leader || !entry) return '';
+
+    const { i: index, t: term, w: text } = entry;
+    const isStranded = hasClientString(text) && term < leader.term && !fold.holds(state, leader, index, term);
+    return isStranded ? entries.explain(state, entry) : '';
+  }
+
+  /**
+   * Says that the follower has an entry of which it does not know yet that it is committed.
+   * @param {State} state
+   * @param {Node} node
+   */
+  function describeCommitLag(state, node) {
+    const nextIndex = node.commit + 1;
+    const nextEntry = fold.cell(node, nextIndex);
+    if (!nextEntry || !fold.isCommitted(state, nextIndex, nextEntry.t)) return '';
+
+    const cause = `the node has not learned from a leader that entry ${nextIndex} is committed`;
+    return `node_${node.id}'s commitIndex is ${node.commit}: ${cause}.`;
+  }
+
+  /**
+   * Says that the node gets no heartbeats from this leader, if a reason for that is known.
+   * @param {State} state
+   * @param {Node} node
+   * @param {Node | undefined} leader
+   */
+  function describeMissingHeartbeats(state, node, leader) {
+    if (!leader) return '';
+
+    const fact = `node_${node.id} receives no heartbeats from node_${leader.id}`;
+    if (!leader.up) return `${fact} (${fold.absence(leader)}).`;
+    if (fold.isBlocked(state, leader, node)) return `${fact} (link cut).`;
+    return '';
+  }
+
+  /**
+   * Explains the election timer, which the page draws as an arc around the node.
+   * @param {Node} node
+   */
+  function describeTimer({ id, timerOff, low: shortestMs, high: longestMs }) {
+    if (timerOff) return `node_${id}'s timers are paused.`;
+
+    const isTimeoutKnown = longestMs > 0;
+    if (!isTimeoutKnown) return '';
+
+    const range = `${shortestMs / 1000}–${longestMs / 1000} s`;
+    return `The arc shows node_${id}'s election timeout: random in ${range}, and reset by each heartbeat.`;
+  }
+
+  const whyNode = { describeMissingHeartbeats, describeStrandedEntry, explainNode, explainStall };
+  Object.assign(Page, { whyNode });
+})();
