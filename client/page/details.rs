@@ -1,13 +1,17 @@
 //! Converts the English parts of a log line to structured JSON, so that the web page's scripts do not have to parse
-//! prose.
+//! prose. `line.rs` and `note.rs` put the results into the JSON of a whole line. For example:
 //!
-//! Each result is an object whose `type` field identifies the kind of message. The result is `null` if the page needs
-//! no structured data for the message.
+//! ```text
+//! already voted for node_3   becomes   {"type":"voted","node":3}
+//! ```
+//!
+//! The field `type` identifies the kind of message. The result is `null` if the page needs no structured data for the
+//! message. `members! { name: value, … }` lists the fields of a JSON object.
 
 use std::time::Duration;
 
+use raft_lab::event::Reason;
 use raft_lab::event::notice::{NotLeader, Notice};
-use raft_lab::event::{EntryText, Reason};
 use raft_lab::types::EntryId;
 
 use crate::terminal::json::{Json, members};
@@ -15,56 +19,98 @@ use crate::terminal::json::{Json, members};
 /// Returns the JSON field `reason`, which explains a role change, a term change, a denied vote or a log truncation.
 pub fn reason_json(reason: &Reason) -> Json {
     let members = match *reason {
-        Reason::ShorterLog { its, mine } => members! { type: "shorterLog", last: its, own: mine },
+        // Reasons to deny a vote or a pre-vote. `own` is the voter's value.
+        Reason::ShorterLog { its: candidate_last, mine: own_last } => {
+            members! { type: "shorterLog", last: candidate_last, own: own_last }
+        }
         Reason::Voted { candidate } => members! { type: "voted", node: candidate },
         Reason::VotedForItself { node } => members! { type: "voted", node: node },
-        Reason::TermIsOver { asked, current } => members! { type: "staleTerm", term: asked, own: current },
-        Reason::HeardLeader { leader, quiet } => members! { type: "heardLeader", node: leader, ms: millis(quiet) },
+        Reason::TermIsOver { asked: requested_term, current: own_term } => {
+            members! { type: "staleTerm", term: requested_term, own: own_term }
+        }
+        Reason::HeardLeader { leader, quiet: time_since_heard } => {
+            members! { type: "heardLeader", node: leader, ms: millis(time_since_heard) }
+        }
+
         Reason::Leads { leader, term } => members! { type: "leads", node: leader, term: term },
         Reason::IsAt { node, term, .. } => members! { type: "newerTerm", node: node, term: term },
-        Reason::NoAnswers { quiet } => members! { type: "noMajority", ms: millis(quiet) },
+        Reason::NoAnswers { quiet: time_without_majority } => {
+            members! { type: "noMajority", ms: millis(time_without_majority) }
+        }
         Reason::LeaderHas { leader, .. } => members! { type: "conflict", node: leader },
+
         Reason::Other(ref text) => return notice_json(text),
         _ => return Json::Null,
     };
-    members.into()
+    Json::object(members)
 }
 
-/// Returns the JSON field `notice` for the free-text message of a log line.
+/// Returns the section of the Raft paper or thesis that explains a denied vote or a role change. The result is empty if
+/// neither covers the reason, for example a lost disk.
+pub fn paper_section(reason: &Reason) -> &'static str {
+    match reason {
+        Reason::ShorterLog { .. } => "§5.4.1",
+        Reason::Voted { .. } | Reason::VotedForItself { .. } | Reason::Leads { .. } => "§5.2",
+        Reason::TermIsOver { .. } | Reason::IsAt { .. } => "§5.1",
+        Reason::NoAnswers { .. } => "thesis §6.2",
+        Reason::HeardLeader { .. } => "thesis §9.6",
+        _ => "",
+    }
+}
+
+/// Returns the JSON field `notice` for the free text of a log line. A [`Notice`] is a known phrase at the start of such
+/// a text, for example `recovered committed entry 5@3`.
 pub fn notice_json(text: &str) -> Json {
-    let Some((notice, rest)) = Notice::parse(text) else { return Json::Null };
-    // Describes a committed entry that has no effect. If the entry is a duplicate from a client's retry, `first` is the
-    // index of the original entry, if known.
-    let skipped_members = |id: EntryId, entry: EntryText, is_retry: bool, first: Option<u64>| {
-        members! { type: "skipped", id: id, words: Json::string(entry), retry: is_retry, first: first, why: rest }
-    };
+    let Some((notice, remaining_text)) = Notice::parse(text) else { return Json::Null };
+
     let members = match notice {
-        Notice::SkippedRetry { id, entry, first } => skipped_members(id, entry, true, Some(first.index)),
-        Notice::SkippedOldRetry { id, entry } => skipped_members(id, entry, true, None),
-        Notice::Skipped { id, entry } => skipped_members(id, entry, false, None),
+        // A committed entry has no effect. If it is a duplicate from a client's retry, `first` is the index of the
+        // original entry, if known.
+        Notice::SkippedRetry { id, entry, first: original } => members! {
+            type: "skipped", id: id, words: Json::string(entry), retry: true, first: original.index, why: remaining_text
+        },
+        Notice::SkippedOldRetry { id, entry } => members! {
+            type: "skipped", id: id, words: Json::string(entry), retry: true, first: Json::Null, why: remaining_text
+        },
+        Notice::Skipped { id, entry } => members! {
+            type: "skipped", id: id, words: Json::string(entry), retry: false, first: Json::Null, why: remaining_text
+        },
+
+        // After a restart, a node's log lacks a committed entry. The node waits to receive the entry again, and denies
+        // its vote to a candidate that also lacks the entry.
         Notice::EntryMissing { id } => members! { type: "entryMissing", id: id },
         Notice::EntryRecovered { .. } | Notice::EntryInSnapshot { .. } | Notice::EntryLost { .. } => {
             members! { type: "waitEnded" }
         }
         Notice::CandidateLacksEntry { missing, .. } => members! { type: "lacksEntry", id: missing },
+
+        // `line.rs` converts these notices, together with the other lines about faults.
         Notice::PauseEnded { .. } | Notice::CrashEnded { .. } => return Json::Null,
     };
-    members.into()
+    Json::object(members)
 }
 
 /// Returns the JSON field `notice` for a request that was sent to a node other than the leader.
 pub fn not_leader_json(request: &str, outcome: NotLeader) -> Json {
     // For a request such as `append "cat"`, extract `"cat"`. Other requests have no string.
-    let string = request.strip_prefix("append ").filter(|string| string.starts_with('"'));
+    let quoted_string = request.strip_prefix("append ").filter(|argument| argument.starts_with('"'));
+
     let members = match outcome {
-        NotLeader::Redirected { leader } => members! { type: "redirected", string: string, leader: leader },
-        NotLeader::NoLeader => members! { type: "noLeader", string: string },
+        NotLeader::Redirected { leader } => members! { type: "redirected", string: quoted_string, leader: leader },
+        NotLeader::NoLeader => members! { type: "noLeader", string: quoted_string },
         NotLeader::LeadershipLost { .. } => members! { type: "leadershipLost" },
     };
-    members.into()
+    Json::object(members)
 }
 
 /// Returns a duration in milliseconds, the unit of all times on the page.
 pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The entry id `5@3` (index 5, term 3) becomes `{"i":5,"t":3}`.
+impl From<EntryId> for Json {
+    fn from(id: EntryId) -> Json {
+        Json::object(members! { i: id.index, t: id.term })
+    }
 }

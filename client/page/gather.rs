@@ -1,10 +1,17 @@
-//! Collects the log lines of all nodes in batches, and appends them to the [`Tape`]. The tape is the buffer from which
-//! the web page reads.
+//! Collects the log lines of all running nodes in batches, and appends them to the [`Tape`], the buffer from which the
+//! web page reads.
+//!
+//! One thread per node receives that node's lines, and sends them over a channel as [`FeedItem`]s. It also reports when
+//! it connects to the node or loses the connection. Such a change goes on the tape as a *note*: a line that the web
+//! server itself creates, such as `12:00:01.000 web node_2 is lost: closed`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
+
+use raft_lab::session::no_answer::NoAnswer;
+use raft_lab::types::NodeId;
 
 use super::note;
 use super::tape::Tape;
@@ -14,59 +21,89 @@ use crate::net::thread::start_thread;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
-/// The maximum number of lines queued for sorting. Further lines stay in the socket buffers.
+/// The maximum number of items in the channel. Further lines stay in the socket buffers.
 const QUEUE_CAPACITY: usize = 10_000;
+
+/// A change of the web server's connection to a node.
+enum ConnectionChange<'a> {
+    Connected,
+    Disconnected { error: &'a NoAnswer, lost_at: Duration },
+}
 
 /// Starts the threads that watch the nodes and fill the tape. They run until the program exits.
 pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
     let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
-    watch_nodes(options.cluster.members(), true, &sender)?;
-    let (tape, node_count, mut batches) = (tape.clone(), options.cluster.size(), Batches::new(receiver));
-    let fill_tape = move || {
-        append_batch(&batches.receive_first(node_count).unwrap_or_default(), &tape);
-        while let Some(batch) = batches.receive() {
-            append_batch(&batch, &tape);
-        }
-    };
-    start_thread("gather", fill_tape).map(drop)
+    // A node's *backlog* is the recent lines that it sends at the start of a connection. Treat them like new lines.
+    let backlog_as_lines = true;
+    watch_nodes(options.cluster.members(), backlog_as_lines, &sender)?;
+
+    let batches = Batches::new(receiver);
+    let node_count = options.cluster.size();
+    let tape = Arc::clone(tape);
+    start_thread("gather", move || fill_tape(batches, node_count, &tape))?;
+    Ok(())
 }
 
-/// Appends the batch's log lines to the tape, followed by one line for each node that connected or disconnected.
+fn fill_tape(mut batches: Batches<String>, node_count: u64, tape: &Tape) {
+    // Lines are sorted only within a batch, so the first batch waits for the backlogs of all nodes.
+    let first_batch = batches.receive_first(node_count).unwrap_or_default();
+    append_batch(&first_batch, tape);
+
+    while let Some(batch) = batches.receive() {
+        append_batch(&batch, tape);
+    }
+}
+
+/// Appends the batch's log lines to the tape, followed by one note for each node that connected or disconnected.
 fn append_batch(batch: &[FeedItem<String>], tape: &Tape) {
     let mut lines = Vec::new();
-    let mut connection_changes = BTreeMap::new();
+    let mut latest_changes = BTreeMap::new();
+
     for item in batch {
         match item {
             FeedItem::Line(_, line) => lines.push(line.as_str()),
             FeedItem::Connected(node) => {
-                // If the node was restarted within this batch, its stop must precede its START line.
-                if let Some(Some((reason, at))) = connection_changes.insert(*node, None) {
-                    tape.push([note::node_disconnected(at, *node, reason)]);
+                let previous_change = latest_changes.insert(*node, ConnectionChange::Connected);
+                if let Some(ConnectionChange::Disconnected { error, lost_at }) = previous_change {
+                    // The node may have restarted within this batch. Append the note about its stop now, so that the
+                    // note precedes the START line that the node logs when it starts.
+                    tape.push([note::node_disconnected(lost_at, *node, error)]);
                 }
             }
-            FeedItem::Disconnected(node, reason, at) => {
-                connection_changes.insert(*node, Some((reason, at.duration_since(UNIX_EPOCH).unwrap_or_default())));
+            FeedItem::Disconnected(node, error, system_time) => {
+                let lost_at = system_time.duration_since(UNIX_EPOCH).unwrap_or_default();
+                latest_changes.insert(*node, ConnectionChange::Disconnected { error, lost_at });
             }
+            // `watch_nodes` sends neither: backlogs arrive as lines, and only child processes report their exit.
             FeedItem::Backlog(_) | FeedItem::Exited(..) => {}
         }
     }
+
     tape.push_live(lines);
-    let mut connection_changes = Vec::from_iter(connection_changes);
-    connection_changes.sort_by_key(|(_, disconnect)| disconnect.map(|(_, at)| at));
-    for (node, disconnect) in connection_changes {
-        tape.push_note(|at| match disconnect {
-            Some((reason, _)) => note::node_disconnected(at, node, reason),
-            None => note::node_connected(at, node),
-        });
+    append_connection_notes(latest_changes, tape);
+}
+
+/// Appends one note per node: first the new connections, and then the lost ones in the order in which they were lost.
+fn append_connection_notes(changes_by_node: BTreeMap<NodeId, ConnectionChange>, tape: &Tape) {
+    let mut changes: Vec<(NodeId, ConnectionChange)> = changes_by_node.into_iter().collect();
+    // `None` sorts before any `Some`.
+    changes.sort_by_key(|(_, change)| match change {
+        ConnectionChange::Connected => None,
+        ConnectionChange::Disconnected { lost_at, .. } => Some(*lost_at),
+    });
+
+    for (node, change) in changes {
+        match change {
+            ConnectionChange::Connected => tape.push_note(|now| note::node_connected(now, node)),
+            ConnectionChange::Disconnected { error, .. } => {
+                tape.push_note(|now| note::node_disconnected(now, node, error));
+            }
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use raft_lab::types::NodeId;
-
     use super::*;
 
     #[test]
@@ -74,7 +111,7 @@ mod tests {
         let (tape, node, stopped_at) = (Tape::new(), NodeId(2), UNIX_EPOCH + Duration::from_secs(1));
         let stop = FeedItem::Disconnected(node, "closed".into(), stopped_at);
         append_batch(&[stop, FeedItem::Line(node, "START".into()), FeedItem::Connected(node)], &tape);
-        let lines = tape.page_lines_from(0).0;
+        let lines = tape.page_lines_from(0).lines;
         assert_eq!([lines[0].text(), lines[1].text()], ["00:00:01.000 web node_2 is lost: closed", "START"]);
         assert!(lines.len() == 3 && lines[2].text().ends_with("node_2 is heard"));
     }
