@@ -1,0 +1,113 @@
+//! The arguments that a command receives, and the functions with which it reads them.
+//!
+//! In `client exam node.py --csv grades.csv`, the command `exam` has the *positional argument* `node.py`, and the
+//! *flag* `--csv` with the value `grades.csv`. Everything after the *separator* `--` is a positional argument, even if
+//! it looks like a flag.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use raft_lab::settings;
+use raft_lab::text::{MAX_NUMBER, shorten};
+
+use crate::terminal::output::Failure;
+
+/// The maximum value of a flag that takes seconds, such as `--timeout`.
+const MAX_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The positional arguments and flags of a command.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Arguments {
+    pub positional: Vec<String>,
+    /// The number of positional arguments before the separator `--`, if it was given.
+    pub separator_index: Option<usize>,
+    /// The value of each flag that was given. It is empty for a flag that takes no value.
+    pub(super) flags: BTreeMap<&'static str, String>,
+}
+
+impl Arguments {
+    pub fn has(&self, flag: &str) -> bool {
+        self.flags.contains_key(flag)
+    }
+
+    pub fn value(&self, flag: &str) -> Option<&str> {
+        self.flags.get(flag).map(String::as_str)
+    }
+
+    /// Parses the value of `flag` as an integer from `min` to `max`. Returns `None` if the flag was not given.
+    pub fn number(&self, flag: &str, min: u64, max: u64) -> Result<Option<u64>, Failure> {
+        let Some(text) = self.value(flag) else { return Ok(None) };
+        let number = parse_integer(flag, text, min, max)?;
+        Ok(Some(number))
+    }
+
+    /// Parses the value of `flag` as a number of seconds up to [`MAX_DURATION`]. Returns `None` if the flag was not
+    /// given.
+    pub fn seconds(&self, flag: &str, allow_zero: bool) -> Result<Option<Duration>, Failure> {
+        let Some(text) = self.value(flag) else { return Ok(None) };
+
+        if let Some(duration) = parse_seconds(text) {
+            let is_too_short = duration.is_zero() && !allow_zero;
+            let is_too_long = duration > MAX_DURATION;
+            if !is_too_short && !is_too_long {
+                return Ok(Some(duration));
+            }
+        }
+
+        let max = MAX_DURATION.as_secs();
+        let range = if allow_zero { format!("from 0 to {max}") } else { format!("above 0 and up to {max}") };
+        Err(Failure::Usage(format!("{flag}: expected seconds {range}, like 30 or 0.5, got {text:?}")))
+    }
+
+    /// Returns the positional arguments before the separator `--`. Only among these can `-` mean standard input.
+    pub fn before_separator(&self) -> impl Iterator<Item = &String> {
+        let count = self.separator_index.unwrap_or(self.positional.len());
+        self.positional.iter().take(count)
+    }
+
+    /// Returns a usage error if there are any positional arguments.
+    pub fn expect_no_positional(&self, command: &str) -> Result<(), Failure> {
+        match self.positional.first() {
+            None => Ok(()),
+            Some(word) => Err(Failure::Usage(format!("unexpected argument {word:?}; {command} takes none"))),
+        }
+    }
+}
+
+/// Parses `text` as an integer from `min` to `max`. `name` identifies the value in the error message.
+pub fn parse_integer(name: &str, text: &str, min: u64, max: u64) -> Result<u64, Failure> {
+    let message_with_range = match settings::whole_number(text, min..=max, "a number") {
+        Ok(number) => return Ok(number),
+        Err(message) => message,
+    };
+
+    // `MAX_NUMBER` (2^53 - 1) is the limit of all numbers. It is worth mentioning only if the value exceeds it.
+    let accepts_any_positive = min == 1 && max == MAX_NUMBER;
+    // The value may be too large for a `u64`, so compare it as an `f64`.
+    let exceeds_max = text.parse::<f64>().is_ok_and(|value| value > max as f64);
+    if accepts_any_positive && !exceeds_max {
+        Err(Failure::Usage(format!("{name}: expected a positive integer, got {}", shorten(text))))
+    } else {
+        Err(Failure::Usage(format!("{name}: {message_with_range}")))
+    }
+}
+
+/// Parses a plain decimal number of seconds, such as `2` or `0.5`.
+fn parse_seconds(text: &str) -> Option<Duration> {
+    // The parser of `f64` would also accept forms such as `.5`, `+1` and `1e3`.
+    let starts_with_digit = text.starts_with(|c: char| c.is_ascii_digit());
+    let has_only_digits_and_dots = text.chars().all(|c| c.is_ascii_digit() || c == '.');
+    if !starts_with_digit || !has_only_digits_and_dots {
+        return None;
+    }
+
+    let seconds: f64 = text.parse().ok()?;
+    Duration::try_from_secs_f64(seconds).ok()
+}
+
+/// Returns true if the file name ends in `.py` or `.py.txt`. Some course management systems append `.txt` to uploads.
+pub fn is_python_file(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    name.ends_with(".py") || name.ends_with(".py.txt")
+}

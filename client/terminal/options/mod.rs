@@ -1,0 +1,30 @@
+//! Parses the client's command line. An example:
+//!
+//! ```text
+//! client --timeout 5 put pets cat dog
+//! ```
+//!
+//! Here `--timeout` is a global option, `put` is the command, and the other words are its positional arguments.
+//!
+//! - `invocation.rs` is the entry point. It decides whether to print a help page or to run a command.
+//! - `command_line.rs` sorts the words of the command line into the command, flags and positional arguments.
+//! - `suggestions.rs` writes the error messages for an unknown command or flag.
+//! - `command.rs` has [`Command`], the definition of a command.
+//! - `global.rs` and `arguments.rs` have [`Options`] and [`Arguments`], which a command receives when it runs.
+//!
+//! To add an option, add it to the command's `flags` and help text, and read it from [`Arguments`].
+
+mod arguments;
+mod command;
+mod command_line;
+mod global;
+mod invocation;
+mod suggestions;
+
+pub use arguments::{Arguments, is_python_file, parse_integer};
+pub use command::{Action, Command};
+pub use global::{Audience, DEFAULT_TIMEOUT, Options};
+pub use invocation::{HelpPage, Invocation, parse_invocation};
+#[cfg(test)]
+pub use suggestions::OBSOLETE_FLAGS;
+pub use suggestions::format_suggestion;

@@ -1,0 +1,106 @@
+//! The error messages for an unknown command or flag. They suggest what the user may have meant:
+//!
+//! ```text
+//! unknown command "stauts"; did you mean status?
+//! unknown option "--form" for log; did you mean --from?
+//! ```
+
+use raft_lab::settings::flags::Flag;
+use raft_lab::text::nearest;
+use raft_lab::types::NodeId;
+
+use super::command::{Command, accepted_flags};
+use crate::terminal::runner::Runner;
+
+/// Flags of earlier releases that no longer have an effect. They are still accepted, but help texts and error messages
+/// do not list them.
+pub const OBSOLETE_FLAGS: [&str; 3] = ["--jobs", "--real-time", "--delay"];
+
+/// The node that a hint names if the user has named none.
+const EXAMPLE_NODE: NodeId = NodeId(3);
+
+/// Returns the message for `word`, which is none of `commands`. `next_word` follows it on the command line.
+pub(super) fn unknown_command_message(commands: &[&Command], word: &str, next_word: Option<&String>) -> String {
+    let problem = format!("unknown command {word:?}");
+
+    if let Some(hint) = start_or_stop_hint(word, next_word) {
+        return format!("{problem}; {hint}");
+    }
+
+    let command_names = commands.iter().map(|command| command.name());
+    match nearest(word, command_names) {
+        Some(name) => format!("{problem}; did you mean {name}?"),
+        None => problem,
+    }
+}
+
+/// Users mistakenly try to start or stop a node with the client, as in `client kill 2`. For such input, returns how
+/// to do it with Docker, and in the console of `client cluster`.
+fn start_or_stop_hint(word: &str, next_word: Option<&String>) -> Option<String> {
+    let verb = match word {
+        "stop" | "kill" => "stop",
+        "start" | "restart" => "start",
+        _ => return None,
+    };
+    let node = next_word.and_then(|text| parse_node(text)).unwrap_or(EXAMPLE_NODE);
+
+    let docker_hint = Runner::Compose.action_hint(verb, &[node]);
+    let console_hint = Runner::ClientCluster.action_hint(verb, &[node]);
+    Some(format!("{docker_hint}, or {console_hint}"))
+}
+
+/// Parses `2` or `node_2`.
+fn parse_node(text: &str) -> Option<NodeId> {
+    let number = text.trim_start_matches("node_").parse().ok()?;
+    Some(NodeId(number))
+}
+
+/// Returns the message for a flag that `command` does not have. `command` is `None` if the flag precedes the command.
+pub(super) fn unknown_flag_message(command: Option<&Command>, flag: &str) -> String {
+    let Some(command) = command else {
+        let global_flags = accepted_flags(&[]);
+        let suggestion = suggest_flag(flag, global_flags);
+        return format!("unknown option {flag:?} before the command; {suggestion}");
+    };
+
+    let suggestion = suggest_flag(flag, accepted_flags(&[command]));
+    let mut message = format!("unknown option {flag:?} for {}; {suggestion}", command.name());
+
+    // The user may have meant a text that happens to start with `--`.
+    let takes_text = command.usage.contains("TEXT") || command.usage.contains("KEY");
+    if takes_text {
+        message += &format!(". To pass the text {flag:?}, write `-- {flag}`");
+    }
+    message
+}
+
+/// Suggests which of `known_flags` to use instead of `unknown_flag`.
+fn suggest_flag(unknown_flag: &str, mut known_flags: Vec<Flag>) -> String {
+    known_flags.retain(|(name, _)| !OBSOLETE_FLAGS.contains(name));
+
+    // The user may have typed the placeholder of a flag's value, such as `--index` for `--from INDEX`.
+    let typed_placeholder = unknown_flag.trim_start_matches('-').to_uppercase();
+    let mut matching_names = Vec::new();
+    for &(name, placeholder) in &known_flags {
+        if placeholder == Some(typed_placeholder.as_str()) {
+            matching_names.push(name);
+        }
+    }
+    if !matching_names.is_empty() {
+        return format!("did you mean {}?", matching_names.join(" or "));
+    }
+
+    let known_names = known_flags.iter().map(|(name, _)| *name);
+    let list_prefix = "";
+    format_suggestion(unknown_flag, known_names, list_prefix)
+}
+
+/// Returns a hint for the unknown `word`. If one of `known_words` is similar, the hint is like "did you mean log?".
+/// Otherwise it lists all of them, like "expected get, put". `list_prefix` is inserted before that list.
+pub fn format_suggestion<'a>(word: &str, known_words: impl Iterator<Item = &'a str>, list_prefix: &str) -> String {
+    let known_words: Vec<&str> = known_words.collect();
+    match nearest(word, known_words.iter().copied()) {
+        Some(name) => format!("did you mean {name}?"),
+        None => format!("expected {list_prefix}{}", known_words.join(", ")),
+    }
+}
