@@ -5,6 +5,9 @@
 //!
 //! The old contents are kept until the new contents are complete. The file is locked while the command runs, so that
 //! concurrent runs cannot overwrite each other's output.
+//!
+//! A command calls [`OutputFileKind::open`], then [`OutputWriter::append`] for each piece of output, and finally
+//! [`OutputWriter::finish`].
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Seek, Write};
@@ -20,7 +23,7 @@ use super::output::{Failure, print_report};
 /// The number of bytes at the start of an existing file that are inspected to recognise its format.
 const HEAD_BYTES: u64 = 4096;
 
-/// The byte order mark.
+/// The byte order mark (BOM).
 const BOM: char = '\u{feff}';
 
 /// The kind of file that a flag writes.
@@ -36,6 +39,7 @@ pub struct OutputFileKind {
 /// An open output file.
 pub struct OutputWriter {
     flag: &'static str,
+    /// The path, with special characters escaped for error messages.
     display_name: String,
     destination: Destination,
 }
@@ -44,7 +48,7 @@ enum Destination {
     /// Standard output, which is selected by the path `-`.
     Stdout,
     /// A pipe or a device. It is opened on the first write, because opening a pipe may block until it has a reader.
-    Device(PathBuf, Option<File>),
+    Device { path: PathBuf, opened: Option<File> },
     /// A file that did not exist, or was empty.
     New(NewFile),
     /// A non-empty file. The output is buffered, and replaces the file's contents at the end.
@@ -55,27 +59,12 @@ enum Destination {
 struct NewFile {
     path: PathBuf,
     file: File,
-    existed: bool,
-}
-
-impl NewFile {
-    /// If the contents are not plain ASCII, returns a destination that replaces them with a copy that starts with a BOM.
-    fn with_bom(&mut self) -> io::Result<Option<Destination>> {
-        // Read through the descriptor that holds the lock. On an SMB share, the lock blocks all other descriptors.
-        self.file.rewind()?;
-        let text = io::read_to_string(&self.file)?;
-        let (path, locked_file) = (self.path.clone(), self.file.try_clone()?);
-        Ok((!text.is_ascii()).then(|| Destination::Existing {
-            path,
-            locked_file,
-            new_contents: format!("{BOM}{text}"),
-        }))
-    }
+    is_created_by_us: bool,
 }
 
 impl Drop for NewFile {
     fn drop(&mut self) {
-        if !self.existed && self.file.metadata().is_ok_and(|metadata| metadata.len() == 0) {
+        if self.is_created_by_us && self.file.metadata().is_ok_and(|metadata| metadata.len() == 0) {
             let _ = files::remove_file(&self.path);
         }
     }
@@ -85,99 +74,74 @@ impl OutputFileKind {
     /// Opens the file, or standard output for `-`. Fails with a usage error if an existing file must not be
     /// overwritten, and with a runtime error if the file cannot be opened for writing.
     pub fn open(&self, path: &Path) -> Result<OutputWriter, Failure> {
-        let (flag, display_name) = (self.flag, plain(&path.to_string_lossy()));
-        let destination = if [Path::new("-"), Path::new("/dev/stdout")].contains(&path) {
-            Destination::Stdout
-        } else {
-            self.open_destination(path, &display_name)?
-        };
-        Ok(OutputWriter { flag, display_name, destination })
+        let destination = self.open_destination(path)?;
+        Ok(OutputWriter { flag: self.flag, display_name: display_name(path), destination })
     }
 
-    fn open_destination(&self, path: &Path, display_name: &str) -> Result<Destination, Failure> {
-        let OutputFileKind { flag, description, has_expected_format } = self;
-        let refusal = |reason: String| {
-            Failure::Usage(format!("{flag}: {display_name} {reason}, so it was not overwritten; choose another name"))
+    fn open_destination(&self, path: &Path) -> Result<Destination, Failure> {
+        if path == Path::new("-") || path == Path::new("/dev/stdout") {
+            return Ok(Destination::Stdout);
+        }
+
+        let Ok(metadata) = fs::metadata(path) else {
+            // Assume that the file does not exist yet.
+            let (path, file) = self.open_and_lock(path)?;
+            return Ok(Destination::New(NewFile { path, file, is_created_by_us: true }));
         };
-        let metadata = fs::metadata(path);
-        let mut head = String::new();
-        match &metadata {
-            Ok(metadata) if metadata.is_dir() => return Err(refusal("is a folder".to_string())),
-            Ok(metadata) if !metadata.is_file() => return Ok(Destination::Device(path.to_owned(), None)),
-            Ok(_) => head = read_head(path).map_err(|error| refusal(format!("exists and cannot be read ({error})")))?,
-            Err(_) => {}
+
+        if metadata.is_dir() {
+            Err(self.refusal(path, "is a folder"))
+        } else if metadata.is_file() {
+            self.open_existing_file(path)
+        } else {
+            Ok(Destination::Device { path: path.to_owned(), opened: None })
         }
-        if !head.is_empty() && !has_expected_format(&head) {
-            return Err(refusal(format!("exists and is not {description}")));
+    }
+
+    /// Opens an existing regular file, provided that it is empty or has the expected format.
+    fn open_existing_file(&self, path: &Path) -> Result<Destination, Failure> {
+        let head = match read_head(path) {
+            Ok(head) => head,
+            Err(error) => return Err(self.refusal(path, &format!("exists and cannot be read ({error})"))),
+        };
+
+        if head.is_empty() {
+            let (path, file) = self.open_and_lock(path)?;
+            return Ok(Destination::New(NewFile { path, file, is_created_by_us: false }));
         }
-        let write_error = |error| write_failure(flag, display_name, &error);
+
+        let is_earlier_output = (self.has_expected_format)(&head);
+        if !is_earlier_output {
+            return Err(self.refusal(path, &format!("exists and is not {}", self.description)));
+        }
+        let (path, locked_file) = self.open_and_lock(path)?;
+        Ok(Destination::Existing { path, locked_file, new_contents: String::new() })
+    }
+
+    /// Opens or creates the file, and locks it. Also returns its path, or the path of its target if it is a symlink.
+    fn open_and_lock(&self, path: &Path) -> Result<(PathBuf, File), Failure> {
+        let to_failure = |error| write_failure(self.flag, &display_name(path), &error);
+
         // Request read access too, because Windows cannot lock a file that is open only for appending.
-        let file = OpenOptions::new().read(true).append(true).create(true).open(path).map_err(write_error)?;
+        let file = OpenOptions::new().read(true).append(true).create(true).open(path).map_err(to_failure)?;
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
-            return Err(refusal("is being written by another process".to_string()));
+            return Err(self.refusal(path, "is being written by another process"));
         }
+
         // Resolve a symlink, so that its target is replaced and the link is kept. Only symlinks are canonicalised,
         // because `canonicalize` fails on some Windows RAM disks.
-        let path = if path.is_symlink() { fs::canonicalize(path).map_err(write_error)? } else { path.to_owned() };
-        Ok(match head.is_empty() {
-            true => Destination::New(NewFile { path, file, existed: metadata.is_ok() }),
-            false => Destination::Existing { path, locked_file: file, new_contents: String::new() },
-        })
-    }
-}
-
-impl OutputWriter {
-    /// Appends text. If an existing file is being replaced, the text is buffered until `finish`.
-    pub fn append(&mut self, chunk: &str) -> Result<(), Failure> {
-        let result = match &mut self.destination {
-            Destination::Stdout => return print_report(chunk),
-            Destination::Existing { new_contents, .. } => {
-                new_contents.push_str(chunk);
-                Ok(())
-            }
-            Destination::New(NewFile { file, .. }) | Destination::Device(_, Some(file)) => {
-                file.write_all(chunk.as_bytes())
-            }
-            Destination::Device(path, file) => OpenOptions::new().append(true).open(path).and_then(|opened| {
-                let file = file.insert(opened);
-                file.write_all(chunk.as_bytes())
-            }),
-        };
-        // The file may be a pipe. As with standard output, its reader must not decide the exit code.
-        let error = result.err().filter(|error| error.kind() != ErrorKind::BrokenPipe);
-        error.map_or(Ok(()), |error| Err(write_failure(self.flag, &self.display_name, &error)))
-    }
-
-    /// Prepends a byte order mark if the contents are not plain ASCII. Excel needs it to recognise a file as UTF-8.
-    #[cfg_attr(not(feature = "exam"), allow(dead_code))]
-    pub fn add_bom_unless_ascii(&mut self) -> Result<(), Failure> {
-        let result = match &mut self.destination {
-            Destination::Existing { new_contents, .. } if !new_contents.is_ascii() => {
-                new_contents.insert(0, BOM);
-                Ok(())
-            }
-            Destination::New(new_file) => new_file.with_bom().map(|replacement| {
-                if let Some(replacement) = replacement {
-                    self.destination = replacement;
-                }
-            }),
-            _ => Ok(()),
-        };
-        result.map_err(|error| write_failure(self.flag, &self.display_name, &error))
-    }
-
-    /// Completes the output. If an existing file is being replaced, writes the buffered text.
-    pub fn finish(self) -> Result<(), Failure> {
-        if let Destination::Existing { path, locked_file, new_contents } = self.destination {
-            // Close the file first, because Windows and SMB shares cannot replace an open file.
-            drop(locked_file);
-            replace_file(&path, &new_contents).map_err(|error| write_failure(self.flag, &self.display_name, &error))?;
+        if path.is_symlink() {
+            let target = fs::canonicalize(path).map_err(to_failure)?;
+            return Ok((target, file));
         }
-        Ok(())
+        Ok((path.to_owned(), file))
     }
 
-    pub fn is_stdout(&self) -> bool {
-        matches!(self.destination, Destination::Stdout)
+    /// Returns the usage error for a file that must not be overwritten.
+    fn refusal(&self, path: &Path, reason: &str) -> Failure {
+        let flag = self.flag;
+        let name = display_name(path);
+        Failure::Usage(format!("{flag}: {name} {reason}, so it was not overwritten; choose another name"))
     }
 }
 
@@ -188,30 +152,122 @@ pub fn read_head(path: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&head).into_owned())
 }
 
-fn write_failure(flag: &str, display_name: &str, error: &io::Error) -> Failure {
-    Failure::Failed(format!("{flag}: cannot write {display_name}: {}", container::explain_file_error(error)))
+/// Returns the path with its special characters escaped, for an error message.
+fn display_name(path: &Path) -> String {
+    plain(&path.to_string_lossy())
 }
 
-/// Replaces the file atomically, by writing a temporary file and renaming it.
+fn write_failure(flag: &str, display_name: &str, error: &io::Error) -> Failure {
+    let explanation = container::explain_file_error(error);
+    Failure::Failed(format!("{flag}: cannot write {display_name}: {explanation}"))
+}
+
+impl OutputWriter {
+    /// Appends text. If an existing file is being replaced, the text is buffered until `finish`.
+    pub fn append(&mut self, chunk: &str) -> Result<(), Failure> {
+        let result = match &mut self.destination {
+            Destination::Stdout => return print_report(chunk),
+            Destination::Device { path, opened } => write_to_device(path, opened, chunk),
+            Destination::New(new_file) => new_file.file.write_all(chunk.as_bytes()),
+            Destination::Existing { new_contents, .. } => {
+                new_contents.push_str(chunk);
+                Ok(())
+            }
+        };
+
+        match result {
+            Ok(()) => Ok(()),
+            // The file may be a pipe whose reader has stopped early. That must not change the command's exit code.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
+            Err(error) => Err(write_failure(self.flag, &self.display_name, &error)),
+        }
+    }
+
+    /// Prepends a byte order mark if the contents are not plain ASCII. Excel needs it to recognise a file as UTF-8.
+    #[cfg_attr(not(feature = "exam"), allow(dead_code))]
+    pub fn add_bom_unless_ascii(&mut self) -> Result<(), Failure> {
+        self.destination.add_bom_unless_ascii().map_err(|error| write_failure(self.flag, &self.display_name, &error))
+    }
+
+    /// Completes the output. If an existing file is being replaced, writes the buffered text.
+    pub fn finish(self) -> Result<(), Failure> {
+        let Destination::Existing { path, locked_file, new_contents } = self.destination else { return Ok(()) };
+
+        // Close the file first, because Windows and SMB shares cannot replace an open file.
+        drop(locked_file);
+        replace_file(&path, &new_contents).map_err(|error| write_failure(self.flag, &self.display_name, &error))
+    }
+
+    pub fn is_stdout(&self) -> bool {
+        matches!(self.destination, Destination::Stdout)
+    }
+}
+
+/// Writes to the pipe or device at `path`. The first call opens it, and keeps it in `opened`.
+fn write_to_device(path: &Path, opened: &mut Option<File>, chunk: &str) -> io::Result<()> {
+    let device = match opened {
+        Some(device) => device,
+        None => {
+            let device = OpenOptions::new().append(true).open(path)?;
+            opened.insert(device)
+        }
+    };
+    device.write_all(chunk.as_bytes())
+}
+
+impl Destination {
+    fn add_bom_unless_ascii(&mut self) -> io::Result<()> {
+        match self {
+            // The output has been sent, and cannot be changed.
+            Destination::Stdout | Destination::Device { .. } => {}
+            Destination::Existing { new_contents, .. } => {
+                if !new_contents.is_ascii() {
+                    new_contents.insert(0, BOM);
+                }
+            }
+            Destination::New(NewFile { path, file, .. }) => {
+                // Read through the descriptor that holds the lock. On an SMB share, the lock blocks all others.
+                file.rewind()?;
+                let text = io::read_to_string(&*file)?;
+                let locked_file = file.try_clone()?;
+
+                // The text is already in the file, so `finish` has to replace the file with a copy that has the BOM.
+                if !text.is_ascii() {
+                    let new_contents = format!("{BOM}{text}");
+                    *self = Destination::Existing { path: path.clone(), locked_file, new_contents };
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Replaces the contents of the file, atomically if that is possible.
 fn replace_file(path: &Path, text: &str) -> io::Result<()> {
+    let Err(error) = replace_atomically(path, text) else { return Ok(()) };
+
+    match error.kind() {
+        // Fall back to writing in place if the directory is not writable, or the file is a mount point.
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem | ErrorKind::ResourceBusy => fs::write(path, text),
+        _ => Err(error),
+    }
+}
+
+/// Writes a temporary file with the same permissions as `path`, and renames it to `path`.
+fn replace_atomically(path: &Path, text: &str) -> io::Result<()> {
     let mut temp_name = path.file_name().unwrap_or_default().to_owned();
     temp_name.push(format!(".{}.tmp", process::id()));
     let temp_path = path.with_file_name(temp_name);
-    let result = File::create_new(&temp_path).and_then(|mut file| {
-        let permissions = fs::metadata(path)?.permissions();
-        let result = file.write_all(text.as_bytes()).and_then(|()| fs::set_permissions(&temp_path, permissions));
-        result.and_then(|()| files::rename(&temp_path, path)).inspect_err(|_| _ = files::remove_file(&temp_path))
-    });
-    match result {
-        // Fall back to writing in place if the directory is not writable, or the file is a mount point.
-        Err(error)
-            if matches!(
-                error.kind(),
-                ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem | ErrorKind::ResourceBusy
-            ) =>
-        {
-            fs::write(path, text)
-        }
-        result => result,
+
+    let mut temp_file = File::create_new(&temp_path)?;
+    let permissions = fs::metadata(path)?.permissions();
+
+    let result = temp_file
+        .write_all(text.as_bytes())
+        .and_then(|()| fs::set_permissions(&temp_path, permissions))
+        .and_then(|()| files::rename(&temp_path, path));
+    if result.is_err() {
+        let _ = files::remove_file(&temp_path);
     }
+    result
 }

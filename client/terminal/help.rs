@@ -1,4 +1,4 @@
-//! Formats the output of `client --help`, `client help all` and `client COMMAND --help`.
+//! Formats the output of `client --help`, `client help all` and `client COMMAND --help`, and of `--version`.
 
 use raft_lab::program::DATA_FORMAT;
 
@@ -10,6 +10,10 @@ pub struct Group {
     pub commands: &'static [&'static Command],
 }
 
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+const INTRODUCTION: &str = "The command-line client of raft-lab, a replicated log of strings.";
+
 const USAGE: &str = "Usage: client [OPTIONS] COMMAND [ARGS]";
 
 const OPTIONS: &str = "Options:
@@ -19,7 +23,7 @@ const OPTIONS: &str = "Options:
   -V, --version       Print the version and the data format
 ";
 
-const ENVIRONMENT: &str = "Environment:
+const ENVIRONMENT_AND_EXIT_CODES: &str = "Environment:
   CLUSTER        Default for --cluster. The list can also have node numbers:
                  1=host:port,2=host:port,…
   CLUSTER_SIZE   Number of nodes; the client connects to node_1:1234,
@@ -33,9 +37,10 @@ Exit codes:
   3   No result: `verify` or `exam` could not check everything
 ";
 
+/// Returns the text of `page`. `groups` contains all commands of the client.
 pub fn format_page(page: &HelpPage, groups: &[Group]) -> String {
     match page {
-        HelpPage::Version => format!("client (raft-lab) {}, data format {DATA_FORMAT}\n", env!("CARGO_PKG_VERSION")),
+        HelpPage::Version => format!("client (raft-lab) {VERSION}, data format {DATA_FORMAT}\n"),
         HelpPage::Overview => format_overview(groups),
         HelpPage::AllCommands => format_all_commands(groups),
         HelpPage::Command(command) => format!("Usage: client {}\n\n{}", command.usage, command.help),
@@ -44,19 +49,23 @@ pub fn format_page(page: &HelpPage, groups: &[Group]) -> String {
 
 /// Lists only the first group of commands, so that the text fits an 80 × 24 terminal.
 fn format_overview(groups: &[Group]) -> String {
-    let commands: String = groups.iter().take(1).map(format_group).collect();
-    format!(
-        "The command-line client of raft-lab, a replicated log of strings.\n\n{USAGE}\n\n{commands}{OPTIONS}\n\
-         Run `client COMMAND --help` for details, or `client help all` for all commands.\n"
-    )
+    let commands = groups.first().map(format_group).unwrap_or_default();
+    let footer = "Run `client COMMAND --help` for details, or `client help all` for all commands.";
+    format!("{INTRODUCTION}\n\n{USAGE}\n\n{commands}{OPTIONS}\n{footer}\n")
 }
 
 fn format_all_commands(groups: &[Group]) -> String {
     let commands: String = groups.iter().map(format_group).collect();
-    format!("{USAGE}\n\n{commands}{OPTIONS}\n{ENVIRONMENT}\nRun `client COMMAND --help` for details.\n")
+    let footer = "Run `client COMMAND --help` for details.";
+    format!("{USAGE}\n\n{commands}{OPTIONS}\n{ENVIRONMENT_AND_EXIT_CODES}\n{footer}\n")
 }
 
+/// Returns the title, one row for each command, and an empty line.
 fn format_group(group: &Group) -> String {
-    let format_row = |command: &&Command| format!("  {:<10}   {}\n", command.name(), command.summary);
-    format!("{}:\n{}\n", group.title, group.commands.iter().map(format_row).collect::<String>())
+    let mut text = format!("{}:\n", group.title);
+    for command in group.commands {
+        text += &format!("  {:<10}   {}\n", command.name(), command.summary);
+    }
+    text.push('\n');
+    text
 }

@@ -1,10 +1,17 @@
 //! Writes to standard output and standard error, and maps command failures to exit codes.
+//!
+//! Every command of the client returns `Result<(), Failure>`. `main` passes that result to [`report_result`], which
+//! prints the error and chooses the exit code.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
 use raft_lab::event::paint::is_ansi_terminal;
+
+const EXIT_SUCCESS: u8 = 0;
+const EXIT_FAILURE: u8 = 1;
+const EXIT_USAGE: u8 = 2;
 
 /// The reason why a command did not complete.
 #[derive(Debug)]
@@ -19,11 +26,12 @@ pub enum Failure {
     /// The command has already printed its error. Contains the exit code.
     AlreadyReported(u8),
     /// Standard output is a broken pipe, as in `client log | head -1`. This counts as success (exit code 0), so a
-    /// command whose exit code is a verdict must use [`print_report`].
+    /// command whose exit code says whether a check passed must print with [`print_report`].
     OutputClosed,
 }
 
 impl Failure {
+    /// Returns the error text, for use in another message. The two variants without a text share a fixed one.
     pub fn message(&self) -> &str {
         match self {
             Failure::Usage(message) | Failure::Failed(message) | Failure::Refused(message) => message,
@@ -34,10 +42,10 @@ impl Failure {
     /// Appends "see client … --help" for `command` to a usage error. Without a command, refers to the list of all
     /// commands instead. Other failures are returned unchanged.
     pub fn with_help_hint(self, command: Option<&str>) -> Failure {
-        match (self, command) {
-            (Failure::Usage(message), Some(name)) => Failure::Usage(format!("{message} (see client {name} --help)")),
-            (Failure::Usage(message), None) => Failure::Usage(format!("{message} (see client help all)")),
-            (other, _) => other,
+        let Failure::Usage(message) = self else { return self };
+        match command {
+            Some(name) => Failure::Usage(format!("{message} (see client {name} --help)")),
+            None => Failure::Usage(format!("{message} (see client help all)")),
         }
     }
 
@@ -52,6 +60,40 @@ impl Failure {
     }
 }
 
+/// Prints the failure, if any, and returns the exit code of the program.
+pub fn report_result(result: Result<(), Failure>) -> ExitCode {
+    let Err(failure) = result else { return ExitCode::SUCCESS };
+    print_stderr(failure.error_line());
+
+    let code = match failure {
+        Failure::OutputClosed => EXIT_SUCCESS,
+        Failure::Failed(_) | Failure::Refused(_) => EXIT_FAILURE,
+        Failure::Usage(_) => EXIT_USAGE,
+        Failure::AlreadyReported(code) => code,
+    };
+    ExitCode::from(code)
+}
+
+/// Converts `Failure::Failed` (exit code 1) to `Failure::Usage` (exit code 2), for the commands that reserve exit code
+/// 1 for a failed check.
+pub fn as_usage_error(failure: Failure) -> Failure {
+    match failure {
+        Failure::Failed(message) => Failure::Usage(message),
+        _ => failure,
+    }
+}
+
+/// Combines the exit codes of several checks into one result. [`EXIT_FAILURE`] takes precedence, because it means that
+/// a check definitely failed. Otherwise the highest code is used.
+pub fn combine_exit_codes(codes: &[u8]) -> Result<(), Failure> {
+    if codes.contains(&EXIT_FAILURE) {
+        return Err(Failure::AlreadyReported(EXIT_FAILURE));
+    }
+
+    let highest_code = codes.iter().copied().max().unwrap_or(EXIT_SUCCESS);
+    if highest_code == EXIT_SUCCESS { Ok(()) } else { Err(Failure::AlreadyReported(highest_code)) }
+}
+
 /// The maximum number of characters that [`print()`] includes in its error message.
 const MAX_EXCERPT_CHARS: usize = 1000;
 
@@ -59,14 +101,20 @@ const MAX_EXCERPT_CHARS: usize = 1000;
 /// other error, the message quotes `text`, because the user may have no other confirmation that the cluster committed a
 /// write.
 pub fn print(text: &str) -> Result<(), Failure> {
-    let mut output = io::stdout().lock();
-    output.write_all(text.as_bytes()).and_then(|()| output.flush()).map_err(|error| match error.kind() {
-        io::ErrorKind::BrokenPipe => Failure::OutputClosed,
-        _ => {
+    match write_to_stdout(text) {
+        Ok(()) => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Failure::OutputClosed),
+        Err(error) => {
             let excerpt: String = text.trim_end().chars().take(MAX_EXCERPT_CHARS).collect();
-            Failure::Failed(format!("cannot write to standard output: {error}. The output was:\n{excerpt}"))
+            Err(Failure::Failed(format!("cannot write to standard output: {error}. The output was:\n{excerpt}")))
         }
-    })
+    }
+}
+
+fn write_to_stdout(text: &str) -> io::Result<()> {
+    let mut stdout = io::stdout().lock();
+    stdout.write_all(text.as_bytes())?;
+    stdout.flush()
 }
 
 /// Like [`print()`], but appends a newline.
@@ -77,17 +125,21 @@ pub fn print_line(line: impl Display) -> Result<(), Failure> {
 /// Like [`print()`], but discards the text if standard output is closed. The command then runs to its end, so its exit
 /// code does not depend on how much of the report was read.
 pub fn print_report(text: &str) -> Result<(), Failure> {
-    print(text).or_else(|failure| if matches!(failure, Failure::OutputClosed) { Ok(()) } else { Err(failure) })
+    match print(text) {
+        Err(Failure::OutputClosed) => Ok(()),
+        result => result,
+    }
 }
 
 /// Like [`print_report`], but writes to standard error if `use_stderr` is true. Commands use standard error when they
 /// write their output file to standard output, as with `--csv -`.
 pub fn print_stdout_or_stderr(use_stderr: bool, text: &str) -> Result<(), Failure> {
-    if !use_stderr {
-        return print_report(text);
+    if use_stderr {
+        print_stderr(text);
+        Ok(())
+    } else {
+        print_report(text)
     }
-    print_stderr(text);
-    Ok(())
 }
 
 /// Repeats `text` on standard error if that is a terminal and standard output is not. An interactive command whose
@@ -100,9 +152,15 @@ pub fn repeat_on_terminal(text: &str) {
 
 /// Writes to standard error, ignoring write errors.
 pub fn print_stderr(text: impl Display) {
-    let mut output = io::stderr().lock();
-    let _ = write!(output, "{text}").and_then(|()| output.flush());
+    let mut stderr = io::stderr().lock();
+    let write_result = write!(stderr, "{text}");
+    if write_result.is_ok() {
+        let _ = stderr.flush();
+    }
 }
+
+/// Moves the cursor to the start of the line (`\r`), and erases the line with an ANSI escape code.
+const ERASE_LINE: &str = "\r\x1b[K";
 
 /// A progress line on standard error that is rewritten in place. It is never shown unless standard error is an ANSI
 /// terminal.
@@ -117,7 +175,7 @@ impl ProgressLine {
 
     pub fn show(&self, text: impl Display) {
         if self.is_enabled {
-            print_stderr(format_args!("\r\x1b[K{text}"));
+            print_stderr(format_args!("{ERASE_LINE}{text}"));
         }
     }
 
@@ -132,34 +190,8 @@ impl ProgressLine {
     }
 }
 
-/// Converts `Failure::Failed` (exit code 1) to `Failure::Usage` (exit code 2), for the commands that reserve exit code
-/// 1 for a failed check.
-pub fn as_usage_error(failure: Failure) -> Failure {
-    if let Failure::Failed(reason) = failure { Failure::Usage(reason) } else { failure }
-}
-
-/// Combines the exit codes of several checks into one result. Code 1 takes precedence, because it means that a check
-/// definitely failed. Otherwise the highest code is used.
-pub fn combine_exit_codes(codes: &[u8]) -> Result<(), Failure> {
-    match if codes.contains(&1) { 1 } else { codes.iter().copied().max().unwrap_or(0) } {
-        0 => Ok(()),
-        code => Err(Failure::AlreadyReported(code)),
-    }
-}
-
-/// Prints the failure, if any, and returns the exit code of the program.
-pub fn report_result(result: Result<(), Failure>) -> ExitCode {
-    let Err(failure) = result else { return ExitCode::SUCCESS };
-    print_stderr(failure.error_line());
-    match failure {
-        Failure::OutputClosed => ExitCode::SUCCESS,
-        Failure::AlreadyReported(code) => ExitCode::from(code),
-        Failure::Failed(_) | Failure::Refused(_) => ExitCode::from(1),
-        Failure::Usage(_) => ExitCode::from(2),
-    }
-}
-
 /// Formats a count with its noun, like `1 row` or `2 rows`.
 pub fn pluralize(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+    let ending = if count == 1 { "" } else { "s" };
+    format!("{count} {noun}{ending}")
 }

@@ -1,4 +1,5 @@
-//! Assigns each node a colour, to make interleaved log lines easier to tell apart.
+//! Decides whether to print in colour, and assigns each node a colour, to make interleaved log lines easier to tell
+//! apart.
 
 use std::env;
 use std::io;
@@ -18,28 +19,35 @@ pub fn use_colors() -> bool {
     is_ansi_terminal(&io::stdout()) && !is_color_disabled(env_var)
 }
 
-/// Returns true if the nodes in Docker Compose print colours, so that log output relayed by the client can look alike.
-/// Compose passes the nodes' `COLOR` and `NO_COLOR` values to the relaying client too, so they are read locally.
+/// Returns true if the nodes in Docker Compose print in colour. A client that prints log lines on their behalf uses
+/// this to match their output. Compose gives that client the same `COLOR` and `NO_COLOR` as the nodes, so it can read
+/// its own environment.
 pub fn nodes_use_colors() -> bool {
-    env_var("COLOR").is_some_and(|color| color == "always") && !is_color_disabled(env_var)
+    let is_requested = env_var("COLOR").as_deref() == Some("always");
+    is_requested && !is_color_disabled(env_var)
 }
 
 fn env_var(name: &str) -> Option<String> {
-    Some(env::var_os(name)?.to_string_lossy().into_owned())
+    let value = env::var_os(name)?;
+    Some(value.to_string_lossy().into_owned())
 }
 
 /// Parses `--color`, which defaults to `auto`, and returns whether to use colours.
 pub fn parse_color_flag(arguments: &Arguments) -> Result<bool, Failure> {
-    let color = Color::read(arguments.value("--color").unwrap_or("auto"));
-    Ok(match color.map_err(|error| Failure::Usage(format!("--color: {error}")))? {
-        Color::Auto => use_colors(),
-        Color::Always => true,
-        Color::Never => false,
-    })
+    let value = arguments.value("--color").unwrap_or("auto");
+    match Color::read(value) {
+        Ok(Color::Auto) => Ok(use_colors()),
+        Ok(Color::Always) => Ok(true),
+        Ok(Color::Never) => Ok(false),
+        Err(error) => Err(Failure::Usage(format!("--color: {error}"))),
+    }
 }
 
-/// Wraps `text` in the ANSI escape codes for the colour of `node`.
+/// Wraps `text` in the ANSI escape codes that switch to the colour of `node`, and back to the default.
 pub fn paint(node: NodeId, text: &str) -> String {
-    let color = COLORS[(node.0.max(1) - 1) as usize % COLORS.len()];
+    // Nodes are numbered from 1.
+    let NodeId(number) = node;
+    let index = number.saturating_sub(1) as usize;
+    let color = COLORS[index % COLORS.len()];
     format!("\x1b[{color}m{text}\x1b[0m")
 }

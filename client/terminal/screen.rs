@@ -1,8 +1,11 @@
 //! Detects the terminal's current width and whether its rows can be redrawn.
+//!
+//! `client watch` and `client cluster` update the rows that they printed last: they move the cursor up, and print the
+//! rows again. That is safe only if the shell has printed nothing in between.
 
 use std::sync::{Mutex, Once};
 use std::time::{Duration, Instant};
-use std::{fs, io, thread};
+use std::{fs, io, mem, thread};
 
 use raft_lab::event::paint::is_ansi_terminal;
 use raft_lab::text::unpoisoned;
@@ -11,12 +14,10 @@ use super::width;
 
 /// The width to assume if the terminal does not report its size.
 const DEFAULT_WIDTH: usize = 80;
-/// The shortest pause in execution that counts as a suspension. A user needs more than a second to type Ctrl-Z and then
-/// `fg`.
-const SUSPEND_THRESHOLD: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
 pub struct Screen {
+    /// The number of columns.
     pub width: usize,
     /// Whether the program may move the cursor up and redraw the rows that it printed last.
     pub is_rewritable: bool,
@@ -27,54 +28,75 @@ impl Screen {
     /// may have been resized. The program may also have become a background job, which shares the terminal with the
     /// shell.
     pub fn current() -> Screen {
-        let width = width::terminal_width_without_waiting()
-            .and_then(|columns| columns.try_into().ok())
-            .unwrap_or(DEFAULT_WIDTH);
-        let can_rewrite = is_ansi_terminal(&io::stdout()) && !in_background();
-        Screen { width, is_rewritable: !was_suspended() && can_rewrite }
-    }
-}
+        let width = match width::terminal_width_without_waiting() {
+            Some(columns) => usize::try_from(columns).unwrap_or(DEFAULT_WIDTH),
+            None => DEFAULT_WIDTH,
+        };
 
-/// Returns true if the program was suspended since the last call, for example by Ctrl-Z. During a suspension the shell
-/// prints its prompt below the program's rows, so redrawing them would overwrite the wrong lines.
-///
-/// The standard library has no signal handlers. Instead, a background thread ticks: it records the time at short
-/// intervals. A long gap between two ticks indicates a suspension.
-fn was_suspended() -> bool {
-    /// The time of the last tick, and whether a gap has occurred that `was_suspended` has not reported yet.
-    static LAST_TICK: Mutex<Option<(Instant, bool)>> = Mutex::new(None);
-    static START_TICKER: Once = Once::new();
-    // Records a tick, and returns whether there is an unreported gap. The background thread leaves the gap pending, so
-    // that the next call of `was_suspended` reports it.
-    let tick = |leave_gap_pending: bool| {
-        let mut last_tick = unpoisoned(LAST_TICK.lock());
-        let had_gap = last_tick.is_some_and(|(ticked_at, had_gap)| had_gap || ticked_at.elapsed() > SUSPEND_THRESHOLD);
-        *last_tick = Some((Instant::now(), had_gap && leave_gap_pending));
-        had_gap
-    };
-    START_TICKER.call_once(|| {
-        // A failure to spawn is harmless. A long interval between two calls then looks like a suspension, and the
-        // caller merely skips a redraw.
-        let _ = thread::Builder::new().name("suspension".to_string()).spawn(move || {
-            loop {
-                thread::sleep(SUSPEND_THRESHOLD / 4);
-                tick(true);
-            }
-        });
-    });
-    tick(false)
+        let is_foreground_terminal = is_ansi_terminal(&io::stdout()) && !in_background();
+        // While a program is suspended, the shell prints its prompt below the program's rows. Redrawing them would then
+        // overwrite the wrong lines.
+        let was_suspended = take_suspension();
+        Screen { width, is_rewritable: is_foreground_terminal && !was_suspended }
+    }
 }
 
 /// Returns true if this program is a background job, as after `client cluster &`. Returns false on systems that have no
 /// `/proc`.
 pub fn in_background() -> bool {
+    // The file is one line, like `4242 (client) S 4100 4242 4100 34816 4242 …`.
     let Ok(stat) = fs::read_to_string("/proc/self/stat") else { return false };
-    // The parenthesised program name is followed by: state, parent pid, process group, session, terminal, and the
-    // terminal's foreground process group (-1 if there is none).
-    let Some((_, rest)) = stat.rsplit_once(')') else { return false };
-    let fields: Vec<&str> = rest.split_whitespace().collect();
-    matches!(
-        (fields.get(2), fields.get(5)),
-        (Some(group), Some(foreground)) if group != foreground && *foreground != "-1"
-    )
+    let Some((_, after_name)) = stat.rsplit_once(')') else { return false };
+    let fields: Vec<&str> = after_name.split_whitespace().collect();
+    let [_state, _parent, own_group, _session, _terminal, foreground_group, ..] = fields[..] else { return false };
+
+    // A program is in the foreground if its process group is the terminal's foreground process group.
+    let has_foreground_group = foreground_group != "-1";
+    has_foreground_group && own_group != foreground_group
+}
+
+/// The shortest pause in execution that counts as a suspension. A user needs more than a second to type Ctrl-Z and then
+/// `fg`.
+const SUSPEND_THRESHOLD: Duration = Duration::from_secs(1);
+
+/// Detects that the program was suspended, for example by Ctrl-Z. The standard library has no signal handlers. Instead,
+/// a background thread *ticks*: it records the time at short intervals. A long gap between two ticks is a suspension.
+struct SuspensionDetector {
+    last_tick: Option<Instant>,
+    /// Whether there was a long gap that [`take_suspension`] has not reported yet.
+    has_unreported_gap: bool,
+}
+
+static DETECTOR: Mutex<SuspensionDetector> =
+    Mutex::new(SuspensionDetector { last_tick: None, has_unreported_gap: false });
+
+impl SuspensionDetector {
+    fn tick(&mut self) {
+        if self.last_tick.is_some_and(|last_tick| last_tick.elapsed() > SUSPEND_THRESHOLD) {
+            self.has_unreported_gap = true;
+        }
+        self.last_tick = Some(Instant::now());
+    }
+}
+
+/// Returns true if the program was suspended since the last call.
+fn take_suspension() -> bool {
+    static START_THREAD: Once = Once::new();
+    START_THREAD.call_once(|| {
+        // A failure to spawn is harmless. A long interval between two calls then looks like a suspension, and the
+        // caller merely skips a redraw.
+        let _ = thread::Builder::new().name("suspension".to_string()).spawn(tick_forever);
+    });
+
+    let mut detector = unpoisoned(DETECTOR.lock());
+    // Right after a suspension, the background thread may not have ticked yet.
+    detector.tick();
+    mem::take(&mut detector.has_unreported_gap)
+}
+
+fn tick_forever() {
+    loop {
+        thread::sleep(SUSPEND_THRESHOLD / 4);
+        unpoisoned(DETECTOR.lock()).tick();
+    }
 }

@@ -1,35 +1,52 @@
-//! Quotes suggested commands so that the user can paste them into a shell.
+//! Quotes suggested commands so that the user can paste them into a shell. That is PowerShell on Windows, and a POSIX
+//! shell elsewhere. For example, the file name `my node.py` becomes `'my node.py'`.
 
 use std::env;
 
+/// The punctuation that needs no quotes.
+const SAFE_PUNCTUATION: &str = if cfg!(windows) { r"-_./:\" } else { "-_./:" };
+
+/// How to write `'` between single quotes. PowerShell doubles it. In a POSIX shell, one has to close the quotes, write
+/// `\'`, and open the quotes again.
+const ESCAPED_QUOTE: &str = if cfg!(windows) { "''" } else { r"'\''" };
+
 /// Returns the name by which this program was invoked, quoted for the shell.
 pub fn quoted_program_name() -> String {
-    env::args_os().next().map_or_else(|| "client".to_string(), |name| quote_program(&name.display().to_string()))
+    match env::args_os().next() {
+        Some(name) => quote_program(&name.display().to_string()),
+        None => "client".to_string(),
+    }
 }
 
 /// Quotes the path of a program for use as the first word of a shell command.
 pub fn quote_program(path: &str) -> String {
-    let quoted = quote_word(path);
+    let word = quote_word(path);
+    let has_quotes = word != path;
+
     // PowerShell runs a quoted path only with the call operator `&`.
-    if cfg!(windows) && quoted != path { format!("& {quoted}") } else { quoted }
+    if cfg!(windows) && has_quotes { format!("& {word}") } else { word }
 }
 
-/// Returns a shell expression for the files in `dir` that match `pattern`. On Windows the glob is wrapped in
-/// `Convert-Path`, because PowerShell does not expand globs in the arguments of an external program.
+/// Returns a shell expression for the files in `dir` that match `pattern`, such as `'my logs'/*.log`.
 pub fn format_glob(dir: &str, pattern: &str) -> String {
-    match cfg!(windows) {
-        true => format!("(Convert-Path {})", quote_word(&format!("{dir}\\{pattern}"))),
-        false => format!("{}/{pattern}", quote_word(dir)),
+    if cfg!(windows) {
+        // PowerShell does not expand globs in the arguments of an external program, so `Convert-Path` has to.
+        let glob = format!(r"{dir}\{pattern}");
+        format!("(Convert-Path {})", quote_word(&glob))
+    } else {
+        format!("{}/{pattern}", quote_word(dir))
     }
 }
 
 /// Returns the text as a single shell word, quoting it if necessary.
 pub fn quote_word(text: &str) -> String {
-    let safe_punctuation = if cfg!(windows) { "-_./:\\" } else { "-_./:" };
-    match !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || safe_punctuation.contains(c)) {
-        true => text.to_string(),
-        false => format!("'{}'", text.replace('\'', if cfg!(windows) { "''" } else { r"'\''" })),
+    let has_only_safe_chars = text.chars().all(|c| c.is_alphanumeric() || SAFE_PUNCTUATION.contains(c));
+    if has_only_safe_chars && !text.is_empty() {
+        return text.to_string();
     }
+
+    let escaped = text.replace('\'', ESCAPED_QUOTE);
+    format!("'{escaped}'")
 }
 
 #[cfg(test)]

@@ -4,8 +4,12 @@ use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::process::{Command, Stdio};
 use std::sync::Once;
-use std::thread;
 use std::time::Duration;
+use std::{mem, thread};
+
+/// How many times, and at which interval, [`wait_while_width_is_zero`] reads the width.
+const MAX_POLLS: u32 = 10;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the terminal's width in columns, or `None` if standard output is not a terminal of known width. The first
 /// call may block briefly (see [`wait_for_width`]).
@@ -24,14 +28,21 @@ pub fn is_interactive() -> bool {
     io::stdout().is_terminal() && wait_for_width() != Some(0)
 }
 
-/// Returns the terminal width. The first call waits up to 1 s for a non-zero width, because Docker's `-t` option sets
-/// the terminal's size only shortly after the program starts.
+/// Returns the terminal width. Only the first call waits for it to become non-zero.
 fn wait_for_width() -> Option<u64> {
     static INITIAL_WAIT: Once = Once::new();
-    INITIAL_WAIT.call_once(|| {
-        (0..10).take_while(|_| stty_columns() == Some(0)).for_each(|_| thread::sleep(Duration::from_millis(100)));
-    });
+    INITIAL_WAIT.call_once(wait_while_width_is_zero);
     stty_columns()
+}
+
+/// Waits up to 1 s, because Docker's `-t` option sets the terminal's size only shortly after the program starts.
+fn wait_while_width_is_zero() {
+    for _ in 0..MAX_POLLS {
+        if stty_columns() != Some(0) {
+            return;
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
 }
 
 /// Reads the terminal width by running `stty`, because the standard library has no API for it.
@@ -39,39 +50,65 @@ fn stty_columns() -> Option<u64> {
     if !io::stdout().is_terminal() {
         return None;
     }
+
     let terminal = File::open("/dev/tty").ok()?;
     let output = Command::new("stty").arg("size").stdin(terminal).stderr(Stdio::null()).output().ok()?;
+
+    // The output is the number of rows and the number of columns, like `24 80`.
     let size = String::from_utf8(output.stdout).ok()?;
-    size.split_whitespace().nth(1)?.parse().ok()
+    let columns = size.split_whitespace().nth(1)?;
+    columns.parse().ok()
 }
 
 /// Wraps the text at spaces into rows of at most `width` columns. A word that is longer than a row is split.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
-    let mut rows = Vec::new();
-    let (mut row, mut row_width) = (String::new(), 0);
+    let mut rows = Rows::default();
     for word in text.split(' ') {
-        let word_width = display_width(word);
-        if row_width > 0 && row_width + 1 + word_width > width {
-            rows.push(std::mem::take(&mut row));
-            row_width = 0;
-        } else if row_width > 0 {
-            row.push(' ');
-            row_width += 1;
-        }
-        for c in word.chars() {
-            let char_width = char_display_width(c);
-            if row_width + char_width > width {
-                rows.push(std::mem::take(&mut row));
-                row_width = 0;
+        // Separate the word from the previous one, by a space or by a new row.
+        if rows.current_width > 0 {
+            let width_with_word = rows.current_width + char_display_width(' ') + display_width(word);
+            if width_with_word > width {
+                rows.finish_row();
+            } else {
+                rows.push_char(' ');
             }
-            row.push(c);
-            row_width += char_width;
+        }
+
+        for c in word.chars() {
+            if rows.current_width + char_display_width(c) > width {
+                rows.finish_row();
+            }
+            rows.push_char(c);
         }
     }
-    rows.push(row);
-    rows
+
+    rows.finish_row();
+    rows.finished
 }
 
+/// The rows that [`wrap`] has produced so far.
+#[derive(Default)]
+struct Rows {
+    finished: Vec<String>,
+    current: String,
+    /// The number of columns that `current` occupies.
+    current_width: usize,
+}
+
+impl Rows {
+    fn push_char(&mut self, c: char) {
+        self.current.push(c);
+        self.current_width += char_display_width(c);
+    }
+
+    fn finish_row(&mut self) {
+        let row = mem::take(&mut self.current);
+        self.finished.push(row);
+        self.current_width = 0;
+    }
+}
+
+/// Returns the number of columns that `text` occupies in a terminal.
 pub fn display_width(text: &str) -> usize {
     text.chars().map(char_display_width).sum()
 }
@@ -81,18 +118,20 @@ pub fn display_width(text: &str) -> usize {
 /// Unicode width table.
 fn char_display_width(c: char) -> usize {
     match c {
-        '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200d}' | '\u{fe00}'..='\u{fe0f}' => 0,
-        '\u{1100}'..='\u{115f}'
-        | '\u{2e80}'..='\u{a4cf}'
-        | '\u{ac00}'..='\u{d7a3}'
-        | '\u{f900}'..='\u{faff}'
-        | '\u{fe30}'..='\u{fe6f}'
-        | '\u{ff00}'..='\u{ff60}'
-        | '\u{ffe0}'..='\u{ffe6}'
-        | '\u{1f300}'..='\u{1f64f}'
-        | '\u{1f680}'..='\u{1f6ff}'
-        | '\u{1f900}'..='\u{1faff}'
-        | '\u{20000}'..='\u{3fffd}' => 2,
+        '\u{300}'..='\u{36f}' => 0,     // combining accents
+        '\u{200b}'..='\u{200d}' => 0,   // zero-width space, non-joiner and joiner
+        '\u{fe00}'..='\u{fe0f}' => 0,   // variation selectors
+        '\u{1100}'..='\u{115f}' => 2,   // Korean letters
+        '\u{2e80}'..='\u{a4cf}' => 2,   // most of Chinese and Japanese
+        '\u{ac00}'..='\u{d7a3}' => 2,   // Korean syllables
+        '\u{f900}'..='\u{faff}' => 2,   // compatibility ideographs
+        '\u{fe30}'..='\u{fe6f}' => 2,   // East Asian punctuation
+        '\u{ff00}'..='\u{ff60}' => 2,   // full-width ASCII
+        '\u{ffe0}'..='\u{ffe6}' => 2,   // full-width signs
+        '\u{1f300}'..='\u{1f64f}' => 2, // emoji: pictographs and faces
+        '\u{1f680}'..='\u{1f6ff}' => 2, // emoji: transport
+        '\u{1f900}'..='\u{1faff}' => 2, // emoji: later additions
+        '\u{20000}'..='\u{3fffd}' => 2, // rare ideographs
         _ => 1,
     }
 }
