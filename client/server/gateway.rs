@@ -1,5 +1,8 @@
 //! [`Gateway`], the state that all HTTP handlers share. The server is a gateway between HTTP clients and the Raft
-//! nodes.
+//! nodes. It also serves a web page, which shows the nodes' log lines, and has buttons that act on the cluster.
+//!
+//! Instead of a running cluster, the page can show a *story*: a script of commands, such as `crash 1`, that runs on a
+//! simulated cluster.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -21,40 +24,54 @@ pub enum Source {
     Live,
     /// Saved log files, for `client web --replay`. `size` is the number of nodes.
     Replay { size: u64 },
-    /// No cluster is running. The page only simulates *stories*, which are scripts of commands (`client play`).
+    /// No cluster is running. The page only shows stories, for `client play`.
     StoriesOnly,
 }
 
 pub struct Gateway {
+    /// The addresses of the nodes, and the timeout for requests to them.
     pub options: Options,
     /// The names that a request's `Host` header may contain, besides localhost.
     pub allowed_hosts: Vec<String>,
+
     /// The buffer of log lines that the page shows.
     pub tape: Arc<Tape>,
     pub source: Source,
-    pub restarter: Restarter,
-    /// Executes the actions of the page's buttons.
-    pub nodes: Box<dyn NodeControl>,
-    /// Runs stories. The mutex allows only one story at a time, so that concurrent requests use at most one CPU core.
-    pub player: Mutex<Box<dyn Player>>,
+
     /// Idle client sessions for writes.
     pub writers: WriterPool,
+    /// Keeps the order of the writes to a key while they wait for a leader.
     pub write_order: WriteOrder,
-    /// Idle connections for reads. Each connection targets either a specific node or the leader.
+    /// Idle connections for reads. Each connection targets either a specific node or the leader. The "page" in
+    /// `PageReader` is one part of a long list, not the web page.
     pub readers: Pool<PageReader>,
-    /// The pending appends from the page, each with the time when it was queued.
-    pub append_queue: Mutex<VecDeque<(Arc<str>, Instant)>>,
-    /// Held while a forced split vote is in progress.
+
+    /// Executes the actions of the page's buttons.
+    pub nodes: Box<dyn NodeControl>,
+    /// Restarts a stopped node, or tells the user how to do so.
+    pub restarter: Restarter,
+    /// Runs stories. The mutex allows only one story at a time, so that concurrent requests use at most one CPU core.
+    pub player: Mutex<Box<dyn Player>>,
+    /// The appends from the page whose outcome is not known yet, oldest first.
+    pub append_queue: Mutex<VecDeque<QueuedAppend>>,
+    /// Held while the server forces a split vote, so that only one is in progress at a time.
     pub split_vote_lock: Mutex<()>,
+}
+
+/// A string that the page's user wants to append to the replicated log.
+#[derive(Clone)]
+pub struct QueuedAppend {
+    pub text: Arc<str>,
+    pub queued_at: Instant,
 }
 
 impl Gateway {
     /// Creates the default state. It assumes a live cluster of this project's Raft nodes, started by another process.
-    pub fn new(options: Options, hosts: Vec<String>, tape: Arc<Tape>) -> Gateway {
+    pub fn new(options: Options, allowed_hosts: Vec<String>, tape: Arc<Tape>) -> Gateway {
         Gateway {
             nodes: BuiltinNodes::new(&options.cluster),
             options,
-            allowed_hosts: hosts,
+            allowed_hosts,
             tape,
             source: Source::Live,
             restarter: Restarter::Manual,

@@ -1,4 +1,7 @@
-//! Pools idle connections and sessions for reuse by later requests.
+//! Keeps the HTTP server's idle connections to the Raft nodes, so that later requests can reuse them.
+//!
+//! [`Pool`] stores any kind of idle item. [`WriterPool`] is the pool for writes. Each of its items is a [`Writer`]: a
+//! connection with a client session, which lets the cluster recognise a retried write (Raft thesis §6.3).
 
 use std::sync::Mutex;
 use std::time::Instant;
@@ -15,29 +18,28 @@ use crate::terminal::output::Failure;
 /// The maximum number of items in a pool.
 const MAX_IDLE: usize = 128;
 
-/// Idle connections or sessions, ordered from least to most recently used.
-pub struct Pool<T>(Mutex<Vec<T>>);
-
-/// Idle sessions for writes to keys, and for appends from the web page.
-pub type WriterPool = Pool<Writer>;
+pub struct Pool<T> {
+    /// Ordered from least to most recently used.
+    idle: Mutex<Vec<T>>,
+}
 
 impl<T> Default for Pool<T> {
     fn default() -> Pool<T> {
-        Pool(Mutex::default())
+        Pool { idle: Mutex::default() }
     }
 }
 
 impl<T> Pool<T> {
     /// Removes and returns the most recently used item that matches the predicate.
     pub fn take(&self, predicate: impl Fn(&T) -> bool) -> Option<T> {
-        let mut idle = unpoisoned(self.0.lock());
+        let mut idle = unpoisoned(self.idle.lock());
         let index = idle.iter().rposition(predicate)?;
         Some(idle.remove(index))
     }
 
     /// Adds an item. A full pool evicts its least recently used item, which is the least likely to be needed again.
     pub fn put(&self, item: T) {
-        let mut idle = unpoisoned(self.0.lock());
+        let mut idle = unpoisoned(self.idle.lock());
         if idle.len() == MAX_IDLE {
             idle.remove(0);
         }
@@ -45,25 +47,46 @@ impl<T> Pool<T> {
     }
 }
 
+/// Idle sessions for writes to keys, and for appends from the web page.
+pub type WriterPool = Pool<Writer>;
+
+/// The error for a write that the cluster has rejected, or has not confirmed.
+pub struct WriteError {
+    pub failure: Failure,
+    /// True if the write has been sent, and may still be committed despite the error.
+    pub may_be_committed: bool,
+}
+
 impl WriterPool {
-    /// Writes the change through an idle session, or through a new session if none is idle. Returns the id of the
-    /// change's log entry, or `None` if the cluster no longer remembers the id. On failure, the `bool` is true if the
-    /// change may still be committed. A `deadline` shortens the timeout in `options`.
+    /// Sends the change to `target`, and waits until it is committed. A `deadline` shortens the timeout in `options`.
+    ///
+    /// Returns the id of the change's log entry. The id is `None` if the change had to be retried, and the cluster no
+    /// longer remembers the id from the first attempt.
     pub fn write(
         &self,
         options: &Options,
         target: Target,
         change: Change,
         deadline: Option<Instant>,
-    ) -> Result<Option<EntryId>, (Failure, bool)> {
+    ) -> Result<Option<EntryId>, WriteError> {
         let idle_writer = self.take(|writer| writer.is_configured_for(options, target));
-        let mut writer = idle_writer.unwrap_or_else(|| Writer::for_independent_changes(options, target));
+        let mut writer = match idle_writer {
+            Some(writer) => writer,
+            // The changes come from unrelated HTTP requests, so none of them depends on an earlier one.
+            None => Writer::for_independent_changes(options, target),
+        };
         writer.set_deadline(deadline);
-        // On failure, `?` drops the session instead of returning it to the pool. Its next write would have to wait for
-        // the outcome of the failed write.
-        let id = writer.write(change).map_err(|failure| (failure, writer.may_be_committed()))?;
-        self.put(writer);
-        Ok(id)
+
+        match writer.write(change) {
+            Ok(entry_id) => {
+                self.put(writer);
+                Ok(entry_id)
+            }
+            Err(failure) => {
+                // Do not return the writer to the pool. Its next write would have to wait for the outcome of this one.
+                Err(WriteError { failure, may_be_committed: writer.may_be_committed() })
+            }
+        }
     }
 }
 
@@ -75,7 +98,7 @@ mod tests {
     fn full_pool_evicts_least_recently_used() {
         let pool = Pool::default();
         (0..=MAX_IDLE).for_each(|item| pool.put(item));
-        assert_eq!(*pool.0.lock().unwrap(), Vec::from_iter(1..=MAX_IDLE));
+        assert_eq!(*pool.idle.lock().unwrap(), Vec::from_iter(1..=MAX_IDLE));
     }
 
     #[test]

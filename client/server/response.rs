@@ -1,22 +1,26 @@
-//! Builds HTTP responses with a JSON body.
+//! Builds the HTTP server's responses that have a JSON body.
+//!
+//! The macro `members!` builds a JSON object: `members! { error: "no leader" }` becomes `{"error":"no leader"}`.
 
 use raft_lab::http::Response;
 use raft_lab::types::NodeId;
 
+use super::pool::WriteError;
 use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 
 /// Returns a response with a single-line JSON body.
-pub fn json(status: u16, body: impl Into<Json>) -> Response {
-    json_text(status, format!("{}\n", body.into()))
+pub fn json_response(status: u16, body: impl Into<Json>) -> Response {
+    let body: Json = body.into();
+    response_with_json_headers(status, format!("{body}\n"))
 }
 
 /// Returns a response with a pretty-printed JSON body, with one member per line.
-pub fn pretty_json(status: u16, body: &Json) -> Response {
-    json_text(status, format!("{body:#}\n"))
+pub fn pretty_json_response(status: u16, body: &Json) -> Response {
+    response_with_json_headers(status, format!("{body:#}\n"))
 }
 
-fn json_text(status: u16, body: String) -> Response {
+fn response_with_json_headers(status: u16, body: String) -> Response {
     Response::new(status, body)
         .with("Content-Type", "application/json")
         .with("Cache-Control", "no-store")
@@ -24,24 +28,32 @@ fn json_text(status: u16, body: String) -> Response {
 }
 
 /// Returns a response with the body `{"error": reason}`.
-pub fn error(status: u16, reason: impl Into<String>) -> Response {
-    json(status, members! { error: Json::String(reason.into()) })
+pub fn error_response(status: u16, reason: impl Into<String>) -> Response {
+    let reason: String = reason.into();
+    json_response(status, members! { error: reason })
 }
 
-/// Returns the response for a failed write: 507 if the cluster rejected the write, and 503 if the write was not
-/// confirmed. `may_still_happen` is true if an unconfirmed write may still be committed.
-pub fn write_failed(failure: &Failure, may_still_happen: bool) -> Response {
-    if let Failure::Refused(reason) = failure {
-        return error(507, reason);
+/// Returns 507 (Insufficient Storage) if the cluster has rejected the write, and 503 (Service Unavailable) if the
+/// cluster has not confirmed it.
+pub fn failed_write_response(error: &WriteError) -> Response {
+    if let Failure::Refused(reason) = &error.failure {
+        return error_response(507, reason);
     }
-    let response = json(503, members! { error: failure.message(), may_still_happen: may_still_happen });
-    // If the write may still be committed, a retry could apply it twice.
-    if may_still_happen { response } else { response.with("Retry-After", 1) }
+
+    let body = members! { error: error.failure.message(), may_still_happen: error.may_be_committed };
+    let response = json_response(503, body);
+    if error.may_be_committed {
+        // Do not suggest a retry, because it could apply the write twice.
+        return response;
+    }
+    response.with("Retry-After", 1)
 }
 
 /// Returns the response for a request whose node is unreachable.
-pub fn node_down(node: NodeId, reason: &str) -> Response {
-    let error =
-        format!("{node} does not answer: {reason}; help: start it if it is stopped, or use the port of another node");
-    json(503, members! { error: error, node: Json::string(node), why: reason }).with("Retry-After", 1)
+pub fn node_down_response(node: NodeId, reason: &str) -> Response {
+    let help = "start it if it is stopped, or use the port of another node";
+    let message = format!("{node} does not answer: {reason}; help: {help}");
+
+    let body = members! { error: message, node: Json::string(node), why: reason };
+    json_response(503, body).with("Retry-After", 1)
 }

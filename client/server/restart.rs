@@ -1,8 +1,8 @@
-//! Restarts a stopped node, or tells the user how to restart it.
+//! Restarts a stopped node when the user asks for it on the web page, or tells the user how to restart it.
 
 use raft_lab::types::NodeId;
 
-/// A callback that starts a node, and returns a message for the user.
+/// A callback that starts a node, and returns a message for the user: a confirmation, or an error.
 pub type StartNodeFn = Box<dyn Fn(NodeId) -> Result<String, String> + Send + Sync>;
 
 /// The way in which a stopped node is restarted.
@@ -26,9 +26,10 @@ impl Restarter {
         }
     }
 
+    /// Returns a message for the user. If this process cannot start nodes, the error says what to do instead.
     pub fn start(&self, node: NodeId) -> Result<String, String> {
         match self {
-            Restarter::Supervisor(start) => start(node),
+            Restarter::Supervisor(start_node) => start_node(node),
             Restarter::Docker => {
                 Err(format!("this server cannot start containers; help: docker container start {node}"))
             }

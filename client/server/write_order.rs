@@ -1,11 +1,11 @@
-//! Keeps the order of the writes to a key that wait for a leader.
+//! Keeps the order of the HTTP writes to a key while they wait for a leader.
 //!
-//! A user who gets no response presses Ctrl-C, and sends another value. The server cannot drop the first write, because
-//! a closed connection looks like a half-closed one, whose caller still waits. If both writes searched for the leader
-//! independently, the abandoned value could overwrite the confirmed one.
+//! The problem: during an election, a user writes A, gets no response, presses Ctrl-C, and writes B to the same key. If
+//! both writes searched for the leader independently, the abandoned A could overwrite the confirmed B. The server
+//! cannot simply drop A: a closed TCP connection looks like a half-closed one, whose client still awaits the response.
 //!
-//! As in CockroachDB's latch manager, a write registers itself, and waits only for writes that registered before it.
-//! So there can be no deadlock.
+//! The solution: B waits until A has ended. As in CockroachDB's latch manager, a write registers itself, and waits only
+//! for writes that registered before it. So there can be no deadlock.
 
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
@@ -18,42 +18,81 @@ const STALLED_AFTER: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
 pub struct WriteOrder {
-    /// The key and the arrival time of each pending write. Each HTTP connection has at most one.
-    pending: Mutex<Vec<Arc<(String, Instant)>>>,
-    finished: Condvar,
+    /// The writes that are waiting or running. Each HTTP connection has at most one.
+    pending: Mutex<Vec<Arc<PendingWrite>>>,
+    /// Notified whenever a write is removed from `pending`.
+    write_ended: Condvar,
+}
+
+struct PendingWrite {
+    key: String,
+    arrived_at: Instant,
 }
 
 /// A write's wait for earlier writes to its key.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Wait {
     pub duration: Duration,
-    /// The time at which the write's timeout expires. The wait counts towards it.
+    /// The time at which the write's timeout expires. The timeout starts before the wait.
     pub deadline: Instant,
 }
 
+enum WaitOutcome {
+    NotNeeded,
+    Finished(Wait),
+    TimedOut,
+}
+
 impl WriteOrder {
-    /// Waits until the stalled writes to `key` have ended, and then calls `write`. If there were any, `write` receives
-    /// the wait. Returns `None` if `timeout` expires during the wait.
-    pub fn run<T>(&self, key: &str, timeout: Duration, write: impl FnOnce(Option<Wait>) -> T) -> Option<T> {
-        let now = Instant::now();
-        let own = Arc::new((key.to_string(), now));
-        let has_stalled_write = |pending: &mut Vec<Arc<(String, Instant)>>| {
-            pending.iter().map(Arc::as_ref).any(|(other, arrived_at)| other == key && *arrived_at + STALLED_AFTER < now)
+    /// Waits until the stalled writes to `key` have ended, then calls `send_write` and returns its result. The argument
+    /// of `send_write` describes the wait, if there was one.
+    ///
+    /// If `timeout` expires during the wait, returns `None` without calling `send_write`.
+    pub fn run<T>(&self, key: &str, timeout: Duration, send_write: impl FnOnce(Option<Wait>) -> T) -> Option<T> {
+        let arrived_at = Instant::now();
+        let write = Arc::new(PendingWrite { key: key.to_string(), arrived_at });
+
+        let result = match self.register_and_wait(&write, timeout) {
+            WaitOutcome::NotNeeded => Some(send_write(None)),
+            WaitOutcome::Finished(wait) => Some(send_write(Some(wait))),
+            WaitOutcome::TimedOut => None,
         };
 
-        let mut pending = unpoisoned(self.pending.lock());
-        pending.push(own.clone());
-        let must_wait = has_stalled_write(&mut pending);
-        let (pending, wait_result) = unpoisoned(self.finished.wait_timeout_while(pending, timeout, has_stalled_write));
-        drop(pending);
-
-        let wait = must_wait.then(|| Wait { duration: now.elapsed(), deadline: now + timeout });
-        let result = if wait_result.timed_out() { None } else { Some(write(wait)) };
-
-        unpoisoned(self.pending.lock()).retain(|other| !Arc::ptr_eq(other, &own));
-        self.finished.notify_all();
+        self.unregister(&write);
         result
     }
+
+    fn register_and_wait(&self, write: &Arc<PendingWrite>, timeout: Duration) -> WaitOutcome {
+        let mut pending = unpoisoned(self.pending.lock());
+        pending.push(write.clone());
+        if !must_wait(write, &pending) {
+            return WaitOutcome::NotNeeded;
+        }
+
+        // The condition variable releases the lock while it waits.
+        let wakeup = self.write_ended.wait_timeout_while(pending, timeout, |pending| must_wait(write, pending));
+        let (pending, wait_result) = unpoisoned(wakeup);
+        drop(pending);
+
+        if wait_result.timed_out() {
+            return WaitOutcome::TimedOut;
+        }
+        WaitOutcome::Finished(Wait { duration: write.arrived_at.elapsed(), deadline: write.arrived_at + timeout })
+    }
+
+    fn unregister(&self, write: &Arc<PendingWrite>) {
+        let mut pending = unpoisoned(self.pending.lock());
+        // Compare the pointers, because two writes can have the same key and arrival time.
+        pending.retain(|other| !Arc::ptr_eq(other, write));
+        drop(pending);
+
+        self.write_ended.notify_all();
+    }
+}
+
+/// Returns true if a pending write to the same key was already stalled when `write` arrived.
+fn must_wait(write: &PendingWrite, pending: &[Arc<PendingWrite>]) -> bool {
+    pending.iter().any(|other| other.key == write.key && other.arrived_at + STALLED_AFTER < write.arrived_at)
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use crate::exam::student::network::Network;
 use crate::exam::student::processes::Processes;
 use crate::net::faults::FaultResults;
 use crate::server::nodes::{APPEND_TIMEOUT, NodeControl, SplitVoteReport};
-use crate::server::pool::WriterPool;
+use crate::server::pool::{WriteError, WriterPool};
 use crate::terminal::output::Failure;
 
 /// The interval at which newly recorded calls between the nodes are sent to the web page.
@@ -95,9 +95,8 @@ impl StudentNodes {
 
 impl NodeControl for StudentNodes {
     /// Finds the leader and asks it to append `text`, as the client in the course assignment does. On success, returns
-    /// `None`, because a student's node reports no entry ID. The `bool` in an error is true if the entry may still be
-    /// committed.
-    fn append(&self, text: &Arc<str>, _: &WriterPool) -> Result<Option<EntryId>, (Failure, bool)> {
+    /// `None`, because a student's node reports no entry ID.
+    fn append(&self, text: &Arc<str>, _: &WriterPool) -> Result<Option<EntryId>, WriteError> {
         let call_node = |node, method, params, timeout| self.network.call_node(node, method, params, timeout);
         let is_leader = |node: &NodeId| {
             self.network.is_serving(*node)
@@ -111,11 +110,16 @@ impl NodeControl for StudentNodes {
                 let reason = || format!("{leader} says {}", call.response_text());
                 // Wait for a page update, so that the page shows the calls of this append before it shows the result.
                 thread::sleep(2 * PAGE_UPDATE_INTERVAL);
-                return if call.returned_truthy() { Ok(None) } else { Err((Failure::Failed(reason()), true)) };
+                return if call.returned_truthy() {
+                    Ok(None)
+                } else {
+                    Err(WriteError { failure: Failure::Failed(reason()), may_be_committed: true })
+                };
             }
             thread::sleep(LEADER_POLL_INTERVAL);
         }
-        Err((Failure::Failed("no node reports that it is the leader".to_string()), false))
+        let failure = Failure::Failed("no node reports that it is the leader".to_string());
+        Err(WriteError { failure, may_be_committed: false })
     }
 
     fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> FaultResults {

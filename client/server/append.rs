@@ -1,0 +1,104 @@
+//! Appends a string to the replicated log, for the two paths that `buttons.rs` passes on:
+//!
+//! - `POST /admin/append` is for a program such as `curl`. The server responds when the outcome is known.
+//! - `POST /page/append` is for the web page. The server queues the string, and responds immediately.
+//!
+//! Both record the request and its outcome on the *tape*, which is the buffer of log lines that the page shows. An
+//! `Err(Response)` is the error response to send to the HTTP client.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use raft_lab::http::Response;
+use raft_lab::text::{cut, quote, shorten, unpoisoned};
+use raft_lab::types::EntryId;
+
+use super::gateway::{Gateway, QueuedAppend};
+use super::nodes::APPEND_TIMEOUT;
+use super::pool::WriteError;
+use super::response::{error_response, failed_write_response, json_response};
+use crate::net::thread::start_thread;
+use crate::page::note::{self, WriteState};
+use crate::terminal::json::members;
+
+/// The maximum number of queued appends from the page. Further appends are rejected.
+const MAX_QUEUED_APPENDS: usize = 100;
+
+/// The maximum number of characters of an appended string that are recorded on the tape.
+const MAX_RECORDED_CHARS: usize = 120;
+
+/// Handles `POST /admin/append`. The response contains the new entry's index and term, as in `{"entry":"5@2"}`.
+pub fn append_and_wait(gateway: &Gateway, text: &Arc<str>) -> Result<Response, Response> {
+    record_on_tape(gateway, text, WriteState::Pending);
+    let entry_id = append_and_record(gateway, text).map_err(|error| failed_write_response(&error))?;
+
+    let entry = match entry_id {
+        Some(entry_id) => entry_id.to_string(),
+        None => String::new(),
+    };
+    Ok(json_response(200, members! { entry: entry }))
+}
+
+/// Handles `POST /page/append`. Waiting for the outcome would occupy one of the browser's few connections, so this
+/// only queues the string. A single thread sends the queued strings in order.
+pub fn enqueue_append(gateway: &Arc<Gateway>, text: Arc<str>) -> Result<Response, Response> {
+    let mut queue = unpoisoned(gateway.append_queue.lock());
+    if queue.len() >= MAX_QUEUED_APPENDS {
+        let reason =
+            format!("{MAX_QUEUED_APPENDS} strings are already waiting for a leader or a majority; help: start a node");
+        return Err(error_response(503, reason));
+    }
+
+    // The sending thread ends when the queue becomes empty, so start a new one. That thread needs the lock on the
+    // queue, so it cannot look at the queue before the string has been pushed.
+    if queue.is_empty() {
+        let gateway = gateway.clone();
+        let started = start_thread("send", move || drain_append_queue(&gateway));
+        started.map_err(|failure| error_response(503, failure.message()))?;
+    }
+
+    record_on_tape(gateway, &text, WriteState::Pending);
+    queue.push_back(QueuedAppend { text, queued_at: Instant::now() });
+    Ok(Response::new(204, String::new()))
+}
+
+/// Sends the queued strings until the queue is empty.
+///
+/// Each string stays in the queue until its outcome is known. Otherwise `enqueue_append` could find the queue empty,
+/// and start a second thread.
+fn drain_append_queue(gateway: &Gateway) {
+    let mut oldest = unpoisoned(gateway.append_queue.lock()).front().cloned();
+
+    while let Some(QueuedAppend { text, queued_at }) = oldest {
+        if queued_at.elapsed() < APPEND_TIMEOUT {
+            // No request waits for the result. The page reads the outcome from the tape.
+            let _ = append_and_record(gateway, &text);
+        } else {
+            let reason = "not sent: earlier strings timed out".to_string();
+            record_on_tape(gateway, &text, WriteState::Failed(reason));
+        }
+
+        let mut queue = unpoisoned(gateway.append_queue.lock());
+        queue.pop_front();
+        oldest = queue.front().cloned();
+    }
+}
+
+/// Appends the string, waits for the outcome, and records the outcome on the tape. Returns the id of the new entry, if
+/// the nodes report it.
+fn append_and_record(gateway: &Gateway, text: &Arc<str>) -> Result<Option<EntryId>, WriteError> {
+    let result = gateway.nodes.append(text, &gateway.writers);
+
+    let state = match &result {
+        Ok(entry_id) => WriteState::Done(*entry_id),
+        Err(error) => WriteState::Failed(format!("not confirmed: {}", shorten(error.failure.message()))),
+    };
+    record_on_tape(gateway, text, state);
+
+    result
+}
+
+fn record_on_tape(gateway: &Gateway, text: &str, state: WriteState) {
+    let quoted_text = quote(&cut(text, MAX_RECORDED_CHARS));
+    gateway.tape.push_note(|now| note::line_for_write(now, &quoted_text, state));
+}

@@ -1,0 +1,176 @@
+//! Handles `GET /keys/KEY`, which returns the list of strings under a key, and `GET /keys`, which lists all keys.
+//! Both respond with a JSON array, such as `["cat","dog"]`.
+//!
+//! A read from the leader is *linearizable*. A *local* read returns one node's own copy of the data, which may be
+//! stale. The `Raft-…` response headers report how fresh the data is.
+//!
+//! A node sends a long list in several *pages*. A `PageReader` is a connection that fetches the pages and joins them.
+//! An `Err(Response)` is the error response to send to the HTTP client.
+
+use std::sync::Arc;
+
+use raft_lab::http::Response;
+use raft_lab::session::endpoints::Target;
+use raft_lab::text::quote;
+use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES};
+use raft_lab::wire::client::{Answer, Freshness, NodeStatus};
+
+use super::gateway::Gateway;
+use super::response::{error_response, json_response, node_down_response};
+use crate::net::pages::{CHANGING_LIST_HELP, PageReader, ResponsePage};
+use crate::terminal::output::Failure;
+
+/// The maximum total size of the strings in one response. The server allows 128 connections, so buffered responses use
+/// at most 1 GiB. Only two lists can be larger than this limit: the list under `LOG_KEY`, and the list of all keys.
+const MAX_RESPONSE_BYTES: usize = 8 * 1024 * 1024;
+
+/// The list that a request asks for.
+enum Query {
+    ValuesOfKey(Arc<str>),
+    AllKeys,
+}
+
+/// Handles `GET /keys/KEY`. `target` is the leader, or the node for a local read.
+pub fn get_list(gateway: &Gateway, target: Target, key: &str) -> Result<Response, Response> {
+    if key.len() > MAX_KEY_BYTES {
+        return Err(error_response(400, format!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len())));
+    }
+    read_and_respond(gateway, target, &Query::ValuesOfKey(key.into()))
+}
+
+/// Handles `GET /keys`.
+pub fn list_keys(gateway: &Gateway, target: Target) -> Result<Response, Response> {
+    read_and_respond(gateway, target, &Query::AllKeys)
+}
+
+fn read_and_respond(gateway: &Gateway, target: Target, query: &Query) -> Result<Response, Response> {
+    let idle_reader = gateway.readers.take(|reader| reader.target() == target);
+    let mut reader = idle_reader.unwrap_or_else(|| PageReader::with_target(&gateway.options, target));
+
+    let status = request_status_if_local(&mut reader).map_err(|failure| failed_read_response(target, &failure))?;
+    let list = fetch_list(&mut reader, target, query)?;
+    let node_name = match reader.cached_status() {
+        Some(cached_status) => cached_status.node.to_string(),
+        None => String::new(),
+    };
+
+    check_complete(&list, &node_name)?;
+    let freshness = freshness_of(&list)?;
+
+    let mut response = list_response(&list);
+    if let Some(status) = status {
+        response = with_lag_headers(response, &status, freshness);
+    }
+
+    // Only a connection that has completed its read is reused. The early returns above close it.
+    gateway.readers.put(reader);
+    Ok(with_source_headers(response, &node_name, target, freshness))
+}
+
+/// A local read reports how far the node lags behind the leader, which requires the node's status. The status that a
+/// reused connection has cached may be old, so this requests a new one.
+fn request_status_if_local(reader: &mut PageReader) -> Result<Option<NodeStatus>, Failure> {
+    if !reader.reads_local_copy {
+        return Ok(None);
+    }
+
+    let status = reader.request_status()?;
+    Ok(Some(status))
+}
+
+/// Reads the pages of the list, and joins them into one. Stops early once they exceed `MAX_RESPONSE_BYTES`.
+fn fetch_list(reader: &mut PageReader, target: Target, query: &Query) -> Result<ResponsePage, Response> {
+    match query {
+        Query::AllKeys => {
+            reader.read_keys(MAX_RESPONSE_BYTES).map_err(|failure| failed_read_response(target, &failure))
+        }
+        Query::ValuesOfKey(key) => match reader.read_list(key, MAX_RESPONSE_BYTES) {
+            Ok(Some(list)) => Ok(list),
+            Ok(None) => {
+                let reason = format!("the list changes faster than it can be read; {CHANGING_LIST_HELP}");
+                Err(retry_later_response(&reason))
+            }
+            Err(failure) => Err(failed_read_response(target, &failure)),
+        },
+    }
+}
+
+/// Fails if the node was not ready to send the list, or if the list was too large to fetch.
+fn check_complete(list: &ResponsePage, node_name: &str) -> Result<(), Response> {
+    // `list.end` is the last line of the node's answer: either an end marker or an error.
+    if let Some(reason) = list.end.why_not_ready() {
+        let help = "try again, or use the port of another node";
+        return Err(retry_later_response(&format!("{node_name} is not ready: {reason}; help: {help}")));
+    }
+
+    if list.size_bytes > MAX_RESPONSE_BYTES {
+        let help = "use `client get`, `client log` or `client keys`";
+        let reason = format!("the response is larger than {MAX_RESPONSE_BYTES} bytes; help: {help}");
+        return Err(error_response(501, reason));
+    }
+    Ok(())
+}
+
+/// Returns how up to date the node was when it answered.
+fn freshness_of(list: &ResponsePage) -> Result<Freshness, Response> {
+    match list.end {
+        Answer::EndOfValues { seen: freshness, .. } => Ok(freshness),
+        Answer::EndOfKeys { seen: freshness, .. } => Ok(freshness),
+        Answer::NoKey { seen: freshness, .. } => Ok(freshness),
+        _ => Err(error_response(503, "the node sent an unexpected answer")),
+    }
+}
+
+/// Returns the list as a JSON array, or status 404 if the key does not exist.
+fn list_response(list: &ResponsePage) -> Response {
+    // A missing `LOG_KEY` counts as an empty list, because the store creates that key only on the first append.
+    if let Answer::NoKey { key, .. } = &list.end
+        && key.as_ref() != LOG_KEY
+    {
+        return error_response(404, format!("no such key: {}; GET /keys lists all keys", quote(key)));
+    }
+
+    let strings: Vec<&str> = list.strings().map(|text| text.as_ref()).collect();
+    let response = json_response(200, strings);
+    match list.end {
+        Answer::EndOfValues { changed: last_modifying_entry, .. } => {
+            response.with("Raft-Changed", last_modifying_entry)
+        }
+        _ => response,
+    }
+}
+
+/// Adds the headers from which a client can tell how many entries a local read omits.
+fn with_lag_headers(response: Response, status: &NodeStatus, freshness: Freshness) -> Response {
+    // The status was requested before the read, so the node may have applied further entries since.
+    let leader_commit_index = status.leader_commit.max(freshness.applied);
+    let last_log_index = status.last.index.max(freshness.applied);
+
+    response.with("Raft-Leader-Commit-Index", leader_commit_index).with("Raft-Last-Log-Index", last_log_index)
+}
+
+/// Adds the headers that say which node has answered, and how up to date that node was.
+fn with_source_headers(response: Response, node_name: &str, target: Target, freshness: Freshness) -> Response {
+    let consistency = if target == Target::Leader { "linearizable" } else { "local" };
+    let seconds_since_leader_contact = match freshness.heard {
+        Some(elapsed) => format!("{:.3}", elapsed.as_secs_f64()),
+        None => "never".to_string(),
+    };
+
+    response
+        .with("Raft-Node", node_name)
+        .with("Raft-Consistency", consistency)
+        .with("Raft-Applied-Index", freshness.applied)
+        .with("Raft-Heard-Leader-Seconds", seconds_since_leader_contact)
+}
+
+fn failed_read_response(target: Target, failure: &Failure) -> Response {
+    match target {
+        Target::One(node) => node_down_response(node, failure.message()),
+        _ => retry_later_response(failure.message()),
+    }
+}
+
+fn retry_later_response(reason: &str) -> Response {
+    error_response(503, reason).with("Retry-After", 1)
+}

@@ -1,0 +1,178 @@
+//! Handles `POST /keys/KEY`, which replaces or extends the list of strings that is stored under a key. Two examples of
+//! a request body:
+//!
+//! ```text
+//! {"type": "PUT", "value": ["cat", "dog"]}
+//! {"type": "APPEND", "value": "mouse"}
+//! ```
+//!
+//! An `Err(Response)` is the error response to send to the HTTP client.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use raft_lab::http::Response;
+use raft_lab::session::change::Change;
+use raft_lab::session::endpoints::Target;
+use raft_lab::text::shorten;
+use raft_lab::types::{EntryId, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES, WriteKind};
+
+use super::gateway::Gateway;
+use super::pool::WriteError;
+use super::response::{error_response, failed_write_response};
+use super::write_order::Wait;
+use crate::terminal::json::Json;
+use crate::terminal::output::Failure;
+
+/// Sends the write to `target`, which is the leader or one specific node, and responds once the write is committed.
+/// The server has one port per node, and a write to any port is applied exactly once.
+pub fn write(gateway: &Gateway, target: Target, key: &str, body: &[u8]) -> Result<Response, Response> {
+    let key_write = parse_write(key, body).map_err(invalid_body_response)?;
+    check_limits(&key_write)?;
+
+    // Do not send a request that a node would reject as invalid.
+    let change = Change::Write(Arc::new(key_write));
+    change.check().map_err(|reason| error_response(400, reason))?;
+
+    let result = if target == Target::Leader {
+        write_in_order(gateway, key, change)
+    } else {
+        let deadline = None;
+        gateway.writers.write(&gateway.options, target, change, deadline)
+    };
+    let entry_id = result.map_err(|error| failed_write_response(&error))?;
+
+    let mut response = Response::new(204, String::new());
+    if let Some(entry_id) = entry_id {
+        response = response.with("Raft-Entry", entry_id);
+    }
+    Ok(response)
+}
+
+/// Parses the request body. The error says what is wrong with it.
+fn parse_write(key: &str, body: &[u8]) -> Result<KeyWrite, String> {
+    let mut kind = None;
+    let mut values = None;
+    for (name, json) in Json::parse_object(body)? {
+        match name.as_str() {
+            "type" => kind = Some(parse_kind(json)?),
+            "value" => values = Some(parse_values(json)?),
+            _ => return Err(format!("{} is unknown", shorten(&name))),
+        }
+    }
+
+    let Some(kind) = kind else { return Err(r#""type" is missing"#.to_string()) };
+    let Some(values) = values else { return Err(r#""value" is missing"#.to_string()) };
+
+    // `plain` would select the string quoting of the first release, which only old log entries use.
+    Ok(KeyWrite { kind, key: key.into(), values, plain: false })
+}
+
+fn parse_kind(json: Json) -> Result<WriteKind, String> {
+    let Json::String(word) = json else { return Err(format!(r#""type" is {}"#, json.describe_type())) };
+
+    match word.as_str() {
+        "PUT" => Ok(WriteKind::Put),
+        "APPEND" => Ok(WriteKind::Append),
+        _ => Err(format!(r#""type" is {}"#, shorten(&word))),
+    }
+}
+
+/// Parses a list of strings, or a single string.
+fn parse_values(json: Json) -> Result<Vec<Arc<str>>, String> {
+    match json {
+        Json::Array(items) => items.into_iter().map(parse_list_item).collect(),
+        Json::String(text) => Ok(vec![Arc::from(text)]),
+        _ => Err(format!(r#""value" is {}"#, json.describe_type())),
+    }
+}
+
+fn parse_list_item(item: Json) -> Result<Arc<str>, String> {
+    match item {
+        Json::String(text) => Ok(Arc::from(text)),
+        _ => Err(format!(r#""value" holds {}"#, item.describe_type())),
+    }
+}
+
+fn invalid_body_response(problem: String) -> Response {
+    let expected = r#"{"type": "PUT" or "APPEND", "value": ["…", …] or "…"}"#;
+    error_response(400, format!("the body: {problem}; expected {expected}"))
+}
+
+/// Rejects a write that is too large (413), or that would replace the append-only list under `LOG_KEY` (403).
+fn check_limits(write: &KeyWrite) -> Result<(), Response> {
+    let value_count = write.values.len();
+    if value_count > MAX_VALUES {
+        let reason = format!("expected at most {MAX_VALUES} strings in one request, got {value_count}");
+        return Err(error_response(413, reason));
+    }
+
+    // If the key itself is too long, `Change::check` later reports the invalid key with status 400.
+    let is_key_too_long = write.key.len() > MAX_KEY_BYTES;
+    let bytes = write.bytes();
+    if bytes > MAX_TEXT_BYTES && !is_key_too_long {
+        let reason = format!("expected at most {MAX_TEXT_BYTES} bytes of key and strings, got {bytes}");
+        return Err(error_response(413, reason));
+    }
+
+    if write.kind == WriteKind::Put && write.key.as_ref() == LOG_KEY {
+        let reason = format!("the key {LOG_KEY:?} is append-only; use APPEND, or another key");
+        return Err(error_response(403, reason));
+    }
+    Ok(())
+}
+
+/// Sends a write to the leader. If earlier writes to the same key are stalled, for example by an election, first waits
+/// until they have ended. Otherwise they could overwrite this newer write.
+fn write_in_order(gateway: &Gateway, key: &str, change: Change) -> Result<Option<EntryId>, WriteError> {
+    let timeout = gateway.options.timeout;
+    let result_if_sent = gateway.write_order.run(key, timeout, |wait| send_to_leader(gateway, change, wait));
+
+    let Some(result) = result_if_sent else {
+        // The wait has used up the whole timeout.
+        let waited = timeout;
+        let message = format!("not written: {}", describe_long_wait(timeout, waited));
+        return Err(WriteError { failure: Failure::Failed(message), may_be_committed: false });
+    };
+    result
+}
+
+/// `wait` is `None` if the write did not have to wait for earlier writes.
+fn send_to_leader(gateway: &Gateway, change: Change, wait: Option<Wait>) -> Result<Option<EntryId>, WriteError> {
+    let deadline = wait.map(|wait| wait.deadline);
+    let result = gateway.writers.write(&gateway.options, Target::Leader, change, deadline);
+
+    match wait {
+        Some(wait) => result.map_err(|error| mention_wait(error, wait, gateway.options.timeout)),
+        None => result,
+    }
+}
+
+/// Rewords the error of a write that has waited for earlier writes, so that the user learns about the wait.
+fn mention_wait(error: WriteError, wait: Wait, timeout: Duration) -> WriteError {
+    // Other kinds of failure, such as a rejection by the cluster, keep their message.
+    let Failure::Failed(reason) = &error.failure else { return error };
+
+    let has_timed_out = Instant::now() >= wait.deadline;
+    let was_long_wait = wait.duration >= timeout / 2;
+    let message = if has_timed_out && was_long_wait && error.may_be_committed {
+        // Omit `reason`. It would blame the leader, which has received the write, but had too little time.
+        format!("not confirmed (it may still be committed): {}", describe_long_wait(timeout, wait.duration))
+    } else {
+        let seconds = wait.duration.as_secs_f64();
+        format!("the write waited {seconds:.1} s for an earlier write to this key, and then failed: {reason}")
+    };
+
+    WriteError { failure: Failure::Failed(message), may_be_committed: error.may_be_committed }
+}
+
+/// Explains that a write has spent most of its timeout waiting for earlier writes.
+fn describe_long_wait(timeout: Duration, waited: Duration) -> String {
+    let timeout_seconds = timeout.as_secs_f64();
+    let waited_seconds = waited.as_secs_f64();
+    format!(
+        "the write did not finish within {timeout_seconds} s, because it waited {waited_seconds:.1} s for an earlier \
+         write to this key; help: wait for the response to one write before you send the next. If the earlier write \
+         has failed too, see GET /admin/cluster"
+    )
+}
