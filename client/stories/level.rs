@@ -3,6 +3,15 @@
 //! A *story* is a text script for a simulated cluster. A *level* is a puzzle: an unfinished story with a goal. The user
 //! solves it by appending commands (*moves*), and saves the solution as a link that contains the whole story.
 //!
+//! ```text
+//! # Twins: From this level on, all three nodes share a bug. Goal: elect two leaders in the same term.
+//! lab 3 pre-vote=off bug=1
+//! goal 6 see judge: election-safety
+//! ```
+//!
+//! The first line of this level is a comment with its title. The second creates the cluster. The third is the goal: a
+//! violation of Election Safety, which takes at least 6 moves.
+//!
 //! A story is matched to a level by its commands and goals only. A saved link therefore still matches after the level's
 //! comments are edited.
 
@@ -11,6 +20,7 @@ use raft_lab::text::shorten;
 
 use super::{NamedStory, story_title};
 
+/// `level!("gone")` expands to `("gone", include_str!("levels/gone.txt"))`.
 macro_rules! level {
     ($name:literal) => {
         ($name, include_str!(concat!("levels/", $name, ".txt")))
@@ -36,73 +46,120 @@ pub const LEVELS: &[NamedStory] = &[
 
 /// Returns the explanation that is shown once the level is solved. It is kept out of the level's text, because every
 /// link to a solution contains that text.
-pub fn lesson(name: &str) -> Option<&'static str> {
-    include_str!("lessons.txt").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+pub fn lesson(level_name: &str) -> Option<&'static str> {
+    // Each line has the form `level name: explanation`.
+    let lessons = include_str!("lessons.txt");
+    lessons.lines().find_map(|line| line.strip_prefix(level_name)?.strip_prefix(": "))
+}
+
+/// A parsed entry of [`LEVELS`].
+struct Level {
+    name: &'static str,
+    title: &'static str,
+    /// The level's commands, including its goals.
+    commands: Vec<Line>,
+}
+
+impl Level {
+    /// Returns true if a story's commands consist of this level's commands, followed by moves that add no goal.
+    fn is_continued_by(&self, story_commands: &[Line]) -> bool {
+        let starts_with_level = common_prefix_len(&self.commands, story_commands) == self.commands.len();
+        starts_with_level && count_goals(&self.commands) == count_goals(story_commands)
+    }
+
+    /// Returns the minimum number of moves, which the goal in the level's last line states.
+    fn min_moves(&self) -> Option<u64> {
+        match self.commands.last()?.says {
+            Instruction::Goal(min_moves, _) => min_moves,
+            _ => None,
+        }
+    }
 }
 
 /// Returns the name of the level that the story belongs to, and the level's minimum number of moves. The error explains
 /// why the story matches no level.
-pub fn find_level(text: &str) -> Result<(&'static str, Option<u64>), String> {
-    let submitted = parse_commands(text);
-    let first_line = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
-    if count_goals(&submitted) == 0 {
-        let has_level_title = LEVELS
-            .iter()
-            .any(|(_, level_text)| first_line.starts_with('#') && story_title(level_text) == story_title(first_line));
-        return Err(match story_title(first_line) {
-            title if has_level_title => {
-                format!("the link is incomplete: the goal of the level {} is missing", shorten(title))
-            }
-            title if first_line.starts_with('#') => format!("not a level: this is the story {}", shorten(title)),
-            _ => "not a level: the story has no goal".to_string(),
-        });
+pub fn find_level(story: &str) -> Result<(&'static str, Option<u64>), String> {
+    let story_commands = parse_commands(story);
+    let first_line = story.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
+    if count_goals(&story_commands) == 0 {
+        return Err(explain_missing_goal(first_line));
     }
-    let levels = || LEVELS.iter().map(|(name, text)| (*name, story_title(text), parse_commands(text)));
-    let matches_submitted = |level_commands: &[Line]| {
-        common_prefix_len(level_commands, &submitted) == level_commands.len()
-            && count_goals(level_commands) == count_goals(&submitted)
-    };
-    if let Some((name, _, level_commands)) = levels().find(|(.., level_commands)| matches_submitted(level_commands)) {
-        let min_moves = |line: &Line| if let Instruction::Goal(min_moves, _) = line.says { min_moves } else { None };
-        return Ok((name, level_commands.last().and_then(min_moves)));
+
+    if let Some(level) = parse_levels().find(|level| level.is_continued_by(&story_commands)) {
+        return Ok((level.name, level.min_moves()));
     }
-    // Explain how the story differs from the closest level: the one with the same title, or else the one with the
-    // longest common prefix.
-    let similarity = |(_, title, level_commands): &(_, &str, Vec<Line>)| {
-        (first_line.starts_with(&format!("# {title}:")), common_prefix_len(level_commands, &submitted))
-    };
-    let (name, _, level_commands) = levels().max_by_key(similarity).ok_or("there are no levels")?;
-    let first_difference = &submitted[common_prefix_len(&level_commands, &submitted).min(submitted.len() - 1)];
-    Err(match level_commands.get(common_prefix_len(&level_commands, &submitted)) {
-        Some(line) => {
-            format!(
-                "not the level {name}: it has {} instead of {}",
-                shorten(&first_difference.words),
-                shorten(&line.words)
-            )
-        }
-        None => format!("not the level {name}: it has an extra goal"),
+
+    let closest = closest_level(first_line, &story_commands).ok_or("there are no levels")?;
+    Err(explain_difference(&closest, &story_commands))
+}
+
+/// Parses a story, and returns all lines except comments (`Words`) and multiple-choice questions.
+fn parse_commands(story: &str) -> Vec<Line> {
+    let mut lines = Story::read(story).lines;
+    lines.retain(|line| !matches!(line.says, Instruction::Words(_) | Instruction::Question(..)));
+    lines
+}
+
+fn parse_levels() -> impl Iterator<Item = Level> {
+    LEVELS.iter().map(|(name, text)| Level { name, title: story_title(text), commands: parse_commands(text) })
+}
+
+/// Returns the error for a story that has no goal and starts with `first_line`.
+fn explain_missing_goal(first_line: &str) -> String {
+    let has_title = first_line.starts_with('#');
+    if !has_title {
+        return "not a level: the story has no goal".to_string();
+    }
+
+    let title = story_title(first_line);
+    let is_title_of_level = LEVELS.iter().any(|(_, text)| story_title(text) == title);
+    if is_title_of_level {
+        format!("the link is incomplete: the goal of the level {} is missing", shorten(title))
+    } else {
+        format!("not a level: this is the story {}", shorten(title))
+    }
+}
+
+/// Returns the level with the same title as the story, or else the one that shares the most leading commands with it.
+fn closest_level(first_line: &str, story_commands: &[Line]) -> Option<Level> {
+    parse_levels().max_by_key(|level| {
+        let has_same_title = first_line.starts_with(&format!("# {}:", level.title));
+        (has_same_title, common_prefix_len(&level.commands, story_commands))
     })
 }
 
-/// Parses a story, and returns all lines except comments and multiple-choice questions.
-fn parse_commands(text: &str) -> Vec<Line> {
-    let lines = Story::read(text).lines.into_iter();
-    lines.filter(|line| !matches!(line.says, Instruction::Words(_) | Instruction::Question(..))).collect()
-}
-
-fn count_goals(lines: &[Line]) -> usize {
-    lines.iter().filter(|line| matches!(line.says, Instruction::Goal(..))).count()
-}
-
-/// Returns the number of leading lines that `left` and `right` have in common. Two goals count as equal even if they
-/// state a different minimum number of moves.
-fn common_prefix_len(left: &[Line], right: &[Line]) -> usize {
-    let is_same = |(left, right): &(&Line, &Line)| match (&left.says, &right.says) {
-        (Instruction::Goal(_, left), Instruction::Goal(_, right)) => left == right,
-        (left, right) => left == right,
+/// Describes the first difference between `level` and a story that does not continue it. The story must not be empty.
+fn explain_difference(level: &Level, story_commands: &[Line]) -> String {
+    let name = level.name;
+    let common_len = common_prefix_len(&level.commands, story_commands);
+    let Some(expected) = level.commands.get(common_len) else {
+        // The story has all commands of the level, so only the number of goals can differ.
+        return format!("not the level {name}: it has an extra goal");
     };
-    left.iter().zip(right).take_while(is_same).count()
+
+    // If the story ends before the difference, quote its last command.
+    let last_index = story_commands.len() - 1;
+    let found = &story_commands[common_len.min(last_index)];
+    format!("not the level {name}: it has {} instead of {}", shorten(&found.words), shorten(&expected.words))
+}
+
+fn count_goals(commands: &[Line]) -> usize {
+    commands.iter().filter(|line| matches!(line.says, Instruction::Goal(..))).count()
+}
+
+/// Returns the number of leading commands that `left` and `right` have in common.
+fn common_prefix_len(left: &[Line], right: &[Line]) -> usize {
+    left.iter().zip(right).take_while(|(left, right)| is_same_command(left, right)).count()
+}
+
+/// Two goals count as the same even if they state a different minimum number of moves.
+fn is_same_command(left: &Line, right: &Line) -> bool {
+    match (&left.says, &right.says) {
+        (Instruction::Goal(_, left_condition), Instruction::Goal(_, right_condition)) => {
+            left_condition == right_condition
+        }
+        _ => left.says == right.says,
+    }
 }
 
 #[cfg(test)]

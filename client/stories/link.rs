@@ -1,91 +1,155 @@
-//! Encodes a story as a URL fragment, such as `story.lab.3..timer.1..deliver.1-to-2`, and decodes it. A story is a text
-//! script for a cluster, with one command per line.
+//! Encodes a story as a URL fragment (the part after `#`), and decodes it. A *story* is a text script for a cluster,
+//! with one command per line. Users store links to stories, so the encoding must not change.
+//!
+//! ```text
+//! story           fragment
+//! lab 3           story.lab.3..timer.1..deliver.1-to-2
+//! timer 1
+//! deliver 1->2
+//! ```
 //!
 //! The encoding uses only letters, digits, `.`, `-` and `_`. Mail clients, chats and wikis may truncate or alter a link
-//! that contains any other character. `..` stands for a line break, `.` for a space, `-to-` for `->`, and `_22` for the
-//! byte 0x22.
+//! that contains any other character. `..` stands for a line break, `.` for a space, and `-to-` for `->`. Any byte can
+//! be *escaped* as `_` and two hex digits: `_22` is the byte 0x22.
 
 use super::NamedStory;
 
-/// Invisible characters that some programs insert into long words to allow line breaks.
-pub const INVISIBLE_CHARS: [char; 6] = ['\u{ad}', '\u{200b}', '\u{200c}', '\u{200d}', '\u{2060}', '\u{feff}'];
 /// The prefix of a fragment that contains an encoded story.
 pub const STORY_PREFIX: &str = "story.";
+/// Invisible characters that some programs insert into long words to allow line breaks.
+pub const INVISIBLE_CHARS: [char; 6] = ['\u{ad}', '\u{200b}', '\u{200c}', '\u{200d}', '\u{2060}', '\u{feff}'];
+/// At the end of a link, these characters are taken to belong to the surrounding sentence.
+const TRAILING_PUNCTUATION: [char; 13] = [' ', '.', ',', ';', ':', '!', '?', ')', ']', '}', '>', '-', '_'];
+
+// ---- encoding ----------------------------------------------------------------------------------
+
+/// Returns the URL fragment for a story, without the `#`. An empty story maps to the built-in story `start`.
+pub fn encode_fragment(story: &str) -> String {
+    let lines = encode_lines(story);
+    if lines.is_empty() {
+        return "start".to_string();
+    }
+    format!("{STORY_PREFIX}{}", lines.join(".."))
+}
 
 /// Encodes each non-empty line of a story.
 pub fn encode_lines(story: &str) -> Vec<String> {
     story.lines().map(str::trim).filter(|line| !line.is_empty()).map(encode_line).collect()
 }
 
-/// Encodes a line. `-` and `_` are escaped unless a letter or digit follows. This keeps them away from the end of a
-/// link, where they would be mistaken for punctuation.
 fn encode_line(line: &str) -> String {
-    let (mut encoded, mut rest) = (String::new(), line.as_bytes());
-    while let [byte, following @ ..] = rest {
-        rest = following;
-        let next_is_alphanumeric = following.first().is_some_and(u8::is_ascii_alphanumeric);
-        let looks_like_escape = following.len() > 1 && following[..2].iter().all(u8::is_ascii_hexdigit);
-        match byte {
-            b'-' if following.len() > 1 && following[0] == b'>' => {
-                encoded.push_str("-to-");
-                rest = &following[1..];
-            }
-            b'-' if next_is_alphanumeric && !following.starts_with(b"to-") => encoded.push('-'),
-            b'_' if next_is_alphanumeric && !looks_like_escape => encoded.push('_'),
-            b' ' if !following.starts_with(b" ") => encoded.push('.'),
-            _ if byte.is_ascii_alphanumeric() => encoded.push(char::from(*byte)),
-            _ => encoded.push_str(&format!("_{byte:02X}")),
+    let mut encoded = String::new();
+    let mut remaining = line.as_bytes();
+    while let Some((&byte, following)) = remaining.split_first() {
+        // An arrow at the end of the line is escaped instead, because a link must not end with `-`.
+        if let Some(after_arrow) = remaining.strip_prefix(b"->")
+            && !after_arrow.is_empty()
+        {
+            encoded.push_str("-to-");
+            remaining = after_arrow;
+            continue;
         }
+
+        if needs_escape(byte, following) {
+            encoded.push_str(&format!("_{byte:02X}"));
+        } else if byte == b' ' {
+            encoded.push('.');
+        } else {
+            encoded.push(char::from(byte));
+        }
+        remaining = following;
     }
     encoded
 }
 
-/// Returns the URL fragment for a story, without the `#`. An empty story maps to the built-in story `start`.
-pub fn encode_fragment(story: &str) -> String {
-    match encode_lines(story) {
-        lines if lines.is_empty() => "start".to_string(),
-        lines => format!("{STORY_PREFIX}{}", lines.join("..")),
+/// Returns true if `byte` must be escaped. `following` is the rest of its line.
+fn needs_escape(byte: u8, following: &[u8]) -> bool {
+    // At the end of a link, `-` and `_` would be mistaken for punctuation. So they stay only inside a word.
+    let word_continues = following.first().is_some_and(u8::is_ascii_alphanumeric);
+
+    match byte {
+        // `-to-` would be decoded as an arrow.
+        b'-' => !word_continues || following.starts_with(b"to-"),
+        // `_ab` would be decoded as an escaped byte.
+        b'_' => !word_continues || parse_two_hex_digits(following).is_some(),
+        // Two spaces would become `..`, which is a line break.
+        b' ' => following.starts_with(b" "),
+        _ => !byte.is_ascii_alphanumeric(),
     }
 }
 
-/// Returns the story for a URL fragment, which is either an encoded story or the name of one of the `builtin` stories.
-/// Returns `None` if the fragment is corrupt.
-pub fn decode_fragment(fragment: &str, builtin: &[&[NamedStory]]) -> Option<String> {
-    // Undo the changes that a link may undergo when it is shared: percent-encoding, inserted invisible characters, and
-    // trailing punctuation from the surrounding sentence.
-    let cleaned = decode_escapes(fragment.as_bytes(), b'%').unwrap_or_default().replace(INVISIBLE_CHARS, "");
-    let cleaned = cleaned.trim_end_matches([' ', '.', ',', ';', ':', '!', '?', ')', ']', '}', '>', '-', '_']);
-    if let Some((_, text)) = builtin.iter().copied().flatten().find(|(name, _)| *name == cleaned) {
-        return Some(text.to_string());
+// ---- decoding ----------------------------------------------------------------------------------
+
+/// Returns the story for a URL fragment. The fragment is an encoded story, or the name of a story in one of the
+/// `builtin_lists`. Returns `None` if the fragment is corrupt.
+pub fn decode_fragment(fragment: &str, builtin_lists: &[&[NamedStory]]) -> Option<String> {
+    // Undo the changes that a link may undergo when it is shared.
+    let percent_decoded = decode_escapes(fragment.as_bytes(), b'%').unwrap_or_default();
+    let visible = percent_decoded.replace(INVISIBLE_CHARS, "");
+    let cleaned = visible.trim_end_matches(TRAILING_PUNCTUATION);
+
+    for list in builtin_lists {
+        if let Some((_, text)) = list.iter().find(|(name, _)| *name == cleaned) {
+            return Some(text.to_string());
+        }
     }
-    let Some(encoded) = cleaned.strip_prefix(STORY_PREFIX) else { return decode_legacy(fragment) };
-    let lines =
-        encoded.split("..").map(|line| decode_escapes(line.replace("-to-", "->").replace('.', " ").as_bytes(), b'_'));
-    Some(lines.collect::<Option<Vec<_>>>()?.join("\n"))
+
+    match cleaned.strip_prefix(STORY_PREFIX) {
+        Some(encoded) => decode_story(encoded),
+        None => decode_legacy_story(fragment),
+    }
+}
+
+/// Decodes the part of a fragment after [`STORY_PREFIX`], such as `lab.3..timer.1..deliver.1-to-2`.
+fn decode_story(encoded: &str) -> Option<String> {
+    let mut lines = Vec::new();
+    for encoded_line in encoded.split("..") {
+        let escaped_line = encoded_line.replace("-to-", "->").replace('.', " ");
+        lines.push(decode_escapes(escaped_line.as_bytes(), b'_')?);
+    }
+    Some(lines.join("\n"))
 }
 
 /// Decodes a fragment in the format of earlier versions, such as `lab+3;timer+1;deliver+1~2`.
-fn decode_legacy(fragment: &str) -> Option<String> {
-    let unescape = |line: &str| line.replace('+', " ").replace('~', "->").replace('\'', "\"");
-    let lines = fragment.split(';').map(|line| decode_escapes(unescape(line).as_bytes(), b'%'));
-    Some(lines.collect::<Option<Vec<_>>>()?.join("\n"))
+fn decode_legacy_story(fragment: &str) -> Option<String> {
+    let mut lines = Vec::new();
+    for encoded_line in fragment.split(';') {
+        let escaped_line = encoded_line.replace('+', " ").replace('~', "->").replace('\'', "\"");
+        lines.push(decode_escapes(escaped_line.as_bytes(), b'%')?);
+    }
+    Some(lines.join("\n"))
 }
 
-/// Decodes escape sequences that consist of the byte `escape` and two hex digits, such as `%22`. Returns `None` if the
-/// result is not valid UTF-8.
+/// Like [`decode_escaped_bytes`], but returns text. Returns `None` if the result is not valid UTF-8.
 pub fn decode_escapes(encoded: &[u8], escape: u8) -> Option<String> {
     String::from_utf8(decode_escaped_bytes(encoded, escape)).ok()
 }
 
-pub fn decode_escaped_bytes(mut encoded: &[u8], escape: u8) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    while let [first, following @ ..] = encoded {
-        let digits = following.get(..2).filter(|digits| *first == escape && digits.iter().all(u8::is_ascii_hexdigit));
-        let byte = digits.and_then(|digits| u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok());
-        bytes.push(byte.unwrap_or(*first));
-        encoded = if byte.is_some() { &following[2..] } else { following };
+/// Decodes escape sequences that consist of the byte `escape` and two hex digits, such as `%22`. Copies all other
+/// bytes.
+pub fn decode_escaped_bytes(encoded: &[u8], escape: u8) -> Vec<u8> {
+    let mut decoded = Vec::new();
+    let mut remaining = encoded;
+    while let Some((&byte, following)) = remaining.split_first() {
+        if byte == escape
+            && let Some(escaped_byte) = parse_two_hex_digits(following)
+        {
+            decoded.push(escaped_byte);
+            remaining = &following[2..];
+        } else {
+            decoded.push(byte);
+            remaining = following;
+        }
     }
-    bytes
+    decoded
+}
+
+/// Returns the value of the first two bytes of `text`, if both are hex digits.
+fn parse_two_hex_digits(text: &[u8]) -> Option<u8> {
+    let [high_digit, low_digit, ..] = *text else { return None };
+    let high = char::from(high_digit).to_digit(16)?;
+    let low = char::from(low_digit).to_digit(16)?;
+    Some((high * 16 + low) as u8)
 }
 
 #[cfg(test)]
