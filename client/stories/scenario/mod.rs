@@ -1,13 +1,25 @@
-//! Runs a story on node processes instead of in the simulator. A story is a script of commands and assertions. `client
-//! scenario`, `client split-vote` and the web UI's *Split vote* button use this module.
+//! Runs a story on node processes instead of in the simulator. A *story* is a script of commands and assertions
+//! (*claims*). `client scenario`, `client split-vote` and the web UI's *Split vote* button use this module.
 //!
-//! `runnable_story` validates the story, and `interpreter` executes it. `nodes` starts the nodes or connects to them.
-//! `harness` collects their log lines, injects faults and waits for conditions. `narrator` prints the progress. `split`
-//! generates the story for a split vote.
+//! Begin with `interpreter`, which executes a story line by line.
 
-pub mod harness;
+// Parsing and executing a story.
 pub mod interpreter;
+pub mod runnable_story;
+
+// The interpreter's parts.
+mod claims;
+mod faults;
+mod renumber;
+mod requests;
+mod timers;
+
+// Controlling the nodes, collecting their log lines, and printing the progress.
+pub mod harness;
 pub mod narrator;
 pub mod nodes;
-pub mod runnable_story;
+mod received_lines;
+
+// Forcing a split vote with a generated story.
 pub mod split;
+mod split_plan;

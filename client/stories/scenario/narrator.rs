@@ -1,6 +1,15 @@
 //! Prints the progress of `client scenario`, which runs a *story* on node processes. A story is a script of comments,
 //! commands and assertions (*claims*). The output shows each of them, and each claim is followed by the log lines that
-//! satisfy it.
+//! satisfy it:
+//!
+//! ```text
+//!    A comment of the story.
+//!    > a command
+//!    ✓ a claim that holds
+//!        a log line that satisfies the claim
+//!
+//! PASS dead-leader
+//! ```
 
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -21,14 +30,23 @@ const MAX_LOG_LINE_WIDTH: usize = 150;
 /// The maximum length of a line of user input.
 pub const MAX_INPUT_BYTES: u64 = 1000;
 
-/// The maximum number of repetitive log lines that are printed in full. For more lines, only the first few are printed,
-/// followed by a count of the rest.
+/// The maximum number of repetitive log lines that are all printed.
 const MAX_REPETITIVE_LINES: usize = 3;
+/// If there are more repetitive lines, only this many are printed, followed by a count of the rest.
+const LINES_BEFORE_COUNT: usize = MAX_REPETITIVE_LINES - 1;
 
+// The codes of ANSI text styles.
+const BOLD: &str = "1";
+const GREEN: &str = "32";
+const CYAN: &str = "36";
+const BOLD_RED: &str = "1;31";
+const BOLD_GREEN: &str = "1;32";
+
+/// Prints the progress of a story.
 pub struct Narrator {
     /// If set, all output is sent to this channel instead of standard output.
     capture_sender: Option<Sender<String>>,
-    colors: bool,
+    use_colors: bool,
     /// If set, only PASS and FAIL lines are printed.
     quiet: bool,
     /// If set, `ask_question` waits for the user to press Enter before it prints the answer.
@@ -40,40 +58,52 @@ pub struct Narrator {
 impl Narrator {
     /// Creates a narrator that writes to standard output.
     pub fn new(quiet: bool) -> Narrator {
-        let width = terminal_width().map_or(MAX_PARAGRAPH_WIDTH, |columns| MAX_PARAGRAPH_WIDTH.min(columns as usize));
+        let width = match terminal_width() {
+            Some(columns) => MAX_PARAGRAPH_WIDTH.min(columns as usize),
+            None => MAX_PARAGRAPH_WIDTH,
+        };
         let is_interactive = !quiet && io::stdin().is_terminal() && io::stdout().is_terminal();
-        Narrator { capture_sender: None, colors: palette::use_colors(), quiet, is_interactive, width }
+        Narrator { capture_sender: None, use_colors: palette::use_colors(), quiet, is_interactive, width }
     }
 
     /// Creates a narrator that sends its text, without colours, to the returned receiver.
     pub fn capturing() -> (Narrator, Receiver<String>) {
         let (sender, receiver) = channel();
-        let capture_sender = Some(sender);
-        (
-            Narrator { capture_sender, colors: false, quiet: false, is_interactive: false, width: MAX_PARAGRAPH_WIDTH },
-            receiver,
-        )
+        let narrator = Narrator {
+            capture_sender: Some(sender),
+            use_colors: false,
+            quiet: false,
+            is_interactive: false,
+            width: MAX_PARAGRAPH_WIDTH,
+        };
+        (narrator, receiver)
     }
 
-    fn write(&self, text: &str) -> Result<(), Failure> {
-        let Some(capture_sender) = &self.capture_sender else { return print_report(text) };
-        // An error means that the receiver was dropped, so the text is no longer needed.
-        let _ = capture_sender.send(text.to_string());
-        Ok(())
-    }
-
+    /// Prints the text, unless the narrator is quiet.
     pub fn print(&self, text: &str) -> Result<(), Failure> {
-        if self.quiet { Ok(()) } else { self.write(text) }
+        if self.quiet { Ok(()) } else { self.print_even_if_quiet(text) }
     }
 
-    /// Applies an ANSI style if colours are enabled. The codes are 1 (bold), 31 (red), 32 (green) and 36 (cyan).
-    fn paint(&self, sgr_code: &str, text: &str) -> String {
-        if self.colors { format!("\x1b[{sgr_code}m{text}\x1b[0m") } else { text.to_string() }
+    fn print_even_if_quiet(&self, text: &str) -> Result<(), Failure> {
+        match &self.capture_sender {
+            Some(sender) => {
+                // An error means that the receiver was dropped, so the text is no longer needed.
+                let _ = sender.send(text.to_string());
+                Ok(())
+            }
+            None => print_report(text),
+        }
+    }
+
+    /// Applies an ANSI style, such as [`BOLD`], if colours are enabled.
+    fn paint(&self, style: &str, text: &str) -> String {
+        if self.use_colors { format!("\x1b[{style}m{text}\x1b[0m") } else { text.to_string() }
     }
 
     pub fn print_title(&self, name: &str, description: &str) -> Result<(), Failure> {
+        let bold_name = self.paint(BOLD, name);
         let separator = if description.is_empty() { "" } else { ": " };
-        self.print(&format!("{}{separator}{description}\n", self.paint("1", name)))
+        self.print(&format!("{bold_name}{separator}{description}\n"))
     }
 
     /// Explains the notation of the steps and of the log lines.
@@ -93,31 +123,37 @@ impl Narrator {
         self.print(&format_paragraph(text, "   ", self.width))
     }
 
+    /// Prints a blank line, and then a paragraph.
     pub fn print_comment(&self, text: &str) -> Result<(), Failure> {
-        self.print(&format!("\n{}", format_paragraph(text, "   ", self.width)))
+        let paragraph = format_paragraph(text, "   ", self.width);
+        self.print(&format!("\n{paragraph}"))
     }
 
     /// Prints a multiple-choice question, its choices, and then the correct answer. `choices[0]` must be the correct
     /// answer.
     pub fn ask_question(&self, question: &str, choices: &[String]) -> Result<(), Failure> {
-        // Sort the choices, so that their order does not reveal the correct one.
-        let mut sorted: Vec<&str> = choices.iter().map(String::as_str).collect();
-        sorted.sort_unstable();
         self.print_comment(question)?;
-        sorted.iter().try_for_each(|answer| self.print_output(&format!("- {answer}")))?;
-        let Some(correct) = choices.first() else { return Ok(()) };
+
+        // Sort the choices, so that their order does not reveal the correct one.
+        let mut sorted_choices: Vec<&str> = choices.iter().map(String::as_str).collect();
+        sorted_choices.sort_unstable();
+        for choice in sorted_choices {
+            self.print_output(&format!("- {choice}"))?;
+        }
+
+        let Some(correct_choice) = choices.first() else { return Ok(()) };
         if self.is_interactive {
             self.print("   Press Enter for the answer. ")?;
-            let result = io::stdin().lock().take(MAX_INPUT_BYTES).read_line(&mut String::new());
-            result.map_err(|error| Failure::Failed(format!("cannot read from the terminal: {error}")))?;
+            wait_for_enter()?;
         }
-        self.print_paragraph(&format!("The answer: {correct}."))
+        self.print_paragraph(&format!("The answer: {correct_choice}."))
     }
 
     /// Prints `prompt` followed by `command`. The prompt is `>` for a story command, and `$` for a suggested shell
     /// command.
     pub fn print_command(&self, prompt: char, command: &str) -> Result<(), Failure> {
-        self.print(&format!("   {}\n", self.paint("36", &format!("{prompt} {command}"))))
+        let line = self.paint(CYAN, &format!("{prompt} {command}"));
+        self.print(&format!("   {line}\n"))
     }
 
     /// Prints an indented line, such as the output of a command.
@@ -126,22 +162,21 @@ impl Narrator {
     }
 
     pub fn print_passed_claim(&self, claim: &str) -> Result<(), Failure> {
-        let text = format_paragraph(claim, "     ", self.width);
-        self.print(&format!("   {} {}", self.paint("32", "✓"), text.trim_start()))
+        let check_mark = self.paint(GREEN, "✓");
+        let paragraph = format_paragraph(claim, "     ", self.width);
+        // The check mark takes the place of the first line's indent.
+        self.print(&format!("   {check_mark} {}", paragraph.trim_start()))
     }
 
     /// Prints log lines of the nodes, collapsing repetitive lines and truncating long lines.
     pub fn print_log_lines(&self, lines: &[&WatchedLine]) -> Result<(), Failure> {
         let should_collapse = lines.len() > MAX_REPETITIVE_LINES && lines.iter().all(|line| is_repetitive(line));
-        let (visible, hidden) = lines.split_at(if should_collapse { MAX_REPETITIVE_LINES - 1 } else { lines.len() });
+        let visible_count = if should_collapse { LINES_BEFORE_COUNT } else { lines.len() };
+        let (visible, hidden) = lines.split_at(visible_count);
+
         let mut text = String::new();
         for line in visible {
-            text.push_str("       ");
-            // Truncated lines are printed without colours.
-            match line.text().chars().count() <= MAX_LOG_LINE_WIDTH {
-                true => line.write_to(&mut text, self.colors),
-                false => text.push_str(&format!("{}\n", truncate_line(line))),
-            }
+            self.append_log_line(&mut text, line);
         }
         if should_collapse {
             text.push_str(&format!("       … and {} more like these\n", hidden.len()));
@@ -149,13 +184,35 @@ impl Narrator {
         self.print(&text)
     }
 
+    /// Appends the indented log line and a line break to `text`.
+    fn append_log_line(&self, text: &mut String, line: &WatchedLine) {
+        text.push_str("       ");
+        if line.text().chars().count() <= MAX_LOG_LINE_WIDTH {
+            line.write_to(text, self.use_colors);
+        } else {
+            // Truncated lines are printed without colours.
+            text.push_str(&truncate_line(line));
+            text.push('\n');
+        }
+    }
+
     pub fn print_pass(&self, name: &str) -> Result<(), Failure> {
-        let separator = if self.quiet { "" } else { "\n" };
-        self.write(&format!("{separator}{} {name}\n", self.paint("1;32", "PASS")))
+        let blank_line = if self.quiet { "" } else { "\n" };
+        let verdict = self.paint(BOLD_GREEN, "PASS");
+        self.print_even_if_quiet(&format!("{blank_line}{verdict} {name}\n"))
     }
 
     pub fn print_fail(&self, name: &str, reason: &str) -> Result<(), Failure> {
-        self.write(&format!("{} {name}: {reason}\n", self.paint("1;31", "FAIL")))
+        let verdict = self.paint(BOLD_RED, "FAIL");
+        self.print_even_if_quiet(&format!("{verdict} {name}: {reason}\n"))
+    }
+}
+
+fn wait_for_enter() -> Result<(), Failure> {
+    let mut ignored_input = String::new();
+    match io::stdin().lock().take(MAX_INPUT_BYTES).read_line(&mut ignored_input) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(Failure::Failed(format!("cannot read from the terminal: {error}"))),
     }
 }
 
@@ -164,16 +221,25 @@ pub fn truncate_line(line: &WatchedLine) -> String {
     cut(line.text(), MAX_LOG_LINE_WIDTH)
 }
 
-/// Returns true for commit lines and fault lines. All nodes log these lines with nearly the same text.
+/// Returns true if the line reports a commit or an injected fault. All nodes log such lines with nearly the same text.
 fn is_repetitive(line: &WatchedLine) -> bool {
-    matches!(line.event().map(|event| &event.fact), Some(EventKind::Commit { .. } | EventKind::Fault { .. }))
+    let Some(event) = line.event() else { return false };
+    matches!(event.fact, EventKind::Commit { .. } | EventKind::Fault { .. })
 }
 
 /// Wraps the text to `width` columns, including the `indent` at the start of each line.
 fn format_paragraph(text: &str, indent: &str, width: usize) -> String {
-    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let lines = wrap(&text, width.saturating_sub(indent.len()).max(1)).into_iter().filter(|line| !line.is_empty());
-    lines.map(|line| format!("{indent}{line}\n")).collect()
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let single_line = words.join(" ");
+    let text_width = width.saturating_sub(indent.len()).max(1);
+
+    let mut paragraph = String::new();
+    for line in wrap(&single_line, text_width) {
+        if !line.is_empty() {
+            paragraph.push_str(&format!("{indent}{line}\n"));
+        }
+    }
+    paragraph
 }
 
 #[cfg(test)]

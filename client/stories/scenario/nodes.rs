@@ -1,5 +1,7 @@
-//! Manages the nodes for a scripted test (a *scenario*). There are two kinds of cluster. A *temporary* cluster consists
-//! of child processes that are started for one scenario. An *existing* cluster was started by the user.
+//! Starts or connects to the nodes for a scripted test (a *scenario*), and merges their log output into one queue.
+//!
+//! There are two kinds of cluster. A *temporary* cluster consists of child processes that are started for one scenario.
+//! An *existing* cluster was started by the user, and its log output is streamed over the network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
@@ -12,7 +14,7 @@ use raft_lab::types::NodeId;
 
 use crate::net::feed::{FeedItem, watch_nodes};
 use crate::net::process::{Process, node_arguments};
-use crate::net::status::{loopback_cluster, poll_all, statuses_of};
+use crate::net::status::{PolledNode, loopback_cluster, poll_all, statuses_of};
 use crate::net::temp_dir::TempDir;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
@@ -25,11 +27,16 @@ const FIRST_PORT: u16 = 30_000;
 /// The port range is divided into blocks. A scenario reserves a block by listening on the block's first port.
 const PORTS_PER_BLOCK: u16 = 10;
 const PORT_BLOCK_COUNT: u64 = 270;
+/// The number of randomly chosen blocks that a scenario tries to reserve before it gives up.
+const MAX_RESERVATION_ATTEMPTS: u64 = 2 * PORT_BLOCK_COUNT;
 
+/// The nodes of one scenario.
 pub struct ScenarioNodes {
+    /// The ids and addresses of the nodes.
     pub cluster: Cluster,
     /// `None` for an existing cluster.
     temporary: Option<TemporaryCluster>,
+    /// The queue of log lines. It also reports when a connection opens or closes, and when a child process exits.
     receiver: Receiver<FeedItem>,
     sender: SyncSender<FeedItem>,
 }
@@ -45,25 +52,27 @@ struct TemporaryCluster {
     _port_reservation: TcpListener,
 }
 
+/// A reserved block of ports on 127.0.0.1.
+struct PortBlock {
+    /// Listens on the block's first port.
+    reservation: TcpListener,
+    /// The addresses for the nodes, which use the following ports.
+    cluster: Cluster,
+}
+
 impl ScenarioNodes {
     /// Creates a temporary cluster of `size` nodes, each with the command-line flags `node_flags`. Does not start the
     /// nodes.
     pub fn temporary(size: u64, node_flags: Vec<String>) -> Result<ScenarioNodes, Failure> {
-        let mut rng = Random::from_os();
-        let (reservation, cluster) =
-            (0..2 * PORT_BLOCK_COUNT).find_map(|_| reserve_port_block(&mut rng, size)).ok_or_else(|| {
-                let last_port = FIRST_PORT + PORTS_PER_BLOCK * PORT_BLOCK_COUNT as u16;
-                Failure::Failed(format!(
-                    "no {size} consecutive free ports on 127.0.0.1 from {FIRST_PORT} to {last_port}"
-                ))
-            })?;
-        let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
+        let PortBlock { reservation, cluster } = reserve_port_block(size)?;
         let temporary = TemporaryCluster {
             node_flags,
             processes: BTreeMap::new(),
             data_dir: TempDir::new()?,
             _port_reservation: reservation,
         };
+
+        let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
         Ok(ScenarioNodes { cluster, temporary: Some(temporary), receiver, sender })
     }
 
@@ -71,19 +80,17 @@ impl ScenarioNodes {
     pub fn attach(options: &Options) -> Result<ScenarioNodes, Failure> {
         // The user may list the addresses in any order, so ask each node for its id.
         let polled = poll_all(options);
-        let addresses: Vec<String> =
-            polled.iter().map(|member| format!("{}={}", member.node.0, member.address)).collect();
-        let cluster = Cluster::parse(&addresses.join(",")).map_err(Failure::Usage)?;
-        let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
+        let cluster = cluster_of(&polled)?;
+
         // Watch only the reachable nodes. A thread that watches a stopped node keeps trying to connect, so it would
         // keep running after the scenario has ended.
-        let mut awaiting_connection: BTreeSet<NodeId> = statuses_of(&polled).map(|status| status.node).collect();
-        watch_nodes(cluster.members().filter(|(node, _)| awaiting_connection.contains(node)), false, &sender)?;
-        while !awaiting_connection.is_empty() {
-            if let Ok(FeedItem::Connected(node) | FeedItem::Disconnected(node, ..)) = receiver.recv() {
-                awaiting_connection.remove(&node);
-            }
-        }
+        let reachable: BTreeSet<NodeId> = statuses_of(&polled).map(|status| status.node).collect();
+        let reachable_members = cluster.members().filter(|(node, _)| reachable.contains(node));
+        let include_earlier_lines = false;
+        let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
+        watch_nodes(reachable_members, include_earlier_lines, &sender)?;
+
+        wait_for_connection_attempts(reachable, &receiver);
         Ok(ScenarioNodes { cluster, temporary: None, receiver, sender })
     }
 
@@ -106,13 +113,15 @@ impl ScenarioNodes {
     pub fn start(&mut self, node: NodeId) -> Result<(), Failure> {
         let Some(temporary) = &mut self.temporary else { return Ok(()) };
         let arguments = node_arguments(&self.cluster, node, &temporary.data_dir.path, &temporary.node_flags);
-        temporary.processes.insert(node, Process::start(node, arguments, self.sender.clone())?);
+        let process = Process::start(node, arguments, self.sender.clone())?;
+        temporary.processes.insert(node, process);
         Ok(())
     }
 
     /// Kills a node of a temporary cluster, like `kill -9`. Does nothing for an existing cluster.
     pub fn kill(&mut self, node: NodeId) {
-        if let Some(process) = self.temporary.as_mut().and_then(|temporary| temporary.processes.get_mut(&node)) {
+        let Some(temporary) = &mut self.temporary else { return };
+        if let Some(process) = temporary.processes.get_mut(&node) {
             process.kill();
         }
     }
@@ -126,20 +135,52 @@ impl ScenarioNodes {
     /// Reaps the node's exited child process. Returns a description of the exit status, unless the process was stopped
     /// by [`ScenarioNodes::kill`].
     pub fn reap_exited(&mut self, node: NodeId) -> Option<String> {
-        let mut process = self.temporary.as_mut()?.processes.remove(&node)?;
-        // `is_running` returns the recorded state. It is still true if the process has exited by itself.
-        let was_killed = !process.is_running();
+        let temporary = self.temporary.as_mut()?;
+        let mut process = temporary.processes.remove(&node)?;
+
+        // `is_running` does not ask the operating system. It stays true until `kill` or `reap` is called.
+        let exited_by_itself = process.is_running();
         let exit_reason = process.reap();
-        (!was_killed).then_some(exit_reason)
+        if exited_by_itself { Some(exit_reason) } else { None }
     }
 }
 
-/// Tries to reserve a random block of ports. Returns the listener on its first port, and a cluster that uses the
-/// following ports.
-fn reserve_port_block(rng: &mut Random, size: u64) -> Option<(TcpListener, Cluster)> {
-    let first_port = FIRST_PORT + PORTS_PER_BLOCK * rng.below(PORT_BLOCK_COUNT) as u16;
+/// Reserves a random block of ports for `size` nodes.
+fn reserve_port_block(size: u64) -> Result<PortBlock, Failure> {
+    let mut rng = Random::from_os();
+    for _ in 0..MAX_RESERVATION_ATTEMPTS {
+        let block_index = rng.below(PORT_BLOCK_COUNT) as u16;
+        if let Some(block) = try_reserve_block(FIRST_PORT + PORTS_PER_BLOCK * block_index, size) {
+            return Ok(block);
+        }
+    }
+
+    let last_port = FIRST_PORT + PORTS_PER_BLOCK * PORT_BLOCK_COUNT as u16;
+    Err(Failure::Failed(format!("no {size} consecutive free ports on 127.0.0.1 from {FIRST_PORT} to {last_port}")))
+}
+
+/// Reserves the block that starts at `first_port`. Returns `None` if one of the needed ports is in use.
+fn try_reserve_block(first_port: u16, size: u64) -> Option<PortBlock> {
     let reservation = TcpListener::bind(("127.0.0.1", first_port)).ok()?;
     let cluster = loopback_cluster(first_port + 1, size).ok()?;
-    let is_free = cluster.members().all(|(_, address)| TcpListener::bind(address).is_ok());
-    is_free.then_some((reservation, cluster))
+
+    let are_node_ports_free = cluster.members().all(|(_, address)| TcpListener::bind(address).is_ok());
+    if are_node_ports_free { Some(PortBlock { reservation, cluster }) } else { None }
+}
+
+/// Builds the member list from the ids and addresses of the polled nodes.
+fn cluster_of(polled: &[PolledNode]) -> Result<Cluster, Failure> {
+    // Each member has the form `2=127.0.0.1:26002`.
+    let members: Vec<String> = polled.iter().map(|member| format!("{}={}", member.node.0, member.address)).collect();
+    Cluster::parse(&members.join(",")).map_err(Failure::Usage)
+}
+
+/// Waits until the connection to each of the `pending_nodes` has been opened or has failed. Discards the log lines that
+/// arrive in the meantime.
+fn wait_for_connection_attempts(mut pending_nodes: BTreeSet<NodeId>, receiver: &Receiver<FeedItem>) {
+    while !pending_nodes.is_empty() {
+        if let Ok(FeedItem::Connected(node) | FeedItem::Disconnected(node, ..)) = receiver.recv() {
+            pending_nodes.remove(&node);
+        }
+    }
 }

@@ -1,10 +1,13 @@
-//! Parses a story, and checks that it can run on node processes. A story is a script of commands and assertions for a
-//! cluster. Some commands work only in the simulator.
+//! Parses a story, and checks that it can run on node processes. A *story* is a script of commands and assertions for a
+//! cluster. Some commands work only in the simulator. A story starts like this, where `lab 3` creates three nodes:
+//!
+//! ```text
+//! # Dead leader: what happens when the leader crashes and later restarts
+//! lab 3
+//! timer 1
+//! ```
 
 use raft_lab::play::{self, Instruction, Line, Story};
-use raft_lab::text::number;
-use raft_lab::types::EntryId;
-use raft_lab::types::field::parse_entry_id;
 
 /// A parsed story that can run on node processes.
 pub struct RunnableStory {
@@ -18,6 +21,7 @@ pub struct RunnableStory {
     pub pre_vote: Option<bool>,
     /// If set, an existing cluster keeps its leader. Otherwise the leader is deposed before the story starts.
     pub keeps_leader: bool,
+    /// All lines except the description.
     pub lines: Vec<Line>,
 }
 
@@ -26,66 +30,57 @@ impl RunnableStory {
     /// simulator.
     pub fn parse(name: &str, text: &str) -> Result<RunnableStory, String> {
         let Story { mut lines, wrong: parse_error } = Story::read(text);
-        if let Some(error) = parse_error.or_else(|| play::story(text).wrong) {
+        if let Some(error) = parse_error {
             return Err(error);
         }
-        let is_unsupported = |line: &&Line| match &line.says {
-            Instruction::Lab { bug, .. } => bug.is_some(),
-            Instruction::Deliver((_, position)) | Instruction::Drop((_, position)) => position.is_some(),
-            instruction => {
-                matches!(instruction, Instruction::Duplicate(_) | Instruction::Snapshot(_) | Instruction::Goal(..))
-            }
-        };
-        if let Some(line) = lines.iter().find(is_unsupported) {
+
+        let simulation_error = play::story(text).wrong;
+        if let Some(error) = simulation_error {
+            return Err(error);
+        }
+
+        if let Some(line) = lines.iter().find(|line| needs_simulator(&line.says)) {
             return Err(line.error_message("not supported with real processes; use client play"));
         }
-        // The command `lab` creates the cluster. For example, `lab 3` creates three nodes.
-        let cluster_settings = lines.iter().find_map(|line| match line.says {
-            Instruction::Lab { size, pre_vote, .. } => Some((size, pre_vote)),
-            _ => None,
-        });
-        let (size, pre_vote) = cluster_settings.ok_or("a story must start with a command like `lab 3`")?;
-        let mut description = String::new();
-        if let Some(Instruction::Words(comment)) = lines.first().map(|line| &line.says) {
-            description = comment.clone();
-            lines.remove(0);
-        }
+
+        let ClusterSettings { size, pre_vote } =
+            find_cluster_settings(&lines).ok_or("a story must start with a command like `lab 3`")?;
+        let description = take_leading_comment(&mut lines).unwrap_or_default();
         Ok(RunnableStory { name: name.to_string(), description, size, pre_vote, keeps_leader: false, lines })
     }
 }
 
-/// Shifts each term in `text` by `base.term`, and each log index by `base.index`. Recognises the forms `term 2`, `t2`,
-/// `index 2`, and `2@1` (index 2, term 1).
-///
-/// A story's comments are written for a new cluster. After the shift, they describe a cluster whose log already ends at
-/// `base`.
-pub fn offset_terms_and_indexes(text: &str, base: EntryId) -> String {
-    let mut previous_token = "";
-    let words = text.split(' ').map(|token| {
-        let word = token.trim_matches(|c: char| c.is_ascii_punctuation() && c != '"');
-        let renumbered = match (std::mem::replace(&mut previous_token, token), number(word)) {
-            ("term" | "Term", Some(term)) => (base.term + term).to_string(),
-            ("index" | "Index", Some(index)) => (base.index + index).to_string(),
-            _ if let Some(term) = word.strip_prefix('t').and_then(number) => format!("t{}", base.term + term),
-            _ if let Some(id) = parse_entry_id(word) => {
-                EntryId::new(base.index + id.index, base.term + id.term).to_string()
-            }
-            _ => return token.to_string(),
-        };
-        token.replacen(word, &renumbered, 1)
-    });
-    words.collect::<Vec<_>>().join(" ")
+/// Returns true if node processes cannot execute the instruction.
+fn needs_simulator(instruction: &Instruction) -> bool {
+    match instruction {
+        // Only simulated nodes can have a deliberate bug.
+        Instruction::Lab { bug, .. } => bug.is_some(),
+        // A position selects a single message. For example, `deliver 1->2.3` delivers the third from node 1 to node 2.
+        Instruction::Deliver((_, position)) | Instruction::Drop((_, position)) => position.is_some(),
+        Instruction::Duplicate(_) | Instruction::Snapshot(_) | Instruction::Goal(..) => true,
+        _ => false,
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// The arguments of a story's `lab` command, such as `lab 3 pre-vote=off`.
+struct ClusterSettings {
+    size: u64,
+    pre_vote: Option<bool>,
+}
 
-    #[test]
-    fn only_terms_and_indexes_are_renumbered() {
-        let text = "In term 2, node_2 (t2) has 3@1 at index 3: \"t1\", 2 of 3. A new term: 2 votes.";
-        let expected = "In term 7, node_2 (t7) has 13@6 at index 13: \"t1\", 2 of 3. A new term: 2 votes.";
-        assert_eq!(offset_terms_and_indexes(text, EntryId::new(10, 5)), expected);
-        assert_eq!(offset_terms_and_indexes(text, EntryId::ZERO), text);
+fn find_cluster_settings(lines: &[Line]) -> Option<ClusterSettings> {
+    for line in lines {
+        if let Instruction::Lab { size, pre_vote, .. } = line.says {
+            return Some(ClusterSettings { size, pre_vote });
+        }
     }
+    None
+}
+
+/// If the first line is a comment, removes the line and returns the comment.
+fn take_leading_comment(lines: &mut Vec<Line>) -> Option<String> {
+    let Instruction::Words(comment) = &lines.first()?.says else { return None };
+    let comment = comment.clone();
+    lines.remove(0);
+    Some(comment)
 }

@@ -1,0 +1,184 @@
+//! Plans an election that no candidate wins (§5.2), and writes its steps as a *story*: a text script for a cluster.
+//!
+//! All candidates request votes before any request is delivered. Each other follower (a *voter*) is assigned to one
+//! candidate and receives that candidate's request first, which spreads the votes evenly. The old leader receives no
+//! request. Without its vote, no candidate reaches a majority. For three nodes with the leader 1, the story is:
+//!
+//! ```text
+//! lab 3                          the cluster has three nodes
+//! cut 2->1 3->1                  block the messages from the candidates to the leader
+//! timer 2                        fire the candidates' election timers
+//! timer 3
+//! deliver 2->3 3->2              deliver the pre-vote requests,
+//! deliver 2->3 3->2              their replies,
+//! deliver 2->3 3->2              the vote requests,
+//! deliver 2->3 3->2              and their replies
+//! see 2: t1 VOTE voted node_2    require these log lines; `t1` is the story's first term
+//! see 3: t1 VOTE voted node_3
+//! never t1 LEADER                forbid this log line
+//! ```
+
+use raft_lab::text::join_with_and;
+use raft_lab::types::NodeId;
+
+use crate::net::advice::specific_help;
+use crate::net::status::{PolledNode, find_leader_status, poll_all, statuses_of};
+use crate::terminal::options::Options;
+use crate::terminal::output::Failure;
+
+const MIN_CANDIDATES: usize = 2;
+
+const PRE_VOTE_COMMENT: &str =
+    "# Next: with pre-vote on (the default), each node first asks whether the others would vote for it.";
+const VOTE_COMMENT: &str =
+    "# The nodes that timed out are now candidates. Next: the RequestVote messages and replies are delivered.";
+
+/// The role of each running node in the split vote.
+pub struct SplitPlan {
+    leader: Option<NodeId>,
+    pub candidates: Vec<NodeId>,
+    /// The followers that vote for one of the candidates.
+    pub voters: Vec<NodeId>,
+}
+
+impl SplitPlan {
+    /// Asks the nodes for their status, and gives each running node a role. If `requested_candidates` is empty, all
+    /// running followers become candidates.
+    pub fn assign_roles(options: &Options, requested_candidates: &[NodeId]) -> Result<SplitPlan, Failure> {
+        let polled = poll_all(options);
+        let leader = find_leader_status(statuses_of(&polled)).map(|status| status.node);
+        if let Some(leader) = leader
+            && requested_candidates.contains(&leader)
+        {
+            return Err(Failure::Usage(format!("split-vote: {leader} is the leader; name two followers, or no nodes")));
+        }
+
+        let mut candidates = Vec::new();
+        let mut stopped_candidates = Vec::new();
+        let mut voters = Vec::new();
+        let followers = options.cluster.members().map(|(node, _)| node).filter(|&node| Some(node) != leader);
+        for node in followers {
+            let is_running = statuses_of(&polled).any(|status| status.node == node);
+            let is_candidate = requested_candidates.is_empty() || requested_candidates.contains(&node);
+            if is_candidate && is_running {
+                candidates.push(node);
+            } else if is_candidate {
+                stopped_candidates.push(node);
+            } else if is_running {
+                voters.push(node);
+            }
+        }
+
+        let needed_candidates = requested_candidates.len().max(MIN_CANDIDATES);
+        if candidates.len() < needed_candidates {
+            return Err(explain_missing_candidates(options, &polled, &stopped_candidates));
+        }
+        Ok(SplitPlan { leader, candidates, voters })
+    }
+
+    pub fn has_role(&self, node: NodeId) -> bool {
+        self.leader == Some(node) || self.candidates.contains(&node) || self.voters.contains(&node)
+    }
+
+    /// Returns the voters and the old leader.
+    pub fn non_candidates(&self) -> Vec<NodeId> {
+        let mut nodes = self.voters.clone();
+        if let Some(leader) = self.leader {
+            nodes.push(leader);
+        }
+        nodes
+    }
+
+    /// Returns the story that splits the vote. Its lines that start with `#` are comments for the user. A command names
+    /// a node by its number, `node.0`.
+    pub fn story_text(&self, cluster_size: u64) -> String {
+        let mut lines = vec![format!("lab {cluster_size}")];
+
+        if let Some(leader) = self.leader {
+            lines.push(format!("# Next: messages to the leader, {leader}, are blocked, so that it cannot vote."));
+            lines.push(format!("cut {}", format_links(&self.candidates, &[leader])));
+        }
+
+        lines.push(format!("# Next: {} time out at the same time.", join_with_and(&self.candidates)));
+        for candidate in &self.candidates {
+            lines.push(format!("timer {}", candidate.0));
+        }
+
+        lines.push(PRE_VOTE_COMMENT.to_string());
+        lines.extend(self.deliver_commands());
+        lines.push(VOTE_COMMENT.to_string());
+        lines.extend(self.deliver_commands());
+
+        lines.extend(self.assertions());
+        lines.join("\n")
+    }
+
+    /// Returns the commands that deliver one round of requests and replies.
+    fn deliver_commands(&self) -> Vec<String> {
+        let mut commands = Vec::new();
+
+        // Assign the voters to the candidates in turn. Each voter first receives the request of its own candidate.
+        if !self.voters.is_empty() {
+            let assignments = self.candidates.iter().cycle().zip(&self.voters);
+            let links: Vec<String> = assignments.map(|(&candidate, &voter)| format_link(candidate, voter)).collect();
+            commands.push(format!("deliver {}", links.join(" ")));
+        }
+
+        // Then deliver the other requests, and finally the replies.
+        let followers = [self.candidates.as_slice(), self.voters.as_slice()].concat();
+        commands.push(format!("deliver {}", format_links(&self.candidates, &followers)));
+        commands.push(format!("deliver {}", format_links(&followers, &self.candidates)));
+        commands
+    }
+
+    /// Returns the story lines that check that the vote was split.
+    fn assertions(&self) -> Vec<String> {
+        let mut assertions = Vec::new();
+        for candidate in &self.candidates {
+            assertions.push(format!("see {}: t1 VOTE voted {candidate}", candidate.0));
+        }
+
+        let candidates_with_voter = self.candidates.iter().take(self.voters.len());
+        for candidate in candidates_with_voter {
+            assertions.push(format!("see {}: t1 VOTE received", candidate.0));
+        }
+
+        assertions.push("never t1 LEADER".to_string());
+        assertions
+    }
+}
+
+/// Returns the error for a cluster in which too few candidates are running.
+fn explain_missing_candidates(options: &Options, polled: &[PolledNode], stopped_candidates: &[NodeId]) -> Failure {
+    // Prefer an error that starting a node would not fix, such as a wrong address.
+    for node in polled {
+        let Err(error) = &node.status else { continue };
+        if let Some(help) = specific_help(error) {
+            return Failure::Failed(format!("split-vote: {error}; {help}"));
+        }
+    }
+
+    let help = if stopped_candidates.is_empty() {
+        "use a cluster of at least three nodes".to_string()
+    } else {
+        options.runner().start_hint(stopped_candidates)
+    };
+    Failure::Failed(format!("split-vote: needs at least two running followers; help: {help}"))
+}
+
+/// Formats the links from each sender to each receiver other than itself, such as `2->1 3->1`.
+fn format_links(senders: &[NodeId], receivers: &[NodeId]) -> String {
+    let mut links = Vec::new();
+    for &sender in senders {
+        for &receiver in receivers {
+            if sender != receiver {
+                links.push(format_link(sender, receiver));
+            }
+        }
+    }
+    links.join(" ")
+}
+
+fn format_link(sender: NodeId, receiver: NodeId) -> String {
+    format!("{}->{}", sender.0, receiver.0)
+}
