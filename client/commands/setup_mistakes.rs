@@ -1,4 +1,9 @@
 //! Finds mistakes in the setup of a cluster, by comparing the answers of its nodes. `client status` prints them.
+//!
+//! There are two kinds of mistakes: the nodes do not belong to one cluster, or they cannot connect to each other.
+//!
+//! `nodes` has the status of each node, or the reason why it has not answered. `details` has further answers of the
+//! same nodes, in the same order.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -25,7 +30,8 @@ pub fn describe_conflict(nodes: &[PolledNode], details: &[NodeDetails]) -> Optio
 }
 
 fn describe_size_conflict(nodes: &[PolledNode]) -> Option<String> {
-    let sizes = list_if_different(statuses_of(nodes).map(|status| (status.node, status.size)))?;
+    let size_of_each_node = statuses_of(nodes).map(|status| (status.node, status.size)).collect();
+    let sizes = describe_disagreement(size_of_each_node)?;
     Some(format!(
         "These nodes are not one cluster: the cluster size is {sizes}; help: start all nodes with the same --peers or \
          --cluster-size (CLUSTER_SIZE). A node needs an empty data directory to change its size"
@@ -41,17 +47,23 @@ fn describe_duplicate_node(nodes: &[PolledNode]) -> Option<String> {
     }
 
     let (node, addresses) = addresses_by_node.iter().find(|(_, addresses)| addresses.len() > 1)?;
+    let address_list = join_with_and(addresses);
     Some(format!(
-        "{node} answers at {}: either two nodes have the same --id, or --cluster (CLUSTER) lists one node twice; help: \
-         correct the --id or the list. A node that gets a new --id needs its own data directory or, if it has none \
-         yet, another, empty one",
-        join_with_and(addresses)
+        "{node} answers at {address_list}: either two nodes have the same --id, or --cluster (CLUSTER) lists one node \
+         twice; help: correct the --id or the list. A node that gets a new --id needs its own data directory or, if it \
+         has none yet, another, empty one"
     ))
 }
 
 fn describe_cluster_id_conflict(nodes: &[PolledNode], details: &[NodeDetails]) -> Option<String> {
-    let known_ids = nodes.iter().zip(details).filter_map(|(polled, details)| Some((polled.node, details.cluster_id?)));
-    let ids = list_if_different(known_ids)?;
+    let mut known_ids = Vec::new();
+    for (polled, node_details) in nodes.iter().zip(details) {
+        if let Some(cluster_id) = node_details.cluster_id {
+            known_ids.push((polled.node, cluster_id));
+        }
+    }
+
+    let ids = describe_disagreement(known_ids)?;
     Some(format!(
         "These nodes are not one cluster: the cluster ID is {ids}. Either side may hold the only copy of its strings, \
          so delete no data directory; help: if a node runs in the wrong directory, restart it in the right one. \
@@ -60,7 +72,7 @@ fn describe_cluster_id_conflict(nodes: &[PolledNode], details: &[NodeDetails]) -
 }
 
 /// Lists which nodes have which value, as in `1 on node_1, 3 on node_2 and node_3`. Returns `None` if all agree.
-fn list_if_different<T: Ord + Display>(values: impl Iterator<Item = (NodeId, T)>) -> Option<String> {
+fn describe_disagreement<T: Ord + Display>(values: Vec<(NodeId, T)>) -> Option<String> {
     let mut nodes_by_value: BTreeMap<T, Vec<NodeId>> = BTreeMap::new();
     for (node, value) in values {
         nodes_by_value.entry(value).or_default().push(node);
@@ -69,8 +81,11 @@ fn list_if_different<T: Ord + Display>(values: impl Iterator<Item = (NodeId, T)>
         return None;
     }
 
-    let groups = nodes_by_value.iter().map(|(value, nodes)| format!("{value} on {}", join_with_and(nodes)));
-    Some(Vec::from_iter(groups).join(", "))
+    let mut groups = Vec::new();
+    for (value, nodes) in &nodes_by_value {
+        groups.push(format!("{value} on {}", join_with_and(nodes)));
+    }
+    Some(groups.join(", "))
 }
 
 /// Returns a line for each running node that other nodes cannot connect to.
@@ -78,30 +93,22 @@ fn list_if_different<T: Ord + Display>(values: impl Iterator<Item = (NodeId, T)>
 /// A connection is also missing for a moment while a node replaces it. So if one is missing, this function waits, and
 /// asks the node again.
 pub fn describe_missing_connections(nodes: &[PolledNode], details: &[NodeDetails]) -> String {
-    let settled_nodes = settled_nodes(nodes, details);
-    let lacks_connection = |from: &&SettledNode| settled_nodes.iter().any(|to| from.lacks_connection_to(to));
-    let affected_nodes = Vec::from_iter(settled_nodes.iter().filter(lacks_connection));
+    let settled_nodes = find_settled_nodes(nodes, details);
+    let affected_nodes: Vec<&SettledNode> =
+        settled_nodes.iter().filter(|node| node.lacks_connection_to_any(&settled_nodes)).collect();
     if affected_nodes.is_empty() {
         return String::new();
     }
-    thread::sleep(RECONNECT_TIME);
 
-    let mut sources_by_target: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
-    for from in affected_nodes {
-        let Ok((_, new_status)) = connect_with_status(from.address, PROBE_TIMEOUT) else { continue };
-        for to in &settled_nodes {
-            if from.lacks_connection_to(to) && new_status.peers.contains(&(to.status.node, false)) {
-                sources_by_target.entry(to.status.node).or_default().push(from.status.node);
-            }
-        }
-    }
+    thread::sleep(RECONNECT_TIME);
+    let sources_by_target = recheck_connections(&affected_nodes, &settled_nodes);
 
     let mut lines = String::new();
     for (target, sources) in sources_by_target {
+        let source_list = join_with_and(&sources);
         lines += &format!(
-            "{} cannot connect to {target}, although {target} is running; help: check the firewall, --id and --listen \
-             of {target}, and its address in --peers on all nodes\n",
-            join_with_and(&sources)
+            "{source_list} cannot connect to {target}, although {target} is running; help: check the firewall, --id \
+             and --listen of {target}, and its address in --peers on all nodes\n"
         );
     }
     lines
@@ -114,26 +121,54 @@ struct SettledNode<'a> {
     details: &'a NodeDetails,
 }
 
-fn settled_nodes<'a>(nodes: &'a [PolledNode], details: &'a [NodeDetails]) -> Vec<SettledNode<'a>> {
+fn find_settled_nodes<'a>(nodes: &'a [PolledNode], details: &'a [NodeDetails]) -> Vec<SettledNode<'a>> {
     let mut settled_nodes = Vec::new();
-    for (polled, details) in nodes.iter().zip(details) {
+    for (polled, node_details) in nodes.iter().zip(details) {
         if let Ok(status) = &polled.status
             && status.uptime >= STARTUP_TIME
         {
-            settled_nodes.push(SettledNode { address: &polled.address, status, details });
+            settled_nodes.push(SettledNode { address: &polled.address, status, details: node_details });
         }
     }
     settled_nodes
 }
 
 impl SettledNode<'_> {
-    /// Returns whether this node is not connected to `other`, and no injected fault explains that.
+    fn lacks_connection_to_any(&self, others: &[SettledNode]) -> bool {
+        others.iter().any(|other| self.lacks_connection_to(other))
+    }
+
+    /// Returns whether this node is not connected to `other`, and no fault from `client fault` explains that.
     fn lacks_connection_to(&self, other: &SettledNode) -> bool {
-        let is_disconnected = self.status.peers.contains(&(other.status.node, false));
-        is_disconnected && !self.has_fault_on_link_to(other) && !other.has_fault_on_link_to(self)
+        let is_intended = self.has_fault_on_link_to(other) || other.has_fault_on_link_to(self);
+        reports_no_connection(self.status, other.status.node) && !is_intended
     }
 
     fn has_fault_on_link_to(&self, other: &SettledNode) -> bool {
-        self.details.faults.iter().flatten().any(|fault| fault.peers().contains(&other.status.node))
+        let Some(faults) = &self.details.faults else { return false };
+        faults.iter().any(|fault| fault.peers().contains(&other.status.node))
     }
+}
+
+/// Returns whether `status` lists `peer` as not connected.
+fn reports_no_connection(status: &NodeStatus, peer: NodeId) -> bool {
+    status.peers.iter().any(|&(node, is_connected)| node == peer && !is_connected)
+}
+
+/// Asks each of the `sources` for its status again. Returns, for each of the `targets`, the sources that lack a
+/// connection to it in both their old and their new status. Omits a target without such sources.
+fn recheck_connections(sources: &[&SettledNode], targets: &[SettledNode]) -> BTreeMap<NodeId, Vec<NodeId>> {
+    let mut sources_by_target: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
+    for source in sources {
+        let Ok((_, new_status)) = connect_with_status(source.address, PROBE_TIMEOUT) else { continue };
+
+        for target in targets {
+            let was_missing = source.lacks_connection_to(target);
+            let is_still_missing = reports_no_connection(&new_status, target.status.node);
+            if was_missing && is_still_missing {
+                sources_by_target.entry(target.status.node).or_default().push(source.status.node);
+            }
+        }
+    }
+    sources_by_target
 }

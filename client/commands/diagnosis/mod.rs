@@ -1,32 +1,29 @@
-//! Works out why the cluster cannot commit. `client status` prints the result as its last line.
+//! Works out why the cluster cannot commit. `client status` prints the result as its last line, for example:
 //!
-//! A node that has lost its disk is *untrusted*. Its votes and acknowledgements do not count until the user runs
-//! `client readmit`.
+//! ```text
+//! Cannot commit: node_1 is the leader of term 4, but it is cut off from node_2, node_3.
+//! ```
+//!
+//! The input is the nodes' answers to a status request. [`ClusterView`] infers from them which nodes can reach, elect
+//! and follow each other. This file picks the most important problem, and describes it.
 
-use raft_lab::types::{EntryId, NodeId, Role, majority};
+mod cluster_view;
+
+use raft_lab::types::{NodeId, Role};
 use raft_lab::wire::client::NodeStatus;
-use raft_lab::wire::fault::{Fault, Held};
+use raft_lab::wire::fault::Fault;
 
+pub use self::cluster_view::AbsentNodes;
+use self::cluster_view::ClusterView;
 use crate::net::advice::describe_data_loss;
 use crate::net::faults::join_nodes;
-use crate::net::status::{NodeDetails, find_leader_status, untrusted_nodes};
-
-/// What is known about the nodes that have not answered the status request.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum AbsentNodes {
-    /// All of them appear to be stopped.
-    Stopped,
-    /// Some may be running. For example, a request timed out.
-    MaybeRunning,
-    /// Some were not queried, because the client does not have their addresses.
-    NotQueried,
-}
+use crate::net::status::NodeDetails;
 
 /// Returns a message with the most important reason why the cluster cannot commit. The message starts with "Cannot
 /// commit yet" only if the problem can go away by itself.
 ///
-/// `answers` has one element for each node that answered the status request. `hint` tells the user how to make more
-/// nodes reachable.
+/// `answers` has one element for each node that answered the status request, and `absent` says what is known about the
+/// other nodes. `hint` tells the user how to make more nodes reachable.
 ///
 /// Nodes and links are assumed to work unless `answers` shows otherwise. A result of `None` therefore does not prove
 /// that the cluster is healthy.
@@ -35,150 +32,131 @@ pub fn find_commit_problem(
     absent: AbsentNodes,
     hint: Option<&str>,
 ) -> Option<String> {
-    let statuses: Vec<_> = answers.iter().map(|(status, _)| *status).collect();
-    let (size, max_term) = (statuses.first()?.size, statuses.iter().map(|status| status.term).max()?);
-    let view = ClusterView { answers, absent, size, untrusted: untrusted_nodes(&statuses) };
-    let (answer_count, quorum) = (view.nodes(|node| view.status(node).is_some()).len(), majority(size as usize));
-    // Returns each `node` for which `supports(supporter, node)` is true for a majority of supporters.
-    let nodes_with_majority = |supports: &dyn Fn(NodeId, NodeId) -> bool| {
-        view.nodes(|node| view.nodes(|supporter| supports(supporter, node)).len() >= quorum)
-    };
-    let linked_to_majority = nodes_with_majority(&|a, b| view.is_linked(a, b));
-    let electable = nodes_with_majority(&|voter, candidate| view.would_vote(voter, candidate));
-    let may_commit = !nodes_with_majority(&|follower, leader| view.would_follow(follower, leader)).is_empty();
-    let leader =
-        find_leader_status(statuses.iter().copied()).filter(|leader| leader.term == max_term).map(|leader| leader.node);
-    let candidates = electable.iter().filter_map(|node| view.status(*node));
-    let candidates = candidates.filter(|status| matches!(status.role, Role::Candidate | Role::PreCandidate));
-    // An open connection does not prove that a peer is running, because a frozen node keeps its connections open for a
-    // while. So treat the majority as uncertain if only a minority answers and none of those nodes has a leader.
-    let is_majority_uncertain =
-        may_commit && answer_count < quorum && statuses.iter().all(|status| status.leader.is_none());
-    // If a majority is linked but still cannot elect a leader or commit, the cause must be lost or conflicting data.
-    let is_blocked_by_data_loss = electable.is_empty() && !linked_to_majority.is_empty()
-        || leader.is_some_and(|leader| linked_to_majority.contains(&leader));
+    if answers.is_empty() {
+        return None;
+    }
+    let cluster = ClusterView::new(answers, absent);
 
-    Some(
-        if absent != AbsentNodes::NotQueried
-            && (is_majority_uncertain || view.nodes(|node| view.appears_running(node)).len() < quorum)
-        {
-            let verb = if answer_count == 1 { "answers" } else { "answer" };
-            let verdict = if may_commit { "May be unable to commit" } else { "Cannot commit" };
-            format!("{verdict}: only {answer_count} of {size} nodes {verb}, and a majority is {quorum}.")
-        } else if may_commit {
-            format!(
-                "Cannot commit: {} is the leader, but it is busy: {}.",
-                leader?,
-                view.details(leader?)?.busy_reason.as_ref()?
-            )
-        } else if is_blocked_by_data_loss {
-            let problem = describe_data_loss(&statuses).unwrap_or("the nodes with the newest log are cut off".into());
-            let hint = hint.unwrap_or("Check the connections, and see the lines above");
-            format!("Cannot commit: no node can get a majority, because {problem}. {hint}.")
-        } else if let Some(leader) = leader {
-            let cut_off = join_nodes(&view.nodes(|node| !view.is_linked(leader, node)));
-            format!("Cannot commit: {leader} is the leader of term {max_term}, but it is cut off from {cut_off}.")
-        } else if electable.is_empty() {
-            format!("Cannot commit: no node can reach a majority, which is {quorum} of {size} nodes.")
-        } else if electable.iter().all(|node| view.faults(*node).contains(&Fault::Timer { runs: false })) {
-            format!("Cannot commit: an election is needed, but the timers of {} are paused.", join_nodes(&electable))
-        } else if let Some(candidate) = candidates.max_by_key(|status| (status.term, status.role == Role::Candidate)) {
-            let NodeStatus { node, role, term, .. } = candidate;
-            format!("Cannot commit yet: {node} is a {role} in term {term}, and needs {quorum} of {size} votes.")
-        } else if max_term > 0 {
-            format!("Cannot commit yet: no leader of term {max_term} answers, so an election is needed.")
-        } else {
-            // Term 0 needs no diagnosis: `client status` already reports that the first election has not happened yet.
-            return None;
-        },
-    )
-}
-
-/// The state of the nodes and their links, inferred from the answers to the status request.
-struct ClusterView<'a> {
-    answers: &'a [(&'a NodeStatus, &'a NodeDetails)],
-    absent: AbsentNodes,
-    size: u64,
-    untrusted: Vec<NodeId>,
-}
-
-impl ClusterView<'_> {
-    fn nodes(&self, predicate: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
-        (1..=self.size).map(NodeId).filter(|node| predicate(*node)).collect()
+    if may_lack_running_majority(&cluster) {
+        return Some(describe_too_few_answers(&cluster));
+    }
+    if cluster.may_have_working_leader() {
+        return describe_leader_if_busy(&cluster);
+    }
+    if is_blocked_by_data_loss(&cluster) {
+        return Some(describe_blocking_data_loss(&cluster, hint));
     }
 
-    fn status(&self, node: NodeId) -> Option<&NodeStatus> {
-        self.answers.iter().map(|(status, _)| *status).find(|status| status.node == node)
-    }
-
-    fn details(&self, node: NodeId) -> Option<&NodeDetails> {
-        self.answers.iter().find(|(status, _)| status.node == node).map(|(_, details)| *details)
-    }
-
-    fn faults(&self, node: NodeId) -> &[Fault] {
-        self.details(node).and_then(|details| details.faults.as_deref()).unwrap_or_default()
-    }
-
-    /// Returns whether the node has answered, or is connected to a node that has answered.
-    fn appears_running(&self, node: NodeId) -> bool {
-        self.answers.iter().any(|(status, _)| status.node == node || status.peers.contains(&(node, true)))
-    }
-
-    /// Returns whether `a` and `b` can exchange messages. An RPC needs both directions, so a problem at either end
-    /// breaks the link.
-    fn is_linked(&self, a: NodeId, b: NodeId) -> bool {
-        let is_open_at_end = |node, peer| {
-            (self.appears_running(node) || self.absent != AbsentNodes::Stopped)
-                && self.status(node).is_none_or(|status| status.peers.contains(&(peer, true)))
-                && !self.faults(node).iter().any(|fault| blocks_link(fault) && fault.peers().contains(&peer))
-        };
-        a == b || (is_open_at_end(a, b) && is_open_at_end(b, a))
-    }
-
-    /// Returns whether `a` and `b` can vote for each other and replicate to each other. They must be linked, and both
-    /// must be trusted. A node whose log conflicts with the leader's can cooperate only with another node that also
-    /// reports a conflict.
-    fn can_cooperate(&self, a: NodeId, b: NodeId) -> bool {
-        let has_conflict = |node| self.status(node).is_some_and(NodeStatus::has_conflicting_log);
-        let are_trusted = !self.untrusted.contains(&a) && !self.untrusted.contains(&b);
-        self.is_linked(a, b) && are_trusted && has_conflict(a) == has_conflict(b)
-    }
-
-    /// Returns whether `follower` would accept entries from `leader`. A follower rejects a leader with a stale term. If
-    /// `leader` has not answered, it counts as a leader unless the status of `follower` contradicts that.
-    fn would_follow(&self, follower: NodeId, leader: NodeId) -> bool {
-        let accepts = match (self.status(follower), self.status(leader)) {
-            (follower, Some(leader)) => leader.leads() && follower.is_none_or(|follower| follower.term <= leader.term),
-            (follower, None) => follower.is_none_or(|follower| follower.leader == Some(leader)),
-        };
-        accepts && self.can_cooperate(follower, leader)
-    }
-
-    /// Returns whether `voter` would vote for `candidate` under the election restriction (§5.4.1).
-    ///
-    /// A node that has lost a committed entry votes as if it still had the entry, and never becomes a candidate. See
-    /// `src/raft/extensions/missing_entry.rs`.
-    fn would_vote(&self, voter: NodeId, candidate: NodeId) -> bool {
-        let last_entry = |node| self.status(node).map(|status| status.last);
-        let is_up_to_date = last_entry(candidate).is_none()
-            || last_entry(candidate) >= last_entry(voter).max(self.awaited_entry(voter));
-        is_up_to_date && self.awaited_entry(candidate).is_none() && self.can_cooperate(voter, candidate)
-    }
-
-    /// Returns the committed entry that `node` has lost and is waiting for. Returns `None` if `node` can cooperate with
-    /// all other nodes, because its wait will then end soon: it either recovers the entry or finds that no node has it.
-    fn awaited_entry(&self, node: NodeId) -> Option<EntryId> {
-        self.details(node)?.missing_entry.filter(|_| !self.nodes(|peer| !self.can_cooperate(node, peer)).is_empty())
+    match cluster.leader_of_max_term() {
+        Some(leader) => Some(describe_cut_off_leader(&cluster, leader)),
+        None => describe_needed_election(&cluster),
     }
 }
 
-/// Returns whether the fault blocks all messages in at least one direction.
-fn blocks_link(fault: &Fault) -> bool {
-    matches!(fault, Fault::Cut { .. } | Fault::Loss { percent: 100, .. } | Fault::Held { what: Held::Hold, .. })
+/// Returns whether the answers suggest that only a minority of the nodes is running.
+fn may_lack_running_majority(cluster: &ClusterView) -> bool {
+    if cluster.absent == AbsentNodes::NotQueried {
+        return false;
+    }
+
+    let running_nodes = cluster.nodes_where(|node| cluster.appears_running(node));
+    if running_nodes.len() < cluster.quorum {
+        return true;
+    }
+
+    // A majority appears to be running, but an open connection is no proof: a frozen node keeps its connections open
+    // for a while. So do not rely on a presumed leader if only a minority answers and none of those nodes has a leader.
+    let only_minority_answers = cluster.answering_node_count() < cluster.quorum;
+    let nobody_knows_leader = cluster.statuses.iter().all(|status| status.leader.is_none());
+    cluster.may_have_working_leader() && only_minority_answers && nobody_knows_leader
+}
+
+fn describe_too_few_answers(cluster: &ClusterView) -> String {
+    let ClusterView { size, quorum, .. } = cluster;
+    let answer_count = cluster.answering_node_count();
+
+    let verdict = if cluster.may_have_working_leader() { "May be unable to commit" } else { "Cannot commit" };
+    let verb = if answer_count == 1 { "answers" } else { "answer" };
+    format!("{verdict}: only {answer_count} of {size} nodes {verb}, and a majority is {quorum}.")
+}
+
+/// Returns a message if the leader has answered that it is busy, which means that it rejects all reads and writes.
+fn describe_leader_if_busy(cluster: &ClusterView) -> Option<String> {
+    let leader = cluster.leader_of_max_term()?;
+    let details = cluster.details(leader)?;
+    let reason = details.busy_reason.as_ref()?;
+    Some(format!("Cannot commit: {leader} is the leader, but it is busy: {reason}."))
+}
+
+/// Returns whether the cluster is stuck although enough links work. The cause must then be lost or conflicting data.
+///
+/// The caller has already established that no leader has a majority of followers.
+fn is_blocked_by_data_loss(cluster: &ClusterView) -> bool {
+    let well_connected_nodes = cluster.nodes_linked_to_majority();
+
+    if let Some(leader) = cluster.leader_of_max_term()
+        && well_connected_nodes.contains(&leader)
+    {
+        return true;
+    }
+
+    let nobody_is_electable = cluster.electable_nodes().is_empty();
+    nobody_is_electable && !well_connected_nodes.is_empty()
+}
+
+fn describe_blocking_data_loss(cluster: &ClusterView, hint: Option<&str>) -> String {
+    let data_loss = describe_data_loss(&cluster.statuses);
+    let problem = data_loss.as_deref().unwrap_or("the nodes with the newest log are cut off");
+    let hint = hint.unwrap_or("Check the connections, and see the lines above");
+    format!("Cannot commit: no node can get a majority, because {problem}. {hint}.")
+}
+
+fn describe_cut_off_leader(cluster: &ClusterView, leader: NodeId) -> String {
+    let term = cluster.max_term;
+    let unlinked_nodes = cluster.nodes_where(|node| !cluster.is_linked(leader, node));
+    let node_list = join_nodes(&unlinked_nodes);
+    format!("Cannot commit: {leader} is the leader of term {term}, but it is cut off from {node_list}.")
+}
+
+/// Describes a cluster without a leader: either no election can succeed, or one is under way or still to come.
+fn describe_needed_election(cluster: &ClusterView) -> Option<String> {
+    let ClusterView { size, quorum, max_term, .. } = *cluster;
+
+    let electable_nodes = cluster.electable_nodes();
+    if electable_nodes.is_empty() {
+        return Some(format!("Cannot commit: no node can reach a majority, which is {quorum} of {size} nodes."));
+    }
+
+    // The user has run `client fault N timer off` for each node that could win.
+    let paused_timers = Fault::Timer { runs: false };
+    if electable_nodes.iter().all(|node| cluster.faults(*node).contains(&paused_timers)) {
+        let node_list = join_nodes(&electable_nodes);
+        return Some(format!("Cannot commit: an election is needed, but the timers of {node_list} are paused."));
+    }
+
+    if let Some(NodeStatus { node, role, term, .. }) = most_advanced_candidate(cluster, &electable_nodes) {
+        let votes = format!("{quorum} of {size} votes");
+        return Some(format!("Cannot commit yet: {node} is a {role} in term {term}, and needs {votes}."));
+    }
+
+    if max_term == 0 {
+        // `client status` already reports that the first election has not happened yet.
+        return None;
+    }
+    Some(format!("Cannot commit yet: no leader of term {max_term} answers, so an election is needed."))
+}
+
+/// Returns the candidate with the highest term among `nodes`. A pre-candidate, which only asks whether it would get
+/// votes, counts too, but ranks below a candidate of the same term.
+fn most_advanced_candidate<'a>(cluster: &'a ClusterView, nodes: &[NodeId]) -> Option<&'a NodeStatus> {
+    let statuses = nodes.iter().filter_map(|node| cluster.status(*node));
+    let candidates = statuses.filter(|status| matches!(status.role, Role::Candidate | Role::PreCandidate));
+    candidates.max_by_key(|status| (status.term, status.role == Role::Candidate))
 }
 
 #[cfg(test)]
 mod tests {
+    use raft_lab::types::EntryId;
     use raft_lab::wire::client::{Answer, Request};
 
     use super::AbsentNodes::{MaybeRunning, NotQueried, Stopped};
