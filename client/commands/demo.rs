@@ -1,4 +1,7 @@
 //! `client demo`: waits for a leader and appends five sample strings.
+//!
+//! It then prints the replicated log, and suggests what to try next. Docker Compose runs this command with `--at-start`
+//! when the cluster starts.
 
 use std::env;
 use std::io::{self, IsTerminal};
@@ -9,6 +12,7 @@ use raft_lab::session::change::Change;
 use raft_lab::session::endpoints::Target;
 use raft_lab::session::route::PROBE_TIMEOUT;
 use raft_lab::text::quote;
+use raft_lab::types::EntryId;
 use raft_lab::wire::client::NodeStatus;
 
 use crate::commands::append::report_output_failure;
@@ -33,48 +37,45 @@ Options:
                     only print `client --help`
 ",
     flags: &[("--pause", Some("SECONDS")), ("--at-start", None)],
-    // Compose runs `demo --at-start` both for `docker compose up` and for `docker compose run --rm client`. Only the
-    // latter has a terminal, and it should print the help instead of running the demo.
-    action: Action::Dynamic(|arguments| match arguments.has("--at-start") && io::stdin().is_terminal() {
-        true => Action::Help,
-        false => Action::WithStartingCluster(run),
-    }),
+    action: Action::Dynamic(choose_action),
 };
 
 const SAMPLE_STRINGS: [&str; 5] = ["SET 5", "ADD 1", "MULTIPLY 7", "SUBTRACT 2", "SHOW"];
+const DEFAULT_PAUSE: Duration = Duration::from_secs(1);
+/// The address of the web page's server within the network of Docker Compose.
+const COMPOSE_WEB_ADDRESS: &str = "web:8080";
+
+/// Compose runs `demo --at-start` both for `docker compose up` and for `docker compose run --rm client`. Only the
+/// latter has a terminal, and it should print the help instead of running the demo.
+fn choose_action(arguments: &Arguments) -> Action {
+    let is_compose_run = arguments.has("--at-start") && io::stdin().is_terminal();
+    if is_compose_run { Action::Help } else { Action::WithStartingCluster(run) }
+}
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("demo")?;
-    let at_start = arguments.has("--at-start");
     let allow_zero = true;
-    let pause = arguments.seconds("--pause", allow_zero)?.unwrap_or(Duration::from_secs(1));
-    let addresses: Vec<_> = options.cluster.members().map(|(_, address)| address).collect();
+    let pause = arguments.seconds("--pause", allow_zero)?.unwrap_or(DEFAULT_PAUSE);
+
+    let addresses: Vec<&str> = options.cluster.members().map(|(_, address)| address).collect();
     print_line(format_args!("Waiting for a leader among {} …", addresses.join(", ")))?;
-    let status = wait_for_leader(options)?;
-    print_line(format_args!("{} is the leader of term {}.", status.node, status.term))?;
-    if at_start && let Some(entry) = log::find_entry(options, SAMPLE_STRINGS[0])? {
-        print_line(format_args!("The log already has the sample strings, starting at {entry}."))?;
-        let demo_command = options.client_command("demo");
-        print_line(format_args!("Nothing was appended. To append them again: {demo_command}"))?;
-        return print_next_steps(options);
-    }
-    let mut writer = Writer::new(options, Target::Leader);
-    let mut appended_ids = Vec::new();
-    let result = SAMPLE_STRINGS.iter().try_for_each(|text| {
-        print_line(format_args!("append {}", quote(text)))?;
-        let id = writer.write(Change::Append((*text).into()))?;
-        appended_ids.push(id);
-        match id {
-            Some(id) => print_line(format_args!("ok {id}: the leader has committed it"))?,
-            None => print_line("ok")?,
+    let leader = wait_for_leader(options)?;
+    print_line(format_args!("{} is the leader of term {}.", leader.node, leader.term))?;
+
+    // The log survives a restart, so do not append the strings again each time that Compose starts the cluster.
+    if arguments.has("--at-start") {
+        let first_sample_entry = log::find_entry(options, SAMPLE_STRINGS[0])?;
+        if let Some(entry) = first_sample_entry {
+            let demo_command = options.client_command("demo");
+            print_line(format_args!("The log already has the sample strings, starting at {entry}."))?;
+            print_line(format_args!("Nothing was appended. To append them again: {demo_command}"))?;
+            return print_next_steps(options);
         }
-        thread::sleep(pause);
-        Ok(())
-    });
-    if let Err(failure) = result {
-        let summary = format!("appended: {} of the {} strings", appended_ids.len(), SAMPLE_STRINGS.len());
-        return Err(report_output_failure(failure, &summary, appended_ids.len() == SAMPLE_STRINGS.len()));
     }
+
+    let mut writer = Writer::new(options, Target::Leader);
+    append_samples(&mut writer, pause)?;
+
     print_line("The leader's log:")?;
     log::run(options, &Arguments::default())?;
     print_next_steps(options)
@@ -87,22 +88,71 @@ fn wait_for_leader(options: &Options) -> Result<NodeStatus, Failure> {
     connection.leader_status()
 }
 
+/// Appends the sample strings one by one, and pauses after each. After a failure, reports how many were appended.
+fn append_samples(writer: &mut Writer, pause: Duration) -> Result<(), Failure> {
+    for (appended_before, text) in SAMPLE_STRINGS.into_iter().enumerate() {
+        let entry_id =
+            announce_and_append(writer, text).map_err(|failure| report_interruption(failure, appended_before))?;
+
+        // The string is committed now, so it counts even if the confirmation cannot be printed.
+        let appended_now = appended_before + 1;
+        print_confirmation(entry_id).map_err(|failure| report_interruption(failure, appended_now))?;
+
+        thread::sleep(pause);
+    }
+    Ok(())
+}
+
+/// Waits until the string is committed. Returns the ID of its log entry, which may be unknown after a retry.
+fn announce_and_append(writer: &mut Writer, text: &str) -> Result<Option<EntryId>, Failure> {
+    print_line(format_args!("append {}", quote(text)))?;
+    writer.write(Change::Append(text.into()))
+}
+
+fn print_confirmation(entry_id: Option<EntryId>) -> Result<(), Failure> {
+    match entry_id {
+        Some(id) => print_line(format_args!("ok {id}: the leader has committed it")),
+        None => print_line("ok"),
+    }
+}
+
+/// Prints the failure and the number of appended strings. Returns the failure that sets the exit code.
+fn report_interruption(failure: Failure, appended_count: usize) -> Failure {
+    let total_count = SAMPLE_STRINGS.len();
+    let summary = format!("appended: {appended_count} of the {total_count} strings");
+    let are_all_appended = appended_count == total_count;
+    report_output_failure(failure, &summary, are_all_appended)
+}
+
 /// Prints the current leader, the URL of the web page, and suggested next commands.
 fn print_next_steps(options: &Options) -> Result<(), Failure> {
-    let (leader, runner) = (wait_for_leader(options)?.node, options.runner());
+    let leader = wait_for_leader(options)?.node;
     print_line(format_args!("The demo is finished, and the cluster keeps running. The leader is {leader}."))?;
-    // Print the URL only if Compose's `web` service is reachable. Compose sets `HTTP_PORTS` to that service's range of
-    // host ports, and the URL uses the first port.
-    let host_ports = env::var("HTTP_PORTS").ok().filter(|_| container::in_project_container());
-    if let Some(host_ports) = host_ports.filter(|_| Connection::open("web:8080", PROBE_TIMEOUT).is_ok()) {
-        print_line(format_args!(
-            "The web page: http://localhost:{}/",
-            host_ports.split('-').next().unwrap_or_default()
-        ))?;
+
+    if let Some(url) = find_web_page_url() {
+        print_line(format_args!("The web page: {url}"))?;
     }
-    print_line(format_args!(
-        "To append a string, run `{}` in a second terminal.",
-        options.client_command("append hello")
-    ))?;
-    print_line(format_args!("To see an election, {}.", runner.action_hint("stop", &[leader])))
+
+    let append_command = options.client_command("append hello");
+    print_line(format_args!("To append a string, run `{append_command}` in a second terminal."))?;
+
+    let stop_leader_hint = options.runner().action_hint("stop", &[leader]);
+    print_line(format_args!("To see an election, {stop_leader_hint}."))
+}
+
+/// Returns the URL of the web page on the Docker host, if the demo runs in Compose and reaches its `web` service.
+fn find_web_page_url() -> Option<String> {
+    if !container::in_project_container() {
+        return None;
+    }
+    // Compose sets this variable to the service's range of host ports, such as `12341-12343`.
+    let host_ports = env::var("HTTP_PORTS").ok()?;
+
+    let is_reachable = Connection::open(COMPOSE_WEB_ADDRESS, PROBE_TIMEOUT).is_ok();
+    if !is_reachable {
+        return None;
+    }
+
+    let first_port = host_ports.split('-').next().unwrap_or_default();
+    Some(format!("http://localhost:{first_port}/"))
 }

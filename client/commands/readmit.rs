@@ -1,4 +1,8 @@
 //! `client readmit`: makes the cluster trust a node again after its disk was lost and replaced.
+//!
+//! A node's *disk* is its data directory, which has an ID. The other nodes ignore a node that comes back with another
+//! disk, because it has forgotten its votes and entries. This command asks the leader to commit a log entry that
+//! accepts the new disk. The leader learns the new ID from the node, so the command waits until the two are connected.
 
 use std::thread;
 use std::time::Duration;
@@ -37,99 +41,132 @@ the command.
 const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    let [argument] = &arguments.positional[..] else {
+    let [node_word] = &arguments.positional[..] else {
         let count = arguments.positional.len();
         return Err(Failure::Usage(format!("readmit expects one node, like 3 or node_3, got {count} arguments")));
     };
-    let node = parse_node(options, "readmit", argument)?;
-    let leader = ClusterConnection::new(options, Target::Leader);
-    let mut readmission = Readmission { node, leader, may_be_committed: false, link: LeaderLink::Unknown };
-    loop {
-        // While the node is not connected, poll the leader's status instead of resending the readmit request. The
-        // leader logs every readmit request, so resending would flood its log output.
-        if let LeaderLink::NotConnectedTo(_) = readmission.link {
-            readmission.poll_link_and_sleep()?;
-            continue;
-        }
-        match readmission.send_request()? {
-            Answer::Appended(id) => {
-                return print_line(format_args!("ok {id} {node} is trusted again, with its new disk"));
-            }
-            // The remaining arms handle the only other answer, `ErrorCode::NotRefused`. It means that the leader has no
-            // reason to distrust the node.
-            _ if readmission.may_be_committed => {
-                return print_line(format_args!("ok {node} is trusted again, with its new disk, or was before"));
-            }
-            _ => match readmission.link {
-                LeaderLink::Established => {
-                    return print_line(format_args!("ok {node} is trusted already: there is nothing to do"));
-                }
-                // The leader gives the same answer if the node has not connected with its new disk yet. Check the
-                // connection, then send the request again.
-                _ => readmission.poll_link_and_sleep()?,
-            },
-        }
-    }
+    let node = parse_node(options, "readmit", node_word)?;
+
+    let connection = ClusterConnection::new(options, Target::Leader);
+    let mut readmission = Readmission { node, connection, may_be_committed: false, link: LeaderLink::Unknown };
+    let success_message = readmission.repeat_until_trusted()?;
+    print_line(success_message)
 }
 
 /// The state of an attempt to readmit `node`.
 struct Readmission {
     node: NodeId,
-    leader: ClusterConnection,
+    /// The client's connection to the leader.
+    connection: ClusterConnection,
     /// True if an earlier readmit request had an unknown outcome.
     may_be_committed: bool,
+    /// Whether `node` was connected to the leader when the client last checked.
     link: LeaderLink,
 }
 
-/// The state of the node's connection to the leader at the last poll.
 #[derive(PartialEq)]
 enum LeaderLink {
+    /// The client has not checked yet.
     Unknown,
     Established,
-    /// The node was not connected. Contains the leader's ID.
-    NotConnectedTo(NodeId),
+    Missing {
+        leader: NodeId,
+    },
 }
 
 impl Readmission {
-    /// Sends the readmit request to the leader. Returns `Answer::Appended`, or `ErrorCode::NotRefused` if there is
-    /// nothing to readmit.
-    fn send_request(&mut self) -> Result<Answer, Failure> {
-        let mut request = IdempotentRequest::new(Request::Readmit { node: self.node }, |answer| {
-            matches!(answer, Answer::Appended(_) | Answer::Error { code: ErrorCode::NotRefused, .. })
-        });
-        let answer = self.leader.run(&mut request);
-        self.may_be_committed |= request.may_be_committed();
-        Ok(answer.map_err(|failure| self.explain_failure(failure))?.end)
+    /// Sends readmit requests until the node is known to be trusted. Returns the message for the user.
+    fn repeat_until_trusted(&mut self) -> Result<String, Failure> {
+        let node = self.node;
+        loop {
+            let answer = self.send_request()?;
+            if let Answer::Appended(entry_id) = answer {
+                return Ok(format!("ok {entry_id} {node} is trusted again, with its new disk"));
+            }
+
+            // The leader has answered that it has no reason to distrust the node. There are three possible causes.
+
+            // 1. An earlier request, whose answer was lost, may have readmitted the node.
+            if self.may_be_committed {
+                return Ok(format!("ok {node} is trusted again, with its new disk, or was before"));
+            }
+            // 2. The leader has seen the node's disk, and accepts it.
+            if self.link == LeaderLink::Established {
+                return Ok(format!("ok {node} is trusted already: there is nothing to do"));
+            }
+            // 3. The node may not have connected with its new disk yet. Ask again once it is connected.
+            self.wait_for_link()?;
+        }
     }
 
-    /// Updates `self.link` from the leader's status, then sleeps for [`STATUS_POLL_INTERVAL`].
-    fn poll_link_and_sleep(&mut self) -> Result<(), Failure> {
-        let node = self.node;
-        let status = self.leader.leader_status().map_err(|failure| self.explain_failure(failure))?;
-        let link = match status.node == node || status.peers.contains(&(node, true)) {
-            true => LeaderLink::Established,
-            false => LeaderLink::NotConnectedTo(status.node),
-        };
-        if link != LeaderLink::Established && self.link != link {
-            print_stderr(format_args!("-- waiting for {node} to connect to the leader, {}\n", status.node));
+    /// Sends the readmit request to the leader. Returns `Answer::Appended` if the leader has committed the readmission,
+    /// or the error `NotRefused` if the leader has no reason to distrust the node.
+    fn send_request(&mut self) -> Result<Answer, Failure> {
+        let is_final_answer =
+            |answer: &Answer| matches!(answer, Answer::Appended(_) | Answer::Error { code: ErrorCode::NotRefused, .. });
+        let mut request = IdempotentRequest::new(Request::Readmit { node: self.node }, is_final_answer);
+
+        let result = self.connection.run(&mut request);
+        if request.may_be_committed() {
+            self.may_be_committed = true;
         }
-        self.link = link;
-        thread::sleep(STATUS_POLL_INTERVAL);
+
+        match result {
+            // `end` is the last line of a reply, and here its only line.
+            Ok(reply) => Ok(reply.end),
+            Err(failure) => Err(self.explain_failure(failure)),
+        }
+    }
+
+    /// Waits until the node is connected to the leader. Polls the leader's status instead of resending the readmit
+    /// request, because the leader logs every readmit request, and resending would flood its log output.
+    fn wait_for_link(&mut self) -> Result<(), Failure> {
+        while self.link != LeaderLink::Established {
+            self.update_link()?;
+            thread::sleep(STATUS_POLL_INTERVAL);
+        }
         Ok(())
     }
 
+    /// Updates `self.link` from the leader's status. Reports a missing link, and again if the leader changes.
+    fn update_link(&mut self) -> Result<(), Failure> {
+        let status = self.connection.leader_status().map_err(|failure| self.explain_failure(failure))?;
+        let node = self.node;
+        let leader = status.node;
+
+        let is_connected_peer = status.peers.iter().any(|&(peer, is_connected)| peer == node && is_connected);
+        if node == leader || is_connected_peer {
+            self.link = LeaderLink::Established;
+            return Ok(());
+        }
+
+        let new_link = LeaderLink::Missing { leader };
+        if self.link != new_link {
+            print_stderr(format_args!("-- waiting for {node} to connect to the leader, {leader}\n"));
+            self.link = new_link;
+        }
+        Ok(())
+    }
+
+    /// Rewords a failed request, such as a timeout, to say what it means for the readmission.
     fn explain_failure(&self, failure: Failure) -> Failure {
         let Failure::Failed(reason) = failure else { return failure };
         let node = self.node;
-        Failure::Failed(match self.link {
-            LeaderLink::NotConnectedTo(leader) if self.leader.is_answering() => format!(
-                "cannot readmit {node}: it is not connected to the leader, {leader}\nhelp: {}, then try again",
-                self.leader.options.runner().start_hint(&[node])
-            ),
-            _ if self.may_be_committed => {
-                format!("{node} may still be readmitted, and it is safe to try again: {reason}")
-            }
-            _ => format!("cannot readmit {node}: {reason}"),
-        })
+
+        // If the leader still answers, the time has run out because the node has not connected.
+        if let LeaderLink::Missing { leader } = self.link
+            && self.connection.is_answering()
+        {
+            let start_hint = self.connection.options.runner().start_hint(&[node]);
+            return Failure::Failed(format!(
+                "cannot readmit {node}: it is not connected to the leader, {leader}\nhelp: {start_hint}, then try again"
+            ));
+        }
+
+        if self.may_be_committed {
+            Failure::Failed(format!("{node} may still be readmitted, and it is safe to try again: {reason}"))
+        } else {
+            Failure::Failed(format!("cannot readmit {node}: {reason}"))
+        }
     }
 }
