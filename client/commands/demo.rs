@@ -54,8 +54,7 @@ fn choose_action(arguments: &Arguments) -> Action {
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("demo")?;
-    let allow_zero = true;
-    let pause = arguments.seconds("--pause", allow_zero)?.unwrap_or(DEFAULT_PAUSE);
+    let pause = arguments.seconds("--pause")?.unwrap_or(DEFAULT_PAUSE);
 
     let addresses: Vec<&str> = options.cluster.members().map(|(_, address)| address).collect();
     print_line(format_args!("Waiting for a leader among {} …", addresses.join(", ")))?;

@@ -59,8 +59,10 @@ pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let mut page_reader = PageReader::new(options, arguments)?;
 
     if arguments.has("--follow") {
-        let retries_forever = !arguments.has("--timeout");
-        page_reader.enable_follow_mode(retries_forever);
+        page_reader.enable_follow_mode();
+        if !arguments.has("--timeout") {
+            page_reader.retry_forever();
+        }
         follow(&mut page_reader, from)
     } else {
         print_from(&mut page_reader, from, ResponsePage::print)

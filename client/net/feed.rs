@@ -41,8 +41,7 @@ pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A log line or a change of a node's connection state. `L` is the line type: use `String` for unparsed lines.
 pub enum FeedItem<L = WatchedLine> {
     Line(NodeId, L),
-    /// The lines that a node logged before the first connection. If [`watch_nodes`] is called with `backlog_as_lines`,
-    /// they are sent as [`FeedItem::Line`] items instead.
+    /// The lines that a node logged before the first connection. Sent only with [`BacklogAs::OneItem`].
     Backlog(Vec<String>),
     /// The client has connected to the node. This item is sent after the node's backlog.
     Connected(NodeId),
@@ -54,20 +53,28 @@ pub enum FeedItem<L = WatchedLine> {
     Exited(NodeId, u32),
 }
 
-/// Spawns one thread per node, which sends the node's log lines to `sender`. With `backlog_as_lines`, the backlog is
-/// sent line by line, like new output. Otherwise it is sent as one [`FeedItem::Backlog`].
+/// How a node's backlog is sent to the channel.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum BacklogAs {
+    /// One [`FeedItem::Line`] per line, like new output.
+    Lines,
+    /// One [`FeedItem::Backlog`] with all lines.
+    OneItem,
+}
+
+/// Spawns one thread per node, which sends the node's log lines to `sender`.
 ///
 /// A thread exits at its first send after the receiver is dropped. While its node is unreachable, the thread has
 /// nothing to send, so it may outlive the receiver.
 pub fn watch_nodes<'a, L: From<String> + Send + 'static>(
     nodes: impl Iterator<Item = (NodeId, &'a str)>,
-    backlog_as_lines: bool,
+    backlog_as: BacklogAs,
     sender: &SyncSender<FeedItem<L>>,
 ) -> Result<(), Failure> {
     for (node, address) in nodes {
         let address = address.to_string();
         let sender = sender.clone();
-        start_thread("watch", move || watch_node(node, &address, backlog_as_lines, &sender))?;
+        start_thread("watch", move || watch_node(node, &address, backlog_as, &sender))?;
     }
     Ok(())
 }
@@ -76,10 +83,10 @@ pub fn watch_nodes<'a, L: From<String> + Send + 'static>(
 pub fn watch_node<L: From<String>>(
     node: NodeId,
     address: &str,
-    backlog_as_lines: bool,
+    backlog_as: BacklogAs,
     sender: &SyncSender<FeedItem<L>>,
 ) {
-    Watcher::new(node, address, backlog_as_lines, IDLE_TIMEOUT).watch(sender);
+    Watcher::new(node, address, backlog_as, IDLE_TIMEOUT).watch(sender);
 }
 
 /// Streams the log output of one node, and reconnects whenever the connection is lost.
@@ -90,8 +97,8 @@ struct Watcher {
     /// An id other than `node` that the previous connection has reported.
     unconfirmed_id: Option<NodeId>,
     address: String,
-    /// Whether to send the next backlog as [`FeedItem::Line`] items instead of one [`FeedItem::Backlog`].
-    backlog_as_lines: bool,
+    /// How to send the next backlog.
+    backlog_as: BacklogAs,
     /// The most recent line from the node. After a reconnect, only the backlog lines that follow it are new.
     last_line: String,
     last_line_at: Instant,
@@ -121,12 +128,12 @@ impl From<NoAnswer> for StopReason {
 }
 
 impl Watcher {
-    fn new(node: NodeId, address: &str, backlog_as_lines: bool, idle_timeout: Duration) -> Watcher {
+    fn new(node: NodeId, address: &str, backlog_as: BacklogAs, idle_timeout: Duration) -> Watcher {
         Watcher {
             node,
             unconfirmed_id: None,
             address: address.to_string(),
-            backlog_as_lines,
+            backlog_as,
             last_line: String::new(),
             last_line_at: Instant::now(),
             idle_timeout,
@@ -208,7 +215,7 @@ impl Watcher {
             Err(error) => {
                 // The node may not have started yet. Its whole backlog will then be new output, so send it line by
                 // line.
-                self.backlog_as_lines = true;
+                self.backlog_as = BacklogAs::Lines;
                 self.unconfirmed_id = None;
                 Err(error.append_address(&self.address))
             }
@@ -243,10 +250,10 @@ impl Watcher {
         backlog: Vec<String>,
         sender: &SyncSender<FeedItem<L>>,
     ) -> Result<(), StopReason> {
-        if !self.backlog_as_lines {
+        if self.backlog_as == BacklogAs::OneItem {
             // Remember where this backlog ends. Of a later backlog, only the lines after that point are sent.
             self.last_line = backlog.last().cloned().unwrap_or_default();
-            self.backlog_as_lines = true;
+            self.backlog_as = BacklogAs::Lines;
             return send_item(sender, FeedItem::Backlog(backlog));
         }
 
@@ -337,7 +344,7 @@ mod tests {
         });
         let (sender, items) = sync_channel::<FeedItem>(10);
         let idle_timeout = Duration::from_millis(100);
-        thread::spawn(move || Watcher::new(NodeId(2), &address, false, idle_timeout).watch(&sender));
+        thread::spawn(move || Watcher::new(NodeId(2), &address, BacklogAs::OneItem, idle_timeout).watch(&sender));
         let next_item = || match items
             .recv_timeout(Duration::from_secs(30))
             .expect("the watcher must reconnect to a silent node")
@@ -374,7 +381,7 @@ mod tests {
             }
         });
         let (sender, items) = sync_channel::<FeedItem>(10);
-        thread::spawn(move || Watcher::new(NodeId(1), &address, true, IDLE_TIMEOUT).watch(&sender));
+        thread::spawn(move || Watcher::new(NodeId(1), &address, BacklogAs::Lines, IDLE_TIMEOUT).watch(&sender));
         let mut lines = items.iter().filter_map(|item| match item {
             FeedItem::Line(_, line) => Some(line.text().to_string()),
             _ => None,
@@ -386,7 +393,7 @@ mod tests {
     fn watcher_sends_all_lines_of_node_that_starts_late() {
         let (sender, items) = sync_channel::<FeedItem>(10);
         // Nothing listens on port 1.
-        let mut watcher = Watcher::new(NodeId(1), "127.0.0.1:1", false, IDLE_TIMEOUT);
+        let mut watcher = Watcher::new(NodeId(1), "127.0.0.1:1", BacklogAs::OneItem, IDLE_TIMEOUT);
         assert!(matches!(watcher.stream_lines(&sender), Err(StopReason::Disconnected(_))));
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         watcher.address = listener.local_addr().unwrap().to_string();

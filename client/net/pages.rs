@@ -157,11 +157,14 @@ impl PageReader {
         self.connection.route.whom
     }
 
-    /// Prepares for `log --follow`: allows each page to come from a different node. `retries_forever` disables the
-    /// timeout.
-    pub fn enable_follow_mode(&mut self, retries_forever: bool) {
+    /// Prepares for `log --follow`: allows each page to come from a different node.
+    pub fn enable_follow_mode(&mut self) {
         self.is_follow_mode = true;
-        self.connection.retries_forever = retries_forever;
+    }
+
+    /// Disables the timeout.
+    pub fn retry_forever(&mut self) {
+        self.connection.retries_forever = true;
     }
 
     /// If any node may serve the reads, switches to the node with the most recent local copy.

@@ -16,7 +16,7 @@ use raft_lab::types::NodeId;
 use super::note;
 use super::tape::Tape;
 use crate::net::batches::Batches;
-use crate::net::feed::{FeedItem, watch_nodes};
+use crate::net::feed::{BacklogAs, FeedItem, watch_nodes};
 use crate::net::thread::start_thread;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
@@ -34,8 +34,7 @@ enum ConnectionChange<'a> {
 pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
     let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
     // A node's *backlog* is the recent lines that it sends at the start of a connection. Treat them like new lines.
-    let backlog_as_lines = true;
-    watch_nodes(options.cluster.members(), backlog_as_lines, &sender)?;
+    watch_nodes(options.cluster.members(), BacklogAs::Lines, &sender)?;
 
     let batches = Batches::new(receiver);
     let node_count = options.cluster.size();

@@ -131,17 +131,6 @@ pub fn print_report(text: &str) -> Result<(), Failure> {
     }
 }
 
-/// Like [`print_report`], but writes to standard error if `use_stderr` is true. Commands use standard error when they
-/// write their output file to standard output, as with `--csv -`.
-pub fn print_stdout_or_stderr(use_stderr: bool, text: &str) -> Result<(), Failure> {
-    if use_stderr {
-        print_stderr(text);
-        Ok(())
-    } else {
-        print_report(text)
-    }
-}
-
 /// Repeats `text` on standard error if that is a terminal and standard output is not. An interactive command whose
 /// output is redirected would otherwise seem to hang.
 pub fn repeat_on_terminal(text: &str) {
@@ -169,8 +158,13 @@ pub struct ProgressLine {
 }
 
 impl ProgressLine {
-    pub fn new(enabled: bool) -> ProgressLine {
-        ProgressLine { is_enabled: enabled && is_ansi_terminal(&io::stderr()) }
+    pub fn new() -> ProgressLine {
+        ProgressLine { is_enabled: is_ansi_terminal(&io::stderr()) }
+    }
+
+    /// Creates a progress line that is not shown, even on a terminal.
+    pub fn hidden() -> ProgressLine {
+        ProgressLine { is_enabled: false }
     }
 
     pub fn show(&self, text: impl Display) {

@@ -100,8 +100,7 @@ pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure
     drop(sender);
 
     let resume_checker = None;
-    let show_progress = false;
-    write_pipelined(writer, &receiver, resume_checker, ProgressLine::new(show_progress))
+    write_pipelined(writer, &receiver, resume_checker, ProgressLine::hidden())
 }
 
 /// Handles `client append -`.
@@ -125,8 +124,7 @@ fn append_stdin_lines(mut writer: Writer, arguments: &Arguments) -> Result<(), F
         resume_checker = Some(ResumeChecker::start(&mut writer, token, key, &changes)?);
     }
 
-    let show_progress = true;
-    write_pipelined(writer, &changes, resume_checker, ProgressLine::new(show_progress))
+    write_pipelined(writer, &changes, resume_checker, ProgressLine::new())
 }
 
 /// Parses the value of `--resume`, which identifies the session of an interrupted command.

@@ -46,8 +46,7 @@ pub fn run_clients(
         None => poll_all(&workload.options),
     };
 
-    let show_progress = true;
-    let progress = ProgressLine::new(show_progress);
+    let progress = ProgressLine::new();
     wait_for_end_of_measurement(workload, shared, &clients, &progress);
 
     let poll_at_end = poll_all(&workload.options);

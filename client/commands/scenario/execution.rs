@@ -44,7 +44,7 @@ pub fn run_scenario(config: &ScenarioConfig, scenario: &RunnableStory, legend: L
     let pre_vote = scenario.pre_vote.unwrap_or(config.pre_vote);
     let settings = Settings { pre_vote, ..config.node_settings.clone() };
 
-    let narrator = Narrator::new(config.quiet);
+    let narrator = if config.quiet { Narrator::quiet() } else { Narrator::new() };
     print_introduction(&narrator, config, scenario, &settings)?;
     if legend == Legend::Print {
         narrator.print_legend()?;
@@ -76,7 +76,7 @@ fn print_introduction(
 
     if config.is_live {
         narrator.print_paragraph("Running on your cluster. If you interrupt this, run:")?;
-        narrator.print_command('$', &config.options.client_command("heal"))?;
+        narrator.print_shell_command(&config.options.client_command("heal"))?;
     } else {
         narrator.print_paragraph("Running on a temporary cluster. To use your own cluster instead, add --live.")?;
     }

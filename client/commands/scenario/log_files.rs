@@ -82,6 +82,6 @@ fn print_inspection_commands(directory: &Path, narrator: &Narrator) -> Result<()
         Ok(path) => shell::quote_program(&path.to_string_lossy()),
         Err(_) => "client".to_string(),
     };
-    narrator.print_command('$', &format!("{program} verify {file_pattern}"))?;
-    narrator.print_command('$', &format!("{program} columns {file_pattern}"))
+    narrator.print_shell_command(&format!("{program} verify {file_pattern}"))?;
+    narrator.print_shell_command(&format!("{program} columns {file_pattern}"))
 }

@@ -23,7 +23,7 @@ use raft_lab::event::order;
 use raft_lab::settings::cluster::Cluster;
 
 use crate::net::batches::Batches;
-use crate::net::feed::{self, FeedItem, WatchedLine};
+use crate::net::feed::{self, BacklogAs, FeedItem, WatchedLine};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::Failure;
 use crate::terminal::{palette, width};
@@ -92,8 +92,7 @@ fn start_watching(cluster: &Cluster, only_restarted: bool) -> Result<Receiver<Fe
     if only_restarted {
         restarts::watch(cluster, &sender)?;
     } else {
-        let backlog_as_lines = false;
-        feed::watch_nodes(cluster.members(), backlog_as_lines, &sender)?;
+        feed::watch_nodes(cluster.members(), BacklogAs::OneItem, &sender)?;
     }
     Ok(receiver)
 }

@@ -24,7 +24,7 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
 
 use crate::net::connection::Connection;
-use crate::net::feed::{self, FeedItem, IDLE_TIMEOUT, RECONNECT_DELAY, WatchedLine};
+use crate::net::feed::{self, BacklogAs, FeedItem, IDLE_TIMEOUT, RECONNECT_DELAY, WatchedLine};
 use crate::net::thread::start_thread;
 use crate::terminal::output::{Failure, print_line};
 
@@ -59,8 +59,7 @@ fn stream_after_restart(expected_node: NodeId, address: &str, sender: &SyncSende
     // Ignore a write error here. The main thread reports the same error when it prints the next line.
     let _ = print_line(format_args!("{node} was restarted. Its log output continues here."));
 
-    let backlog_as_lines = true;
-    feed::watch_node(node, address, backlog_as_lines, sender);
+    feed::watch_node(node, address, BacklogAs::Lines, sender);
 }
 
 /// Blocks until the node at `address` has been restarted, and returns its ID.

@@ -41,7 +41,7 @@ use crate::page::browser;
 use crate::terminal::file::{OutputFileKind, OutputWriter, read_head};
 use crate::terminal::json::Json;
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, as_usage_error, combine_exit_codes, print_stdout_or_stderr};
+use crate::terminal::output::{Failure, as_usage_error, combine_exit_codes, print_report, print_stderr};
 
 /// The version of the checks. Increment it with every change that can alter a student's results.
 const EXAM_VERSION: u32 = 8;
@@ -69,7 +69,13 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
 
     // If the CSV goes to standard output, the reports go to standard error.
     let csv_on_stdout = csv_writer.as_ref().is_some_and(OutputWriter::is_stdout);
-    let print_report = |text: &str| print_stdout_or_stderr(csv_on_stdout, text).map_err(as_usage_error);
+    let print_report = |text: &str| {
+        if csv_on_stdout {
+            print_stderr(text);
+            return Ok(());
+        }
+        print_report(text).map_err(as_usage_error)
+    };
     let mut add_row =
         |row: String| csv_writer.as_mut().map_or(Ok(()), |writer| writer.append(&row)).map_err(as_usage_error);
     add_row(report::csv_header(&checks))?;

@@ -96,13 +96,7 @@ pub fn start(
         })?;
     }
     start_thread("checks", move || queue.run_worker(first_player))?;
-    Ok(ResultCollector {
-        receiver,
-        files: file_progress,
-        finished_count: 0,
-        job_count,
-        progress: ProgressLine::new(true),
-    })
+    Ok(ResultCollector { receiver, files: file_progress, finished_count: 0, job_count, progress: ProgressLine::new() })
 }
 
 impl ResultCollector {

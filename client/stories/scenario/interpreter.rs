@@ -148,7 +148,7 @@ impl Interpreter<'_> {
     /// Prints and executes the command in `line`. `later_lines` is the rest of the story.
     fn run_command(&mut self, line: &Line, later_lines: &[Line]) -> ScenarioResult {
         let Line { words: text, says: instruction, .. } = line;
-        self.harness.narrator.print_command('>', text)?;
+        self.harness.narrator.print_story_command(text)?;
 
         if may_cause_messages(instruction) && !lets_all_messages_through(later_lines) {
             self.faults.start_holding(self.harness)?;

@@ -57,13 +57,18 @@ pub struct Narrator {
 
 impl Narrator {
     /// Creates a narrator that writes to standard output.
-    pub fn new(quiet: bool) -> Narrator {
+    pub fn new() -> Narrator {
         let width = match terminal_width() {
             Some(columns) => MAX_PARAGRAPH_WIDTH.min(columns as usize),
             None => MAX_PARAGRAPH_WIDTH,
         };
-        let is_interactive = !quiet && io::stdin().is_terminal() && io::stdout().is_terminal();
-        Narrator { capture_sender: None, use_colors: palette::use_colors(), quiet, is_interactive, width }
+        let is_interactive = io::stdin().is_terminal() && io::stdout().is_terminal();
+        Narrator { capture_sender: None, use_colors: palette::use_colors(), quiet: false, is_interactive, width }
+    }
+
+    /// Creates a narrator that writes only PASS and FAIL lines to standard output.
+    pub fn quiet() -> Narrator {
+        Narrator { quiet: true, is_interactive: false, ..Narrator::new() }
     }
 
     /// Creates a narrator that sends its text, without colours, to the returned receiver.
@@ -149,9 +154,16 @@ impl Narrator {
         self.print_paragraph(&format!("The answer: {correct_choice}."))
     }
 
-    /// Prints `prompt` followed by `command`. The prompt is `>` for a story command, and `$` for a suggested shell
-    /// command.
-    pub fn print_command(&self, prompt: char, command: &str) -> Result<(), Failure> {
+    pub fn print_story_command(&self, command: &str) -> Result<(), Failure> {
+        self.print_with_prompt('>', command)
+    }
+
+    /// Prints a shell command as a suggestion to the user.
+    pub fn print_shell_command(&self, command: &str) -> Result<(), Failure> {
+        self.print_with_prompt('$', command)
+    }
+
+    fn print_with_prompt(&self, prompt: char, command: &str) -> Result<(), Failure> {
         let line = self.paint(CYAN, &format!("{prompt} {command}"));
         self.print(&format!("   {line}\n"))
     }

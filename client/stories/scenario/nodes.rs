@@ -12,7 +12,7 @@ use raft_lab::settings::cluster::Cluster;
 use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
-use crate::net::feed::{FeedItem, watch_nodes};
+use crate::net::feed::{BacklogAs, FeedItem, watch_nodes};
 use crate::net::process::{Process, node_arguments};
 use crate::net::status::{PolledNode, loopback_cluster, poll_all, statuses_of};
 use crate::net::temp_dir::TempDir;
@@ -86,9 +86,9 @@ impl ScenarioNodes {
         // keep running after the scenario has ended.
         let reachable: BTreeSet<NodeId> = statuses_of(&polled).map(|status| status.node).collect();
         let reachable_members = cluster.members().filter(|(node, _)| reachable.contains(node));
-        let include_earlier_lines = false;
         let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
-        watch_nodes(reachable_members, include_earlier_lines, &sender)?;
+        // The harness ignores a `FeedItem::Backlog`, which has the lines from before the scenario.
+        watch_nodes(reachable_members, BacklogAs::OneItem, &sender)?;
 
         wait_for_connection_attempts(reachable, &receiver);
         Ok(ScenarioNodes { cluster, temporary: None, receiver, sender })

@@ -44,20 +44,21 @@ impl Arguments {
 
     /// Parses the value of `flag` as a number of seconds up to [`MAX_DURATION`]. Returns `None` if the flag was not
     /// given.
-    pub fn seconds(&self, flag: &str, allow_zero: bool) -> Result<Option<Duration>, Failure> {
+    pub fn seconds(&self, flag: &str) -> Result<Option<Duration>, Failure> {
         let Some(text) = self.value(flag) else { return Ok(None) };
-
-        if let Some(duration) = parse_seconds(text) {
-            let is_too_short = duration.is_zero() && !allow_zero;
-            let is_too_long = duration > MAX_DURATION;
-            if !is_too_short && !is_too_long {
-                return Ok(Some(duration));
-            }
+        match parse_seconds(text) {
+            Some(duration) if duration <= MAX_DURATION => Ok(Some(duration)),
+            _ => Err(seconds_error(flag, "from 0 to", text)),
         }
+    }
 
-        let max = MAX_DURATION.as_secs();
-        let range = if allow_zero { format!("from 0 to {max}") } else { format!("above 0 and up to {max}") };
-        Err(Failure::Usage(format!("{flag}: expected seconds {range}, like 30 or 0.5, got {text:?}")))
+    /// Like [`Arguments::seconds`], but rejects 0.
+    pub fn positive_seconds(&self, flag: &str) -> Result<Option<Duration>, Failure> {
+        let Some(text) = self.value(flag) else { return Ok(None) };
+        match parse_seconds(text) {
+            Some(duration) if !duration.is_zero() && duration <= MAX_DURATION => Ok(Some(duration)),
+            _ => Err(seconds_error(flag, "above 0 and up to", text)),
+        }
     }
 
     /// Returns the positional arguments before the separator `--`. Only among these can `-` mean standard input.
@@ -104,6 +105,12 @@ fn parse_seconds(text: &str) -> Option<Duration> {
 
     let seconds: f64 = text.parse().ok()?;
     Duration::try_from_secs_f64(seconds).ok()
+}
+
+/// `start_of_range` is the text before the maximum, such as `from 0 to`.
+fn seconds_error(flag: &str, start_of_range: &str, text: &str) -> Failure {
+    let max = MAX_DURATION.as_secs();
+    Failure::Usage(format!("{flag}: expected seconds {start_of_range} {max}, like 30 or 0.5, got {text:?}"))
 }
 
 /// Returns true if the file name ends in `.py` or `.py.txt`. Some course management systems append `.txt` to uploads.

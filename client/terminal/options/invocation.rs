@@ -90,8 +90,7 @@ fn build_invocation(
         Action::Help | Action::Dynamic(_) => return Ok(Invocation::Print(HelpPage::Overview)),
     };
 
-    let allow_zero = false;
-    let timeout = arguments.seconds("--timeout", allow_zero)?.unwrap_or(DEFAULT_TIMEOUT);
+    let timeout = arguments.positive_seconds("--timeout")?.unwrap_or(DEFAULT_TIMEOUT);
     let cluster = choose_cluster(&arguments, action, timeout, read_env_var, discover)?;
     let options = Options { cluster, timeout, audience: Audience::Terminal };
     Ok(Invocation::Run { command, run, options, arguments })
