@@ -169,7 +169,8 @@ fn next_stale_check_time(read_started_at: Instant) -> Instant {
 
 /// Asks the node for its status. Returns a warning if the node lags, or has no contact with a majority.
 fn check_for_stale_copy(page_reader: &mut PageReader, next_page: &NextPage) -> Result<Option<String>, Failure> {
-    let (node, has_working_leader) = page_reader.query_leader_contact()?;
+    let status = page_reader.request_status()?;
+    let has_working_leader = page_reader.has_working_leader(&status);
 
     let problem = if let NextPage::NodeIsBehind { last_printed } = next_page {
         format!("does not have entry {last_printed}, the last one printed; it lags, or the log was replaced")
@@ -178,7 +179,7 @@ fn check_for_stale_copy(page_reader: &mut PageReader, next_page: &NextPage) -> R
     } else {
         return Ok(None);
     };
-    Ok(Some(format!("client: waiting: {node} {problem}\n")))
+    Ok(Some(format!("client: waiting: {} {problem}\n", status.node)))
 }
 
 /// Finds the first entry that contains exactly `wanted_text`, and formats it as `client log` does. Searches only the

@@ -66,14 +66,14 @@ fn story_fragment(story: &str) -> Result<String, Failure> {
         .strip_prefix(link::STORY_PREFIX)
         .is_some_and(|encoded| encoded.contains("..") || encoded.starts_with("lab"));
     let is_link = (is_encoded || story.contains('#')) && !Path::new(story).is_file();
-    if is_link || STUDENT_STORIES.iter().any(|(name, _)| *name == story) {
+    if is_link || STUDENT_STORIES.iter().any(|builtin| builtin.name == story) {
         return match link::decode_fragment(fragment, &[STUDENT_STORIES]) {
             Some(_) => Ok(fragment.to_string()),
             None => Err(Failure::Usage("this link is damaged. Copy the whole link again".to_string())),
         };
     }
     let file = File::open(story).map_err(|error| {
-        let names = STUDENT_STORIES.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+        let names = STUDENT_STORIES.iter().map(|builtin| builtin.name).collect::<Vec<_>>().join(", ");
         let reason = container::explain_file_error(&error);
         Failure::Usage(format!(
             "{story} is not a built-in story ({names}) or a link, and cannot be read as a file: {reason}"

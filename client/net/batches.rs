@@ -76,7 +76,7 @@ impl<L: AsRef<str>> Batches<L> {
             FeedItem::Connected(node) => {
                 self.is_connected.insert(*node, true);
             }
-            FeedItem::Disconnected(node, ..) => {
+            FeedItem::Disconnected { node, .. } => {
                 self.is_connected.insert(*node, false);
             }
             FeedItem::Line(node, line) => {
@@ -88,7 +88,7 @@ impl<L: AsRef<str>> Batches<L> {
                     new_links.remove(&link);
                 }
             }
-            FeedItem::Backlog(_) | FeedItem::Exited(..) => {}
+            FeedItem::Backlog(_) | FeedItem::Exited { .. } => {}
         }
     }
 
@@ -146,7 +146,8 @@ mod tests {
     fn without_node_2() -> (Sender<FeedItem<String>>, Batches<String>) {
         let (sender, receiver) = channel();
         let mut batches = Batches::new(receiver);
-        sender.send(FeedItem::Disconnected(NodeId(2), "refused".into(), SystemTime::now())).unwrap();
+        let item = FeedItem::Disconnected { node: NodeId(2), error: "refused".into(), lost_at: SystemTime::now() };
+        sender.send(item).unwrap();
         assert_eq!(batches.receive().unwrap().len(), 1);
         (sender, batches)
     }

@@ -40,17 +40,17 @@ pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A log line or a change of a node's connection state. `L` is the line type: use `String` for unparsed lines.
 pub enum FeedItem<L = WatchedLine> {
+    /// A line that the node has logged.
     Line(NodeId, L),
     /// The lines that a node logged before the first connection. Sent only with [`BacklogAs::OneItem`].
     Backlog(Vec<String>),
     /// The client has connected to the node. This item is sent after the node's backlog.
     Connected(NodeId),
-    /// The client has no connection to the node. Contains the error and its time. Lines may be lost until the client
-    /// reconnects.
-    Disconnected(NodeId, NoAnswer, SystemTime),
-    /// The node's process has exited: its standard output and standard error are closed. Contains the process id. Sent
-    /// only for child processes of this program.
-    Exited(NodeId, u32),
+    /// The client has no connection to the node. Lines may be lost until the client reconnects.
+    Disconnected { node: NodeId, error: NoAnswer, lost_at: SystemTime },
+    /// The node's process has exited: its standard output and standard error are closed. Sent only for child processes
+    /// of this program.
+    Exited { node: NodeId, pid: u32 },
 }
 
 /// How a node's backlog is sent to the channel.
@@ -154,7 +154,7 @@ impl Watcher {
 
             if self.announced_state != Some(ConnectionState::Disconnected) {
                 self.announced_state = Some(ConnectionState::Disconnected);
-                let sent = sender.send(FeedItem::Disconnected(self.node, error, SystemTime::now()));
+                let sent = sender.send(FeedItem::Disconnected { node: self.node, error, lost_at: SystemTime::now() });
                 if sent.is_err() {
                     return;
                 }
@@ -352,9 +352,9 @@ mod tests {
             // Keep only the timestamp.
             FeedItem::Line(_, line) => line.text()[..12].to_string(),
             FeedItem::Connected(node) => format!("{node} connected"),
-            FeedItem::Disconnected(node, error, _) => format!("{node} disconnected: {}", &error[..10]),
+            FeedItem::Disconnected { node, error, .. } => format!("{node} disconnected: {}", &error[..10]),
             FeedItem::Backlog(lines) => format!("backlog of {}", lines.len()),
-            FeedItem::Exited(..) => "exited".to_string(),
+            FeedItem::Exited { .. } => "exited".to_string(),
         };
         let (disconnected, connected) = ("node_2 disconnected: ", "node_2 connected");
         assert_eq!(next_item(), "backlog of 1");

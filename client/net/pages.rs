@@ -363,12 +363,9 @@ impl PageReader {
         }
     }
 
-    /// Returns the id of the connected node, and whether that node has a working leader.
-    pub fn query_leader_contact(&mut self) -> Result<(NodeId, bool), Failure> {
-        let status = self.request_status()?;
-        let has_working_leader =
-            if status.leads() { !self.is_leader_cut_off(&status) } else { status.leader.is_some() };
-        Ok((status.node, has_working_leader))
+    /// Returns whether the connected node, whose current status is `status`, has a working leader.
+    pub fn has_working_leader(&mut self, status: &NodeStatus) -> bool {
+        if status.leads() { !self.is_leader_cut_off(status) } else { status.leader.is_some() }
     }
 
     /// Returns true if the connected leader last heard from a majority more than an election timeout ago.

@@ -88,7 +88,7 @@ impl Process {
             forward_lines(node, stdout, &sender);
             // Forward all of standard error before reporting the exit.
             let _ = stderr_thread.join();
-            let _ = sender.send(T::from(FeedItem::Exited(node, pid)));
+            let _ = sender.send(T::from(FeedItem::Exited { node, pid }));
         })?;
 
         Ok(process)

@@ -36,6 +36,15 @@ pub struct Writer {
     pub on_session_opened: Option<fn(ResumeToken)>,
 }
 
+/// How far an interrupted command has got in its input.
+pub struct ResumePoint {
+    /// The number of changes that the command has committed.
+    pub committed: u64,
+    /// How many of those to skip. The caller must push the remaining ones again, because the interrupted command may
+    /// have missed their replies.
+    pub skipped: u64,
+}
+
 impl Writer {
     /// `target` says which nodes may receive the changes.
     pub fn new(options: &Options, target: Target) -> Writer {
@@ -135,12 +144,8 @@ impl Writer {
         }
     }
 
-    /// Resumes the session of an interrupted command, and returns `(skipped, committed)`.
-    ///
-    /// The interrupted command has committed the first `committed` changes of its input. The caller must skip only the
-    /// first `skipped` of these. It must push the remaining ones again, because the interrupted command may have missed
-    /// their replies.
-    pub fn resume(&mut self, token: ResumeToken) -> Result<(u64, u64), Failure> {
+    /// Resumes the session of an interrupted command.
+    pub fn resume(&mut self, token: ResumeToken) -> Result<ResumePoint, Failure> {
         let next_seq = self.query_next_seq(token)?;
         // Sequence numbers start at 1.
         let committed_in_session = next_seq.saturating_sub(1);
@@ -153,7 +158,7 @@ impl Writer {
         self.changes = changes;
         // A change that is pushed again is counted when its reply arrives.
         self.committed_count = skipped;
-        Ok((skipped, committed))
+        Ok(ResumePoint { committed, skipped })
     }
 
     /// Finds out how far the token's session got, by sending an append whose sequence number is far too high. The store

@@ -69,12 +69,12 @@ fn append_batch(batch: &[FeedItem<String>], tape: &Tape) {
                     tape.push([note::node_disconnected(lost_at, *node, error)]);
                 }
             }
-            FeedItem::Disconnected(node, error, system_time) => {
+            FeedItem::Disconnected { node, error, lost_at: system_time } => {
                 let lost_at = system_time.duration_since(UNIX_EPOCH).unwrap_or_default();
                 latest_changes.insert(*node, ConnectionChange::Disconnected { error, lost_at });
             }
             // `watch_nodes` sends neither: backlogs arrive as lines, and only child processes report their exit.
-            FeedItem::Backlog(_) | FeedItem::Exited(..) => {}
+            FeedItem::Backlog(_) | FeedItem::Exited { .. } => {}
         }
     }
 
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn stop_precedes_start_of_node_that_restarts_within_one_batch() {
         let (tape, node, stopped_at) = (Tape::new(), NodeId(2), UNIX_EPOCH + Duration::from_secs(1));
-        let stop = FeedItem::Disconnected(node, "closed".into(), stopped_at);
+        let stop = FeedItem::Disconnected { node, error: "closed".into(), lost_at: stopped_at };
         append_batch(&[stop, FeedItem::Line(node, "START".into()), FeedItem::Connected(node)], &tape);
         let lines = tape.page_lines_from(0).lines;
         assert_eq!([lines[0].text(), lines[1].text()], ["00:00:01.000 web node_2 is lost: closed", "START"]);

@@ -81,7 +81,7 @@ fn first_violation(logs: &Logs) -> Option<(Property, Vec<String>)> {
 
 #[test]
 fn built_in_stories_have_expected_verdict() {
-    for (name, text) in PAGE_STORIES {
+    for NamedStory { name, text } in PAGE_STORIES {
         let run = play::story(text);
         assert_eq!(run.wrong, None, "{name}");
         assert!(
@@ -102,7 +102,7 @@ fn built_in_stories_have_expected_verdict() {
 #[test]
 fn all_claims_in_built_in_stories_hold() {
     let mut claim_count = 0;
-    for (name, text) in PAGE_STORIES.iter().chain(SCENARIOS) {
+    for NamedStory { name, text } in PAGE_STORIES.iter().chain(SCENARIOS) {
         let lab_line = text.lines().find(|line| line.starts_with("lab ")).expect("the story has no `lab` line");
         let without_pre_vote =
             if lab_line.contains('=') { lab_line.to_string() } else { format!("{lab_line} pre-vote=off") };
@@ -119,7 +119,7 @@ fn all_claims_in_built_in_stories_hold() {
 /// onwards.
 #[test]
 fn claims_hold_in_alternative_ending_of_figure_8() {
-    let story = PAGE_STORIES.iter().find(|(name, _)| *name == "figure8").expect("no such built-in story").1;
+    let story = PAGE_STORIES.iter().find(|story| story.name == "figure8").expect("no such built-in story").text;
     let before_question = story.split_once("\n? ").expect("the story has no question").0;
     let run = play::story(&format!(
         "{before_question}\n{}",
@@ -130,7 +130,7 @@ fn claims_hold_in_alternative_ending_of_figure_8() {
 
 #[test]
 fn each_level_has_lesson_that_is_hidden_until_solved() {
-    for (name, text) in LEVELS {
+    for NamedStory { name, text } in LEVELS {
         assert!(level::lesson(name).is_some(), "{name}");
         assert!(
             BuiltInPlayer.play(text).to_string().contains(r#""lesson":null"#),
@@ -144,7 +144,7 @@ fn each_level_has_lesson_that_is_hidden_until_solved() {
 #[test]
 fn saved_wrong_logs_are_up_to_date() {
     for (story, file, ..) in BUGGY_STORIES {
-        let text = PAGE_STORIES.iter().find(|(name, _)| *name == story).expect("no such built-in story").1;
+        let text = PAGE_STORIES.iter().find(|builtin| builtin.name == story).expect("no such built-in story").text;
         let question = text.lines().find_map(|line| line.strip_prefix("? ")).expect("the story has no question");
         let (mut log, mut events) = (format!("{question}\n"), Vec::new());
         for play::RunLine { text, .. } in play::story(text).lines {

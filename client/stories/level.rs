@@ -20,10 +20,10 @@ use raft_lab::text::shorten;
 
 use super::{NamedStory, story_title};
 
-/// `level!("gone")` expands to `("gone", include_str!("levels/gone.txt"))`.
+/// `level!("gone")` expands to `NamedStory { name: "gone", text: include_str!("levels/gone.txt") }`.
 macro_rules! level {
     ($name:literal) => {
-        ($name, include_str!(concat!("levels/", $name, ".txt")))
+        NamedStory { name: $name, text: include_str!(concat!("levels/", $name, ".txt")) }
     };
 }
 
@@ -53,8 +53,9 @@ pub fn lesson(level_name: &str) -> Option<&'static str> {
 }
 
 /// A parsed entry of [`LEVELS`].
-struct Level {
-    name: &'static str,
+#[derive(Debug)]
+pub struct Level {
+    pub name: &'static str,
     title: &'static str,
     /// The level's commands, including its goals.
     commands: Vec<Line>,
@@ -68,7 +69,7 @@ impl Level {
     }
 
     /// Returns the minimum number of moves, which the goal in the level's last line states.
-    fn min_moves(&self) -> Option<u64> {
+    pub fn min_moves(&self) -> Option<u64> {
         match self.commands.last()?.says {
             Instruction::Goal(min_moves, _) => min_moves,
             _ => None,
@@ -76,9 +77,8 @@ impl Level {
     }
 }
 
-/// Returns the name of the level that the story belongs to, and the level's minimum number of moves. The error explains
-/// why the story matches no level.
-pub fn find_level(story: &str) -> Result<(&'static str, Option<u64>), String> {
+/// Returns the level that the story belongs to. The error explains why the story matches no level.
+pub fn find_level(story: &str) -> Result<Level, String> {
     let story_commands = parse_commands(story);
     let first_line = story.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
     if count_goals(&story_commands) == 0 {
@@ -86,7 +86,7 @@ pub fn find_level(story: &str) -> Result<(&'static str, Option<u64>), String> {
     }
 
     if let Some(level) = parse_levels().find(|level| level.is_continued_by(&story_commands)) {
-        return Ok((level.name, level.min_moves()));
+        return Ok(level);
     }
 
     let closest = closest_level(first_line, &story_commands).ok_or("there are no levels")?;
@@ -101,7 +101,11 @@ fn parse_commands(story: &str) -> Vec<Line> {
 }
 
 fn parse_levels() -> impl Iterator<Item = Level> {
-    LEVELS.iter().map(|(name, text)| Level { name, title: story_title(text), commands: parse_commands(text) })
+    LEVELS.iter().map(|NamedStory { name, text }| Level {
+        name,
+        title: story_title(text),
+        commands: parse_commands(text),
+    })
 }
 
 /// Returns the error for a story that has no goal and starts with `first_line`.
@@ -112,7 +116,7 @@ fn explain_missing_goal(first_line: &str) -> String {
     }
 
     let title = story_title(first_line);
-    let is_title_of_level = LEVELS.iter().any(|(_, text)| story_title(text) == title);
+    let is_title_of_level = LEVELS.iter().any(|level| story_title(level.text) == title);
     if is_title_of_level {
         format!("the link is incomplete: the goal of the level {} is missing", shorten(title))
     } else {
@@ -173,18 +177,18 @@ mod tests {
     fn saved_links_still_match_their_levels() {
         let links: Vec<&str> = include_str!("links.txt").lines().collect();
         assert_eq!(links.len(), LEVELS.len());
-        for ((name, _), fragment) in LEVELS.iter().zip(links) {
+        for (level, fragment) in LEVELS.iter().zip(links) {
             let story = link::decode_fragment(fragment, &[LEVELS]).unwrap();
-            assert_eq!(find_level(&story).map(|(level_name, _)| level_name), Ok(*name), "{fragment}");
+            assert_eq!(find_level(&story).map(|found| found.name), Ok(level.name), "{fragment}");
             let (first_line, rest) = story.split_once('\n').unwrap();
             let edited = format!("{}\n{rest}", first_line.replace(": ", ": Once more. "));
-            assert_eq!(find_level(&edited).map(|(level_name, _)| level_name), Ok(*name));
+            assert_eq!(find_level(&edited).map(|found| found.name), Ok(level.name));
         }
     }
 
     #[test]
     fn error_explains_why_a_story_is_not_a_level() {
-        let twins = LEVELS.iter().find(|(name, _)| *name == "twins").expect("the level exists").1;
+        let twins = LEVELS.iter().find(|level| level.name == "twins").expect("the level exists").text;
         for (story, expected) in [
             ("lab 3\ntimer 1".to_string(), "the story has no goal"),
             ("# Figure 8: x\nlab 3".to_string(), "not a level: this is the story \"Figure 8\""),
@@ -204,9 +208,9 @@ mod tests {
 
     #[test]
     fn min_moves_come_from_level_not_from_story() {
-        let twins = LEVELS.iter().find(|(name, _)| *name == "twins").expect("the level exists").1;
+        let twins = LEVELS.iter().find(|level| level.name == "twins").expect("the level exists").text;
         assert_eq!(
-            find_level(&twins.replace("goal 6", "goal 60")),
+            find_level(&twins.replace("goal 6", "goal 60")).map(|level| (level.name, level.min_moves())),
             Ok(("twins", Some(6))),
             "the minimum number of moves must come from the level, not from the submitted story"
         );

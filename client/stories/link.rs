@@ -89,8 +89,8 @@ pub fn decode_fragment(fragment: &str, builtin_lists: &[&[NamedStory]]) -> Optio
     let cleaned = visible.trim_end_matches(TRAILING_PUNCTUATION);
 
     for list in builtin_lists {
-        if let Some((_, text)) = list.iter().find(|(name, _)| *name == cleaned) {
-            return Some(text.to_string());
+        if let Some(story) = list.iter().find(|story| story.name == cleaned) {
+            return Some(story.text.to_string());
         }
     }
 

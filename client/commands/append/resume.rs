@@ -22,7 +22,7 @@ use raft_lab::types::Index;
 
 use super::compare::{Comparison, StoredData, text_of};
 use super::input::ChangeReceiver;
-use crate::net::writer::{ResumeToken, Writer};
+use crate::net::writer::{ResumePoint, ResumeToken, Writer};
 use crate::terminal::output::{Failure, print_stderr};
 
 pub struct ResumeChecker {
@@ -52,7 +52,7 @@ impl ResumeChecker {
         key: Option<&str>,
         input: &ChangeReceiver,
     ) -> Result<Self, Failure> {
-        let (skipped_line_count, old_line_count) = writer.resume(token)?;
+        let ResumePoint { committed: old_line_count, skipped: skipped_line_count } = writer.resume(token)?;
         if skipped_line_count > 0 {
             print_stderr(format_args!(
                 "client: skipping the first {skipped_line_count} lines, which are already appended\n"

@@ -60,8 +60,7 @@ fn load_scenario(selector: &str) -> Result<RunnableStory, Failure> {
 fn find_builtin(selector: &str) -> Option<&'static NamedStory> {
     let selected_position = number(selector);
     for (position, builtin) in (1..).zip(SCENARIOS) {
-        let (name, _) = builtin;
-        if *name == selector || selected_position == Some(position) {
+        if builtin.name == selector || selected_position == Some(position) {
             return Some(builtin);
         }
     }
@@ -70,8 +69,8 @@ fn find_builtin(selector: &str) -> Option<&'static NamedStory> {
 
 /// Parses a built-in scenario, whose first line has the form `# Title: description`. Drops the title, because the
 /// output shows the scenario's name instead.
-fn parse_builtin((name, text): &NamedStory) -> Result<RunnableStory, Failure> {
-    let mut scenario = parse_scenario(name, text)?;
+fn parse_builtin(builtin: &NamedStory) -> Result<RunnableStory, Failure> {
+    let mut scenario = parse_scenario(builtin.name, builtin.text)?;
     scenario.description = match scenario.description.split_once(": ") {
         Some((_title, description)) => description.to_string(),
         None => String::new(),
@@ -103,12 +102,12 @@ fn explain_bad_selector(selector: &str, open_error: &io::Error) -> String {
     }
 
     // `client play` has stories and puzzles (levels) of its own.
-    let belongs_to_play = PAGE_STORIES.iter().chain(LEVELS).any(|(name, _)| *name == selector);
+    let belongs_to_play = PAGE_STORIES.iter().chain(LEVELS).any(|story| story.name == selector);
     if belongs_to_play {
         return format!("{selector} runs only in the simulated cluster: client play {selector}");
     }
 
-    let builtin_names = SCENARIOS.iter().map(|(name, _)| *name);
+    let builtin_names = SCENARIOS.iter().map(|scenario| scenario.name);
     let other_choices = format!("all, four-runs, a number from 1 to {}, a file, or one of ", SCENARIOS.len());
     let suggestion = format_suggestion(selector, builtin_names, &other_choices);
     format!("unknown story {selector:?}; {suggestion}")

@@ -98,9 +98,9 @@ impl Printer {
         let mut notices = String::new();
         for change in changes {
             match change {
-                FeedItem::Disconnected(node, reason, _) => {
+                FeedItem::Disconnected { node, error, .. } => {
                     self.lost_nodes.insert(node);
-                    notices += &format!("-- {node} is lost: {reason}\n");
+                    notices += &format!("-- {node} is lost: {error}\n");
                 }
                 FeedItem::Connected(node) if self.lost_nodes.contains(&node) => {
                     self.lost_nodes.remove(&node);

@@ -67,7 +67,7 @@ fn check_submission(Submission { name, fragment }: Submission) -> CheckedLink {
     let Some(fragment) = fragment else { return error_row("no link".to_string()) };
     let Some(story) = decode_story(&fragment) else { return error_row("the link is damaged".to_string()) };
     let (level, fewest) = match find_level(&story) {
-        Ok(found) => found,
+        Ok(level) => (level.name, level.min_moves()),
         Err(reason) => return error_row(reason),
     };
     let run = play::story(&story);
@@ -254,7 +254,7 @@ mod tests {
 
     /// Returns the full URL of a solution to the first level. `moves` holds the solution's commands, one per line.
     fn solution_link(moves: &str) -> String {
-        let (_, level) = LEVELS[0];
+        let level = LEVELS[0].text;
         format!("http://127.0.0.1:8080/#{}", link::encode_fragment(&format!("{level}{moves}")))
     }
 

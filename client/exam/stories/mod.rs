@@ -6,9 +6,9 @@ use crate::stories::NamedStory;
 /// The name and the script of each story. Do not change the names or the commands: users share URLs that refer to a
 /// story by its name.
 pub const STUDENT_STORIES: &[NamedStory] = &[
-    ("start", include_str!("../../stories/start.txt")),
-    ("first-election", include_str!("first-election.txt")),
-    ("two-candidates", include_str!("two-candidates.txt")),
-    ("dead-leader", include_str!("dead-leader.txt")),
-    ("mid-round", include_str!("mid-round.txt")),
+    NamedStory { name: "start", text: include_str!("../../stories/start.txt") },
+    NamedStory { name: "first-election", text: include_str!("first-election.txt") },
+    NamedStory { name: "two-candidates", text: include_str!("two-candidates.txt") },
+    NamedStory { name: "dead-leader", text: include_str!("dead-leader.txt") },
+    NamedStory { name: "mid-round", text: include_str!("mid-round.txt") },
 ];

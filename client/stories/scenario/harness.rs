@@ -193,8 +193,8 @@ impl Harness {
             timeout = Duration::ZERO;
             match item {
                 FeedItem::Line(node, line) => self.lines.push(node, line),
-                FeedItem::Disconnected(node, ..) => self.lines.record_gap(node),
-                FeedItem::Exited(node, _) => self.on_process_exit(node)?,
+                FeedItem::Disconnected { node, .. } => self.lines.record_gap(node),
+                FeedItem::Exited { node, .. } => self.on_process_exit(node)?,
                 FeedItem::Backlog(_) | FeedItem::Connected(_) => {}
             }
 

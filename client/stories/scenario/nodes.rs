@@ -179,7 +179,7 @@ fn cluster_of(polled: &[PolledNode]) -> Result<Cluster, Failure> {
 /// arrive in the meantime.
 fn wait_for_connection_attempts(mut pending_nodes: BTreeSet<NodeId>, receiver: &Receiver<FeedItem>) {
     while !pending_nodes.is_empty() {
-        if let Ok(FeedItem::Connected(node) | FeedItem::Disconnected(node, ..)) = receiver.recv() {
+        if let Ok(FeedItem::Connected(node) | FeedItem::Disconnected { node, .. }) = receiver.recv() {
             pending_nodes.remove(&node);
         }
     }

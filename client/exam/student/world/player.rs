@@ -20,7 +20,7 @@ use crate::exam::student::page_writer::verdict_json;
 use crate::exam::student::processes::Python;
 use crate::exam::student::rules::Violation;
 use crate::page::line::TapeLine;
-use crate::page::play::{self, Player, claim_line, story_line};
+use crate::page::play::{self, Player, StudentFile, claim_line, story_line};
 use crate::stories;
 use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
@@ -184,8 +184,12 @@ impl StudentPlayer {
 }
 
 impl Player for StudentPlayer {
-    fn stories(&self) -> [&'static [stories::NamedStory]; 2] {
-        [STUDENT_STORIES, &[]]
+    fn stories(&self) -> &'static [stories::NamedStory] {
+        STUDENT_STORIES
+    }
+
+    fn levels(&self) -> &'static [stories::NamedStory] {
+        &[]
     }
 
     fn describe(&self, command: &CommandHelp) -> Option<&'static str> {
@@ -202,8 +206,9 @@ impl Player for StudentPlayer {
         };
         let verdict = if run.is_invalid { Json::Null } else { verdict_json(violations, &remark) };
         let lines = run.trace.iter().map(|(step, line)| (*step, line));
-        // The tuple is `(verdict, goal, error)`. Stories for a student's nodes have no goal.
-        let mut response = play::run_json(story, lines, &run.message_log.messages, (verdict, None, run.error.clone()));
+        // Stories for a student's nodes have no goal.
+        let goal = None;
+        let mut response = play::run_json(story, lines, &run.message_log.messages, verdict, goal, run.error.clone());
         if let Json::Object(members) = &mut response {
             // The web page uses `version` to detect edits to the file. `void` marks an invalid run.
             let extra = members! { version: &*self.version, void: run.is_invalid };
@@ -212,7 +217,7 @@ impl Player for StudentPlayer {
         response
     }
 
-    fn student_file(&self) -> Option<(String, String)> {
-        Some((self.file_name(), file_version(&self.world.file)))
+    fn student_file(&self) -> Option<StudentFile> {
+        Some(StudentFile { name: self.file_name(), version: file_version(&self.world.file) })
     }
 }
