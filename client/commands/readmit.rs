@@ -15,6 +15,7 @@ use raft_lab::wire::client::{Answer, ErrorCode, Request};
 
 use crate::net::faults::parse_node;
 use crate::net::leader::ClusterConnection;
+use crate::net::status::is_connected_to;
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_line, print_stderr};
 
@@ -134,8 +135,7 @@ impl Readmission {
         let node = self.node;
         let leader = status.node;
 
-        let is_connected_peer = status.peers.iter().any(|&(peer, is_connected)| peer == node && is_connected);
-        if node == leader || is_connected_peer {
+        if node == leader || is_connected_to(&status, node) {
             self.link = LeaderLink::Established;
             return Ok(());
         }

@@ -2,8 +2,8 @@
 //!
 //! There are two kinds of mistakes: the nodes do not belong to one cluster, or they cannot connect to each other.
 //!
-//! `nodes` has the status of each node, or the reason why it has not answered. `details` has further answers of the
-//! same nodes, in the same order.
+//! A [`PolledNode`] has the status of a node, or the reason why it has not answered. Its `details` are further answers,
+//! which the caller must have requested.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -23,10 +23,10 @@ const STARTUP_TIME: Duration = Duration::from_secs(5);
 const RECONNECT_TIME: Duration = Duration::from_secs(1);
 
 /// Describes the mistake if the nodes that have answered are not the members of one cluster.
-pub fn describe_conflict(nodes: &[PolledNode], details: &[NodeDetails]) -> Option<String> {
+pub fn describe_conflict(nodes: &[PolledNode]) -> Option<String> {
     describe_size_conflict(nodes)
         .or_else(|| describe_duplicate_node(nodes))
-        .or_else(|| describe_cluster_id_conflict(nodes, details))
+        .or_else(|| describe_cluster_id_conflict(nodes))
 }
 
 fn describe_size_conflict(nodes: &[PolledNode]) -> Option<String> {
@@ -55,10 +55,10 @@ fn describe_duplicate_node(nodes: &[PolledNode]) -> Option<String> {
     ))
 }
 
-fn describe_cluster_id_conflict(nodes: &[PolledNode], details: &[NodeDetails]) -> Option<String> {
+fn describe_cluster_id_conflict(nodes: &[PolledNode]) -> Option<String> {
     let mut known_ids = Vec::new();
-    for (polled, node_details) in nodes.iter().zip(details) {
-        if let Some(cluster_id) = node_details.cluster_id {
+    for polled in nodes {
+        if let Some(cluster_id) = polled.details.cluster_id {
             known_ids.push((polled.node, cluster_id));
         }
     }
@@ -92,8 +92,8 @@ fn describe_disagreement<T: Ord + Display>(values: Vec<(NodeId, T)>) -> Option<S
 ///
 /// A connection is also missing for a moment while a node replaces it. So if one is missing, this function waits, and
 /// asks the node again.
-pub fn describe_missing_connections(nodes: &[PolledNode], details: &[NodeDetails]) -> String {
-    let settled_nodes = find_settled_nodes(nodes, details);
+pub fn describe_missing_connections(nodes: &[PolledNode]) -> String {
+    let settled_nodes = find_settled_nodes(nodes);
     let affected_nodes: Vec<&SettledNode> =
         settled_nodes.iter().filter(|node| node.lacks_connection_to_any(&settled_nodes)).collect();
     if affected_nodes.is_empty() {
@@ -121,13 +121,13 @@ struct SettledNode<'a> {
     details: &'a NodeDetails,
 }
 
-fn find_settled_nodes<'a>(nodes: &'a [PolledNode], details: &'a [NodeDetails]) -> Vec<SettledNode<'a>> {
+fn find_settled_nodes(nodes: &[PolledNode]) -> Vec<SettledNode<'_>> {
     let mut settled_nodes = Vec::new();
-    for (polled, node_details) in nodes.iter().zip(details) {
+    for polled in nodes {
         if let Ok(status) = &polled.status
             && status.uptime >= STARTUP_TIME
         {
-            settled_nodes.push(SettledNode { address: &polled.address, status, details: node_details });
+            settled_nodes.push(SettledNode { address: &polled.address, status, details: &polled.details });
         }
     }
     settled_nodes

@@ -65,7 +65,7 @@ impl UnreachableNodes {
 
     /// Returns instructions for starting or unpausing all unreachable nodes, or `None` if there are none.
     fn recovery_hint(&self, runner: Runner) -> Option<String> {
-        join_sentences([self.start_hint(runner), self.unpause_hint(runner)])
+        join_sentences(&[self.start_hint(runner), self.unpause_hint(runner)])
     }
 
     /// Returns instructions for starting the stopped nodes, or `None` if there are none.
@@ -204,8 +204,8 @@ pub fn status_help(options: &Options) -> String {
 }
 
 /// Joins the sentences that are present with `. `. Returns `None` if none is present.
-pub fn join_sentences<const N: usize>(sentences: [Option<String>; N]) -> Option<String> {
-    let present: Vec<String> = sentences.into_iter().flatten().collect();
+pub fn join_sentences(sentences: &[Option<String>]) -> Option<String> {
+    let present: Vec<&str> = sentences.iter().filter_map(Option::as_deref).collect();
     if present.is_empty() { None } else { Some(present.join(". ")) }
 }
 

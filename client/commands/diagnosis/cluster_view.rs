@@ -7,7 +7,7 @@ use raft_lab::types::{EntryId, NodeId, Term, majority};
 use raft_lab::wire::client::NodeStatus;
 use raft_lab::wire::fault::{Fault, Held};
 
-use crate::net::status::{NodeDetails, find_leader_status, untrusted_nodes};
+use crate::net::status::{NodeDetails, find_leader_status, is_connected_to, untrusted_nodes};
 
 /// What is known about the nodes that have not answered the status request.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -115,11 +115,6 @@ impl ClusterView<'_> {
     pub fn appears_running(&self, node: NodeId) -> bool {
         self.statuses.iter().any(|status| status.node == node || is_connected_to(status, node))
     }
-}
-
-/// Returns whether the node that has sent `status` has a connection to `peer`.
-fn is_connected_to(status: &NodeStatus, peer: NodeId) -> bool {
-    status.peers.iter().any(|&(node, is_connected)| node == peer && is_connected)
 }
 
 /// Returns whether the fault blocks all messages to or from `peer`, in at least one direction.

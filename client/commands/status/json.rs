@@ -11,7 +11,7 @@ use raft_lab::types::Index;
 use raft_lab::wire::client::NodeStatus;
 
 use super::computed::{connected_peer_count, lag, max_commit_index};
-use crate::net::status::{NodeDetails, PolledNode};
+use crate::net::status::PolledNode;
 use crate::terminal::json::Json;
 
 /// The name and the value of a field of a JSON object.
@@ -56,17 +56,13 @@ const STATUS_FIELDS: [(&str, FieldGetter); 26] = [
     ("queue_most", |status, _| status.queue.into()),
 ];
 
-/// `details` has one element for each of the `nodes`, in the same order.
-pub fn nodes_to_json(nodes: &[PolledNode], details: &[NodeDetails]) -> Json {
+pub fn nodes_to_json(nodes: &[PolledNode]) -> Json {
     let max_commit = max_commit_index(nodes);
-    let mut objects = Vec::new();
-    for (polled, node_details) in nodes.iter().zip(details) {
-        objects.push(node_to_json(polled, node_details, max_commit));
-    }
+    let objects: Vec<Json> = nodes.iter().map(|polled| node_to_json(polled, max_commit)).collect();
     objects.into()
 }
 
-fn node_to_json(polled: &PolledNode, details: &NodeDetails, max_commit: Index) -> Json {
+fn node_to_json(polled: &PolledNode, max_commit: Index) -> Json {
     let is_up = polled.status.is_ok();
     let mut fields: Vec<Field> = vec![("node", Json::string(polled.node)), ("up", is_up.into())];
 
@@ -77,7 +73,7 @@ fn node_to_json(polled: &PolledNode, details: &NodeDetails, max_commit: Index) -
             }
             fields.extend(leader_fields(status));
 
-            let syncing_seconds = details.sync_duration.map(|duration| Json::seconds(duration, ONE_DECIMAL));
+            let syncing_seconds = polled.details.sync_duration.map(|duration| Json::seconds(duration, ONE_DECIMAL));
             fields.push(("syncing_seconds", syncing_seconds.into()));
         }
         Err(error) => {
@@ -88,11 +84,11 @@ fn node_to_json(polled: &PolledNode, details: &NodeDetails, max_commit: Index) -
         }
     }
 
-    if let Some(faults) = &details.faults {
+    if let Some(faults) = &polled.details.faults {
         let fault_texts: Vec<Json> = faults.iter().map(Json::string).collect();
         fields.push(("faults", fault_texts.into()));
     }
-    if let Some(reason) = &details.busy_reason {
+    if let Some(reason) = &polled.details.busy_reason {
         fields.push(("busy", Json::string(reason)));
     }
     Json::object(fields)

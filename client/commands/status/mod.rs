@@ -3,8 +3,8 @@
 //! Notes on single nodes follow the table (`notes.rs`). If the cluster as a whole has a problem, the last line names
 //! it. With `--json`, the command prints only JSON (`json.rs`).
 //!
-//! Each node is described by a [`PolledNode`], which holds its status or the reason why it has not answered, and by
-//! [`NodeDetails`], which further requests provide. The lists `nodes` and `details` always have the same order.
+//! Each node is described by a [`PolledNode`], which holds its status or the reason why it has not answered, and the
+//! `details` that further requests provide.
 
 mod computed;
 mod json;
@@ -18,7 +18,7 @@ use crate::commands::diagnosis::{AbsentNodes, find_commit_problem};
 use crate::commands::setup_mistakes::describe_conflict;
 use crate::net::advice::{UnreachableNodes, heal_hint, join_sentences, majority_help, specific_help};
 use crate::net::connection::is_other_service;
-use crate::net::status::{NodeDetails, PolledNode, node_failures, poll_all, statuses_of};
+use crate::net::status::{PolledNode, node_failures, poll_all, statuses_of};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_report};
 
@@ -74,16 +74,15 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("status")?;
 
     let mut nodes = poll_all(options);
-    let mut details = Vec::new();
     for node in &mut nodes {
-        details.push(node.query_details());
+        node.query_details();
     }
 
     if arguments.has("--json") {
-        let report = json::nodes_to_json(&nodes, &details);
+        let report = json::nodes_to_json(&nodes);
         print_report(&format!("{report:#}\n"))?;
     } else {
-        print_text_report(options, &nodes, &details)?;
+        print_text_report(options, &nodes)?;
     }
 
     if nodes.iter().all(|node| node.status.is_err()) {
@@ -92,34 +91,34 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-fn print_text_report(options: &Options, nodes: &[PolledNode], details: &[NodeDetails]) -> Result<(), Failure> {
+fn print_text_report(options: &Options, nodes: &[PolledNode]) -> Result<(), Failure> {
     let table = table::format_table(nodes);
-    let notes = notes::collect_notes(options, nodes, details);
+    let notes = notes::collect_notes(options, nodes);
     print_report(&format!("{table}{notes}"))?;
 
-    if let Some(problem) = find_cluster_problem(options, nodes, details) {
+    if let Some(problem) = find_cluster_problem(options, nodes) {
         print_report(&format!("{problem}\n"))?;
     }
     Ok(())
 }
 
 /// Returns the last line of the report, if the answers show that the nodes are not one cluster or cannot commit.
-fn find_cluster_problem(options: &Options, nodes: &[PolledNode], details: &[NodeDetails]) -> Option<String> {
-    if let Some(setup_mistake) = describe_conflict(nodes, details) {
+fn find_cluster_problem(options: &Options, nodes: &[PolledNode]) -> Option<String> {
+    if let Some(setup_mistake) = describe_conflict(nodes) {
         return Some(setup_mistake);
     }
 
     let mut answers = Vec::new();
-    for (node, node_details) in nodes.iter().zip(details) {
+    for node in nodes {
         if let Ok(status) = &node.status {
-            answers.push((status, node_details));
+            answers.push((status, &node.details));
         }
     }
     // Without any answer, there is nothing to diagnose.
     let (first_status, _) = answers.first()?;
 
     let absent = classify_absent_nodes(nodes, first_status.size);
-    let hint = recovery_hint(options, nodes, details);
+    let hint = recovery_hint(options, nodes);
     find_commit_problem(&answers, absent, hint.as_deref())
 }
 
@@ -137,17 +136,17 @@ fn classify_absent_nodes(nodes: &[PolledNode], cluster_size: u64) -> AbsentNodes
 }
 
 /// Tells the user how to bring back the unreachable nodes, and how to remove injected faults, if there are any.
-fn recovery_hint(options: &Options, nodes: &[PolledNode], details: &[NodeDetails]) -> Option<String> {
+fn recovery_hint(options: &Options, nodes: &[PolledNode]) -> Option<String> {
     let unreachable = UnreachableNodes::new(node_failures(nodes));
     let statuses: Vec<&NodeStatus> = statuses_of(nodes).collect();
     let restart_hint = unreachable.hint_after_data_loss(options.runner(), &statuses);
 
-    let fault_hint = if details.iter().any(has_faults) { Some(heal_hint(options)) } else { None };
-    join_sentences([restart_hint, fault_hint])
+    let fault_hint = if nodes.iter().any(has_faults) { Some(heal_hint(options)) } else { None };
+    join_sentences(&[restart_hint, fault_hint])
 }
 
-fn has_faults(details: &NodeDetails) -> bool {
-    details.faults.as_ref().is_some_and(|faults| !faults.is_empty())
+fn has_faults(node: &PolledNode) -> bool {
+    node.details.faults.as_ref().is_some_and(|faults| !faults.is_empty())
 }
 
 /// Returns the error for the case that no node has answered.

@@ -9,26 +9,26 @@ use raft_lab::wire::client::{NodeStatus, SLOW_SYNC};
 use super::trust::format_trust_warnings;
 use crate::commands::fault::describe_fault;
 use crate::commands::setup_mistakes::{describe_conflict, describe_missing_connections};
-use crate::net::status::{NodeDetails, PolledNode, find_leader_status, statuses_of};
+use crate::net::status::{PolledNode, find_leader_status, statuses_of};
 use crate::terminal::options::Options;
 
 /// The leader's throughput and batch sizes are shown only at or above this rate.
 const MIN_ENTRIES_PER_SECOND_TO_SHOW_LOAD: u64 = 20;
 
-/// Returns all notes. `details` has one element for each of the `nodes`, in the same order.
+/// Returns all notes.
 ///
 /// If a connection between two nodes is missing, this function waits briefly, and asks the affected nodes again.
-pub fn collect_notes(options: &Options, nodes: &[PolledNode], details: &[NodeDetails]) -> String {
+pub fn collect_notes(options: &Options, nodes: &[PolledNode]) -> String {
     let mut notes = String::new();
 
     // Nodes that are not one cluster reject each other, but these two kinds of notes would name the wrong cause.
-    let is_one_cluster = describe_conflict(nodes, details).is_none();
+    let is_one_cluster = describe_conflict(nodes).is_none();
     if is_one_cluster {
-        notes += &describe_missing_connections(nodes, details);
+        notes += &describe_missing_connections(nodes);
         notes += &format_trust_warnings(options, nodes);
     }
 
-    notes += &describe_injected_faults(options, nodes, details);
+    notes += &describe_injected_faults(options, nodes);
 
     if let Some(leader) = find_leader_status(statuses_of(nodes))
         && let Some(load) = describe_load_if_high(leader)
@@ -36,15 +36,15 @@ pub fn collect_notes(options: &Options, nodes: &[PolledNode], details: &[NodeDet
         notes += &load;
     }
 
-    notes += &describe_slow_or_busy_nodes(nodes, details);
+    notes += &describe_slow_or_busy_nodes(nodes);
     notes
 }
 
 /// Returns a line for each active fault, such as a link that the user has cut with `client fault`.
-fn describe_injected_faults(options: &Options, nodes: &[PolledNode], details: &[NodeDetails]) -> String {
+fn describe_injected_faults(options: &Options, nodes: &[PolledNode]) -> String {
     let mut lines = String::new();
-    for (polled, node_details) in nodes.iter().zip(details) {
-        let Some(faults) = &node_details.faults else { continue };
+    for polled in nodes {
+        let Some(faults) = &polled.details.faults else { continue };
         for fault in faults {
             lines += &describe_fault(options, polled.node, fault);
         }
@@ -75,12 +75,12 @@ fn describe_load_if_high(leader: &NodeStatus) -> Option<String> {
 }
 
 /// Returns a line for each node that is in a long disk sync, and for each node that rejects all reads and writes.
-fn describe_slow_or_busy_nodes(nodes: &[PolledNode], details: &[NodeDetails]) -> String {
+fn describe_slow_or_busy_nodes(nodes: &[PolledNode]) -> String {
     let mut lines = String::new();
-    for (polled, node_details) in nodes.iter().zip(details) {
+    for polled in nodes {
         let node = polled.node;
 
-        if let Some(sync_duration) = node_details.sync_duration
+        if let Some(sync_duration) = polled.details.sync_duration
             && sync_duration > SLOW_SYNC
         {
             let seconds = sync_duration.as_secs_f64();
@@ -88,7 +88,7 @@ fn describe_slow_or_busy_nodes(nodes: &[PolledNode], details: &[NodeDetails]) ->
                 &format!("{node}: slow disk: a sync started {seconds:.1} s ago; the row shows the earlier state\n");
         }
 
-        if let Some(reason) = &node_details.busy_reason {
+        if let Some(reason) = &polled.details.busy_reason {
             lines += &format!("{node}: busy: {reason}\n");
         }
     }

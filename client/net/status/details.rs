@@ -11,28 +11,15 @@ use raft_lab::wire::client::{Answer, ErrorCode, Request};
 use raft_lab::wire::fault::Fault;
 use raft_lab::wire::{cluster_id, timers};
 
-use super::poll::PolledNode;
+use super::poll::{NodeDetails, PolledNode};
 use crate::net::connection::Connection;
 
 /// The lower bound of a node's default election timeout.
 pub const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// A field is `None` if it does not apply, or if the node has not reported it.
-#[derive(Default)]
-pub struct NodeDetails {
-    /// The failures that the user has injected into the node, and that are still active.
-    pub faults: Option<Vec<Fault>>,
-    /// The duration of the current disk sync.
-    pub sync_duration: Option<Duration>,
-    /// The reason why the node rejects all reads and writes.
-    pub busy_reason: Option<String>,
-    /// The committed entry that the node has lost.
-    pub missing_entry: Option<EntryId>,
-    pub cluster_id: Option<ClusterId>,
-}
-
 impl PolledNode {
-    pub fn query_details(&mut self) -> NodeDetails {
+    /// Fills in `self.details`.
+    pub fn query_details(&mut self) {
         let faults = self.connection.as_mut().and_then(query_active_faults);
         let sync_duration = self.query_sync_duration();
         let busy_reason = self.query_busy_reason();
@@ -40,7 +27,7 @@ impl PolledNode {
         // This comes last, because an older node closes the connection after a request that it does not know.
         let cluster_id = self.query_cluster_id();
 
-        NodeDetails { faults, sync_duration, busy_reason, missing_entry, cluster_id }
+        self.details = NodeDetails { faults, sync_duration, busy_reason, missing_entry, cluster_id };
     }
 
     /// Returns how long the node's current disk sync has been running.

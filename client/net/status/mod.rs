@@ -14,14 +14,19 @@ mod poll;
 use raft_lab::types::{Distrust, NodeId};
 use raft_lab::wire::client::NodeStatus;
 
-pub use details::{DEFAULT_ELECTION_TIMEOUT, NodeDetails, query_active_faults, query_election_timeout};
+pub use details::{DEFAULT_ELECTION_TIMEOUT, query_active_faults, query_election_timeout};
 pub use discovery::{discover_cluster, loopback_cluster};
-pub use poll::{PolledNode, connect_with_status, find_node, node_failures, poll_all, statuses_of};
+pub use poll::{NodeDetails, PolledNode, connect_with_status, find_node, node_failures, poll_all, statuses_of};
 
 /// Returns the status of the leader, if any. If several nodes report being leader, picks the one with the highest term,
 /// because the others have been deposed.
 pub fn find_leader_status<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
     statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.term)
+}
+
+/// Returns whether the node that has sent `status` has a connection to `peer`.
+pub fn is_connected_to(status: &NodeStatus, peer: NodeId) -> bool {
+    status.peers.iter().any(|&(node, is_connected)| node == peer && is_connected)
 }
 
 /// Returns the nodes whose votes and acknowledgements do not count, because they have lost their disks.

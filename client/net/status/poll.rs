@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use raft_lab::session::endpoints::{PROBE_TIMEOUT, next_attempt_timeout};
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::settings::cluster::Cluster;
-use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
+use raft_lab::types::{ClusterId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
+use raft_lab::wire::fault::Fault;
 
 use crate::net::connection::Connection;
 use crate::net::thread::start_thread;
@@ -28,11 +29,29 @@ pub struct PolledNode {
     pub node: NodeId,
     pub address: String,
     pub status: Result<NodeStatus, NoAnswer>,
+    /// Empty until the caller requests them with `query_details`.
+    pub details: NodeDetails,
     /// The open connection, for further requests. `None` if the node has not replied.
     pub connection: Option<Connection>,
     /// True if the node replied, or the attempt failed well before its timeout. In both cases, a retry with a longer
     /// timeout is pointless.
     finished_before_timeout: bool,
+}
+
+/// The parts of a node's state that its status does not include.
+///
+/// A field is `None` if it does not apply, or if the node has not reported it.
+#[derive(Default)]
+pub struct NodeDetails {
+    /// The failures that the user has injected into the node, and that are still active.
+    pub faults: Option<Vec<Fault>>,
+    /// The duration of the current disk sync.
+    pub sync_duration: Option<Duration>,
+    /// The reason why the node rejects all reads and writes.
+    pub busy_reason: Option<String>,
+    /// The committed entry that the node has lost.
+    pub missing_entry: Option<EntryId>,
+    pub cluster_id: Option<ClusterId>,
 }
 
 /// The reply that a poll is waiting for. Once it has arrived, the poll does not wait for the other nodes.
@@ -178,6 +197,7 @@ fn start_polling(listed_id: NodeId, address: &str, timeout: Duration, sender: Se
         node: listed_id,
         address: address.to_string(),
         status: Err(error),
+        details: NodeDetails::default(),
         connection: None,
         finished_before_timeout: false,
     }
