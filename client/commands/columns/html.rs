@@ -88,7 +88,7 @@ pub fn page_data(table: &Table) -> Json {
         lines: visible_lines,
         notes: header_notes,
         verdict: page_verdict(table.logs),
-        whole: true
+        whole: true,
     })
 }
 

@@ -1,10 +1,8 @@
 //! The type [`Json`], for the output of `--json` and for the HTTP server. This file builds and writes JSON values
-//! (RFC 8259), and `json_parser.rs` parses them.
+//! (RFC 8259), and `parser.rs` parses them.
 //!
 //! For example, `Json::from(members! { node: 1, up: true }).to_string()` returns `{"node":1,"up":true}`.
 
-// The integration tests include this file by its path. The attribute lets them find the parser too.
-#[path = "json_parser.rs"]
 mod parser;
 
 use std::fmt::{self, Write};
@@ -57,9 +55,9 @@ impl Json {
 pub type Members = Vec<(&'static str, Json)>;
 
 /// Builds the [`Members`] of an object. `members! { node: 1, up: true }` expands to
-/// `vec![("node", Json::from(1)), ("up", Json::from(true))]`.
+/// `vec![("node", Json::from(1)), ("up", Json::from(true))]`. A trailing comma is allowed.
 macro_rules! members {
-    ($($name:ident: $value:expr),*) => {
+    ($($name:ident: $value:expr),* $(,)?) => {
         vec![$((stringify!($name), $crate::terminal::json::Json::from($value))),*]
     };
 }
