@@ -19,7 +19,6 @@ use std::sync::mpsc::SyncSender;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use raft_lab::event::order;
 use raft_lab::session::endpoints::next_attempt_timeout;
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::types::NodeId;
@@ -30,7 +29,7 @@ use crate::net::thread::start_thread;
 use crate::terminal::options::DEFAULT_TIMEOUT;
 use crate::terminal::output::Failure;
 pub use batch::{MAX_BATCH_LEN, receive_batch};
-pub use line::WatchedLine;
+pub use line::{WatchedLine, parse_and_sort_lines};
 
 /// The delay before reconnecting to an unreachable node.
 pub const RECONNECT_DELAY: Duration = Duration::from_millis(100);
@@ -303,13 +302,6 @@ impl Watcher {
 
 fn send_item<L>(sender: &SyncSender<FeedItem<L>>, item: FeedItem<L>) -> Result<(), StopReason> {
     sender.send(item).map_err(|_| StopReason::ReceiverDropped)
-}
-
-/// Parses the lines of several nodes, and sorts them so that causes precede their effects.
-pub fn parse_and_sort_lines<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<WatchedLine> {
-    let mut lines = texts.into_iter().map(WatchedLine::parse).collect();
-    order::sort(&mut lines, WatchedLine::event);
-    lines
 }
 
 #[cfg(test)]

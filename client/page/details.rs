@@ -1,5 +1,5 @@
 //! Converts the English parts of a log line to structured JSON, so that the web page's scripts do not have to parse
-//! prose. `line.rs` and `note.rs` put the results into the JSON of a whole line. For example:
+//! prose. `event_kinds.rs` and `note.rs` put the results into the JSON of a whole line. For example:
 //!
 //! ```text
 //! already voted for node_3   becomes   {"type":"voted","node":3}
@@ -7,14 +7,18 @@
 //!
 //! The field `type` identifies the kind of message. The result is `null` if the page needs no structured data for the
 //! message. `members! { name: value, … }` lists the fields of a JSON object.
+//!
+//! The end of this file converts times, entry ids and entries to the formats of the page.
 
 use std::time::Duration;
 
-use raft_lab::event::Reason;
 use raft_lab::event::notice::{NotLeader, Notice};
+use raft_lab::event::{Reason, Span};
 use raft_lab::types::EntryId;
 
 use crate::terminal::json::{Json, members};
+
+const MILLIS_PER_DAY: u64 = 24 * 60 * 60 * 1000;
 
 /// Returns the JSON field `reason`, which explains a role change, a term change, a denied vote or a log truncation.
 pub fn reason_json(reason: &Reason) -> Json {
@@ -84,7 +88,7 @@ pub fn notice_json(text: &str) -> Json {
         }
         Notice::CandidateLacksEntry { missing, .. } => members! { type: "lacksEntry", id: missing },
 
-        // `line.rs` converts these notices, together with the other lines about faults.
+        // `event_kinds.rs` converts these notices, together with the other lines about faults.
         Notice::PauseEnded { .. } | Notice::CrashEnded { .. } => return Json::Null,
     };
     Json::object(members)
@@ -108,9 +112,22 @@ pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Converts a time to milliseconds since midnight, the page's format.
+pub fn millis_of_day(time: Duration) -> u64 {
+    millis(time) % MILLIS_PER_DAY
+}
+
 /// The entry id `5@3` (index 5, term 3) becomes `{"i":5,"t":3}`.
 impl From<EntryId> for Json {
     fn from(id: EntryId) -> Json {
         Json::object(members! { i: id.index, t: id.term })
+    }
+}
+
+/// Formats a range of log entries without the leading entry ids. For example, `2@1 "SET 5"` becomes `"SET 5"`.
+pub fn entry_texts(span: &Span) -> String {
+    match span.to_string().split_once(' ') {
+        Some((_ids, texts)) => texts.to_string(),
+        None => String::new(),
     }
 }

@@ -17,7 +17,10 @@ use raft_lab::types::{EntryId, NodeId};
 use super::history::{Caller, History, LineRef, RecordedCall, RunEvent};
 use super::rules::Violation;
 use super::traceback::PrintedException;
-use crate::page::line::{Lane, TapeLine, cause_key, fault_cause_keys, fault_members, millis_of_day};
+use crate::page::causes::{append_request_key, cause_key, fault_cause_keys};
+use crate::page::details::millis_of_day;
+use crate::page::event_kinds::fault_members;
+use crate::page::line::{Lane, TapeLine};
 use crate::page::note::{self, WriteState};
 use crate::terminal::json::{Json, Members, members};
 
@@ -228,8 +231,7 @@ impl PageWriter {
             self.push_line(at, from, &format!("{from} leads"), members! { kind: "state", call: "leads" });
         }
         let sent_at_millis = millis_of_day(self.wall_time(at));
-        let needs =
-            Vec::from_iter((!quoted_string.is_empty()).then(|| cause_key(format!("append {quoted_string}"), 0, 0)));
+        let needs = Vec::from_iter((!quoted_string.is_empty()).then(|| append_request_key(&quoted_string)));
         // The key in `shows` is valid for 60 s, so that the page draws an arrow to each response in that period.
         let data = members! { kind: kind, call: &*call.request_text(), words: &*quoted_string, votes: 1,
         shows: vec![cause_key(&text, sent_at_millis, sent_at_millis + 60_000)], needs: needs };
@@ -271,7 +273,7 @@ impl PageWriter {
             Some(_) if call.response.is_none() => return self.on_response_lost(call, at),
             Some(from) => self.cause_at(&call.request_line(from).text, call.at),
             // The call came from the client, so the arrow starts at the client's `append` line.
-            None => cause_key(format!("append {quoted_string}"), 0, 0),
+            None => append_request_key(&quoted_string),
         };
         let response = call.response_text();
         let response = if from.is_some() { response } else { format!("{} = {response}", call.request_text()) };

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use raft_lab::event::mark::Mark;
-use raft_lab::event::{Event, paint};
+use raft_lab::event::{Event, order, paint};
 use raft_lab::text::plain;
 
 /// One line of a node's log output, and the event parsed from it.
@@ -79,6 +79,13 @@ impl AsRef<str> for WatchedLine {
     fn as_ref(&self) -> &str {
         &self.text
     }
+}
+
+/// Parses the lines of several nodes, and sorts them so that causes precede their effects.
+pub fn parse_and_sort_lines<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<WatchedLine> {
+    let mut lines = texts.into_iter().map(WatchedLine::parse).collect();
+    order::sort(&mut lines, WatchedLine::event);
+    lines
 }
 
 #[cfg(test)]

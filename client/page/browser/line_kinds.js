@@ -1,4 +1,4 @@
-// Classifies the parsed log lines for the scripts that explain them. client/page/line.rs defines the members of a line.
+// Classifies the parsed log lines for the scripts that explain them. client/page/event_kinds.rs defines the kinds.
 (() => {
   const { Page } = /** @type {any} */ (window);
   /** @typedef {import('./types.js').Line} Line */

@@ -30,7 +30,7 @@
   const SCRIPTED = ['hold', 'mark', 'pass', 'lose', 'flow', 'timer'];
 
   // Finds the causes of each line among the lines above it. A line `shows` names, each for a range of entries or of
-  // time, and `needs` names that its causes show: see client/page/line.rs.
+  // time, and `needs` names that its causes show: see client/page/causes.rs.
   class Causes {
     constructor() {
       this.shown = new Map();
