@@ -2,9 +2,10 @@
 
 use super::formats::{LINE_FORMATS, ValuePosition, matches_format};
 use super::*;
+use crate::event::Event;
 use crate::event::line::tests::SAMPLE;
 use crate::tools::play::members::{Members, ReadClaim, split_words};
-use crate::tools::play::{LineContent, story};
+use crate::tools::play::{Entries, LineContent, story};
 
 const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 
@@ -47,6 +48,32 @@ fn a_claim_holds_if_a_line_contains_its_words_in_order() {
             (Some(error), Some(part)) if error.contains(part) => {}
             (error, _) => panic!("{claim}: {error:?}"),
         }
+    }
+}
+
+#[test]
+fn a_pre_vote_line_matches_only_a_vote_claim_that_says_pre_vote() {
+    for (message, is_pre_vote) in [
+        ("pre-vote granted to node_1 for t4", true),
+        ("pre-vote denied to node_1: its log ends at 3@1, mine at 5@2", true),
+        ("pre-vote received from node_1: 2 of 3", true),
+        ("pre-vote refused by node_1: 1 of 3 so far", true),
+        ("pre-vote asked again: no majority for 1.204 s", true),
+        ("granted to node_1", false),
+        ("denied to node_1: already voted for node_3", false),
+        ("received from node_1: 2 of 3", false),
+        ("refused by node_1: 1 of 3 so far", false),
+    ] {
+        let line = format!("00:00:00.000 node_2 t3  FOLLOWER  VOTE       {message}");
+        let event: Event = line.parse().unwrap();
+        let holds = |claim_text: &str| {
+            let claim = Claim::read(false, claim_text, Members(3), None).unwrap();
+            let run = std::iter::once((0, Some(&event), line.as_str()));
+            matches!(claim.check(run, &Entries::default()), Finding::Holds(_))
+        };
+
+        assert_eq!(holds("VOTE"), !is_pre_vote, "{line}");
+        assert_eq!(holds("VOTE pre-vote"), is_pre_vote, "{line}");
     }
 }
 
