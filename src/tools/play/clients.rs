@@ -48,14 +48,13 @@ impl VirtualCluster {
         let now = self.now;
         let mut inputs = Vec::new();
         for (label, request) in requests {
-            // In a puzzle, the user is scored by the number of moves. Each request counts as one.
+            // A request counts in the user's score.
             self.trace.push(TraceItem::Move);
             self.trace.push(TraceItem::Client { at: now, request: label.clone(), answer: None });
 
-            let routing = self.node(id).requests.submit(request, label, now);
-            match routing {
+            match self.node(id).requests.submit(request, label, now) {
                 Routing::Algorithm(input) => inputs.push(input),
-                // A real node answers these requests without the algorithm. The simulation does not support them.
+                // A request that a real node answers without the algorithm, such as `status`, is not simulated.
                 Routing::Node(_, label) => return Err(format!("{label}: a story can only write, read and readmit")),
             }
         }
@@ -92,7 +91,6 @@ impl VirtualCluster {
 
     /// Adds the reply to the output of the run.
     fn record_reply(&mut self, label: String, text: String, appended_entry: Option<EntryId>) {
-        // A user's script may do only a limited amount of work, and each byte of a reply counts.
         self.work_used += label.len() + text.len();
 
         let answer = ClientAnswer { words: text, place: appended_entry };
@@ -140,7 +138,7 @@ fn summarize_error(code: &ErrorCode, full_text: &str, request: &Request) -> Stri
 /// cannot match its strings.
 pub fn format_list(store: &Store, key: &str) -> String {
     let strings: Vec<String> = if key == LOG_KEY {
-        // This is the list that `append` adds to. Each of its strings is preceded by its entry id.
+        // The default list, which `append` adds to, is shown with entry ids: `2@1 "SET 5", 3@1 "SET 7"`.
         store.strings().iter().map(|(id, text)| format!("{id} {text:?}")).collect()
     } else if let Some(list) = store.lists().get(key) {
         list.values().iter().map(|text| format!("{text:?}")).collect()

@@ -6,16 +6,12 @@
 use super::instruction::Instruction;
 use super::node_loop::STEP_COST;
 use super::state::VirtualCluster;
-use crate::types::{LOG_KEY, NodeId};
-
-/// The number of records of an unfinished disk write that survive the command `crash`.
-const SURVIVING_RECORDS: usize = 0;
+use crate::types::LOG_KEY;
 
 impl VirtualCluster {
     /// Executes one instruction.
     pub fn execute_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
-        // A story may do only a limited amount of work. Each message in flight counts, because the playback scans all
-        // of them after each instruction.
+        // Each message in flight costs work, because `playback.rs` scans all of them after each instruction.
         self.spend_work_budget(STEP_COST + self.in_flight.len())?;
 
         match instruction {
@@ -42,14 +38,14 @@ impl VirtualCluster {
             }
             Instruction::Duplicate((links, position)) => self.duplicate(links, *position)?,
 
-            // Client requests. The label names the request in the output.
+            // Client requests. The text of a request, such as `append "SET 5"`, labels its lines in the output.
             Instruction::Write(id, command) => {
                 let label = instruction.request();
                 self.propose(*id, vec![(label, command.clone())])?;
             }
             Instruction::Read(id, key) => {
                 let label = instruction.request();
-                // `LOG_KEY` is the key of the list that `append` adds to.
+                // Each key holds a list of strings. A read without a key reads the default list.
                 let key = key.as_deref().unwrap_or(LOG_KEY);
                 self.read(*id, vec![(label, key.to_string())])?;
             }
@@ -57,7 +53,8 @@ impl VirtualCluster {
             // Nodes.
             Instruction::Crash(nodes) => {
                 for id in nodes {
-                    self.crash(*id, SURVIVING_RECORDS)?;
+                    // In a story, disk writes finish at once, so there are 0 records of an unfinished one to keep.
+                    self.crash(*id, 0)?;
                 }
             }
             Instruction::Restart(nodes) => {
@@ -74,26 +71,19 @@ impl VirtualCluster {
             // Links.
             Instruction::Cut(links) => self.cut(links),
             Instruction::Heal(links) => self.heal(links),
-            Instruction::Partition(cut_links) => self.cut_all_except(|from, to| !cut_links.contains(&(from, to))),
+            Instruction::Partition(links_between_groups) => {
+                let is_within_group = |from, to| !links_between_groups.contains(&(from, to));
+                self.cut_all_except(is_within_group);
+            }
 
             // Comments (`Words`), quiz questions, assertions and goals do not affect the cluster.
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => {}
 
-            // `vote` sends a single vote request, and `play` replaces a node with a stub.
+            // These two work only on the Python nodes that a student has written, not in the simulator.
             Instruction::Vote(..) | Instruction::Play(..) => {
                 return Err("this command needs your own Python node: run `client play node_JaneDoe.py`".to_string());
             }
         }
         Ok(())
-    }
-
-    /// Heals the links for which `is_open` returns true, and cuts all others.
-    pub fn cut_all_except(&mut self, is_open: impl Fn(NodeId, NodeId) -> bool) {
-        let all_links = self.members().links();
-        let mut links_to_cut = all_links.clone();
-        links_to_cut.retain(|&(from, to)| !is_open(from, to));
-
-        self.heal(&all_links);
-        self.cut(&links_to_cut);
     }
 }

@@ -1,16 +1,18 @@
 //! The in-memory disks of simulated nodes: synced write-ahead log records, and snapshots.
 //!
 //! A snapshot is the state machine ([`Store`]) as text. Its `meta` identifies it, by its last entry, size and
-//! checksums. A node creates one in `compact`. A leader sends it in chunks (`send_chunk`), and a follower collects and
-//! verifies them (`store_chunk`), saves the snapshot (`write`), and replaces its state machine (`install`).
-
-use std::time::Duration;
+//! checksums. It gets from a leader to a follower in these steps:
+//!
+//! 1. `compact`: the leader creates it.
+//! 2. `send_chunk`: the leader sends it in chunks.
+//! 3. `store_chunk`: the follower collects the chunks, and verifies the whole snapshot.
+//! 4. `write`: the follower saves it to its disk.
+//! 5. `install`: the follower replaces its state machine with it.
+//!
+//! The Raft algorithm requests steps 2 to 5, and receives the results of steps 1 and 3 as an [`Input`].
 
 use super::state::{Snapshot, VerifiedSnapshot, VirtualCluster, VirtualNode};
-use crate::raft::Config;
 use crate::raft::ready::Input;
-use crate::requests::Requests;
-use crate::settings::cluster::Cluster;
 use crate::store::{Store, snapshot};
 use crate::types::message::{Body, Message, SendChunk, StoreChunk};
 use crate::types::{EntryId, NodeId, Persistent, Record, SnapshotMeta};
@@ -41,30 +43,6 @@ impl Snapshot {
 }
 
 impl VirtualNode {
-    /// Creates a stopped node with an empty disk.
-    pub fn new(config: Config) -> VirtualNode {
-        let cluster = Cluster::of_size(config.size).unwrap_or_else(|error| unreachable!("{error}"));
-        VirtualNode {
-            config,
-            raft: None,
-            store: Store::new(),
-            requests: Requests::new(cluster),
-            synced: Persistent::default(),
-            snapshot: None,
-            partial_snapshot: None,
-            verified_snapshot: None,
-            needs_new_snapshot: false,
-            chunk_results: Vec::new(),
-            delays_chunk_results: false,
-            pending_sync: None,
-            slow_disk: false,
-            inbox: Vec::new(),
-            election_deadline: Duration::ZERO,
-            next_heartbeat: None,
-            timeout_count: 0,
-        }
-    }
-
     /// Writes a batch of records to the disk. Also saves the received snapshot `to_install`, if any.
     ///
     /// A batch that starts with [`Record::Base`] starts a new log file. Such a batch repeats all records that are still
@@ -134,10 +112,10 @@ impl VirtualNode {
             Err(error) => return Input::SnapshotBroken { meta, why: error },
         };
 
-        // Report the cluster and disk ids in the snapshot, and whether it extends this node's applied state.
+        // Before it installs the snapshot, the algorithm needs the cluster and disk ids in it, and whether it extends
+        // the state that this node has applied. The empty iterator adds no unapplied entries to that state.
         let identity = store.identity().clone();
-        let unapplied_entries = std::iter::empty();
-        let extends_state = store.descends_from(&self.store, unapplied_entries);
+        let extends_state = store.descends_from(&self.store, std::iter::empty());
 
         self.verified_snapshot = Some(VerifiedSnapshot { snapshot, store });
         Input::SnapshotStored { meta, identity, goes_on: extends_state }
@@ -170,7 +148,6 @@ impl VirtualCluster {
         let meta = snapshot.meta;
         node.snapshot = Some(snapshot);
 
-        // A user's script may do only a limited amount of work, and each byte of a snapshot counts.
         self.spend_work_budget(meta.bytes as usize)?;
         self.handle_inputs(id, vec![Input::SnapshotMade { meta }])
     }

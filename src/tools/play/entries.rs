@@ -2,9 +2,17 @@
 //! as `see COMMIT "SET 5"` need this mapping.
 //!
 //! The entry ids come from the nodes' log output. The line `APPEND 2@1 "SET 5" from client` shows that this string is
-//! in the entry with index 2 and term 1. A line about a range of entries, a [`Span`], shows only the first and the last
-//! one, as in `5@1..7@1`. The ids in between can be derived from the terms: all entries of a term come from its leader,
-//! and they follow the last entry that the leader had when elected.
+//! in the entry with index 2 and term 1.
+//!
+//! A line about a range of entries shows only the first and the last id, as in `COMMIT 5@1..8@3`. To tell whether that
+//! includes `6@1`, [`Entries`] remembers where each term begins. If the leader of term 3 was elected with a log that
+//! ended at `6@1`, then every log that contains `8@3` looks like this:
+//!
+//! ```text
+//! index   5   6 | 7   8
+//! term    1   1 | 3   3
+//!             ^ the entry before term 3
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,14 +35,18 @@ pub struct Entries {
 #[derive(Debug)]
 struct RequestedWrite {
     node: NodeId,
+    /// The strings that an assertion can use to refer to this write. For `put 1 "pets" "cat"`: `pets` and `cat`.
     strings: Vec<Arc<str>>,
-    /// The entry as a log line shows it.
+    /// The whole write as a log line shows it: `put "pets" "cat"`. A long one is abbreviated.
     text: EntryText,
-    /// The id of the entry, or `None` if the node has not appended it.
+    /// The id of the entry, or `None` if no log line has shown it.
     id: Option<EntryId>,
 }
 
-/// A query for the entries that contain a given string. [`Entries::query_for`] builds it.
+/// The entries that contain a sought string. [`Entries::query_for`] builds this query.
+///
+/// It identifies them in two ways. Texts are preferred, because buggy nodes can have different entries with the same
+/// id. Ids are needed for a log line that does not show the whole text, such as a line about a range.
 #[derive(Debug, Default)]
 pub struct Sought<'a> {
     /// The texts of the matching entries, except those that are abbreviated in the log output.
@@ -69,6 +81,8 @@ impl Entries {
             Source::OpensTerm => {
                 self.entry_before_term.insert(event.term, previous_last.unwrap_or(EntryId::ZERO));
             }
+            // The line shows only the texts of its first and last entry, so writes in between get no id. For a single
+            // entry, the second call repeats the first, and normally finds no write that still lacks an id.
             Source::Client => {
                 let Span { first, last, opening: first_text, closing: last_text, .. } = span;
                 self.assign_id(event.node, first_text, *first);
@@ -109,16 +123,15 @@ impl Entries {
         query
     }
 
-    /// Returns whether `event` covers one of the entries in `query`.
+    /// Returns whether `event` is about any of the entries in `query`.
     pub fn event_matches(&self, event: &Event, query: &Sought) -> bool {
         match whole_text_of_single_entry(event) {
-            // Compare texts where possible, because buggy nodes can have different entries with the same id.
             Some(text) => query.texts.contains(&text),
             None => query.ids.iter().any(|id| self.is_about(event, *id)),
         }
     }
 
-    /// Returns whether `event` covers the entry `id`.
+    /// Returns whether the range of entries that `event` reports includes the entry `id`.
     pub fn is_about(&self, event: &Event, id: EntryId) -> bool {
         let (first_index, last) = match &event.fact {
             EventKind::Append { span, .. } | EventKind::Commit { span } => (span.first.index, span.last),
@@ -134,7 +147,8 @@ impl Entries {
 
     /// Returns the term of the entry at `index` in any log that contains the later entry `last`.
     fn term_at(&self, index: Index, last: EntryId) -> Term {
-        // Walk back through the terms of that log, until one starts at or before `index`.
+        // Walk back through the terms of that log, until one starts at or before `index`. In the example at the top of
+        // this file, index 7 comes after the entry before term 3, so it is in term 3. Index 6 leads on to term 1.
         let mut term = last.term;
         while let Some(entry_before) = self.entry_before_term.get(&term) {
             let term_contains_index = entry_before.index < index;
@@ -160,8 +174,8 @@ fn whole_text_of_single_entry(event: &Event) -> Option<&EntryText> {
     if first == last && shows_whole_command(last_text) { Some(last_text) } else { None }
 }
 
-/// Returns false for a no-op, and for a command that the log output abbreviates because it is long.
+/// Returns true for an appended string (`Text`) or another command (`Words`) that is shown in full. The remaining cases
+/// are a no-op, and a long command that is abbreviated.
 fn shows_whole_command(text: &EntryText) -> bool {
-    // `Text` is an appended string, and `Words` is another command, such as a put.
     matches!(text, EntryText::Text(_) | EntryText::Words(_))
 }

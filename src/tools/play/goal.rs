@@ -1,8 +1,15 @@
 //! Goals and scoring, which turn a *story* (a script that drives a simulated cluster) into a puzzle.
 //!
-//! A goal, such as `goal 6 see 3: LEADER`, contains a *claim*: an assertion about the log output. The player must make
-//! it true by adding commands. The number is the best possible count of moves (see [`Score`]). Goals must be reached in
-//! order. Moves before the first goal are setup, and do not count.
+//! A goal contains a *claim*: an assertion about the log output. The user must make it true by adding commands, in as
+//! few moves (see [`Score`]) as possible. Several goals must be reached in order.
+//!
+//! ```text
+//! lab 3 pre-vote=off
+//! timer 1                       setup: a move before the first goal does not count
+//! goal 2 see 1: LEADER STATE    node_1 must become leader, which takes at least 2 moves
+//! deliver 1->2                  move 1
+//! deliver 2->1                  move 2 reaches the goal
+//! ```
 
 use std::fmt;
 use std::ops::Range;
@@ -21,7 +28,7 @@ pub struct Goal {
     pub min_moves: Option<u64>,
 }
 
-/// The player's progress. A move is a timer firing, a message delivery, a crash, a restart, or a client request.
+/// The user's progress. A move is a timer firing, a message delivery, a crash, a restart, or a client request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Score {
     /// The number of moves made since the first goal.
@@ -59,7 +66,8 @@ fn line_reaching_all(goals: &[Goal], line_count: usize, holds: impl Fn(&Claim, R
     // The number of lines that it took to reach the goals so far.
     let mut lines_used = 0;
     for goal in goals {
-        // A claim about a safety violation is about the whole run, so it also needs the lines before the goal.
+        // Search only the output after this goal was set and the previous one was reached. The exception is a claim
+        // about a safety violation, because the checker needs the whole run.
         let start = if goal.claim.is_about_violation() { 0 } else { lines_used.max(goal.line_index) };
         let prefix = shortest_prefix(start..line_count, |lines| holds(&goal.claim, lines))?;
         lines_used = prefix.end;

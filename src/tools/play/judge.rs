@@ -22,24 +22,21 @@ pub fn property(name: &str) -> Result<Property, String> {
     Err(format!("unknown property {name:?}; {hint}"))
 }
 
-/// An event, and the index of its line in the run's output.
-struct LoggedEvent {
-    line_index: usize,
-    event: Arc<Event>,
-}
-
 /// Returns the first violation of `property`, if any: the indexes of the log lines involved, and an explanation. `run`
 /// yields the index and the event of each log line.
 pub fn first_violation<'a>(
     property: Property,
     run: impl Iterator<Item = (usize, &'a Event)>,
 ) -> Option<(Vec<usize>, String)> {
-    let mut log = Vec::new();
-    for (line_index, event) in run {
-        log.push(LoggedEvent { line_index, event: Arc::new(event.clone()) });
-    }
+    let log: Vec<(usize, Arc<Event>)> = run.map(|(line_index, event)| (line_index, Arc::new(event.clone()))).collect();
 
-    let violation = all_violations(&log).into_iter().find(|violation| violation.property == property)?;
+    let mut audit = Audit::new();
+    let mut violations = Vec::new();
+    for (_, event) in &log {
+        violations.extend(audit.observe(event));
+    }
+    violations.extend(audit.finish());
+    let violation = violations.into_iter().find(|violation| violation.property == property)?;
 
     // A violation has an offending event, and possibly an earlier event that it contradicts.
     let Violation { earlier: earlier_event, event: offending_event, why: explanation, .. } = violation;
@@ -51,19 +48,8 @@ pub fn first_violation<'a>(
     Some((line_indexes, explanation))
 }
 
-fn all_violations(log: &[LoggedEvent]) -> Vec<Violation> {
-    let mut audit = Audit::new();
-    let mut violations = Vec::new();
-    for logged in log {
-        let new_violations = audit.observe(&logged.event);
-        violations.extend(new_violations);
-    }
-    violations.extend(audit.finish());
-    violations
-}
-
 /// Finds an event that the checker has returned. It compares pointers, because two lines can have equal events.
-fn find_line_index(log: &[LoggedEvent], event: &Arc<Event>) -> Option<usize> {
-    let logged = log.iter().find(|logged| Arc::ptr_eq(&logged.event, event))?;
-    Some(logged.line_index)
+fn find_line_index(log: &[(usize, Arc<Event>)], wanted: &Arc<Event>) -> Option<usize> {
+    let (line_index, _) = log.iter().find(|(_, event)| Arc::ptr_eq(event, wanted))?;
+    Some(*line_index)
 }

@@ -1,10 +1,12 @@
 //! Starts, connects, crashes and restarts simulated nodes.
 //!
-//! A *story* is a script that a user writes. It runs the cluster in `story_mode`: connections open and close by
-//! themselves, and faults are logged. Most tests leave this mode off. A *hello* is the handshake on a connection. It
-//! includes the id of the sender's disk, so that peers notice when a node has lost its data.
+//! A *story*, a script that a user writes, runs the cluster in `story_mode`: connections open and close by themselves,
+//! and faults are logged. Most tests leave this mode off.
 //!
-//! A *link* is one direction of a connection, as `(from, to)`. A *move* is an action that counts in the user's score.
+//! A *link* is the connection from one node to another, as `(from, to)`. A story can *cut* it, which blocks it.
+//!
+//! A *hello* is the handshake on a connection. It includes the id of the sender's disk. A node that has lost its data
+//! comes back with a new id, so its peers notice the loss. They trust it again once a log entry has *readmitted* it.
 
 use std::time::Duration;
 
@@ -137,10 +139,11 @@ impl VirtualCluster {
 
     /// Restarts a node from its disk, and connects it to all reachable peers.
     pub fn restart(&mut self, id: NodeId) -> Result<(), String> {
+        // A restart counts in the user's score, and so does a crash.
         self.trace.push(TraceItem::Move);
         self.start(id)?;
 
-        // A real node forgets its faults, but a story's links stay cut. Cut them again, so that the node logs it.
+        // A real node forgets its cut links when it restarts. Here they stay cut, so the node must log them again.
         let mut cut_links = self.members().links();
         cut_links.retain(|&(from, to)| from == id && self.cuts.contains(&(from, to)));
         self.cut(&cut_links);
@@ -152,7 +155,8 @@ impl VirtualCluster {
         Ok(())
     }
 
-    /// Crashes a node. If a write is not synced yet, only its first `surviving_records` reach the disk.
+    /// Crashes a node. If a write is not synced yet, only its first `surviving_records` reach the disk. A write that
+    /// installs a snapshot survives completely or not at all.
     pub fn crash(&mut self, id: NodeId, surviving_records: usize) -> Result<(), String> {
         if self.raft(id).is_none() {
             return Err(format!("{id} is already down"));
@@ -224,8 +228,8 @@ impl VirtualCluster {
     pub fn hello(&mut self, id: NodeId) -> Hello {
         let VirtualNode { config, synced, .. } = self.node(id);
 
-        // Prefer the log's record of this disk. If the disk has replaced a lost one, the record's `since` is the entry
-        // that has readmitted the node.
+        // If the log has a record of this very disk, send that: its `since` is the entry that has readmitted the node,
+        // if the disk has replaced a lost one. Otherwise the hello has only the disk's id.
         let disk = match synced.identity.disks.get(&id) {
             Some(recorded) if recorded.id == config.disk => *recorded,
             _ => Disk { id: config.disk, since: EntryId::ZERO },
@@ -269,14 +273,13 @@ impl VirtualNode {
     /// Writes the first `record_count` records of `batch`. A batch that installs a snapshot is written completely or
     /// not at all.
     fn write_partially(&mut self, batch: &Batch, record_count: usize) -> Result<(), String> {
-        let snapshot_to_install = batch.installs;
         let is_incomplete = record_count < batch.records.len();
-        if is_incomplete && snapshot_to_install.is_some() {
+        if is_incomplete && batch.installs.is_some() {
             return Ok(());
         }
 
         let records = batch.records.iter().take(record_count).cloned().collect();
-        self.write(records, snapshot_to_install)
+        self.write(records, batch.installs)
     }
 
     /// Replaces this node with a stopped one that has the same disk, and continues its sequence of election timeouts.

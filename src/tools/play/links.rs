@@ -1,9 +1,10 @@
 //! The simulated network: sends, delivers, drops and duplicates messages, and cuts and heals links.
 //!
-//! A [`Direction`] is a one-way link, as `(from, to)`. A *story* (a user's script) runs in `story_mode`, where
-//! cutting a link loses its messages. Most tests leave that mode off, so the messages stay in flight.
+//! A *link* ([`Direction`]) is a pair `(from, to)`, and carries messages one way. A sent message stays *in flight*
+//! until a command delivers or drops it.
 //!
-//! A story has a *work budget*, which limits how much it may simulate. Each byte sent counts towards it.
+//! The commands come from a *story*, a user's script, or from a test. For a story, `story_mode` is set, and a cut link
+//! loses its messages at once. Most tests leave that mode off, so the messages stay in flight.
 
 use super::members::Direction;
 use super::network;
@@ -57,7 +58,7 @@ impl VirtualCluster {
             return Ok(());
         }
 
-        // In a puzzle, the user is scored by the number of moves. Each delivery counts as one.
+        // A delivery counts in the user's score.
         self.trace.push(TraceItem::Move);
 
         let (_, receiver) = link;
@@ -95,7 +96,7 @@ impl VirtualCluster {
             self.in_flight.push(copy);
         }
 
-        // Adds no further cost, but fails if the copies exceed the work budget or the limit on messages in flight.
+        // The copies are already counted. Fail if they exceed the story's limit on work or on messages in flight.
         self.spend_work_budget(0)
     }
 
@@ -105,18 +106,27 @@ impl VirtualCluster {
             self.in_flight.retain(|envelope| !links.contains(&envelope.link));
         }
 
-        let faults = self.cuts.cut(links);
-        for (sender, fault) in faults {
+        // A real node's link is cut by injecting a fault into the sender, which logs it. Print the same lines.
+        for (sender, fault) in self.cuts.cut(links) {
             self.log_fault(sender, &fault);
         }
     }
 
     /// Unblocks `links`.
     pub fn heal(&mut self, links: &[Direction]) {
-        let faults = self.cuts.heal(links);
-        for (sender, fault) in faults {
+        for (sender, fault) in self.cuts.heal(links) {
             self.log_fault(sender, &fault);
         }
+    }
+
+    /// Heals the links for which `stays_open` returns true, and cuts all others.
+    pub fn cut_all_except(&mut self, stays_open: impl Fn(NodeId, NodeId) -> bool) {
+        let all_links = self.members().links();
+        let mut links_to_cut = all_links.clone();
+        links_to_cut.retain(|&(from, to)| !stays_open(from, to));
+
+        self.heal(&all_links);
+        self.cut(&links_to_cut);
     }
 }
 

@@ -7,6 +7,8 @@
 //! partition 1 | 2 3    groups of nodes
 //! append 1 "SET 5"     a node and a string
 //! ```
+//!
+//! The arguments of an assertion (`see`, `never`) have their own parsers, which implement [`ReadClaim`].
 
 use std::sync::Arc;
 
@@ -28,17 +30,13 @@ pub type Messages = (Vec<Direction>, Option<usize>);
 pub struct Members(pub u64);
 
 impl Members {
-    fn size(self) -> u64 {
-        self.0
-    }
-
     /// Returns true until the story has created the cluster.
     pub(super) fn is_empty(self) -> bool {
-        self.size() == 0
+        self.0 == 0
     }
 
     pub fn all(self) -> Vec<NodeId> {
-        (1..=self.size()).map(NodeId).collect()
+        (1..=self.0).map(NodeId).collect()
     }
 
     /// Returns all one-way links between different nodes.
@@ -49,7 +47,7 @@ impl Members {
 
     /// Parses a node: `2` or `node_2`.
     pub fn node(self, word: &str) -> Result<NodeId, String> {
-        let size = self.size();
+        let Members(size) = self;
         match named_node(word) {
             Some(NodeId(number)) if number <= size => Ok(NodeId(number)),
             _ => Err(format!("expected a node, 1 to {size}, got {word:?}")),
@@ -75,8 +73,7 @@ impl Members {
         Ok(nodes)
     }
 
-    /// Parses a partition, and returns the links to cut. The groups are written `1 | 2 3`, or `1 2,3` as in the command
-    /// `client partition`. A node that is in no group is isolated.
+    /// Parses a partition, such as `1 | 2 3`, and returns the links to cut. A node that is in no group is isolated.
     pub fn partition_links(self, text: &str) -> Result<Vec<Direction>, String> {
         let groups = self.parse_groups(text)?;
 
@@ -94,6 +91,10 @@ impl Members {
         Ok(links_to_cut)
     }
 
+    /// Parses groups of nodes, in either of two forms:
+    ///
+    /// - `1 | 2 3`: a bar separates the groups.
+    /// - `1 2,3`, as in the command `client partition`: a space separates the groups, and a comma the nodes of a group.
     fn parse_groups(self, text: &str) -> Result<Vec<Vec<NodeId>>, String> {
         let is_comma_form = text.contains(',') && !text.contains('|');
         if !is_comma_form {
@@ -126,8 +127,8 @@ impl Members {
 
     /// Parses one or more links: `1->2`, `*->2` or `1->*`.
     pub fn some_links(self, words: &[&str]) -> Result<Vec<Direction>, String> {
-        let has_loose_arrow = words.iter().any(|word| word.starts_with("->") || word.ends_with("->"));
-        if words.len() > 1 && has_loose_arrow {
+        let has_space_at_arrow = words.iter().any(|word| word.starts_with("->") || word.ends_with("->"));
+        if words.len() > 1 && has_space_at_arrow {
             return Err("write the link without spaces: 1->2".to_string());
         }
 

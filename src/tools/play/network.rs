@@ -22,12 +22,12 @@ pub trait Pending {
 /// Returns the ids of the messages on `links`, or only of the one at the given 1-based `position` among them.
 pub fn select(pending: &[impl Pending], links: &[Direction], position: Option<usize>) -> Result<BTreeSet<u64>, String> {
     let on_links = pending.iter().filter(|message| links.contains(&message.link()));
-    let ids = on_links.map(|message| message.id());
-    let selected: BTreeSet<u64> = match position {
-        None => ids.collect(),
-        Some(0) => BTreeSet::new(),
-        Some(position) => ids.skip(position - 1).take(1).collect(),
-    };
+    let mut selected = BTreeSet::new();
+    for (message_position, message) in (1..).zip(on_links) {
+        if position.is_none() || position == Some(message_position) {
+            selected.insert(message.id());
+        }
+    }
 
     if selected.is_empty() {
         return Err("no such message is in flight".to_string());
@@ -38,8 +38,7 @@ pub fn select(pending: &[impl Pending], links: &[Direction], position: Option<us
 /// Removes the messages that [`select`] finds, and returns them in send order.
 pub fn take<M: Pending>(pending: &mut Vec<M>, links: &[Direction], position: Option<usize>) -> Result<Vec<M>, String> {
     let selected_ids = select(pending, links, position)?;
-    let removed = pending.extract_if(.., |message| selected_ids.contains(&message.id()));
-    Ok(removed.collect())
+    Ok(pending.extract_if(.., |message| selected_ids.contains(&message.id())).collect())
 }
 
 /// The set of cut links.
@@ -83,11 +82,11 @@ impl Cuts {
         }
         let mut faults: Vec<(NodeId, Fault)> = healed_senders.iter().map(|&sender| (sender, Fault::Heal)).collect();
 
-        // `Fault::Heal` clears all cuts of a node, so those that remain must be injected again.
+        // `Fault::Heal` clears all cuts of a node, so those that remain must be injected again. For example, if `1->2`
+        // and `1->3` are cut, healing `1->2` gives node_1 two faults: `Heal`, and then a `Cut` to node_3.
         let still_cut: Vec<Direction> =
             self.0.iter().copied().filter(|(sender, _)| healed_senders.contains(sender)).collect();
-        let repeated_cuts = self.cut(&still_cut);
-        faults.extend(repeated_cuts);
+        faults.extend(self.cut(&still_cut));
         faults
     }
 }
@@ -110,24 +109,24 @@ pub struct InFlight {
 pub struct MessageLog {
     pub messages: Vec<InFlight>,
     /// Maps the id of each pending message to its index in `messages`.
-    pending: BTreeMap<u64, usize>,
+    index_by_id: BTreeMap<u64, usize>,
 }
 
 impl MessageLog {
     /// Records the messages that are pending after story line `step`. `format` formats each new message.
     pub fn record<M: Pending>(&mut self, step: usize, pending: &[M], mut format: impl FnMut(&M) -> String) {
-        let mut previously_pending = std::mem::take(&mut self.pending);
+        let mut previously_pending = std::mem::take(&mut self.index_by_id);
         for message in pending {
             let id = message.id();
             if let Some(index) = previously_pending.remove(&id) {
-                self.pending.insert(id, index);
+                self.index_by_id.insert(id, index);
                 continue;
             }
 
             // This line of the story has sent the message.
             let (from, to) = message.link();
             let text = format(message);
-            self.pending.insert(id, self.messages.len());
+            self.index_by_id.insert(id, self.messages.len());
             self.messages.push(InFlight { from, to, text, sent: step, gone: None });
         }
 

@@ -5,6 +5,8 @@
 //!    possibly a *batch*: records that must be written to the disk and synced together.
 //! 3. `handle_ready` sends the messages that need not wait for the batch.
 //! 4. `finish_sync` writes the batch, executes the remaining effects, and starts the next step.
+//!
+//! In a story, the disk is instant, so all four happen in one call. Only a test can hold a node between 3 and 4.
 
 use super::state::{TraceItem, VirtualCluster};
 use crate::event::Event;
@@ -65,8 +67,8 @@ impl VirtualCluster {
     /// Syncs the batch, executes the effects that depend on it, and runs the next step.
     pub fn finish_sync(&mut self, id: NodeId, unsynced: Unsynced) -> Result<(), String> {
         if let Some(batch) = unsynced.batch() {
-            let snapshot_to_install = batch.installs;
-            self.node(id).write(batch.records.clone(), snapshot_to_install)?;
+            // A batch may also install a leader's snapshot.
+            self.node(id).write(batch.records.clone(), batch.installs)?;
         }
 
         for effect in unsynced.after_sync() {

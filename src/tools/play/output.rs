@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! TIME story append 1 "SET 5"                 an echo of the story's line
-//! TIME web append "SET 5": asked              a client's request, or the reply to it
+//! TIME web append "SET 5": asked              a request of a client (named `web`), or the reply to it
 //! TIME node_1 t1 LEADER APPEND … #14qztk      a node's log line, which ends with a checksum tag, its mark
 //! ```
 //!

@@ -37,6 +37,7 @@ impl<C: ReadClaim> Instruction<C> {
         }
 
         let result = parse_command(&straighten_quotes(line), members, strings);
+        // A comment after a command, as in `timer 1 # why`, gets a clearer error than the command's own.
         if result.is_err() && split_words(line).any(starts_comment) {
             return Err("a comment needs its own line".to_string());
         }
@@ -51,9 +52,8 @@ fn straighten_quotes(line: &str) -> String {
 
 fn starts_comment(word: &str) -> bool {
     let Some(after_hash) = word.strip_prefix('#') else { return false };
-    // Each log line ends with a checksum tag such as `#14qztk`. If a user pastes that, another error describes it.
-    let is_checksum_tag = after_hash.starts_with(|c: char| c.is_ascii_digit());
-    !is_checksum_tag
+    // With a digit, it is the checksum tag of a pasted log line, such as `#14qztk`, which gets another error message.
+    !after_hash.starts_with(|c: char| c.is_ascii_digit())
 }
 
 fn parse_command<C: ReadClaim>(line: &str, members: Members, strings: &[Arc<str>]) -> Result<Instruction<C>, String> {
@@ -194,9 +194,8 @@ fn parse_goal<C: ReadClaim>(arguments: &str, members: Members) -> Result<Instruc
         return Err(format!("expected a number of moves before `see`, got {moves_text:?}"));
     }
 
-    let is_never = false;
-    // `None` allows any string in the claim, because the user may append that string later.
-    let claim = C::read(is_never, claim_text, members, None)?;
+    // `false` makes it a `see` claim. `None` allows any string in it, because the user may append that string later.
+    let claim = C::read(false, claim_text, members, None)?;
     Ok(Instruction::Goal(min_moves, claim))
 }
 

@@ -26,8 +26,8 @@ use crate::text::TimeOfDay;
 use crate::text::checksum::crc32;
 use crate::types::NodeId;
 
-/// A story may do only a limited amount of work, and claims count towards it. Their cost is divided by this number,
-/// because a claim skips most lines quickly: they are about another kind of event.
+/// Discounts the work that a claim is charged for each output line. It skips most lines quickly, because they are about
+/// another kind of event.
 const CLAIM_COST_DIVISOR: usize = 8;
 
 /// Plays a story in virtual time.
@@ -80,6 +80,7 @@ impl Playback {
         // The cluster's clock is at zero until the command `lab` has created the nodes.
         let started_at = self.cluster.now.max(START_TIME);
 
+        // The output repeats each line of the story, before the lines that it causes.
         let echo = match instruction {
             Instruction::Claim(claim) => self.check_claim(claim, line),
             Instruction::Goal(min_moves, claim) => {
@@ -100,7 +101,7 @@ impl Playback {
         Ok(())
     }
 
-    /// Checks the claim against the output so far, and adds the cost of that to the story's work.
+    /// Checks the claim against the output so far. This counts towards the limit on a story's work.
     fn check_claim(&mut self, claim: &Claim, line: &Line) -> LineContent {
         let line_count = self.output.len();
         self.cluster.work_used += claim.cost() * line_count / CLAIM_COST_DIVISOR;

@@ -78,7 +78,7 @@ struct StoryParser {
     /// The strings and keys in the clients' requests. A claim may refer to them.
     strings: Vec<Arc<str>>,
     goal_count: usize,
-    /// True once a goal has stated its minimum number of moves.
+    /// True once a goal has stated its minimum number of moves. From then on, `snapshot` is an error.
     has_min_moves: bool,
 }
 
@@ -104,9 +104,7 @@ impl StoryParser {
         }
 
         self.goal_count += 1;
-        if min_moves.is_some() {
-            self.has_min_moves = true;
-        }
+        self.has_min_moves |= min_moves.is_some();
         Ok(())
     }
 }

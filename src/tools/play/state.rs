@@ -1,6 +1,9 @@
 //! The state of a simulated cluster: its nodes, their disks, and the messages in flight.
 //!
 //! The cluster is driven either by a *story*, a script that a user writes, or by the tests in `tests/transcripts`.
+//!
+//! Each node runs the real Raft *algorithm* ([`Raft`]), which does no I/O. It takes [`Input`]s, such as a message or a
+//! timeout, in *steps*, and returns effects for the simulation to execute (see `node_loop.rs`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,6 +16,7 @@ use crate::policy::Window;
 use crate::raft::ready::{Input, Unsynced};
 use crate::raft::{Config, Raft};
 use crate::requests::Requests;
+use crate::settings::cluster::Cluster;
 use crate::store::Store;
 use crate::types::{EntryId, Hello, NodeId, Persistent, SnapshotMeta};
 
@@ -73,45 +77,74 @@ pub struct VerifiedSnapshot {
     pub store: Store,
 }
 
-/// A simulated node. A crash erases its memory, but not its disk.
+/// A simulated node.
 #[derive(Debug)]
 pub struct VirtualNode {
+    // These four fields survive a crash. All others are reset.
     pub config: Config,
+    /// The term, vote and log that are synced to the disk.
+    pub synced: Persistent,
+    /// The snapshot on disk, which replaces a prefix of the log.
+    pub snapshot: Option<Snapshot>,
+    /// The number of election timeouts chosen so far, which determines the next one.
+    pub timeout_count: u64,
+
+    // The running process.
     /// `None` while the node is down.
     pub raft: Option<Raft>,
     /// The state machine.
     pub store: Store,
     /// The pending client requests. Each client is identified by the text of its request, such as `append "SET 5"`.
     pub requests: Requests<String>,
-
-    /// The synced content of the disk.
-    pub synced: Persistent,
-    /// The snapshot on disk, which replaces a prefix of the log.
-    pub snapshot: Option<Snapshot>,
-
-    /// The chunks of a leader's snapshot received so far.
-    pub partial_snapshot: Option<Snapshot>,
-    /// A received snapshot that is ready to be installed.
-    pub verified_snapshot: Option<VerifiedSnapshot>,
-    /// Set if the snapshot is corrupt and must be rewritten from memory.
-    pub needs_new_snapshot: bool,
-    /// The results of storing chunks that have not been passed to the algorithm yet.
-    pub chunk_results: Vec<Input>,
-    /// If set, `chunk_results` are held back until a test releases them.
-    pub delays_chunk_results: bool,
-
-    /// Records that a slow disk has not synced yet, with the effects that depend on them. See `finish_sync`.
-    pub pending_sync: Option<Unsynced>,
-    /// If set, each sync stays pending until a test completes it.
-    pub slow_disk: bool,
-
     /// Inputs queued since the last step. The next step handles them together.
     pub inbox: Vec<Input>,
     pub election_deadline: Duration,
     /// `None` while the heartbeat timer is stopped.
     pub next_heartbeat: Option<Duration>,
-    /// The number of election timeouts chosen so far, which determines the next one.
-    pub timeout_count: u64,
+
+    // The transfer of a leader's snapshot to a follower, in chunks.
+    /// At the follower: the chunks received so far.
+    pub partial_snapshot: Option<Snapshot>,
+    /// At the follower: the complete snapshot, ready to be installed.
+    pub verified_snapshot: Option<VerifiedSnapshot>,
+    /// At the follower: the results of storing chunks, until they are passed to the algorithm.
+    pub chunk_results: Vec<Input>,
+    /// At the leader: set if `snapshot` has turned out to be corrupt, and must be rewritten from memory.
+    pub needs_new_snapshot: bool,
+
+    // A slow disk. Only tests simulate one.
+    /// If set, each sync stays in `pending_sync` until the test completes it.
+    pub slow_disk: bool,
+    /// The records that are not synced yet, with the effects that wait for them.
+    pub pending_sync: Option<Unsynced>,
+    /// If set, `chunk_results` are held back until the test releases them.
+    pub delays_chunk_results: bool,
+}
+
+impl VirtualNode {
+    /// Creates a stopped node with an empty disk.
+    pub fn new(config: Config) -> VirtualNode {
+        let cluster = Cluster::of_size(config.size).unwrap_or_else(|error| unreachable!("{error}"));
+        VirtualNode {
+            config,
+            synced: Persistent::default(),
+            snapshot: None,
+            timeout_count: 0,
+            raft: None,
+            store: Store::new(),
+            requests: Requests::new(cluster),
+            inbox: Vec::new(),
+            election_deadline: Duration::ZERO,
+            next_heartbeat: None,
+            partial_snapshot: None,
+            verified_snapshot: None,
+            chunk_results: Vec::new(),
+            needs_new_snapshot: false,
+            slow_disk: false,
+            pending_sync: None,
+            delays_chunk_results: false,
+        }
+    }
 }
 
 /// The simulated nodes, the network between them, and the clock.
@@ -141,7 +174,7 @@ pub struct VirtualCluster {
     /// The id of the next message.
     pub next_id: u64,
 
-    /// The simulation's cost so far. `node_loop` defines the unit and the limit.
+    /// The work done so far, roughly in bytes sent and logged. A story fails if it exceeds the limit in `node_loop.rs`.
     pub work_used: usize,
     /// The events since the caller last drained this list.
     pub trace: Vec<TraceItem>,

@@ -13,13 +13,9 @@ use crate::types::{NodeId, Role};
 /// A running timer.
 struct Timer {
     node: NodeId,
-    kind: TimerKind,
     deadline: Duration,
-}
-
-enum TimerKind {
-    Heartbeat,
-    Election,
+    /// What the Raft algorithm receives when the timer fires: `HeartbeatDue` or `ElectionTimeout`.
+    input: Input,
 }
 
 impl VirtualCluster {
@@ -31,10 +27,7 @@ impl VirtualCluster {
         }
 
         let node = self.node(id);
-        let timer = match node.next_heartbeat {
-            Some(deadline) => Timer { node: id, kind: TimerKind::Heartbeat, deadline },
-            None => Timer { node: id, kind: TimerKind::Election, deadline: node.election_deadline },
-        };
+        let timer = node.heartbeat_timer().unwrap_or_else(|| node.election_timer());
         self.fire(timer)
     }
 
@@ -56,8 +49,8 @@ impl VirtualCluster {
 
     /// Returns the earliest timer in the cluster, unless it is due after `end`. On a tie, the lowest node id wins.
     fn next_timer_until(&self, end: Duration) -> Option<Timer> {
-        let running_nodes = self.nodes.iter().filter(|(_, node)| node.raft.is_some());
-        let timers = running_nodes.map(|(id, node)| earliest_timer(*id, node));
+        let running_nodes = self.nodes.values().filter(|node| node.raft.is_some());
+        let timers = running_nodes.map(VirtualNode::earliest_timer);
         let earliest = timers.min_by_key(|timer| (timer.deadline, timer.node))?;
         if earliest.deadline <= end { Some(earliest) } else { None }
     }
@@ -68,39 +61,40 @@ impl VirtualCluster {
         let now = self.now;
         let node = self.node(timer.node);
 
-        let mut has_effect = true;
-        let input = match timer.kind {
-            TimerKind::Heartbeat => {
-                node.restart_heartbeat_timer(now);
-                Input::HeartbeatDue
-            }
-            TimerKind::Election => {
-                // The timer stays off until the algorithm restarts it.
-                node.election_deadline = Duration::MAX;
-                has_effect = !node.ignores_election_timeout();
-                Input::ElectionTimeout
-            }
-        };
+        let is_heartbeat = timer.input == Input::HeartbeatDue;
+        if is_heartbeat {
+            node.restart_heartbeat_timer(now);
+        } else {
+            // The election timer stays off until the algorithm restarts it.
+            node.election_deadline = Duration::MAX;
+        }
 
-        // In a puzzle, the user is scored by the number of moves. A timeout counts as one, unless it has no effect.
-        if has_effect {
+        // A timeout counts in the user's score, unless it has no effect.
+        if is_heartbeat || !node.ignores_election_timeout() {
             self.trace.push(TraceItem::Move);
         }
-        self.handle_inputs(timer.node, vec![input])
-    }
-}
-
-/// Returns the node's timer that is due first. On a tie, that is the heartbeat timer.
-fn earliest_timer(id: NodeId, node: &VirtualNode) -> Timer {
-    match node.next_heartbeat {
-        Some(deadline) if deadline <= node.election_deadline => {
-            Timer { node: id, kind: TimerKind::Heartbeat, deadline }
-        }
-        _ => Timer { node: id, kind: TimerKind::Election, deadline: node.election_deadline },
+        self.handle_inputs(timer.node, vec![timer.input])
     }
 }
 
 impl VirtualNode {
+    /// Returns the timer that is due first. On a tie, that is the heartbeat timer.
+    fn earliest_timer(&self) -> Timer {
+        match self.heartbeat_timer() {
+            Some(heartbeat) if heartbeat.deadline <= self.election_deadline => heartbeat,
+            _ => self.election_timer(),
+        }
+    }
+
+    fn heartbeat_timer(&self) -> Option<Timer> {
+        let deadline = self.next_heartbeat?;
+        Some(Timer { node: self.config.id, deadline, input: Input::HeartbeatDue })
+    }
+
+    fn election_timer(&self) -> Timer {
+        Timer { node: self.config.id, deadline: self.election_deadline, input: Input::ElectionTimeout }
+    }
+
     /// A leader uses its election timer only to check that it still reaches a majority (Raft thesis §6.2). That check
     /// is disabled without pre-vote.
     fn ignores_election_timeout(&self) -> bool {
@@ -112,10 +106,15 @@ impl VirtualNode {
         self.next_heartbeat = Some(now + self.config.heartbeat_interval);
     }
 
-    /// Chooses the next election timeout within `range`. A real node chooses it at random.
+    /// Chooses the next election timeout within `range`. A real node chooses it at random. Here, a fixed sequence
+    /// spreads the timeouts over the range, in steps of one eighth. For a range of 6 to 10 s, they are:
+    ///
+    /// ```text
+    /// node_1    8.5 s   6 s     7.5 s   …
+    /// node_2    7 s     8.5 s   6 s     …
+    /// ```
     pub(super) fn restart_election_timer(&mut self, now: Duration, range: ElectionTimer) {
-        // Spread the timeouts evenly over the range, but deterministically. The factors 5 and 3 are coprime to 8, so
-        // both consecutive nodes and consecutive timeouts of one node cycle through all eighths.
+        // 5 and 3 are coprime to 8, so consecutive nodes, and consecutive timeouts of a node, go through all eighths.
         let NodeId(node_number) = self.config.id;
         let eighths = (node_number * 5 + self.timeout_count * 3) % 8;
         self.timeout_count += 1;

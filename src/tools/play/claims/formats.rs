@@ -15,7 +15,7 @@
 use std::iter::Peekable;
 use std::str::Split;
 
-// The placeholders.
+// The placeholders. A format uses the same ones, so a token matches a word of a format if the two are equal.
 pub(super) const ANY_NODE: &str = "node_1";
 pub(super) const ANY_TERM: &str = "t1";
 /// A role in upper case, as in the role column.
@@ -29,7 +29,8 @@ const VALUES: &str = "values";
 
 /// The format of the columns before the topic, without the time.
 const COLUMNS: &str = "node_1 t1 LEADER";
-/// The format of each kind of log line, from the topic on.
+/// The format of each kind of log line, from the topic on. A claim may leave out any word, so one format can cover
+/// several lines: `VOTE pre-vote denied node_1` also allows `VOTE denied node_2`.
 pub(super) const LINE_FORMATS: [&str; 24] = [
     "START",
     "STATE leader -> leader",
@@ -64,7 +65,9 @@ const REPLIES: [&str; 5] = ["ok entry", "redirect node_1", "no leader", "unknown
 /// Where a claim may have its entry ids and strings, relative to its other words.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ValuePosition {
+    /// For a node's line, where values are compared with the entries that the line is about, not with its text.
     Anywhere,
+    /// For a client's line, where values are compared with the text.
     AsInFormat,
 }
 
@@ -97,11 +100,7 @@ pub(super) fn validate_node_claim(tokens: &[&str]) -> Result<(), String> {
         LINE_FORMATS.iter().map(|format| format!("{COLUMNS} {format}")).collect()
     };
 
-    if formats.iter().any(|format| matches_format(format, tokens, ValuePosition::Anywhere)) {
-        return Ok(());
-    }
-    let example = closest_example(&formats, tokens);
-    Err(format!("no line that a node prints has these words in this order; closest format: {example}"))
+    require_matching_format(&formats, tokens, ValuePosition::Anywhere, "a node prints")
 }
 
 /// Returns an error if no output line of a client can contain these tokens in this order.
@@ -113,11 +112,23 @@ pub(super) fn validate_client_claim(tokens: &[&str]) -> Result<(), String> {
         }
     }
 
-    if formats.iter().any(|format| matches_format(format, tokens, ValuePosition::AsInFormat)) {
+    require_matching_format(&formats, tokens, ValuePosition::AsInFormat, "a client receives")
+}
+
+/// Fails unless one of `formats` matches. The error shows the format that has the most `tokens`, with example values.
+fn require_matching_format(
+    formats: &[String],
+    tokens: &[&str],
+    value_position: ValuePosition,
+    source: &str,
+) -> Result<(), String> {
+    if formats.iter().any(|format| matches_format(format, tokens, value_position)) {
         return Ok(());
     }
-    let example = closest_example(&formats, tokens);
-    Err(format!("no line that a client receives has these words in this order; closest format: {example}"))
+
+    let closest = formats.iter().max_by_key(|format| count_shared_tokens(format, tokens)).cloned().unwrap_or_default();
+    let example = closest.replace(VALUES, "\"SET 5\"").replace(ANY_ENTRY, "2@1");
+    Err(format!("no line that {source} has these words in this order; closest format: {example}"))
 }
 
 /// Returns true if `token` can appear in the topic column.
@@ -130,7 +141,8 @@ pub(super) fn fits_any_topic(token: &str) -> bool {
     [ANY_NODE, ANY_TERM, ANY_ROLE_COLUMN, ANY_STRING, ANY_ENTRY].contains(&token)
 }
 
-/// Returns whether `format` contains `tokens` in order.
+/// Returns whether `format` contains `tokens` in order. `value_position` says whether the order also applies to entry
+/// ids and strings.
 pub(super) fn matches_format(format: &str, tokens: &[&str], value_position: ValuePosition) -> bool {
     let mut unread_words = format.split(' ').peekable();
     for token in tokens {
@@ -164,13 +176,6 @@ fn advance_to_match(unread_words: &mut Peekable<Split<char>>, token: &str) -> bo
         }
     }
     false
-}
-
-/// Returns the format that contains the most `tokens`, with example values filled in.
-fn closest_example(formats: &[String], tokens: &[&str]) -> String {
-    let closest = formats.iter().max_by_key(|format| count_shared_tokens(format, tokens));
-    let Some(closest) = closest else { return String::new() };
-    closest.replace(VALUES, "\"SET 5\"").replace(ANY_ENTRY, "2@1")
 }
 
 fn count_shared_tokens(format: &str, tokens: &[&str]) -> usize {

@@ -8,7 +8,8 @@
 //! see judge: election-safety    the safety checker finds a violation of this Raft property
 //! ```
 //!
-//! The part before the colon is the *subject*. A line matches if it contains the remaining words in order.
+//! The part before the colon is the *subject*. A line matches if it contains the remaining words in order. `pattern.rs`
+//! lists the exceptions.
 //!
 //! `parse.rs` parses a claim, and accepts only the words listed in `formats.rs`. `check.rs` checks a claim against a
 //! run, and uses `pattern.rs` to match each line. `sentence.rs` describes a claim in English.
@@ -67,6 +68,8 @@ enum Word {
 
 impl Claim {
     /// Returns this claim with its indexes and terms offset by `base`, the last log entry when the story starts.
+    ///
+    /// A story is written for a new cluster. On one whose log already ends at `10@5`, `2@1` becomes `12@6`.
     pub fn offset_by(&self, base: EntryId) -> Claim {
         let words = self.words.iter().map(|word| word.offset_by(base)).collect();
         Claim { never: self.never, subject: self.subject.clone(), words }

@@ -99,15 +99,12 @@ impl WordParser<'_> {
     /// Parses a string in quotation marks, such as `"SET 5"`.
     fn parse_quoted(&self, word: &str) -> Result<Word, String> {
         let string = Tokens::new(word).string("the string").map_err(error_text)?;
-        let allows_any_string = self.strings.is_none();
-        if allows_any_string {
-            return Ok(Word::Text(string.into()));
-        }
+        let Some(allowed_strings) = self.strings else { return Ok(Word::Text(string.into())) };
         if let Some(known) = self.find_known_string(&string) {
             return Ok(Word::Text(known));
         }
 
-        let candidates = self.known_strings().iter().map(Arc::as_ref);
+        let candidates = allowed_strings.iter().map(Arc::as_ref);
         let hint = match nearest(&string, candidates) {
             Some(suggestion) => format!("did you mean {}?", quote(suggestion)),
             None => "append it first".to_string(),

@@ -5,8 +5,12 @@
 //! 12:00:07.416 node_2 t1   FOLLOWER  COMMIT     2@1 "SET 5"
 //! ```
 //!
-//! A line matches if it contains all words of the claim in order. In a node's line, a string or an entry id (`2@1`)
-//! need not appear literally. It matches if the line is about a range of log entries that includes that entry.
+//! A line matches if it contains all words of the claim in order, with these exceptions for a node's line:
+//!
+//! - A string or an entry id (`2@1`) need not appear literally. It matches if the line is about a range of log entries
+//!   that includes that entry.
+//! - A leading term, such as the `t1` above, must be in the term column, and a topic in the topic column.
+//! - `VOTE granted` means a real vote, although `VOTE pre-vote granted` contains these words too.
 
 use super::Word;
 use super::formats::{fits_any_topic, is_topic};
@@ -80,22 +84,20 @@ impl<'a> Pattern<'a> {
 
         let mut unread_words = split_words(line.text);
         for word in &self.words {
-            let is_match = self.match_word(word, line.event, &mut unread_words);
-            if !is_match {
+            if !self.match_word(word, line.event, &mut unread_words) {
                 return false;
             }
         }
         true
     }
 
-    /// Counts the words that match `line`. Entry ids and strings count double, because they identify what the claim is
-    /// about.
+    /// Counts the words that match `line`, so that a failed claim can show the closest line. Entry ids and strings
+    /// count double, because they identify what the claim is about.
     pub fn similarity(&self, line: &OutputLine) -> u32 {
         let mut unread_words = split_words(line.text);
         let mut similarity = 0;
         for word in &self.words {
-            let is_match = self.match_word(word, line.event, &mut unread_words);
-            if is_match {
+            if self.match_word(word, line.event, &mut unread_words) {
                 similarity += match word.word {
                     Word::Entry(_) | Word::Text(_) => 2,
                     Word::Term(_) | Word::Other(_) => 1,
@@ -107,18 +109,19 @@ impl<'a> Pattern<'a> {
 
     /// Returns whether the keywords allow an event of this kind.
     fn accepts_kind(&self, kind: &EventKind) -> bool {
-        // `VOTE granted` means a real vote, although the line of a pre-vote contains these words too.
+        // A pre-vote matches only a claim that says `pre-vote`, or one that fits any kind of line, such as `see t1`.
         let accepts_pre_vote = self.keywords.is_empty() || self.keywords.contains(&"pre-vote");
         if is_about_pre_vote(kind) && !accepts_pre_vote {
             return false;
         }
 
+        // If the claim names a topic, it must be the topic of this event.
         let topic = kind.topic();
-        let names_other_topic = self.keywords.iter().any(|keyword| *keyword != topic && is_topic(keyword));
-        !names_other_topic
+        self.keywords.iter().all(|keyword| *keyword == topic || !is_topic(keyword))
     }
 
-    /// Matches one word, either against the line's event or against the part of its text that is still unread.
+    /// Matches one word, either against the line's event or against the part of its text that is still unread. A match
+    /// in the text advances `unread_words`. A client's line has no event.
     fn match_word<'line>(
         &self,
         pattern_word: &PatternWord,

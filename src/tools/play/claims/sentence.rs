@@ -52,7 +52,8 @@ impl Claim {
     }
 }
 
-/// Returns the phrase for `words`. If [`PHRASES`] has none, repeats the words: "logged TERM t6 -> t7".
+/// Returns the phrase for `words`. For example, `VOTE granted node_3` has the key `VOTE granted %`, and becomes "voted
+/// for node_3". If [`PHRASES`] has none, repeats the words: "logged TERM t6 -> t7".
 fn describe(words: &[Word]) -> String {
     let key_parts: Vec<&str> = words.iter().map(Word::as_key_part).collect();
     let key = key_parts.join(" ");
