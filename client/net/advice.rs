@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The suggested commands depend on the [`Runner`]: the tool that started the nodes, such as Docker Compose. A *fault*
-//! is a failure that the user has injected on purpose. The command `client heal` removes all faults.
+//! is a failure that the user has injected on purpose. The command `client heal` removes the network and timer faults.
 
 use std::fmt::Display;
 
@@ -27,7 +27,7 @@ const WRONG_PORT_HELP: &str =
 /// the network can appear in either group.
 pub struct UnreachableNodes {
     /// The nodes that refused the connection or whose names do not resolve, which suggests that they are stopped.
-    pub stopped: Vec<NodeId>,
+    stopped: Vec<NodeId>,
     /// The nodes whose requests timed out, which suggests that they are paused.
     timed_out: Vec<NodeId>,
 }
@@ -48,10 +48,16 @@ impl UnreachableNodes {
         UnreachableNodes { stopped, timed_out }
     }
 
+    /// Returns true if the nodes that are not stopped form a majority. A paused node counts, because its process runs.
+    pub fn has_running_majority(&self, cluster_size: usize) -> bool {
+        cluster_size - self.stopped.len() >= majority(cluster_size)
+    }
+
     /// Returns instructions for bringing the unreachable nodes back into a cluster in which a node has lost data.
     ///
-    /// If `statuses` suggest that the user has restored a backup, the hint includes a caveat. Starting a node with an
-    /// older copy of the data can then be harmful (see `client/docs/data.md`).
+    /// A missing entry or a conflicting log may come from restoring backups of different ages. The stopped nodes may
+    /// then have the older backups. If started, they could elect one of themselves, and the newest entries would be
+    /// lost (see `client/docs/data.md`). So the hint gets a caveat.
     pub fn hint_after_data_loss(&self, runner: Runner, statuses: &[&NodeStatus]) -> Option<String> {
         let may_have_restored_backup =
             statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
@@ -65,14 +71,10 @@ impl UnreachableNodes {
 
     /// Returns instructions for starting or unpausing all unreachable nodes, or `None` if there are none.
     fn recovery_hint(&self, runner: Runner) -> Option<String> {
-        join_sentences(&[self.start_hint(runner), self.unpause_hint(runner)])
-    }
-
-    /// Returns instructions for starting the stopped nodes, or `None` if there are none.
-    fn start_hint(&self, runner: Runner) -> Option<String> {
-        let nodes_are = nodes_with_verb(&self.stopped)?;
         let how_to_start = runner.start_hint(&self.stopped);
-        Some(format!("If {nodes_are} stopped, {how_to_start}"))
+        let if_stopped =
+            nodes_with_verb(&self.stopped).map(|nodes_are| format!("If {nodes_are} stopped, {how_to_start}"));
+        join_sentences(&[if_stopped, self.unpause_hint(runner)])
     }
 
     /// Returns instructions for unpausing the nodes that timed out, or `None` if there are none.
@@ -94,22 +96,25 @@ pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses
 
     let runner = options.runner();
     let cluster_size = options.cluster.size() as usize;
-    let has_running_majority = cluster_size - unreachable.stopped.len() >= majority(cluster_size);
 
     let mut sentences = Vec::new();
     if let Some(help) = data_loss_help(options, statuses) {
+        // A node has lost data, so starting the other nodes may not be enough.
         sentences.push(help);
         sentences.extend(unreachable.hint_after_data_loss(runner, statuses));
     } else if !unreachable.timed_out.is_empty() {
+        // Some nodes seem to be paused, and others may be stopped.
         sentences.push(MAJORITY_HELP.to_string());
         sentences.extend(unreachable.recovery_hint(runner));
-    } else if has_running_majority {
+    } else if unreachable.has_running_majority(cluster_size) {
+        // Enough nodes are running, but they may be cut off from each other.
         sentences.push(MAJORITY_HELP.to_string());
     } else {
+        // Too many nodes are stopped. Only starting them can help.
         return stopped_majority_help(runner, &unreachable.stopped, cluster_size);
     }
 
-    if can_removing_faults_help(cluster_size, unreachable, statuses) {
+    if is_heal_worth_trying(cluster_size, unreachable, statuses) {
         sentences.push(heal_hint(options));
     }
     sentences.join(". ")
@@ -130,23 +135,18 @@ fn data_loss_help(options: &Options, statuses: &[&NodeStatus]) -> Option<String>
 /// Describes the nodes that have lost data or have a conflicting log. These nodes cannot fully take part in elections
 /// and commits. Returns `None` if there are none.
 pub fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
-    // A node is not trusted if it has lost its disk.
-    let untrusted = untrusted_nodes(statuses);
-    let conflicting = nodes_where(statuses, NodeStatus::has_conflicting_log);
-    let missing_entry = nodes_where(statuses, NodeStatus::has_missing_entry);
+    let problems = [
+        // A node is not trusted if it has lost its disk.
+        (untrusted_nodes(statuses), "not trusted"),
+        (nodes_where(statuses, NodeStatus::has_conflicting_log), "in conflict with the leader's log"),
+        (nodes_where(statuses, NodeStatus::has_missing_entry), "missing a committed entry"),
+    ];
 
     let mut clauses = Vec::new();
-    if let Some(nodes_are) = nodes_with_verb(&untrusted) {
-        clauses.push(format!("{nodes_are} not trusted"));
+    for (nodes, problem) in problems {
+        clauses.push(nodes_with_verb(&nodes).map(|nodes_are| format!("{nodes_are} {problem}")));
     }
-    if let Some(nodes_are) = nodes_with_verb(&conflicting) {
-        clauses.push(format!("{nodes_are} in conflict with the leader's log"));
-    }
-    if let Some(nodes_are) = nodes_with_verb(&missing_entry) {
-        clauses.push(format!("{nodes_are} missing a committed entry"));
-    }
-
-    if clauses.is_empty() { None } else { Some(clauses.join(", and ")) }
+    join_present(&clauses, ", and ")
 }
 
 fn nodes_where(statuses: &[&NodeStatus], has_problem: fn(&NodeStatus) -> bool) -> Vec<NodeId> {
@@ -169,8 +169,9 @@ fn stopped_majority_help(runner: Runner, stopped: &[NodeId], cluster_size: usize
     format!("help: no majority is reachable. If {names} are stopped, {how_to_start}")
 }
 
-/// Removing the injected faults can help only if a majority of the nodes is reachable and has intact data.
-fn can_removing_faults_help(cluster_size: usize, unreachable: &UnreachableNodes, statuses: &[&NodeStatus]) -> bool {
+/// `client heal` neither starts nodes nor restores lost data. So it can help only if a majority of the nodes is
+/// reachable and has lost nothing. A node with a conflicting log still has its data, so it is not subtracted.
+fn is_heal_worth_trying(cluster_size: usize, unreachable: &UnreachableNodes, statuses: &[&NodeStatus]) -> bool {
     let unreachable_count = unreachable.stopped.len() + unreachable.timed_out.len();
     let untrusted_count = untrusted_nodes(statuses).len();
     let missing_entry_count = nodes_where(statuses, NodeStatus::has_missing_entry).len();
@@ -203,10 +204,14 @@ pub fn status_help(options: &Options) -> String {
     }
 }
 
-/// Joins the sentences that are present with `. `. Returns `None` if none is present.
 pub fn join_sentences(sentences: &[Option<String>]) -> Option<String> {
-    let present: Vec<&str> = sentences.iter().filter_map(Option::as_deref).collect();
-    if present.is_empty() { None } else { Some(present.join(". ")) }
+    join_present(sentences, ". ")
+}
+
+/// Joins the parts that are present. Returns `None` if none is present.
+fn join_present(parts: &[Option<String>], separator: &str) -> Option<String> {
+    let present: Vec<&str> = parts.iter().filter_map(Option::as_deref).collect();
+    if present.is_empty() { None } else { Some(present.join(separator)) }
 }
 
 /// Formats the start of a sentence: `node_2 is`, or `node_2 and node_3 are`. Returns `None` for an empty list.

@@ -1,10 +1,14 @@
 //! Groups the live log output of a cluster into batches, for `client watch` and the web page. Both sort the lines of
 //! each batch, but cannot move a line to another batch. So a cause must not be in a later batch than its effect.
 //!
-//! That could happen when a node restarts, because its peers often reach it before this client does. The node's lines
-//! then arrive late, in its *backlog*: the recent lines that a node sends at the start of a connection. So if a peer
-//! logs a connection to a node that this client has lost, the batch waits for that node's backlog. A node that is down
-//! delays nothing, like an idle source in Apache Flink.
+//! That could happen when a node restarts, because its peers often reach it before this client does:
+//!
+//! 1. node_2 stops, and this client loses its connection to it.
+//! 2. node_2 starts again, and logs that. This client is not connected yet, so it does not receive the line.
+//! 3. node_1 logs that it is connected to node_2. This client receives that line immediately.
+//! 4. This client reconnects to node_2, and receives its *backlog*: its recent lines, including that of step 2.
+//!
+//! So after step 3, the batch waits for the backlog. A node that stays down delays nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::Receiver;
@@ -39,14 +43,13 @@ impl<L: AsRef<str>> Batches<L> {
         Batches { receiver, is_connected: BTreeMap::new(), backlog_timeout: BACKLOG_TIMEOUT }
     }
 
-    /// Blocks until there is a batch. Returns `None` if all senders were dropped.
+    /// Like [`Batches::receive_first`], but does not wait for the first connection to any node.
     pub fn receive(&mut self) -> Option<Vec<FeedItem<L>>> {
-        let required_node_count = 0;
-        self.receive_first(required_node_count)
+        self.receive_first(0)
     }
 
-    /// Like [`Batches::receive`], but for the first batch: also waits until `node_count` nodes have sent their backlog
-    /// or have proved unreachable.
+    /// Blocks until there is a batch. The batch also waits until `node_count` nodes have sent their backlog or have
+    /// proved unreachable. Returns `None` if all senders were dropped.
     pub fn receive_first(&mut self, node_count: u64) -> Option<Vec<FeedItem<L>>> {
         let mut new_items = receive_batch(&self.receiver, Duration::MAX)?;
         let deadline = Instant::now() + self.backlog_timeout;
@@ -94,14 +97,13 @@ impl<L: AsRef<str>> Batches<L> {
 
     /// Returns true if the batch should wait, because a node is about to send its backlog.
     fn expects_backlog(&self, node_count: u64, new_links: &BTreeSet<PeerLink>) -> bool {
-        let has_pending_first_attempts = (self.is_connected.len() as u64) < node_count;
-        let is_lost_node_running = new_links.iter().any(|link| self.has_lost(link.peer));
-        has_pending_first_attempts || is_lost_node_running
-    }
+        let is_still_connecting = (self.is_connected.len() as u64) < node_count;
+        if is_still_connecting {
+            return true;
+        }
 
-    /// Returns true if this client has lost its connection to `node`, or has failed to connect.
-    fn has_lost(&self, node: NodeId) -> bool {
-        self.is_connected.get(&node) == Some(&false)
+        // Step 3 in the example above: a node has reached a peer to which this client has no connection.
+        new_links.iter().any(|link| self.is_connected.get(&link.peer) == Some(&false))
     }
 }
 

@@ -1,13 +1,13 @@
 //! Streams live log output from several nodes into one channel, using one thread and one connection per node.
-//! `client watch` and the web page read the channel.
+//! `client watch`, `client scenario` and the web page use it.
 //!
 //! A node first sends its *backlog*, which is its buffer of recent log lines, and then each new line:
 //!
 //! ```text
 //! client: watch past marks
-//! node:   ok watching node_2 past=1                                            (the backlog has one line)
-//! node:   11:35:42.569 node_2 t1  LEADER    COMMIT     7@1 "hello" #45sudh     (the backlog)
-//! node:   11:35:42.666 node_2 t1  LEADER    HEARTBEAT  sent to node_1 #46qhfm  (a new line)
+//! node:   ok watching node_2 past=1                                                    (the backlog has one line)
+//! node:   11:35:42.569 node_2 t1  LEADER    COMMIT     7@1 "hello" #45sudh             (the backlog)
+//! node:   11:35:42.666 node_2 t1  LEADER    HEARTBEAT  sent to node_1, node_3 #47qhfm  (a new line)
 //! ```
 //!
 //! In the request, `past` asks for the backlog, and `marks` for the line number and checksum that end each line.
@@ -90,20 +90,21 @@ pub fn watch_node<L: From<String>>(
 
 /// Streams the log output of one node, and reconnects whenever the connection is lost.
 struct Watcher {
-    /// The node id that the items carry. It starts as the id in the user's address list. See
-    /// [`Watcher::update_node_id`] for when it changes.
-    node: NodeId,
-    /// An id other than `node` that the previous connection has reported.
-    unconfirmed_id: Option<NodeId>,
     address: String,
-    /// How to send the next backlog.
+    idle_timeout: Duration,
+    /// How long the last connection attempt took. A slow attempt gives the next one a longer timeout.
+    last_connect_duration: Duration,
+
+    /// The node id that the items carry. It starts as the id in the user's address list, which may be wrong.
+    node: NodeId,
+    /// An id other than `node` that the previous connection has reported. It replaces `node` if it is reported again.
+    unconfirmed_id: Option<NodeId>,
+
+    /// How to send the next backlog. Only the first can be sent as one item.
     backlog_as: BacklogAs,
     /// The most recent line from the node. After a reconnect, only the backlog lines that follow it are new.
     last_line: String,
     last_line_at: Instant,
-    idle_timeout: Duration,
-    /// How long the last connection attempt took. The next attempt's timeout is based on it.
-    last_connect_duration: Duration,
     /// The state that the receiver was last told about, if any. Only changes are sent.
     announced_state: Option<ConnectionState>,
 }
@@ -176,6 +177,7 @@ impl Watcher {
         };
         self.update_node_id(reported_id);
         if self.node != reported_id {
+            // Connect again, to confirm the unexpected id.
             return Ok(());
         }
 
@@ -194,31 +196,29 @@ impl Watcher {
     /// An older node rejects unknown options and closes the connection, so this function retries with fewer options.
     /// Nodes of raft-lab's second release support only `past`, and those of its first release support neither option.
     fn subscribe(&mut self, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
-        for request in [Request::Watch { past: true, marks: true }, Request::Watch { past: true, marks: false }] {
+        let mut request = Request::Watch { past: true, marks: true };
+        let mut fallbacks =
+            [Request::Watch { past: true, marks: false }, Request::Watch { past: false, marks: false }].into_iter();
+        loop {
             let mut connection = self.connect(timeout)?;
             let answer = connection.request(&request, timeout)?;
+
             let is_rejected = matches!(answer, Answer::Error { code: ErrorCode::BadRequest, .. });
-            if !is_rejected {
-                return Ok((connection, answer));
+            match fallbacks.next() {
+                Some(fallback) if is_rejected => request = fallback,
+                _ => return Ok((connection, answer)),
             }
         }
-
-        let mut connection = self.connect(timeout)?;
-        let answer = connection.request(&Request::Watch { past: false, marks: false }, timeout)?;
-        Ok((connection, answer))
     }
 
     fn connect(&mut self, timeout: Duration) -> Result<Connection, NoAnswer> {
-        match Connection::open(&self.address, timeout) {
-            Ok(connection) => Ok(connection),
-            Err(error) => {
-                // The node may not have started yet. Its whole backlog will then be new output, so send it line by
-                // line.
-                self.backlog_as = BacklogAs::Lines;
-                self.unconfirmed_id = None;
-                Err(error.append_address(&self.address))
-            }
+        let result = Connection::open(&self.address, timeout);
+        if result.is_err() {
+            // The node may not have started yet. Its whole backlog will then be new output, so send it line by line.
+            self.backlog_as = BacklogAs::Lines;
+            self.unconfirmed_id = None;
         }
+        result.map_err(|error| error.append_address(&self.address))
     }
 
     /// Adopts a new node id only if two connections in a row report it. A single report may mean that Docker has
@@ -274,7 +274,7 @@ impl Watcher {
     ) -> Result<(), StopReason> {
         loop {
             // A node without a majority may log nothing for minutes. To avoid frequent reconnects, extend the idle
-            // timeout to the time since the last line.
+            // timeout to the time since the last line. The waits are then about 10 s, 10 s, 20 s, 40 s, and so on.
             let timeout = self.idle_timeout.max(self.last_line_at.elapsed());
             let Some(line) = connection.receive_line(timeout)? else { return Ok(()) };
             self.forward_line(line.to_string(), sender)?;
@@ -287,11 +287,10 @@ impl Watcher {
         sender: &SyncSender<FeedItem<L>>,
     ) -> Result<(), StopReason> {
         // The node may end the stream with an error reply in place of a log line.
-        if text.starts_with("error ") {
-            let answer = Answer::decode(&text);
-            if let Ok(error_reply @ Answer::Error { .. }) = answer {
-                return Err(StopReason::Disconnected(NoAnswer::from(error_reply.to_string())));
-            }
+        if text.starts_with("error ")
+            && let Ok(error_reply @ Answer::Error { .. }) = Answer::decode(&text)
+        {
+            return Err(StopReason::Disconnected(NoAnswer::from(error_reply.to_string())));
         }
 
         self.last_line.clone_from(&text);

@@ -4,6 +4,9 @@
 //! - A [`Route`] makes all decisions: which node to use, when to retry, and when to give up. It does no I/O. This
 //!   module provides the sockets, the threads and the clock.
 //! - A [`Probe`] opens a new connection to one address, and requests the node's status. Probes run in the background.
+//!
+//! In a typical first request, the route has all addresses probed. One node reports that it is the leader. The route
+//! keeps the connection of that probe, and the exchange runs on it. Later requests reuse the connection.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -47,11 +50,7 @@ pub struct ClusterConnection {
 
     /// If set, no progress messages are printed.
     pub is_quiet: bool,
-    /// The progress messages that have been printed for the current request.
-    printed_messages: BTreeSet<String>,
-    /// The current reason why the request is waiting.
-    wait_reason: String,
-    wait_reason_changed_at: Duration,
+    progress: ProgressMessages,
 
     /// If set, requests never time out.
     pub retries_forever: bool,
@@ -59,6 +58,15 @@ pub struct ClusterConnection {
     pub deadline: Option<Instant>,
     /// The outcome of the last request that timed out, such as `no leader was found`.
     pub timeout_outcome: Option<String>,
+}
+
+/// What the user has been told about the current request, and what is about to be printed.
+#[derive(Default)]
+struct ProgressMessages {
+    printed: BTreeSet<String>,
+    /// The current reason why the request is waiting, such as `no leader found yet`.
+    reason: String,
+    reason_changed_at: Duration,
 }
 
 struct FinishedProbe {
@@ -78,9 +86,7 @@ impl ClusterConnection {
             probe_sender,
             finished_probes,
             is_quiet: options.audience != Audience::Terminal,
-            printed_messages: BTreeSet::new(),
-            wait_reason: String::new(),
-            wait_reason_changed_at: Duration::ZERO,
+            progress: ProgressMessages::default(),
             retries_forever: false,
             deadline: None,
             timeout_outcome: None,
@@ -108,8 +114,7 @@ impl ClusterConnection {
         // which would otherwise stay open while this client is idle in a pool.
         (self.probe_sender, self.finished_probes) = channel();
 
-        self.printed_messages.clear();
-        self.wait_reason.clear();
+        self.progress = ProgressMessages::default();
     }
 
     /// Runs the exchange until it has an outcome. Fails on timeout, or if every node would reject the request.
@@ -132,7 +137,12 @@ impl ClusterConnection {
                     }
                 }
                 Step::Probe(probe) => self.start_probe(probe),
-                Step::Wait(max_wait) => self.wait_for_probe(max_wait),
+                Step::Wait(max_wait) => {
+                    if let Ok(finished) = self.finished_probes.recv_timeout(max_wait) {
+                        self.on_probe_finished(finished);
+                    }
+                }
+                // Restart the timeout instead.
                 Step::GiveUp if self.retries_forever => self.route.begin(now),
                 Step::GiveUp => {
                     let error = explain::timeout_error(&self.route, &self.options);
@@ -177,10 +187,10 @@ impl ClusterConnection {
     ) -> Result<Option<E::Outcome>, Failure> {
         let now = self.tick();
         match received {
-            Ok(Some(answer)) => match self.route.received(now, answer, exchange) {
-                Ok(outcome) => Ok(outcome),
-                Err(rejection) => Err(Failure::Failed(explain::rejection_error(&self.route, &rejection))),
-            },
+            Ok(Some(answer)) => {
+                let result = self.route.received(now, answer, exchange);
+                result.map_err(|rejection| Failure::Failed(explain::rejection_error(&self.route, &rejection)))
+            }
             Ok(None) => {
                 // Even a part of a line shows that the node is still answering.
                 let has_new_bytes = self.route.connection().is_some_and(Connection::partial_line_grew);
@@ -202,7 +212,8 @@ impl ClusterConnection {
         self.route.disconnect(now, error);
     }
 
-    /// Returns the current time, and reports it to `route`, which uses it to detect that the program was suspended.
+    /// Returns the current time, and reports it to `route`. A long gap between two ticks tells the route that the
+    /// program was suspended, for example with Ctrl-Z. That time does not count towards the timeout.
     fn tick(&mut self) -> Duration {
         let now = self.created_at.elapsed();
         self.route.tick(now);
@@ -225,12 +236,6 @@ impl ClusterConnection {
         if spawned.is_err() {
             let result = run_probe(&probe);
             self.on_probe_finished(FinishedProbe { probe, result });
-        }
-    }
-
-    fn wait_for_probe(&mut self, timeout: Duration) {
-        if let Ok(finished) = self.finished_probes.recv_timeout(timeout) {
-            self.on_probe_finished(finished);
         }
     }
 
@@ -271,16 +276,16 @@ impl ClusterConnection {
         }
 
         let reason = explain::wait_reason(&self.route, &self.options.cluster);
-        if reason != self.wait_reason {
-            self.wait_reason = reason.clone();
-            self.wait_reason_changed_at = now;
+        if reason != self.progress.reason {
+            self.progress.reason = reason.clone();
+            self.progress.reason_changed_at = now;
         }
-        let is_reason_stable = now >= self.wait_reason_changed_at + WAIT_REASON_DEBOUNCE;
+        let is_reason_stable = now >= self.progress.reason_changed_at + WAIT_REASON_DEBOUNCE;
         if !is_reason_stable {
             return;
         }
 
-        let is_first_message = self.printed_messages.is_empty();
+        let is_first_message = self.progress.printed.is_empty();
         let suffix = if is_first_message { self.timeout_note() } else { String::new() };
         self.print_once(reason, &suffix);
         if exchange.may_be_committed() {
@@ -307,9 +312,9 @@ impl ClusterConnection {
 
     /// Prints `message` and `suffix`, unless `message` has already been printed for the current request.
     fn print_once(&mut self, message: String, suffix: &str) {
-        if !self.printed_messages.contains(&message) {
+        if !self.progress.printed.contains(&message) {
             print_stderr(format_args!("client: {message}{suffix}\n"));
-            self.printed_messages.insert(message);
+            self.progress.printed.insert(message);
         }
     }
 }

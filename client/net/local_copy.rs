@@ -19,8 +19,7 @@ const JUST_NOW: Duration = Duration::from_millis(50);
 pub fn describe(status: &NodeStatus, last_line: &Answer) -> String {
     let Freshness { applied: last_applied, heard: since_contact } = freshness_of_reply(status, last_line);
 
-    let node = status.node;
-    let term = status.term;
+    let NodeStatus { node, term, .. } = status;
     let role = describe_role(status);
     let contact = describe_contact(status, since_contact);
     let source = format!("-- {node}'s local copy ({role}, term {term}): applied through {last_applied}, {contact}\n");
@@ -28,7 +27,8 @@ pub fn describe(status: &NodeStatus, last_line: &Answer) -> String {
     source + &describe_lag(status, last_applied)
 }
 
-/// Returns how up to date a reply is. Any information that its last line does not include is taken from `status`.
+/// Returns how up to date a reply is: the last index that the node had applied, and the time since it had heard from
+/// the cluster. Any information that the last line does not include is taken from `status`, which may be older.
 fn freshness_of_reply(status: &NodeStatus, last_line: &Answer) -> Freshness {
     match last_line {
         Answer::EndOfValues { seen, .. } | Answer::EndOfKeys { seen, .. } | Answer::NoKey { seen, .. } => *seen,
@@ -72,7 +72,8 @@ fn describe_contact(status: &NodeStatus, since_contact: Option<Duration>) -> Str
 }
 
 /// Describes the entries that a local read omits because they come after `last_applied`. One line counts those known to
-/// be committed, and a second line counts the rest. A line is left out if its count is zero.
+/// be committed, and a second line counts the rest. A line is left out if its count is zero. In the example at the top,
+/// `last_applied` is 17, `commit_index` is 19, and `last_index` is 20.
 fn describe_lag(status: &NodeStatus, last_applied: Index) -> String {
     let commit_index = status.leader_commit.max(last_applied);
     let last_index = status.last.index;

@@ -1,6 +1,8 @@
 //! Reads the paginated responses of a node: the replicated log, the list of values under a key, and the list of keys.
 //! Each request returns one *page*: a line per item, and then a last line that says where the next page starts.
 //!
+//! [`PageReader`] is the entry point: it reads one page, or all pages of a list or of the keys, as a [`ResponsePage`].
+//!
 //! By default the leader serves a read. The result includes everything committed before the request, because the leader
 //! first confirms its leadership (Raft thesis §6.4). A *local read* is served from one node's own copy of the data,
 //! without a majority. The copy may be stale, so the client reports which node it came from.
@@ -13,7 +15,7 @@ use raft_lab::session::exchange::Exchange;
 use raft_lab::session::no_answer::NoAnswer;
 use raft_lab::session::question::{self, IdempotentRequest, item_text};
 use raft_lab::text::quote;
-use raft_lab::types::{EntryId, LOG_KEY, NodeId};
+use raft_lab::types::{LOG_KEY, NodeId};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
 
 use crate::net::connection::Connection;
@@ -47,7 +49,7 @@ pub(crate) use local_read_help;
 
 /// One page of a response, or several consecutive pages that have been joined. An [`Answer`] is one line of it.
 pub struct ResponsePage {
-    /// The strings or keys, in order.
+    /// The log entries, values or keys, in order.
     pub items: Vec<Answer>,
     /// The last line of the page: an end marker or an error.
     pub end: Answer,
@@ -82,7 +84,7 @@ impl ResponsePage {
     }
 
     pub fn print(&self) -> Result<(), Failure> {
-        let output: String = self.items.iter().map(|item| format_item(item) + "\n").collect();
+        let output: String = self.lines().into_iter().map(|line| line + "\n").collect();
         print(&output)
     }
 
@@ -190,7 +192,7 @@ impl PageReader {
         Ok(self.convert_and_report_source(page))
     }
 
-    /// Runs one request/response exchange, and returns its outcome.
+    /// Runs an [`Exchange`], which produces the requests of one read and interprets the replies. Returns its outcome.
     pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
         self.connection.begin_request();
         let result = self.connection.run(exchange);
@@ -221,8 +223,8 @@ impl PageReader {
         }
     }
 
-    /// Converts the library's page to a [`ResponsePage`]. For a local read, also prints the source node and its lag to
-    /// standard error.
+    /// Converts the page that an exchange has returned to a [`ResponsePage`]. For a local read, also prints the source
+    /// node and its lag to standard error.
     pub fn convert_and_report_source(&mut self, page: question::Page) -> ResponsePage {
         if self.reads_local_copy && self.connection.options.audience == Audience::Terminal {
             self.report_source_if_new(&page);
@@ -264,31 +266,33 @@ impl PageReader {
 
     /// Makes one attempt to read the list. Returns `None` if the list changes between two pages.
     ///
-    /// The list under `LOG_KEY` may grow during the read, because it is append-only and its earlier pages stay valid.
-    /// Reading stops at the length that the first page reported.
+    /// The last line of each page names the log entry that last modified the list, so a change shows there. The list
+    /// under `LOG_KEY` holds the strings of `client append`, and is append-only. It may grow during the read, because
+    /// its earlier pages stay valid. Reading stops at the length that the first page reported.
     fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<ResponsePage>, Failure> {
         let is_append_only = key.as_ref() == LOG_KEY;
 
         let mut list = self.read_list_page(key, FIRST_POSITION)?;
-        let Some(first_end) = ListPageEnd::from_line(&list.end) else {
+        let Answer::EndOfValues { next: mut position, total: initial_len, changed: initial_change, .. } = list.end
+        else {
             // There is no list to continue, for example because the key does not exist.
             return Ok(Some(list));
         };
 
-        let mut position = first_end.next_position;
-        while position <= first_end.list_len && list.size_bytes <= max_bytes {
+        while position <= initial_len && list.size_bytes <= max_bytes {
             let page = self.read_list_page(key, position)?;
-            let Some(page_end) = ListPageEnd::from_line(&page.end) else { return Ok(None) };
+            let Answer::EndOfValues { next: next_position, total: len, changed: last_change, .. } = page.end else {
+                return Ok(None);
+            };
 
-            let is_unchanged = page_end.last_change == first_end.last_change;
-            let has_only_grown = is_append_only && page_end.list_len >= first_end.list_len;
-            let are_earlier_pages_valid = is_unchanged || has_only_grown;
-            let has_advanced = page_end.next_position > position;
+            let has_only_grown = is_append_only && len >= initial_len;
+            let are_earlier_pages_valid = last_change == initial_change || has_only_grown;
+            let has_advanced = next_position > position;
             if !are_earlier_pages_valid || !has_advanced {
                 return Ok(None);
             }
 
-            position = page_end.next_position;
+            position = next_position;
             list.append(page);
         }
         Ok(Some(list))
@@ -316,23 +320,6 @@ impl PageReader {
             keys.append(page);
         }
         Ok(keys)
-    }
-}
-
-/// The contents of the line that ends a page of a key's list.
-struct ListPageEnd {
-    /// The position at which the next page starts.
-    next_position: u64,
-    /// The number of values in the whole list.
-    list_len: u64,
-    /// The id of the last log entry that modified the list.
-    last_change: EntryId,
-}
-
-impl ListPageEnd {
-    fn from_line(line: &Answer) -> Option<ListPageEnd> {
-        let Answer::EndOfValues { next, total, changed, .. } = *line else { return None };
-        Some(ListPageEnd { next_position: next, list_len: total, last_change: changed })
     }
 }
 
@@ -370,13 +357,13 @@ impl PageReader {
 
     /// Returns true if the connected leader last heard from a majority more than an election timeout ago.
     fn is_leader_cut_off(&mut self, leader_status: &NodeStatus) -> bool {
-        let Some(silence) = leader_status.heard else { return false };
+        let Some(since_majority) = leader_status.heard else { return false };
         // Querying the node's election timeout costs a request, so do it only after the default timeout has passed.
-        if silence <= DEFAULT_ELECTION_TIMEOUT {
+        if since_majority <= DEFAULT_ELECTION_TIMEOUT {
             return false;
         }
 
         let election_timeout = query_election_timeout(self.connection.route.connection());
-        silence > election_timeout
+        since_majority > election_timeout
     }
 }

@@ -63,7 +63,7 @@ enum State {
     /// The process was killed, or crashed because of an injected fault. It can be restarted. Its last log lines may
     /// still arrive.
     Stopped,
-    /// The process exited with an error, so a restart would fail too.
+    /// The process exited by itself, presumably because of an error, so a restart would fail too.
     Failed,
 }
 
@@ -134,10 +134,10 @@ impl Process {
             Err(error) => return format!("has an unknown exit status: {error}"),
         };
 
-        // Mark the process as failed only if it exited by itself. The exit code alone cannot show that: on Windows, an
-        // earlier `kill` gives exit code 1.
-        let has_failure_code = status.code().is_some_and(|code| code != INJECTED_CRASH_EXIT_CODE);
-        if was_running && has_failure_code {
+        // A node does not normally exit by itself, so even exit code 0 is a failure. A process that a signal has killed
+        // has no exit code, except on Windows, where it has code 1. So also check that it was not killed earlier.
+        let has_ordinary_exit_code = status.code().is_some_and(|code| code != INJECTED_CRASH_EXIT_CODE);
+        if was_running && has_ordinary_exit_code {
             self.state = State::Failed;
         }
 

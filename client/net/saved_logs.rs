@@ -53,14 +53,11 @@ fn open_file(name: &str) -> Result<File, Failure> {
         return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
     }
 
-    match File::open(name) {
-        Ok(file) => Ok(file),
-        Err(error) => {
-            let hint = format!("To mount the current directory: {MOUNT_COMMAND} …");
-            let explanation = container::explain_file_error_with_hint(&error, &hint);
-            Err(Failure::Usage(format!("cannot read {name}: {explanation}")))
-        }
-    }
+    File::open(name).map_err(|error| {
+        let hint = format!("To mount the current directory: {MOUNT_COMMAND} …");
+        let explanation = container::explain_file_error_with_hint(&error, &hint);
+        Failure::Usage(format!("cannot read {name}: {explanation}"))
+    })
 }
 
 fn to_failure(error: Unreadable) -> Failure {
@@ -74,20 +71,21 @@ fn to_failure(error: Unreadable) -> Failure {
 
 /// Formats the error for input that has no valid log lines, and suggests a fix.
 pub fn no_lines_error(logs: &Logs) -> String {
-    let Logs { run_on: lost_newlines_at, holes: damaged_lines, files, .. } = logs;
     let advice = format!("save the log output with `{SAVE_COMMAND}`");
 
-    if let Some(place) = lost_newlines_at {
-        let location = logs.format_place(*place);
+    // `run_on` locates text whose newlines were lost.
+    if let Some(place) = logs.run_on {
+        let location = logs.format_place(place);
         return format!("{location} has no newlines, and no marks that show where the lines end; {advice}");
     }
 
-    if let Some(damaged_line) = damaged_lines.first() {
-        let location = logs.format_place(damaged_line.place());
+    // `holes` locates missing or damaged lines.
+    if let Some(hole) = logs.holes.first() {
+        let location = logs.format_place(hole.place());
         return format!("no line has the format of a log line; the first is at {location}; {advice}");
     }
 
-    let file_names = files.join(", ");
+    let file_names = logs.files.join(", ");
     format!(
         "{file_names} contains no log lines. Save the log output with `{SAVE_COMMAND}`, or check it with \
          `{CHECK_COMMAND}`. Do this before you run `docker compose down` or restart with new settings: both \

@@ -15,22 +15,19 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub struct Stream {
     tcp: TcpStream,
-    /// Whether `tcp` is non-blocking, so that the stream must apply the timeouts itself.
-    needs_polling: bool,
     read_timeout: Duration,
     write_timeout: Duration,
 }
 
 impl Stream {
     pub fn new(tcp: TcpStream, timeout: Duration) -> Stream {
-        let needs_polling = socket::is_timeout_fatal();
         // `set_nonblocking` fails only for an invalid file descriptor.
-        let _ = tcp.set_nonblocking(needs_polling);
+        let _ = tcp.set_nonblocking(socket::is_timeout_fatal());
 
         socket::set_nodelay(&tcp);
         socket::set_read_timeout(&tcp, Some(timeout));
         socket::set_write_timeout(&tcp, timeout);
-        Stream { tcp, needs_polling, read_timeout: timeout, write_timeout: timeout }
+        Stream { tcp, read_timeout: timeout, write_timeout: timeout }
     }
 
     pub fn set_read_timeout(&mut self, timeout: Duration) {
@@ -50,7 +47,7 @@ impl Stream {
     /// Returns whether the connection is open and has nothing to read.
     pub fn is_idle(&self) -> bool {
         let peeked = self.peek_without_blocking();
-        let mode_restored = self.tcp.set_nonblocking(self.needs_polling);
+        let mode_restored = self.tcp.set_nonblocking(socket::is_timeout_fatal());
 
         // On a closed connection, the peek would have returned zero bytes or another error.
         would_block(&peeked) && mode_restored.is_ok()
@@ -66,13 +63,13 @@ impl Stream {
 
 impl Read for Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.needs_polling { poll(self.read_timeout, || self.tcp.read(buffer)) } else { self.tcp.read(buffer) }
+        with_timeout(self.read_timeout, || self.tcp.read(buffer))
     }
 }
 
 impl Write for Stream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.needs_polling { poll(self.write_timeout, || self.tcp.write(bytes)) } else { self.tcp.write(bytes) }
+        with_timeout(self.write_timeout, || self.tcp.write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -80,8 +77,14 @@ impl Write for Stream {
     }
 }
 
-/// Retries `operation` while it returns `WouldBlock`, until `timeout` has passed. Returns the last result.
-fn poll(timeout: Duration, mut operation: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
+/// Runs a read or a write. On a non-blocking socket, retries it while it returns `WouldBlock`, until `timeout` has
+/// passed. Returns the last result.
+fn with_timeout(timeout: Duration, mut operation: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
+    if !socket::is_timeout_fatal() {
+        // The socket is blocking, and applies the timeout itself.
+        return operation();
+    }
+
     let started_at = Instant::now();
     loop {
         let result = operation();

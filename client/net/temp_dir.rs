@@ -58,7 +58,7 @@ impl TempDir {
         }
     }
 
-    /// Prevents the deletion of the directory.
+    /// Keeps the directory, by killing the cleanup process. `Drop` still runs, but has nobody left to do the deletion.
     pub fn persist(mut self) {
         let _ = self.cleanup_process.kill();
     }

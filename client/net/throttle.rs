@@ -34,26 +34,30 @@ impl Throttle {
     ///
     /// Every [`Group`] keeps the same fraction of its lines, preferring the newest. It always keeps at least one, so
     /// that the output shows the current state of every node. Lines from different nodes need not be sorted by time.
+    /// For example, with 100 tokens, groups of 900 and 100 lines keep their last 90 and 10 lines.
     pub fn skip_excess<T>(&mut self, lines: &mut Vec<T>, text_of: impl Fn(&T) -> &str) -> usize {
         self.refill();
 
         let indexes_by_group = group_entry_lines(lines, text_of);
         let entry_line_count: usize = indexes_by_group.values().map(Vec::len).sum();
 
-        let mut is_skipped = vec![false; lines.len()];
+        let mut keep_flags = vec![true; lines.len()];
+        let mut total_skip_count = 0;
         for indexes in indexes_by_group.into_values() {
             let tokens_for_group = indexes.len() as f64 * self.tokens / entry_line_count as f64;
             let keep_count = (tokens_for_group as usize).max(1);
             let skip_count = indexes.len().saturating_sub(keep_count);
             for &index in &indexes[..skip_count] {
-                is_skipped[index] = true;
+                keep_flags[index] = false;
             }
+            total_skip_count += skip_count;
         }
         self.tokens = (self.tokens - entry_line_count as f64).max(0.0);
 
-        let len_before = lines.len();
-        remove_skipped(lines, &is_skipped);
-        len_before - lines.len()
+        // `retain` visits each line once, in order.
+        let mut keep_flags = keep_flags.into_iter();
+        lines.retain(|_| keep_flags.next() == Some(true));
+        total_skip_count
     }
 
     fn refill(&mut self) {
@@ -124,17 +128,6 @@ fn group_of(line: &str) -> Option<Group<'_>> {
         }
         _ => None,
     }
-}
-
-/// Removes `lines[index]` wherever `is_skipped[index]` is true.
-fn remove_skipped<T>(lines: &mut Vec<T>, is_skipped: &[bool]) {
-    // `retain` visits each line once, in order.
-    let mut index = 0;
-    lines.retain(|_| {
-        let is_kept = !is_skipped[index];
-        index += 1;
-        is_kept
-    });
 }
 
 /// Formats the notice about skipped lines.

@@ -4,6 +4,9 @@
 //! sends each change with the session id and a sequence number. With these, the *store* (the nodes' state machine)
 //! detects a change that was sent twice. The library's [`Changes`] queue decides which requests to send, and [`Writer`]
 //! sends them. `write_errors.rs` formats the errors.
+//!
+//! A session can outlive the command that opened it. If `client append` is interrupted, the user can run it again with
+//! the same input and `--resume`. It then continues in the same session, so nothing is written twice.
 
 use std::fmt;
 use std::time::Instant;
@@ -36,7 +39,8 @@ pub struct Writer {
     pub on_session_opened: Option<fn(ResumeToken)>,
 }
 
-/// How far an interrupted command has got in its input.
+/// How far an interrupted command has got in its input. Up to 64 changes (`changes::WINDOW`) are in flight at a time.
+/// So if its session has committed 1000 changes, the first 936 are skipped, and the last 64 are sent again.
 pub struct ResumePoint {
     /// The number of changes that the command has committed.
     pub committed: u64,
@@ -94,32 +98,25 @@ impl Writer {
         // Restart the timeout, because the caller may have been blocked on its own I/O since the last call.
         self.connection.restart_timeout();
 
-        // Block until the first commit.
+        // Block until the first commit. After that, process only the replies that have already arrived.
+        let mut should_block = true;
         loop {
-            let outcome = self.wait_for_outcome()?;
-            self.handle_outcome(outcome, committed)?;
-            if !committed.is_empty() {
-                break;
-            }
-        }
+            let received = if should_block {
+                self.connection.run(&mut self.changes).map(Some)
+            } else {
+                self.connection.try_receive(&mut self.changes)
+            };
 
-        // After that, process only the replies that have already arrived.
-        while let Some(outcome) = self.try_receive_outcome()? {
-            self.handle_outcome(outcome, committed)?;
+            match received {
+                Ok(Some(outcome)) => self.handle_outcome(outcome, committed)?,
+                Ok(None) => break,
+                Err(failure) => return Err(write_errors::unconfirmed(&self.changes, failure.message())),
+            }
+            should_block = committed.is_empty();
         }
 
         self.connection.restart_timeout();
         Ok(())
-    }
-
-    fn wait_for_outcome(&mut self) -> Result<Outcome, Failure> {
-        let result = self.connection.run(&mut self.changes);
-        result.map_err(|failure| write_errors::unconfirmed(&self.changes, failure.message()))
-    }
-
-    fn try_receive_outcome(&mut self) -> Result<Option<Outcome>, Failure> {
-        let result = self.connection.try_receive(&mut self.changes);
-        result.map_err(|failure| write_errors::unconfirmed(&self.changes, failure.message()))
     }
 
     fn handle_outcome(&mut self, outcome: Outcome, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
@@ -144,7 +141,8 @@ impl Writer {
         }
     }
 
-    /// Resumes the session of an interrupted command.
+    /// Resumes the session of an interrupted command. If that command has used several sessions, this is its last one,
+    /// and the token has the number of changes in the earlier ones.
     pub fn resume(&mut self, token: ResumeToken) -> Result<ResumePoint, Failure> {
         let next_seq = self.query_next_seq(token)?;
         // Sequence numbers start at 1.
@@ -191,18 +189,14 @@ impl Writer {
         self.changes.pending_count()
     }
 
-    /// Returns a second connection with the same target, for reads.
+    /// Returns a second connection with the same target (`route.whom`), for reads.
     pub fn new_connection(&self) -> ClusterConnection {
-        ClusterConnection::new(&self.connection.options, self.target())
+        ClusterConnection::new(&self.connection.options, self.connection.route.whom)
     }
 
     /// Returns true if this writer has the given target and the timeout in `options`.
     pub fn is_configured_for(&self, options: &Options, target: Target) -> bool {
-        self.target() == target && self.connection.options.timeout == options.timeout
-    }
-
-    fn target(&self) -> Target {
-        self.connection.route.whom
+        self.connection.route.whom == target && self.connection.options.timeout == options.timeout
     }
 
     /// Makes writes time out at `deadline` at the latest. `None` leaves only the usual timeout.
@@ -225,12 +219,8 @@ pub struct ResumeToken {
 
 impl ResumeToken {
     pub fn parse(text: &str) -> Option<ResumeToken> {
-        match text.split_once('+') {
-            Some((session, count)) => {
-                Some(ResumeToken { session: client_id(session)?, earlier_changes: number(count)? })
-            }
-            None => Some(ResumeToken { session: client_id(text)?, earlier_changes: 0 }),
-        }
+        let (session, earlier_changes) = text.split_once('+').unwrap_or((text, "0"));
+        Some(ResumeToken { session: client_id(session)?, earlier_changes: number(earlier_changes)? })
     }
 
     /// Returns a lower bound on the log index of the interrupted command's first change.
@@ -240,9 +230,8 @@ impl ResumeToken {
             return 1;
         }
 
-        // A session id contains an index that was already committed when the session was opened.
-        let committed_before_session = self.session.born;
-        committed_before_session + 1
+        // `born` is an index that was already committed when the session was opened.
+        self.session.born + 1
     }
 }
 

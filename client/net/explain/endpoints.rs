@@ -1,14 +1,16 @@
 //! Finds out why each address of the cluster has not served a request. The messages for the user are built from this.
 //!
-//! The information comes from the request's [`Route`]. A route selects the node for a request, and records the result
-//! of contacting each [`Endpoint`]: one address of the cluster. Its field `whom` says which nodes may serve the
-//! request, and `C` is the type of a connection. A problem is a [`NoAnswer`]: a kind (`why`) and a message (`words`).
+//! The information comes from the request's [`Route`]. A route requests the status at each address (an [`Endpoint`]),
+//! records the results, and keeps a connection to the one node that it selects for the request. Its field `whom` says
+//! which nodes may be selected. A problem is a [`NoAnswer`]: a kind (`why`) and a message (`words`).
 
 use raft_lab::session::endpoints::{Endpoint, Target};
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::session::route::Route;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::NodeId;
+
+use crate::net::connection::Connection;
 
 /// An address in the user's list at which no node has replied.
 pub struct UnansweredEndpoint<'a> {
@@ -19,7 +21,7 @@ pub struct UnansweredEndpoint<'a> {
     pub error_kind: NoAnswerKind,
 }
 
-pub fn unanswered_endpoints<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Vec<UnansweredEndpoint<'a>> {
+pub fn unanswered_endpoints<'a>(route: &Route<Connection>, cluster: &'a Cluster) -> Vec<UnansweredEndpoint<'a>> {
     let are_ids_known = is_ordered_by_node_id(route, cluster);
 
     let mut unanswered = Vec::new();
@@ -37,23 +39,19 @@ pub fn unanswered_endpoints<'a, C>(route: &Route<C>, cluster: &'a Cluster) -> Ve
     unanswered
 }
 
-/// Returns false if a node has reported an id that does not match its position in the user's list.
-fn is_ordered_by_node_id<C>(route: &Route<C>, cluster: &Cluster) -> bool {
-    for ((listed_id, _), endpoint) in cluster.members().zip(&route.endpoints().all) {
-        if endpoint.node.is_some_and(|reported_id| reported_id != listed_id) {
-            return false;
-        }
-    }
-    true
+/// Returns true if each node that has reported its id is at the matching position in the user's list.
+fn is_ordered_by_node_id(route: &Route<Connection>, cluster: &Cluster) -> bool {
+    let mut listed = cluster.members().zip(&route.endpoints().all);
+    listed.all(|((listed_id, _), endpoint)| endpoint.node.is_none_or(|reported_id| reported_id == listed_id))
 }
 
 /// Returns true if the request's connection goes to this endpoint, and the latest status request to it has not failed.
-fn is_connected<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> bool {
+fn is_connected(route: &Route<Connection>, endpoint: &Endpoint<Connection>) -> bool {
     route.address() == Some(&endpoint.address) && !endpoint.has_failed()
 }
 
-/// Returns the reason why this endpoint has not served the request.
-pub fn endpoint_problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
+/// Returns the reason why this endpoint has not served the request, such as `connection refused`.
+pub fn endpoint_problem(route: &Route<Connection>, endpoint: &Endpoint<Connection>) -> NoAnswer {
     let problem = problem_without_disk_note(route, endpoint);
     match route.slow_disk() {
         Some(slow_node) => add_slow_disk_note(problem, route, endpoint, slow_node),
@@ -61,7 +59,8 @@ pub fn endpoint_problem<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer
     }
 }
 
-fn problem_without_disk_note<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoAnswer {
+fn problem_without_disk_note(route: &Route<Connection>, endpoint: &Endpoint<Connection>) -> NoAnswer {
+    // The node is running, but cannot serve a read from its own copy of the data.
     if let Some(reason) = endpoint.why_not_ready() {
         return format!("not ready: {reason}").into();
     }
@@ -69,12 +68,14 @@ fn problem_without_disk_note<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoA
         return "has a log that conflicts with the leader's; use --node to read it".into();
     }
 
+    // The client is still waiting for this node. If the request needs a leader and this is one, it may lack a majority.
     let is_reply_pending = is_connected(route, endpoint) && !route.is_busy_leader(endpoint);
     if is_reply_pending {
         let kind = if route.waits_for_leader() { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent };
         return kind.into();
     }
 
+    // Otherwise, report what the last contact with the node has shown.
     if let Some(recorded_problem) = &endpoint.problem {
         recorded_problem.clone()
     } else if let Some(status) = endpoint.status() {
@@ -84,8 +85,14 @@ fn problem_without_disk_note<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> NoA
     }
 }
 
-/// Adapts the message of `problem` to a request that the disk of `slow_node` is delaying.
-fn add_slow_disk_note<C>(problem: NoAnswer, route: &Route<C>, endpoint: &Endpoint<C>, slow_node: NodeId) -> NoAnswer {
+/// Adapts the message of `problem` to a request that the disk of `slow_node` is delaying. An endpoint with a slow disk
+/// gets the duration of its sync. A leader whose own disk is fine gets the name of `slow_node`.
+fn add_slow_disk_note(
+    problem: NoAnswer,
+    route: &Route<Connection>,
+    endpoint: &Endpoint<Connection>,
+    slow_node: NodeId,
+) -> NoAnswer {
     let is_unconfirmed = problem.why == NoAnswerKind::Unconfirmed;
     let mut message = problem.words;
     if is_unconfirmed {
@@ -105,13 +112,13 @@ fn add_slow_disk_note<C>(problem: NoAnswer, route: &Route<C>, endpoint: &Endpoin
 
 /// Returns true if any node may serve the request, but the route avoids this one, because its log conflicts with the
 /// leader's.
-fn is_skipped_for_conflicting_log<C>(route: &Route<C>, endpoint: &Endpoint<C>) -> bool {
+fn is_skipped_for_conflicting_log(route: &Route<Connection>, endpoint: &Endpoint<Connection>) -> bool {
     let has_conflicting_log = endpoint.status().is_some_and(|status| status.has_conflicting_log());
     route.whom == Target::Anybody && has_conflicting_log
 }
 
 /// Returns the endpoints that could serve the request.
-pub fn relevant_endpoints<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
+pub fn relevant_endpoints(route: &Route<Connection>) -> Vec<&Endpoint<Connection>> {
     match route.whom {
         Target::One(node) | Target::OneAsLeader(node) => route.endpoints().possible_endpoints(node),
         Target::Leader | Target::Anybody => route.endpoints().all.iter().collect(),
@@ -120,27 +127,25 @@ pub fn relevant_endpoints<C>(route: &Route<C>) -> Vec<&Endpoint<C>> {
 
 /// Returns true if a running node could not serve a read from its own copy of the data, because it is not ready or has
 /// a conflicting log.
-pub fn has_unready_node<C>(route: &Route<C>) -> bool {
-    for endpoint in relevant_endpoints(route) {
-        if endpoint.why_not_ready().is_some() || is_skipped_for_conflicting_log(route, endpoint) {
-            return true;
-        }
-    }
-    false
+pub fn has_unready_node(route: &Route<Connection>) -> bool {
+    let endpoints = relevant_endpoints(route);
+    endpoints
+        .iter()
+        .any(|endpoint| endpoint.why_not_ready().is_some() || is_skipped_for_conflicting_log(route, endpoint))
 }
 
 /// Returns true if a leader has rejected the request with the error "busy".
-pub fn is_leader_busy<C>(route: &Route<C>) -> bool {
+pub fn is_leader_busy(route: &Route<Connection>) -> bool {
     route.endpoints().all.iter().any(|endpoint| route.is_busy_leader(endpoint))
 }
 
 /// Returns true if the client has reached a leader, but the leader has not replied to the request.
-pub fn is_unconfirmed_by_leader<C>(route: &Route<C>) -> bool {
+pub fn is_unconfirmed_by_leader(route: &Route<Connection>) -> bool {
     if route.waits_for_leader() {
         return true;
     }
 
-    // The client may have closed its connection to such a leader.
+    // The client may have given up on such a leader, and closed the connection. The problem is still recorded.
     let endpoints = &route.endpoints().all;
     endpoints.iter().any(|endpoint| endpoint_problem(route, endpoint).why == NoAnswerKind::Unconfirmed)
 }

@@ -1,9 +1,8 @@
 //! Formats the messages that explain why a request is still pending or has failed. `leader.rs` calls these functions.
 //! `timeout.rs` formats the error for a timeout, and `endpoints.rs` finds out what is wrong at each address.
 //!
-//! The information comes from the request's [`Route`]. A route selects the node for a request, and records the result
-//! of contacting each *endpoint*: one address of the cluster. Its field `whom` says which nodes may serve the request.
-//! Its type parameter `C` is the type of a connection, which does not matter here.
+//! The request's [`Route`] has recorded the result of contacting each address of the cluster (an *endpoint*).
+//! `route.whom` says which nodes may serve the request.
 
 mod endpoints;
 mod timeout;
@@ -13,12 +12,12 @@ use raft_lab::session::route::Route;
 use raft_lab::settings::cluster::Cluster;
 
 use crate::net::advice::nodes_with_verb;
-use crate::net::connection::is_other_service;
+use crate::net::connection::{Connection, is_other_service};
 use endpoints::{endpoint_label, has_unready_node, is_leader_busy, is_unconfirmed_by_leader, unanswered_endpoints};
 pub use timeout::timeout_error;
 
 /// Describes why the request is waiting. For example: `no leader found yet; node_2 and node_3 are unreachable`.
-pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
+pub fn wait_reason(route: &Route<Connection>, cluster: &Cluster) -> String {
     if let Some(node) = route.slow_disk() {
         return format!("the disk of {node} is slow");
     }
@@ -41,7 +40,7 @@ pub fn wait_reason<C>(route: &Route<C>, cluster: &Cluster) -> String {
 }
 
 /// Returns the name of each node that seems to be stopped, or its address if the name is unknown.
-fn names_of_stopped_nodes<C>(route: &Route<C>, cluster: &Cluster) -> Vec<String> {
+fn names_of_stopped_nodes(route: &Route<Connection>, cluster: &Cluster) -> Vec<String> {
     let mut names = Vec::new();
     for endpoint in unanswered_endpoints(route, cluster) {
         if !endpoint.error_kind.is_stopped() {
@@ -56,7 +55,7 @@ fn names_of_stopped_nodes<C>(route: &Route<C>, cluster: &Cluster) -> Vec<String>
     names
 }
 
-fn reason_to_wait_for_leader<C>(route: &Route<C>, stopped_nodes: &[String]) -> &'static str {
+fn reason_to_wait_for_leader(route: &Route<Connection>, stopped_nodes: &[String]) -> &'static str {
     if is_leader_busy(route) {
         "the leader is busy"
     } else if is_unconfirmed_by_leader(route) {
@@ -68,24 +67,21 @@ fn reason_to_wait_for_leader<C>(route: &Route<C>, stopped_nodes: &[String]) -> &
     }
 }
 
-fn any_node_knows_leader<C>(route: &Route<C>) -> bool {
+fn any_node_knows_leader(route: &Route<Connection>) -> bool {
     let mut statuses = route.endpoints().all.iter().filter_map(Endpoint::status);
     statuses.any(|status| status.leader.is_some())
 }
 
 /// Returns the first address at which the reply did not come from a node, but from a web server for example.
-fn address_of_other_service<C>(route: &Route<C>) -> Option<&str> {
-    for endpoint in &route.endpoints().all {
-        if endpoint.problem.as_ref().is_some_and(is_other_service) {
-            return Some(&endpoint.address);
-        }
-    }
-    None
+fn address_of_other_service(route: &Route<Connection>) -> Option<&str> {
+    let mut endpoints = route.endpoints().all.iter();
+    let endpoint = endpoints.find(|endpoint| endpoint.problem.as_ref().is_some_and(is_other_service))?;
+    Some(&endpoint.address)
 }
 
 /// Formats the error for a request that the connected node has rejected. Used when retrying on another node cannot
 /// help. For example: `node_2 at 127.0.0.1:26002 is not the leader (node_1 is); no other node was tried`.
-pub fn rejection_error<C>(route: &Route<C>, reason: &str) -> String {
+pub fn rejection_error(route: &Route<Connection>, reason: &str) -> String {
     let connected_node = route.status().map(|status| status.node);
     let connected_address = route.address().unwrap_or_default();
     let label = endpoint_label(connected_node, connected_address);

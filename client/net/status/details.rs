@@ -1,7 +1,8 @@
 //! Asks a node for the parts of its state that its `status` reply does not include, for example for `client status`.
 //!
-//! The queries reuse the connection on which the status was requested. None of them fails with an error: the result is
-//! `None`, or a default, if the node does not reply or is too old to support the request.
+//! A [`PolledNode`] holds a node's status, and the connection on which it arrived. The queries reuse that connection.
+//! None of them fails with an error: the result is `None`, or a default, if the node does not reply or is too old to
+//! support the request.
 
 use std::time::Duration;
 
@@ -20,14 +21,14 @@ pub const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(6);
 impl PolledNode {
     /// Fills in `self.details`.
     pub fn query_details(&mut self) {
-        let faults = self.connection.as_mut().and_then(query_active_faults);
-        let sync_duration = self.query_sync_duration();
-        let busy_reason = self.query_busy_reason();
-        let missing_entry = self.query_missing_entry();
-        // This comes last, because an older node closes the connection after a request that it does not know.
-        let cluster_id = self.query_cluster_id();
-
-        self.details = NodeDetails { faults, sync_duration, busy_reason, missing_entry, cluster_id };
+        self.details = NodeDetails {
+            faults: self.connection.as_mut().and_then(query_active_faults),
+            sync_duration: self.query_sync_duration(),
+            busy_reason: self.query_busy_reason(),
+            missing_entry: self.query_missing_entry(),
+            // This comes last, because an older node closes the connection after a request that it does not know.
+            cluster_id: self.query_cluster_id(),
+        };
     }
 
     /// Returns how long the node's current disk sync has been running.
@@ -72,7 +73,7 @@ impl PolledNode {
             return None;
         }
 
-        // As in `request`, the connection is dropped if there is no reply.
+        // As in `request` below, put the connection back only after a reply.
         let mut connection = self.connection.take()?;
         let reply = request_line(&mut connection, cluster_id::REQUEST)?;
         let id = cluster_id::parse_response(reply);
@@ -106,16 +107,12 @@ pub fn query_active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
 
 /// Returns the lower bound of the node's election timeout, or the default if the node does not report it.
 pub fn query_election_timeout(connection: Option<&mut Connection>) -> Duration {
-    let Some(connection) = connection else { return DEFAULT_ELECTION_TIMEOUT };
-    let Some(reply) = request_line(connection, timers::REQUEST) else { return DEFAULT_ELECTION_TIMEOUT };
-    timers::election_timeout(reply).unwrap_or(DEFAULT_ELECTION_TIMEOUT)
+    let reply = connection.and_then(|connection| request_line(connection, timers::REQUEST));
+    reply.and_then(timers::election_timeout).unwrap_or(DEFAULT_ELECTION_TIMEOUT)
 }
 
 /// Sends a request for which the enum [`Request`] has no variant, and returns the line of its reply.
 fn request_line<'a>(connection: &'a mut Connection, request: &str) -> Option<&'a str> {
     connection.send_lines(&format!("{request}\n")).ok()?;
-    match connection.receive_line(connection.request_timeout) {
-        Ok(Some(line)) => Some(line),
-        Ok(None) | Err(_) => None,
-    }
+    connection.receive_line(connection.request_timeout).ok()?
 }

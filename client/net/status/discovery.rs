@@ -12,7 +12,7 @@ use raft_lab::session::no_answer::NoAnswerKind;
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::types::MAX_CLUSTER_SIZE;
 
-use super::poll::{PolledNode, WaitFor, poll_once, statuses_of};
+use super::poll::{PolledNode, StopEarly, poll_once, statuses_of};
 use crate::terminal::container;
 use crate::terminal::output::Failure;
 use crate::terminal::runner::FIRST_LOCAL_PORT;
@@ -22,10 +22,14 @@ const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between two attempts to reach nodes that are still starting.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns the addresses of the cluster.
+/// Returns the addresses of the cluster. `configured` is the Compose cluster that the `CLUSTER_SIZE` variable implies,
+/// if it is set. The first case that applies decides:
 ///
-/// `configured` is the Compose cluster that the `CLUSTER_SIZE` variable implies, if it is set. With `wait_for_startup`,
-/// discovery retries until a node replies or `timeout` expires.
+/// 1. This program runs in one of the project's containers, and `configured` is set: the result is `configured`.
+/// 2. A Compose node replies: the result is `configured`, or else a Compose cluster of the size that the node reports.
+/// 3. Outside a container, no Compose host name resolves: the result is the local cluster, or else an error.
+/// 4. No node replies: the result is `configured`, or else a Compose cluster of the default size. This is not an error.
+///    With `wait_for_startup`, discovery first retries until `timeout` expires.
 pub fn discover_cluster(
     configured: Option<Cluster>,
     timeout: Duration,
@@ -40,7 +44,7 @@ pub fn discover_cluster(
 
     let deadline = Instant::now() + timeout;
     let cluster_size = loop {
-        let polled_nodes = poll_once(&guessed_cluster, DISCOVERY_TIMEOUT, WaitFor::AnyNode);
+        let polled_nodes = poll_once(&guessed_cluster, DISCOVERY_TIMEOUT, StopEarly::OnAnyReply);
         if let Some(status) = statuses_of(&polled_nodes).next() {
             break status.size;
         }
@@ -48,6 +52,7 @@ pub fn discover_cluster(
         // If no host name resolves, Compose is not in use. That does not follow in a container, where the names of
         // stopped nodes also fail to resolve.
         if !is_in_container && polled_nodes.iter().all(has_unresolved_name) {
+            // There is only one attempt, so a user with a slow machine can extend it with `--timeout`.
             let local_timeout = DISCOVERY_TIMEOUT.max(timeout / 10);
             return discover_local(FIRST_LOCAL_PORT, local_timeout);
         }
@@ -78,7 +83,7 @@ fn has_unresolved_name(polled: &PolledNode) -> bool {
 /// may belong to another cluster, so a reply counts only if node N is on the Nth port.
 fn discover_local(first_port: u16, timeout: Duration) -> Result<Cluster, Failure> {
     let guessed_cluster = loopback_cluster(first_port, MAX_CLUSTER_SIZE)?;
-    let polled_nodes = poll_once(&guessed_cluster, timeout, WaitFor::AnyNodeWithListedId);
+    let polled_nodes = poll_once(&guessed_cluster, timeout, StopEarly::OnReplyWithListedId);
 
     for polled in &polled_nodes {
         let Ok(status) = &polled.status else { continue };

@@ -5,7 +5,7 @@
 //!
 //! A node that has lost its disk is *untrusted*. Its votes do not count until the user *readmits* it with `client
 //! readmit`, which commits a log entry that registers the new disk. Each status lists the nodes that its sender
-//! distrusts, each with the name of a [`Distrust`] as the reason.
+//! distrusts, each with a reason, such as the name of a [`Distrust`].
 
 mod details;
 mod discovery;
@@ -38,8 +38,8 @@ pub fn untrusted_nodes(statuses: &[&NodeStatus]) -> Vec<NodeId> {
     let mut nodes = Vec::new();
     for (node, reason) in untrusted_list {
         let has_replaced_disk = reason == Distrust::OtherDisk.name();
-        // A node's votes count again once its readmission entry is committed, but its state stays `BeingReadmitted`
-        // until it learns of the commit. So it is untrusted only while the log has uncommitted entries.
+        // A node's votes count again once its readmission entry is committed. But the node is listed as
+        // `BeingReadmitted` until it learns of the commit. If all entries are committed, that entry is too.
         let awaits_readmission = reason == Distrust::BeingReadmitted.name() && has_uncommitted_entries;
         if has_replaced_disk || awaits_readmission {
             nodes.push(*node);

@@ -21,11 +21,14 @@ use crate::terminal::output::print_stderr;
 
 /// A poll waits this much longer than the timeout of its threads, so that their errors are received.
 const THREAD_GRACE_PERIOD: Duration = Duration::from_millis(200);
-/// An attempt that fails within this fraction of its timeout did not fail for lack of time.
+/// A failure before 90% of the timeout is a real error, such as a refused connection. A later one counts as a timeout.
 const EARLY_FAILURE_FRACTION: f32 = 0.9;
+/// Once any node has replied, a poll may use only a tenth of `--timeout`.
+const SHORT_WAIT_DIVISOR: u32 = 10;
 
 /// The result of requesting a node's status.
 pub struct PolledNode {
+    /// The listed id, unless the replies show that the list is in another order. See [`correct_node_ids`].
     pub node: NodeId,
     pub address: String,
     pub status: Result<NodeStatus, NoAnswer>,
@@ -33,9 +36,8 @@ pub struct PolledNode {
     pub details: NodeDetails,
     /// The open connection, for further requests. `None` if the node has not replied.
     pub connection: Option<Connection>,
-    /// True if the node replied, or the attempt failed well before its timeout. In both cases, a retry with a longer
-    /// timeout is pointless.
-    finished_before_timeout: bool,
+    /// True unless the node has replied, or the attempt has failed early.
+    may_need_more_time: bool,
 }
 
 /// The parts of a node's state that its status does not include.
@@ -54,23 +56,24 @@ pub struct NodeDetails {
     pub cluster_id: Option<ClusterId>,
 }
 
-/// The reply that a poll is waiting for. Once it has arrived, the poll does not wait for the other nodes.
+/// Says which reply, if any, ends a poll without waiting for the other nodes.
 #[derive(Clone, Copy)]
-pub(super) enum WaitFor {
-    AllNodes,
-    AnyNode,
-    Node(NodeId),
-    /// Any node that reports the id that the list assigns to its address.
-    AnyNodeWithListedId,
+pub(super) enum StopEarly {
+    Never,
+    OnAnyReply,
+    OnReplyFrom(NodeId),
+    /// On a reply from any node that reports the listed id of its address.
+    OnReplyWithListedId,
 }
 
-impl WaitFor {
-    fn is_satisfied_by(self, reported_id: NodeId, listed_id: NodeId) -> bool {
+impl StopEarly {
+    fn is_triggered_by(self, polled: &PolledNode) -> bool {
+        let Ok(status) = &polled.status else { return false };
         match self {
-            WaitFor::AllNodes => false,
-            WaitFor::AnyNode => true,
-            WaitFor::Node(wanted_id) => reported_id == wanted_id,
-            WaitFor::AnyNodeWithListedId => reported_id == listed_id,
+            StopEarly::Never => false,
+            StopEarly::OnAnyReply => true,
+            StopEarly::OnReplyFrom(wanted_id) => status.node == wanted_id,
+            StopEarly::OnReplyWithListedId => status.node == polled.node,
         }
     }
 }
@@ -83,35 +86,34 @@ struct ThreadResult {
 
 /// Polls all nodes in parallel. A node that does not reply in time appears in the result with an error.
 pub fn poll_all(options: &Options) -> Vec<PolledNode> {
-    poll_with_retries(options, None)
+    poll_with_retries(options, StopEarly::Never)
 }
 
 /// Finds the node with the given id. Polls all addresses, because the user's list need not be ordered by node id.
 pub fn find_node(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer> {
-    let polled_nodes = poll_with_retries(options, Some(node));
+    let polled_nodes = poll_with_retries(options, StopEarly::OnReplyFrom(node));
     let found = polled_nodes.into_iter().find(|polled| polled.node == node);
     found.ok_or("not found at any address of the cluster".into())
 }
 
-/// Polls all nodes, and retries with a longer timeout while any node times out. If there is a `wanted_node`, returns
-/// as soon as that node has replied.
-fn poll_with_retries(options: &Options, wanted_node: Option<NodeId>) -> Vec<PolledNode> {
-    let wait_for = match wanted_node {
-        Some(node) => WaitFor::Node(node),
-        None => WaitFor::AllNodes,
-    };
-
+/// Polls all nodes, and retries with twice the timeout while any node times out. With the default `--timeout` of 30 s:
+///
+/// - If all nodes time out, the attempts take 3 s, 6 s and 12 s. The remaining 9 s are too short for a longer attempt.
+/// - If any node replies, the limit is only 3 s. The first attempt uses that up, so there is no retry.
+fn poll_with_retries(options: &Options, stop_early: StopEarly) -> Vec<PolledNode> {
     let mut attempt_timeout = PROBE_TIMEOUT.min(options.timeout);
     let mut waited = Duration::ZERO;
     loop {
-        let polled_nodes = poll_once(&options.cluster, attempt_timeout, wait_for);
-        waited += attempt_timeout;
+        let polled_nodes = poll_once(&options.cluster, attempt_timeout, stop_early);
 
-        let has_wanted_reply = statuses_of(&polled_nodes).any(|status| Some(status.node) == wanted_node);
-        let have_all_finished = polled_nodes.iter().all(|polled| polled.finished_before_timeout);
-        if has_wanted_reply || have_all_finished {
+        let has_wanted_reply = polled_nodes.iter().any(|polled| stop_early.is_triggered_by(polled));
+        let has_any_timeout = polled_nodes.iter().any(|polled| polled.may_need_more_time);
+        if has_wanted_reply || !has_any_timeout {
             return polled_nodes;
         }
+
+        // A node has timed out, so this attempt counts with its whole timeout.
+        waited += attempt_timeout;
 
         // A retry is useful only if there is time for a longer attempt than the last one.
         let max_wait = max_total_wait(options, &polled_nodes);
@@ -132,7 +134,7 @@ fn max_total_wait(options: &Options, polled_nodes: &[PolledNode]) -> Duration {
     let has_any_reply = polled_nodes.iter().any(|polled| polled.status.is_ok());
     if has_any_reply {
         // The silent nodes are probably frozen, so a long wait would not help.
-        options.timeout / 10
+        options.timeout / SHORT_WAIT_DIVISOR
     } else {
         // The client's own network or DNS may be slow.
         options.timeout
@@ -148,7 +150,7 @@ fn print_wait_notice_once(max_wait: Duration) {
 }
 
 /// Polls all nodes in parallel, without retries. The result has one element per address, in the order of `cluster`.
-pub(super) fn poll_once(cluster: &Cluster, timeout: Duration, wait_for: WaitFor) -> Vec<PolledNode> {
+pub(super) fn poll_once(cluster: &Cluster, timeout: Duration, stop_early: StopEarly) -> Vec<PolledNode> {
     let (sender, receiver) = channel();
     let started_at = Instant::now();
     let mut polled_nodes = Vec::new();
@@ -163,14 +165,20 @@ pub(super) fn poll_once(cluster: &Cluster, timeout: Duration, wait_for: WaitFor)
     loop {
         let time_left = deadline.saturating_duration_since(Instant::now());
         let Ok(ThreadResult { listed_id, result }) = receiver.recv_timeout(time_left) else { break };
+        let Some(polled) = polled_nodes.iter_mut().find(|polled| polled.node == listed_id) else { continue };
 
-        let is_wanted = result.as_ref().is_ok_and(|(_, status)| wait_for.is_satisfied_by(status.node, listed_id));
-        if let Some(polled) = polled_nodes.iter_mut().find(|polled| polled.node == listed_id) {
-            let is_early = started_at.elapsed() < timeout.mul_f32(EARLY_FAILURE_FRACTION);
-            polled.finished_before_timeout = result.is_ok() || is_early;
-            polled.store_result(result);
+        match result {
+            Ok((connection, status)) => {
+                polled.connection = Some(connection);
+                polled.status = Ok(status);
+                polled.may_need_more_time = false;
+            }
+            Err(error) => {
+                polled.status = Err(error);
+                polled.may_need_more_time = started_at.elapsed() >= timeout.mul_f32(EARLY_FAILURE_FRACTION);
+            }
         }
-        if is_wanted {
+        if stop_early.is_triggered_by(polled) {
             break;
         }
     }
@@ -189,17 +197,17 @@ fn start_polling(listed_id: NodeId, address: &str, timeout: Duration, sender: Se
         let _ = sender.send(ThreadResult { listed_id, result });
     });
 
-    let error = match spawned {
+    let error_until_reply = match spawned {
         Ok(_) => NoAnswer::from(NoAnswerKind::Silent),
         Err(failure) => NoAnswer::from(format!("not asked: {}", failure.message())),
     };
     PolledNode {
         node: listed_id,
         address: address.to_string(),
-        status: Err(error),
+        status: Err(error_until_reply),
         details: NodeDetails::default(),
         connection: None,
-        finished_before_timeout: false,
+        may_need_more_time: true,
     }
 }
 
@@ -215,41 +223,26 @@ pub fn connect_with_status(address: &str, timeout: Duration) -> Result<(Connecti
     }
 }
 
-impl PolledNode {
-    fn store_result(&mut self, result: Result<(Connection, NodeStatus), NoAnswer>) {
-        match result {
-            Ok((connection, status)) => {
-                self.connection = Some(connection);
-                self.status = Ok(status);
-            }
-            Err(error) => self.status = Err(error),
-        }
-    }
-
-    fn reports_other_id(&self) -> bool {
-        self.status.as_ref().is_ok_and(|status| status.node != self.node)
-    }
-}
-
 /// Replaces the listed ids with those that the nodes report, if the user has listed the addresses in another order.
 ///
-/// The ids of the unreachable nodes are then unknown. Each unreachable node gets an unused id, and its error message
-/// includes its address.
+/// The ids of the unreachable nodes are then unknown. As a guess, they get the lowest ids that no node has reported.
+/// The guess may be wrong, so their error messages also name the address.
 fn correct_node_ids(polled_nodes: &mut [PolledNode]) {
-    let is_order_wrong = polled_nodes.iter().any(PolledNode::reports_other_id);
+    let reports_other_id = |polled: &PolledNode| polled.status.as_ref().is_ok_and(|status| status.node != polled.node);
+    let is_order_wrong = polled_nodes.iter().any(reports_other_id);
     if !is_order_wrong {
         return;
     }
 
     let reported_ids: Vec<NodeId> = statuses_of(polled_nodes.iter()).map(|status| status.node).collect();
-    let mut unused_ids = (1..=MAX_CLUSTER_SIZE).map(NodeId).filter(|id| !reported_ids.contains(id));
+    let mut unreported_ids = (1..=MAX_CLUSTER_SIZE).map(NodeId).filter(|id| !reported_ids.contains(id));
     for polled in polled_nodes {
         match &mut polled.status {
             Ok(status) => polled.node = status.node,
             Err(error) => {
                 *error = error.clone().prepend_address(&polled.address);
-                if let Some(unused_id) = unused_ids.next() {
-                    polled.node = unused_id;
+                if let Some(guessed_id) = unreported_ids.next() {
+                    polled.node = guessed_id;
                 }
             }
         }
