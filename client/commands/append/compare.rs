@@ -1,8 +1,13 @@
 //! Compares input lines of `client append - --resume` with the data that the cluster has stored for them.
 //!
-//! Each line was sent as one *change* (a write), and the leader has replied with the ID of its log entry. A change
-//! appends its string either to the log, or to the list under a key. A string in the log can be looked up by its entry
-//! ID. A list stores only the ID of its last change, so the lines are compared with the end of the list.
+//! Each line was sent as one *change* (a write), and the leader has replied with the ID of its log entry, such as `9@1`
+//! for index 9 and term 1. A change appends its string to one of two places:
+//!
+//! - The log. The string can then be looked up by its entry ID.
+//! - The list under a key. A list stores only the ID of its last change, so the lines are compared with the end of the
+//!   list. Other clients may write to the same list, so this comparison does not always have a result.
+//!
+//! The leader answers a read with a *page*: some strings, and a final line that says where the next page starts.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -35,7 +40,7 @@ pub struct StoredData {
     leader: ClusterConnection,
     /// The key of the list, or `None` if the lines are appended to the log.
     key: Option<Arc<str>>,
-    /// Log entries that have been fetched but not processed yet. The log is fetched in chunks called pages.
+    /// Log entries that have been fetched but not processed yet.
     buffered_entries: VecDeque<LogEntry>,
 }
 
@@ -81,28 +86,9 @@ impl StoredData {
         }
     }
 
-    fn read_page(&mut self, request: Request) -> Result<Page, Failure> {
-        self.leader.begin_request();
-        self.leader.run(&mut IdempotentRequest::page(request))
-    }
-}
-
-/// Returns the input line from which `change` was built.
-pub fn text_of(change: &Change) -> &str {
-    match change {
-        Change::Append(text) => text,
-        Change::Write(write) => match write.values.first() {
-            Some(text) => text,
-            None => "",
-        },
-    }
-}
-
-// Reading the log.
-impl StoredData {
     fn compare_with_log(&mut self, lines: &[Line]) -> Result<Comparison, Failure> {
-        // An earlier `find_in_log` may have matched a later entry with the same text. It has then dropped entries from
-        // the buffer that are needed here, so fetch them again.
+        // If the same text is in the log twice, `find_in_log` may have gone past the entries of these lines, and
+        // dropped them from the buffer. Clear the buffer, so that they are fetched again.
         self.buffered_entries.clear();
 
         for (offset, line) in lines.iter().enumerate() {
@@ -154,10 +140,12 @@ impl StoredData {
 
         Ok(self.buffered_entries.front().cloned())
     }
-}
 
-// Reading a list. Its positions start at 1.
-impl StoredData {
+    /// Compares the lines with the end of the list. How far that is possible depends on the list's most recent change:
+    ///
+    /// - It is older than the entry of the last line, or the list does not exist: that entry went elsewhere.
+    /// - It is newer: the list may no longer end with the lines, so its values cannot be compared.
+    /// - It is the entry of the last line: [`ListEnd`] compares the values.
     fn compare_with_list(
         &mut self,
         key: &Arc<str>,
@@ -179,8 +167,7 @@ impl StoredData {
             return Ok(wrong_key);
         }
         if last_change > last_line.id {
-            // The list has changed since the last line, so its last values cannot be compared. The only mismatch that
-            // can still be detected is an entry that appended to the log instead of the list.
+            // One mismatch can still be detected: an entry that has appended to the log instead of the list.
             let text_in_log = self.read_log_text(last_line.id)?;
             return Ok(if text_in_log.is_some() { wrong_key } else { Comparison::Unknown });
         }
@@ -196,7 +183,7 @@ impl StoredData {
     }
 
     /// Reads the last `count` values of a list, or all if it is shorter. Returns `None` if the list changes meanwhile,
-    /// so that its most recent change is no longer `last_change`.
+    /// so that its most recent change is no longer `last_change`, or if the node's answer is unexpected.
     fn read_last_values(
         &mut self,
         key: &Arc<str>,
@@ -205,6 +192,7 @@ impl StoredData {
         last_change: EntryId,
     ) -> Result<Option<Vec<Arc<str>>>, Failure> {
         let mut values = Vec::new();
+        // The positions in a list start at 1.
         let mut position = list_length.saturating_sub(count) + 1;
 
         while position <= list_length {
@@ -219,10 +207,34 @@ impl StoredData {
         }
         Ok(Some(values))
     }
+
+    fn read_page(&mut self, request: Request) -> Result<Page, Failure> {
+        self.leader.begin_request();
+        self.leader.run(&mut IdempotentRequest::page(request))
+    }
+}
+
+/// Returns the input line from which `change` was built.
+pub fn text_of(change: &Change) -> &str {
+    match change {
+        Change::Append(text) => text,
+        Change::Write(write) => write.values.first().map_or("", |text| text),
+    }
 }
 
 /// The last values of a list, and the input lines that should have appended them. The entry of the last line is the
-/// list's most recent change. An *offset* is an index into `lines`.
+/// list's most recent change, so the last line is paired with the last value, and so on backwards:
+///
+/// ```text
+/// offset         0   1   2   3
+/// entry index    5   6   9   10
+/// line           a   b   c   d
+/// value          b   x   c   d
+/// ```
+///
+/// Here, another client has appended `x` in entry 7, within the *gap* between the indexes 6 and 9. That has shifted
+/// the earlier values, so the mismatches at the offsets 0 and 1 prove nothing. A line is *reliable* if a mismatch does
+/// prove that the input is different.
 struct ListEnd<'a> {
     /// Never empty.
     lines: &'a [Line<'a>],
@@ -232,6 +244,7 @@ struct ListEnd<'a> {
 }
 
 impl ListEnd<'_> {
+    /// A mismatch in a reliable line gives `Different`. A mismatch in an earlier line gives only `Unknown`.
     fn compare(&self) -> Comparison {
         let first_reliable_offset = self.first_reliable_offset();
 
@@ -249,20 +262,15 @@ impl ListEnd<'_> {
         if do_earlier_lines_match { Comparison::Equal } else { Comparison::Unknown }
     }
 
-    /// Returns the first line for which a mismatch proves that the input is different.
-    ///
-    /// If the entry indexes of two lines have a gap, another client may have changed the list between them. A mismatch
-    /// before such a gap proves nothing. With the indexes 5, 6, 9 and 10, only the last two lines are reliable.
+    /// By default, the reliable lines are those after the last gap.
     fn first_reliable_offset(&self) -> usize {
         let mut offset = self.lines.len() - 1;
 
-        // If the list has the expected length, assume that no other client has changed it since the first matching
-        // line, and ignore the gaps after that line.
+        // A gap may also consist of entries that have nothing to do with this list. If the list has the expected
+        // length, assume that this is true of all gaps after the first matching line.
         if self.has_one_value_per_line {
             let first_match = (0..self.lines.len()).find(|&candidate| self.line_matches(candidate));
-            if let Some(first_match) = first_match {
-                offset = first_match;
-            }
+            offset = first_match.unwrap_or(offset);
         }
 
         // Go back to the nearest gap.
@@ -280,7 +288,7 @@ impl ListEnd<'_> {
         self.value_for_line(offset) == Some(self.lines[offset].text)
     }
 
-    /// The last line belongs to the last value, and so on backwards. Returns `None` if the list is too short.
+    /// Returns the value that is paired with the line, or `None` if the list is too short.
     fn value_for_line(&self, offset: usize) -> Option<&str> {
         let distance_from_end = self.lines.len() - offset;
         let value_index = self.values.len().checked_sub(distance_from_end)?;

@@ -1,5 +1,8 @@
 //! Reads the standard input of `client append -`, and converts each line into a [`Change`]: a write that can be sent to
 //! the cluster. With `--key`, the change appends a string to the list under that key, and otherwise to the log.
+//!
+//! A line is normally the string itself. With `--quoted`, the input is the output of `client log` or `client get`, and
+//! the string has to be extracted from each line. See [`LineFormat`].
 
 use std::fmt;
 use std::io::{BufRead, Read};
@@ -93,8 +96,7 @@ fn convert_lines(
             }
         };
 
-        let send_result = sender.send(Ok(change));
-        if send_result.is_err() {
+        if sender.send(Ok(change)).is_err() {
             return;
         }
     }
@@ -154,7 +156,8 @@ impl<R: BufRead> TextReader<R> {
     fn read_line(&mut self, max_bytes: usize) -> Result<Option<String>, String> {
         self.line_number += 1;
 
-        // Limit the read, so that an endless line cannot use up the memory.
+        // Limit the read, so that an endless line cannot use up the memory. The byte order mark and the line ending do
+        // not count towards `max_bytes`.
         let read_limit = BYTE_ORDER_MARK.len() + max_bytes + "\r\n".len();
         let mut limited_input = self.input.by_ref().take(read_limit as u64);
         let mut bytes = Vec::new();
@@ -172,10 +175,8 @@ impl<R: BufRead> TextReader<R> {
             return Err(format!("expected at most {max_bytes} bytes, got more"));
         }
 
-        match String::from_utf8(bytes) {
-            Ok(line) => Ok(Some(line)),
-            Err(_) => Err("expected UTF-8".to_string()),
-        }
+        let line = String::from_utf8(bytes).map_err(|_| "expected UTF-8")?;
+        Ok(Some(line))
     }
 }
 
@@ -190,11 +191,10 @@ fn remove_line_ending(line: &mut Vec<u8>) {
 
 /// Returns `"SET 5"`, with its quotes, for the line `2@1 "SET 5"`.
 fn quoted_part_of_log_line(line: &str) -> Result<&str, String> {
-    if let Some((first_word, after_first_word)) = line.split_once(char::is_whitespace) {
-        let starts_with_entry_id = EntryId::read(first_word).is_some();
-        if starts_with_entry_id {
-            return Ok(after_first_word.trim_start());
-        }
+    if let Some((first_word, after_first_word)) = line.split_once(char::is_whitespace)
+        && EntryId::read(first_word).is_some()
+    {
+        return Ok(after_first_word.trim_start());
     }
 
     if line.starts_with('"') {

@@ -3,6 +3,9 @@
 //! This file turns the command line into *changes*: the writes to send to the cluster. A [`Writer`] sends them within a
 //! *session*, in which each change has a sequence number. The nodes recognize a retry by that number, so retries never
 //! append a string twice.
+//!
+//! `pipeline.rs` has the loop that sends the changes and prints the replies. `input.rs` reads standard input.
+//! `resume.rs` and `compare.rs` are needed only for `--resume`.
 
 mod compare;
 mod input;
@@ -91,7 +94,8 @@ pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure
         change.check().map_err(Failure::Usage)?;
     }
 
-    // `write_pipelined` reads from a channel until the sender is dropped.
+    // `write_pipelined` takes its input from a channel, because it also serves `append -`. Dropping the sender ends
+    // that input.
     let (sender, receiver) = channel();
     for change in changes {
         // `receiver` is still alive, so sending cannot fail.
@@ -99,8 +103,7 @@ pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure
     }
     drop(sender);
 
-    let resume_checker = None;
-    write_pipelined(writer, &receiver, resume_checker, ProgressLine::hidden())
+    write_pipelined(writer, &receiver, None, ProgressLine::hidden())
 }
 
 /// Handles `client append -`.

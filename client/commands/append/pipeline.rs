@@ -1,6 +1,14 @@
 //! The main loop of `client append` and `client put`. It sends *changes* (writes) to the cluster, without waiting for
 //! one reply before it sends the next request. For each committed change, it prints a line with the entry's index and
 //! term, such as `ok 2@1 "SET 5"`.
+//!
+//! A change is *pending* from the time it is given to the [`Writer`] until its commit is confirmed. Three things can
+//! end the loop early:
+//!
+//! - A write fails, for example with a timeout. The loop ends at once.
+//! - An input line is invalid. The loop takes no further input, but still prints the replies to the pending changes.
+//! - Standard output fails, as in `client append - | head -1`. The loop takes no further input, and waits for the
+//!   pending changes. The command then reports on standard error how far it got.
 
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
@@ -17,8 +25,8 @@ const END_OF_INPUT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Sends the changes with up to [`WINDOW`] requests in flight, and prints a line for each committed change.
 ///
-/// With `append --resume`, the input starts with *old lines*, which an interrupted command has already appended.
-/// `resume_checker` then compares each change with the data in the cluster before it is printed.
+/// `resume_checker` is present only for `append --resume`. The input then starts with *old lines*, which an interrupted
+/// command has already appended. The checker compares each change with the data in the cluster before it is printed.
 pub fn write_pipelined(
     mut writer: Writer,
     changes: &ChangeReceiver,
@@ -29,18 +37,17 @@ pub fn write_pipelined(
     let mut printer = CommitPrinter { progress, committed_count: 0, output_error: None, unprinted: Vec::new() };
     let write_result = write_until_done(&mut writer, changes, &mut resume_checker, &mut printer);
 
-    let CommitPrinter { progress, committed_count, output_error, unprinted } = printer;
-    if write_result.is_ok() && committed_count == 0 {
+    if write_result.is_ok() && printer.committed_count == 0 {
         print_stderr(
             "client: nothing was appended: no new lines on standard input (docker exec and docker run need -i)\n",
         );
     }
     let seconds = started_at.elapsed().as_secs_f64();
-    progress.finish(format_args!("{committed_count} appended in {seconds:.1} s"));
+    printer.progress.finish(format_args!("{} appended in {seconds:.1} s", printer.committed_count));
 
-    match output_error {
+    match printer.output_error {
         None => write_result,
-        Some(output_error) => Err(report_unprinted_changes(output_error, &unprinted, write_result, changes)),
+        Some(output_error) => Err(report_unprinted_changes(output_error, &printer.unprinted, write_result, changes)),
     }
 }
 
@@ -53,8 +60,8 @@ fn write_until_done(
 ) -> Result<(), Failure> {
     let mut input_result = Ok(());
     loop {
-        // After an input or output error, send nothing new, but still wait for the replies to pending requests.
         let has_io_error = input_result.is_err() || printer.output_error.is_some();
+        // Send no new line until the old lines have shown that the input is the same as before.
         let is_checking_old_lines = resume_checker.as_ref().is_some_and(ResumeChecker::has_unchecked_old_lines);
         if !has_io_error && !is_checking_old_lines {
             input_result = queue_changes(writer, changes);
@@ -106,9 +113,9 @@ impl CommitPrinter {
         self.progress.clear();
 
         if self.output_error.is_none() {
-            let print_result = print(&format_committed(&committed));
-            self.output_error = print_result.err();
+            self.output_error = print(&format_committed(&committed)).err();
         }
+        // No `else`: the `print` above may just have failed.
         if self.output_error.is_some() {
             self.unprinted.extend(committed);
         }
@@ -157,8 +164,8 @@ fn describe_unsent_input(changes: &ChangeReceiver) -> Option<String> {
 /// Reports on standard error that a command could not print all replies. `details` describes which strings were
 /// appended.
 ///
-/// The returned failure has exit code 0 if `cause` is a closed standard output and `all_appended` is true. Otherwise,
-/// it has exit code 1.
+/// The returned failure only carries the exit code. That is 0 if `cause` is a closed standard output and
+/// `all_appended` is true, because a reader such as `head` may stop early on purpose. Otherwise, it is 1.
 pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) -> Failure {
     let is_output_closed = matches!(cause, Failure::OutputClosed);
     let message = if is_output_closed { "standard output was closed" } else { cause.message() };

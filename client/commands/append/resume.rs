@@ -5,15 +5,18 @@
 //! retry by that number alone, so they report success even if the text differs from the stored text. To catch such a
 //! difference, the resumed command reads each entry back before it prints `ok`.
 //!
-//! The input has three parts. The first two are the *old lines*, which the interrupted command has already appended.
+//! The *old lines* are those that the interrupted command has already appended. If there are 1000, the input has these
+//! three parts:
 //!
-//! 1. The earliest old lines are skipped. Without `--key`, the log must contain them, in order. With `--key`, they are
-//!    not checked. So after `--resume SESSION+N`, where N lines were appended in earlier sessions, a restore from a
-//!    backup that has lost some of those N lines goes unnoticed.
-//! 2. The last 64 lines that the session has appended are sent again, and must match their entries. If they do not, the
-//!    command fails before it appends anything. If a key's list may have changed since, it only warns.
-//! 3. New lines are checked too, which makes a resumed command slower. The interrupted command may still be running,
-//!    and may have used their sequence numbers for other text.
+//! 1. Lines 1 to 936 are *skipped*: they are not sent again. Without `--key`, the log must contain them, in order.
+//! 2. Lines 937 to 1000, the last 64 old lines, are sent again as retries, and must match their entries. If they do
+//!    not, the command fails before it appends anything. If a key's list may have changed since, it only warns.
+//! 3. Lines 1001 and later are new. They are checked too, which makes a resumed command slower. The interrupted command
+//!    may still be running, and may have used their sequence numbers for other text.
+//!
+//! A long command may have used several sessions. `--resume SESSION+N` then names the last one, and says that N lines
+//! were appended in earlier ones. Those N lines are always skipped. With `--key`, skipped lines are not checked, so it
+//! goes unnoticed if a restore from a backup has lost some of those N lines.
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::CommittedChange;
@@ -35,14 +38,6 @@ pub struct ResumeChecker {
     has_warned: bool,
 }
 
-/// The reason why some lines have not passed the check.
-enum CheckError {
-    /// An old line differs from its entry. No new line has been sent yet.
-    OldLineDiffers(String),
-    /// A new line differs from its entry, or the entries cannot be read. New lines may have been appended.
-    Unconfirmed(String),
-}
-
 impl ResumeChecker {
     /// Resumes the session that `token`, the value of `--resume`, identifies. Takes the old lines from `input`, and
     /// queues the last ones in `writer` again, because the interrupted command may not have printed their replies.
@@ -60,11 +55,11 @@ impl ResumeChecker {
         }
 
         let mut stored_data = StoredData::new(writer.new_connection(), key);
+        // The skipped lines must be in the log in order, so each search starts after the previous match.
         let mut search_from = token.min_log_index();
         for line_number in 1..=old_line_count {
             let change = receive_old_line(input, line_number, old_line_count)?;
-            let is_skipped = line_number <= skipped_line_count;
-            if !is_skipped {
+            if line_number > skipped_line_count {
                 writer.push(change);
             } else if stored_data.is_log() {
                 let found_index = find_skipped_line(&mut stored_data, search_from, line_number, &change)?;
@@ -88,54 +83,37 @@ impl ResumeChecker {
         writer: &mut Writer,
         committed: &mut Vec<CommittedChange>,
     ) -> Result<(), Failure> {
+        let first_line_number = self.checked_line_count + 1;
         let last_sent_line = self.checked_line_count + writer.pending_count() as u64;
 
         // Even if the wait fails, the changes that were answered until then must be checked.
         let mut answered = Vec::new();
         let wait_result = wait_for_all_commits(writer, &mut answered);
 
-        match self.check_lines(&answered) {
-            Ok(()) => {
-                self.checked_line_count += answered.len() as u64;
-                committed.extend(answered);
-                wait_result
-            }
-            Err(CheckError::OldLineDiffers(reason)) => Err(input_mismatch_error(&reason)),
-            Err(CheckError::Unconfirmed(reason)) => {
-                if let Err(wait_failure) = wait_result {
-                    print_stderr(format_args!("client: {}\n", wait_failure.message()));
-                }
-                let message = format!("--resume: the input was sent through line {last_sent_line}, but {reason}");
-                Err(Failure::Failed(message))
-            }
-        }
-    }
-
-    /// Compares `answered`, the next unchecked lines, with the stored data.
-    fn check_lines(&mut self, answered: &[CommittedChange]) -> Result<(), CheckError> {
-        let first_line_number = self.checked_line_count + 1;
-
-        match self.stored_data.compare(answered, self.checked_line_count) {
-            Ok(Comparison::Equal) => Ok(()),
-            Ok(Comparison::Unknown) => {
-                self.warn_once_about_unchecked_lines();
-                Ok(())
-            }
+        match self.stored_data.compare(&answered, self.checked_line_count) {
+            Ok(Comparison::Equal) => {}
+            Ok(Comparison::Unknown) => self.warn_once_about_unchecked_lines(),
             Ok(Comparison::Different { offset, stored_description }) => {
                 let line_number = first_line_number + offset as u64;
                 let difference = describe_difference(line_number, &answered[offset].change, &stored_description);
                 if self.has_unchecked_old_lines() {
-                    return Err(CheckError::OldLineDiffers(difference));
+                    return Err(input_mismatch_error(&difference));
                 }
 
                 let help = "help: check whether the interrupted command is still running";
-                Err(CheckError::Unconfirmed(format!("it differs: {difference}\n{help}")))
+                let reason = format!("it differs: {difference}\n{help}");
+                return Err(report_unconfirmed_lines(last_sent_line, &reason, wait_result));
             }
             Err(read_failure) => {
                 let cause = read_failure.message();
-                Err(CheckError::Unconfirmed(format!("the entry of line {first_line_number} cannot be read: {cause}")))
+                let reason = format!("the entry of line {first_line_number} cannot be read: {cause}");
+                return Err(report_unconfirmed_lines(last_sent_line, &reason, wait_result));
             }
         }
+
+        self.checked_line_count += answered.len() as u64;
+        committed.extend(answered);
+        wait_result
     }
 
     fn warn_once_about_unchecked_lines(&mut self) {
@@ -180,9 +158,8 @@ fn find_skipped_line(
 /// An empty session may mean that the user has mistyped its ID. A node cannot reject such an ID, because it learns of a
 /// session only from the session's first write.
 fn warn_if_session_is_empty(token: ResumeToken, old_line_count: u64) {
-    // The interrupted command may have used several sessions. `earlier_changes` counts the lines of all but the last.
-    let is_session_empty = old_line_count == token.earlier_changes;
-    if is_session_empty {
+    // `earlier_changes` is the N of `SESSION+N`: the number of lines that earlier sessions have appended.
+    if old_line_count == token.earlier_changes {
         let first_new_line = old_line_count + 1;
         print_stderr(format!(
             "client: session {token} has committed nothing; appending starts at line {first_new_line}\n"
@@ -203,10 +180,20 @@ fn describe_difference(line_number: u64, change: &Change, stored_description: &s
     format!("line {line_number} is {input_text}, but {stored_description}")
 }
 
+/// Returns the error for an old line that is missing, invalid or different. No new line has been sent at that point.
 fn input_mismatch_error(reason: &str) -> Failure {
     let help =
         "help: give the whole input and the same --key again, or append only the missing lines, without --resume";
     Failure::Failed(format!("--resume: {reason}; nothing was appended\n{help}"))
+}
+
+/// Returns the error for a check that has failed when new lines may already have been appended. If the wait for the
+/// replies has failed too, prints that failure first.
+fn report_unconfirmed_lines(last_sent_line: u64, reason: &str, wait_result: Result<(), Failure>) -> Failure {
+    if let Err(wait_failure) = wait_result {
+        print_stderr(format_args!("client: {}\n", wait_failure.message()));
+    }
+    Failure::Failed(format!("--resume: the input was sent through line {last_sent_line}, but {reason}"))
 }
 
 #[cfg(test)]
