@@ -1,18 +1,16 @@
 //! Computes how many disk syncs and messages the cluster has needed per committed entry, for `client bench`.
 //!
-//! A node's status has counters of syncs and messages, which a restart resets. The benchmark *polls* the nodes (asks
-//! each for its status) before and after the measurement, and this file compares the two polls.
+//! A node's status has counters of syncs and messages, which decrease only if the node restarts. The benchmark *polls*
+//! the nodes (asks each for its status) before and after the measurement, and this file compares the two polls.
 
 use raft_lab::types::NodeId;
 
 use crate::net::status::{PolledNode, find_leader_status, statuses_of};
 
-// Reasons why the costs are unknown.
+// The reasons for unknown costs that more than one check can find.
 const NO_LEADER: &str = "no leader answered at the start or the end";
-const LEADER_CHANGED: &str = "the leader changed";
 const NODE_DID_NOT_ANSWER: &str = "a node did not answer";
 const NODE_RESTARTED: &str = "a node restarted";
-const NOTHING_COMMITTED: &str = "no entry was committed";
 
 pub struct Costs {
     pub leader: NodeId,
@@ -29,14 +27,14 @@ pub fn compute_costs(before: &[PolledNode], after: &[PolledNode]) -> Result<Cost
     let leader_before = find_leader_status(statuses_of(before)).ok_or(NO_LEADER)?;
     let leader_after = find_leader_status(statuses_of(after)).ok_or(NO_LEADER)?;
     if leader_before.node != leader_after.node {
-        return Err(LEADER_CHANGED);
+        return Err("the leader changed");
     }
 
     let messages = count_sent_messages(before, after)?;
-    let syncs = counter_increase(leader_before.syncs, leader_after.syncs)?;
+    let syncs = leader_after.syncs.checked_sub(leader_before.syncs).ok_or(NODE_RESTARTED)?;
 
     if leader_after.commit <= leader_before.commit {
-        return Err(NOTHING_COMMITTED);
+        return Err("no entry was committed");
     }
     let entries = leader_after.commit - leader_before.commit;
 
@@ -60,14 +58,7 @@ fn count_sent_messages(before: &[PolledNode], after: &[PolledNode]) -> Result<u6
         let Some(status_before) = statuses_of(before).find(|status| status.node == status_after.node) else {
             return Err(NODE_DID_NOT_ANSWER);
         };
-        messages += counter_increase(status_before.sent, status_after.sent)?;
+        messages += status_after.sent.checked_sub(status_before.sent).ok_or(NODE_RESTARTED)?;
     }
     Ok(messages)
-}
-
-fn counter_increase(before: u64, after: u64) -> Result<u64, &'static str> {
-    if after < before {
-        return Err(NODE_RESTARTED);
-    }
-    Ok(after - before)
 }

@@ -12,7 +12,6 @@ use std::time::Duration;
 const BUCKETS_PER_DOUBLING: u32 = 32;
 /// The width of the longest bar in the chart, in characters.
 const MAX_BAR_WIDTH: u64 = 40;
-const MICROS_PER_SECOND: f64 = 1e6;
 
 #[derive(Clone, Default)]
 pub struct Histogram {
@@ -99,7 +98,7 @@ fn bucket_of(latency: Duration) -> u32 {
 fn upper_bound(bucket: u32) -> Duration {
     let doublings = f64::from(bucket) / f64::from(BUCKETS_PER_DOUBLING);
     let micros = doublings.exp2();
-    Duration::from_secs_f64(micros / MICROS_PER_SECOND)
+    Duration::from_secs_f64(micros / 1_000_000.0)
 }
 
 /// Formats a duration in milliseconds, like `0.42 ms`, `12.3 ms` or `123 ms`.

@@ -1,5 +1,8 @@
 //! Finds the leader for `client bench`. All clients of the benchmark share one search. If each of them asked every node
 //! separately, these requests would overload the cluster.
+//!
+//! The search itself is done by a [`ClusterConnection`], which tries the nodes and follows redirects until its request
+//! is answered. Afterwards, its `route` has the address of the node that has answered, and the errors of the others.
 
 use std::time::{Duration, Instant};
 
@@ -51,7 +54,8 @@ struct FinishedSearch {
 
 impl LeaderSearch {
     /// Returns the leader's address. Reuses the last result, unless the caller has had an error since that search
-    /// ended. A new search runs for up to `timeout`.
+    /// ended. So if the leader crashes and all clients get an error, the first one searches, and the others reuse its
+    /// result. A new search runs for up to `timeout`.
     pub fn leader_address(
         &mut self,
         options: &Options,

@@ -1,6 +1,7 @@
 //! Formats the output of `client bench`: the message at the start, and the report at the end, as text or JSON.
 //!
-//! The text report looks like this. `p90` is the latency that 90% of the operations did not exceed.
+//! The text report looks like this. Its first line has the number of writes, their rate, and their latencies: `p90` is
+//! the latency that 90% of them did not exceed. The last line has the *costs*: disk syncs and messages per log entry.
 //!
 //! ```text
 //! writes        400  800/s   p50 0.90 ms  p90 1.80 ms  p99 1.95 ms  p99.9 2.00 ms  max 2.00 ms
@@ -35,6 +36,7 @@ pub fn describe_workload(workload: &Workload) -> String {
     };
     let clients = pluralize(*client_count as usize, "client");
 
+    // `MAX_OPERATIONS` is the default limit, which is not worth mentioning.
     let mut limits = format!("{seconds} s");
     if *max_operations < MAX_OPERATIONS {
         limits.push_str(&format!(" or {max_operations} operations"));
@@ -48,11 +50,9 @@ pub fn format_text(measurement: &Measurement) -> String {
     let results = &measurement.results;
     let mut text = String::new();
 
-    for (label, latencies) in [("writes", &results.write_latencies), ("reads", &results.read_latencies)] {
-        if latencies.count() > 0 {
-            text.push_str(&format_latency_line(label, latencies, measurement.seconds));
-            text.push_str(&latencies.render_chart());
-        }
+    for (label, latencies) in results.non_empty_histograms() {
+        text.push_str(&format_latency_line(label, latencies, measurement.seconds));
+        text.push_str(&latencies.render_chart());
     }
 
     text.push_str(&format!("errors  {:>9}\n", results.total_error_count()));
@@ -99,10 +99,8 @@ pub fn format_json(settings: &Settings, measurement: &Measurement) -> String {
         ("errors", Json::from(results.total_error_count())),
     ];
 
-    for (label, latencies) in [("writes", &results.write_latencies), ("reads", &results.read_latencies)] {
-        if latencies.count() > 0 {
-            members.push((label, latencies_json(latencies, measurement.seconds)));
-        }
+    for (label, latencies) in results.non_empty_histograms() {
+        members.push((label, latencies_json(latencies, measurement.seconds)));
     }
     members.push(("latency_unit", Json::from("microseconds")));
 

@@ -22,6 +22,7 @@ const MAX_CLIENTS: u64 = 1024;
 const MAX_SECONDS: u64 = 600;
 /// The maximum number of operations in flight on one connection. This equals the limit that the nodes enforce.
 const MAX_PIPELINE: u64 = 1024;
+/// The highest value of `--count`, and the operation limit without that option.
 pub const MAX_OPERATIONS: u64 = 100_000_000;
 /// The operation limit when `--history` is given. It is lower because every operation is then kept in memory.
 const MAX_HISTORY_OPERATIONS: u64 = 1_000_000;
@@ -52,7 +53,7 @@ pub struct Settings {
 /// Returns the settings, and the opened file of `--history` if that option is given.
 pub fn parse_arguments(arguments: &Arguments) -> Result<(Settings, Option<OutputWriter>), Failure> {
     arguments.expect_no_positional("bench")?;
-    let seconds = positive_number(arguments, "--seconds", MAX_SECONDS)?.unwrap_or(DEFAULT_SECONDS);
+    let seconds = arguments.number("--seconds", 1, MAX_SECONDS)?.unwrap_or(DEFAULT_SECONDS);
     let read_percent = parse_read_percent(arguments)?;
     let key = parse_key(arguments, read_percent)?;
 
@@ -63,15 +64,15 @@ pub fn parse_arguments(arguments: &Arguments) -> Result<(Settings, Option<Output
     let keep_history = history_file.is_some();
 
     let count_limit = if keep_history { MAX_HISTORY_OPERATIONS } else { MAX_OPERATIONS };
-    let max_operations = positive_number(arguments, "--count", count_limit)?.unwrap_or(count_limit);
+    let max_operations = arguments.number("--count", 1, count_limit)?.unwrap_or(count_limit);
     // With `--count`, all requested operations could finish during a warm-up, and nothing would be measured.
     let warm_up = if arguments.has("--count") { Duration::ZERO } else { WARM_UP };
 
-    let client_count = positive_number(arguments, "--clients", MAX_CLIENTS)?.unwrap_or(DEFAULT_CLIENTS);
+    let client_count = arguments.number("--clients", 1, MAX_CLIENTS)?.unwrap_or(DEFAULT_CLIENTS);
     // The key and the value together must fit in the 64 KiB limit of an entry.
     let size_limit = MAX_TEXT_BYTES - key.unwrap_or("").len();
-    let value_bytes = positive_number(arguments, "--size", size_limit as u64)?.unwrap_or(DEFAULT_VALUE_BYTES);
-    let pipeline = positive_number(arguments, "--pipeline", MAX_PIPELINE)?.unwrap_or(DEFAULT_PIPELINE);
+    let value_bytes = arguments.number("--size", 1, size_limit as u64)?.unwrap_or(DEFAULT_VALUE_BYTES);
+    let pipeline = arguments.number("--pipeline", 1, MAX_PIPELINE)?.unwrap_or(DEFAULT_PIPELINE);
 
     let settings = Settings {
         client_count,
@@ -85,11 +86,6 @@ pub fn parse_arguments(arguments: &Arguments) -> Result<(Settings, Option<Output
         keep_history,
     };
     Ok((settings, history_file))
-}
-
-/// Parses the value of `flag` as a number from 1 to `max`. Returns `None` if the flag is not given.
-fn positive_number(arguments: &Arguments, flag: &str, max: u64) -> Result<Option<u64>, Failure> {
-    arguments.number(flag, 1, max)
 }
 
 /// Accepts both `--reads 90` and `--reads 90%`.
