@@ -77,8 +77,9 @@ impl ClusterConfig {
         Ok(())
     }
 
-    /// Creates the data directory if necessary. Fails if it has the data of a cluster of another size. Called before
-    /// any node starts, because the additional nodes of a larger cluster would create their directories.
+    /// Creates the data directory if necessary. Fails if it has the data of a cluster of another size. Call this
+    /// before any node starts. Otherwise, `client cluster 5` on the data of three nodes would leave new directories for
+    /// the nodes 4 and 5 behind.
     pub fn prepare_data_dir(&self) -> Result<(), Failure> {
         let dir = self.data_dir.display();
         let size = self.cluster.size();
@@ -101,13 +102,8 @@ impl ClusterConfig {
 
     /// Returns the size of the cluster that has used the data directory before, if any node's files show it.
     fn stored_cluster_size(&self) -> Option<u64> {
-        for id in 1..=MAX_CLUSTER_SIZE {
-            let node_dir = self.data_dir.join(NodeId(id).to_string());
-            if let Some(size) = read_cluster_size(&node_dir) {
-                return Some(size);
-            }
-        }
-        None
+        let mut node_dirs = (1..=MAX_CLUSTER_SIZE).map(|id| self.data_dir.join(NodeId(id).to_string()));
+        node_dirs.find_map(|node_dir| read_cluster_size(&node_dir))
     }
 }
 

@@ -1,4 +1,6 @@
 //! The texts with which a running `client cluster` tells the user how to use the cluster.
+//!
+//! The parameter `page` is the cluster's web page, or the reason why it could not be served.
 
 use std::env;
 use std::path::Path;
@@ -6,13 +8,13 @@ use std::path::Path;
 use raft_lab::settings::cluster::Cluster;
 
 use super::config::ClusterConfig;
-use super::web_page::WebPage;
+use crate::server::ClusterPage;
 use crate::terminal::runner::is_discoverable;
 use crate::terminal::shell;
 
 /// Returns the usage instructions, which are printed at startup and for the `help` command. `log_file` is the file to
 /// which the nodes' full log output is saved, if there is one.
-pub fn help_text(config: &ClusterConfig, page: &WebPage, log_file: Option<&Path>) -> String {
+pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>, log_file: Option<&Path>) -> String {
     let mut lines = vec![format!("data in {}", config.data_dir.display())];
     if let Some(log_file) = log_file {
         lines.push(format!("full log output, for client verify, in {}", log_file.display()));
@@ -23,8 +25,8 @@ pub fn help_text(config: &ClusterConfig, page: &WebPage, log_file: Option<&Path>
     lines.push("commands to type here: stop 1, start 1, help. Ctrl-C stops the cluster".to_string());
 
     match page {
-        WebPage::Served(page) => lines.push(format!("the page of this run, for a browser: {}", page.address)),
-        WebPage::Unavailable { error } => lines.push(format!("cannot serve the page: {error}")),
+        Ok(page) => lines.push(format!("the page of this run, for a browser: {}", page.address)),
+        Err(error) => lines.push(format!("cannot serve the page: {error}")),
     }
 
     lines.join("\n") + "\n"
@@ -42,7 +44,7 @@ fn example_commands(config: &ClusterConfig) -> Vec<String> {
         Ok(path) => shell::quote_program(&path.display().to_string()),
         Err(_) => "client".to_string(),
     };
-    // A client finds a discoverable cluster even without the variable `CLUSTER`.
+    // The first command sets `CLUSTER`. It is optional if the nodes have addresses at which a client looks by default.
     let heading = if is_discoverable(&config.cluster) {
         "to use the cluster, run in another terminal (the first line is optional):"
     } else {
@@ -65,7 +67,8 @@ fn cluster_variable_command(cluster: &Cluster) -> String {
     if cfg!(windows) { format!("$env:CLUSTER = \"{value}\"") } else { format!("export CLUSTER={value}") }
 }
 
-/// Returns the end of the list of commands: those for fault injection that this cluster has enough nodes for.
+/// Returns the fault injection commands for which the cluster has enough nodes. The text continues the list
+/// `more commands: …`, so it starts with a comma.
 fn fault_commands(config: &ClusterConfig) -> &'static str {
     if !config.allows_faults {
         return "";
@@ -79,9 +82,9 @@ fn fault_commands(config: &ClusterConfig) -> &'static str {
 }
 
 /// Returns the text for the bottom row of the terminal.
-pub fn footer(page: &WebPage) -> String {
+pub fn footer(page: &Result<ClusterPage, String>) -> String {
     let commands = "commands: stop N, start N, help, quit";
-    let WebPage::Served(page) = page else { return commands.to_string() };
+    let Ok(page) = page else { return commands.to_string() };
 
     // Keep only the URL. Inside a container, `address` continues with a hint after a space.
     let url = page.address.split(' ').next().unwrap_or_default();

@@ -5,8 +5,10 @@
 //! node_2  | 11:35:42.569 node_2 t1  LEADER    COMMIT     7@1 "hello" #45sudh
 //! ```
 //!
-//! A terminal shows the condensed format of `client watch` instead. In that case, the full lines are saved to a log
-//! file, which is kept after exit.
+//! The first line is a *message* of this command, and the second a node's *log line*.
+//!
+//! A terminal shows *rows* instead: the same events in the condensed format of `client watch`. In that case, the full
+//! lines are saved to a log file, which is kept after exit.
 
 use std::env;
 use std::fs::File;
@@ -23,12 +25,6 @@ use crate::net::throttle::{self, Throttle};
 use crate::terminal::output::{Failure, print, repeat_on_terminal};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
-
-/// A log line, and the node that has printed it.
-pub struct NodeLine {
-    pub node: NodeId,
-    pub line: WatchedLine,
-}
 
 /// Collects log lines and messages, and writes them on [`ClusterOutput::flush`].
 pub struct ClusterOutput {
@@ -65,14 +61,15 @@ impl ClusterOutput {
         }
     }
 
-    pub fn push_lines(&mut self, lines: Vec<NodeLine>) {
+    /// Adds log lines, each with the node that has printed it.
+    pub fn push_lines(&mut self, lines: Vec<(NodeId, WatchedLine)>) {
         let colors = match self.destination {
             Destination::PipeOrFile { colors } => colors,
             // The full lines go to the log file, which never has colours.
             Destination::Terminal(_) => false,
         };
 
-        for NodeLine { node, line } in &lines {
+        for (node, line) in &lines {
             let mut prefix = format!("{node}  |");
             if colors {
                 prefix = palette::paint(*node, &prefix);
@@ -92,7 +89,7 @@ impl ClusterOutput {
         for line in message.lines() {
             let full_line = format!("client  | {line}\n");
             self.full_lines.push_str(&full_line);
-            // If standard output is redirected, the user still sees the message on standard error.
+            // If only standard output is redirected, the user still sees the message on the terminal.
             repeat_on_terminal(&full_line);
 
             if let Destination::Terminal(terminal) = &mut self.destination {
@@ -139,13 +136,13 @@ impl TerminalOutput {
         Ok(TerminalOutput { rows, throttle: Throttle::default(), log_path, log_file: Some(log_file) })
     }
 
-    fn push_lines(&mut self, mut lines: Vec<NodeLine>) {
-        let skipped_count = self.throttle.skip_excess(&mut lines, |NodeLine { line, .. }| line.text());
+    fn push_lines(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
+        let skipped_count = self.throttle.skip_excess(&mut lines, |(_, line)| line.text());
         if skipped_count > 0 {
             self.rows.push_message(&throttle::skipped_notice(skipped_count));
         }
 
-        for NodeLine { node, line } in lines {
+        for (node, line) in lines {
             if line.event().is_some() {
                 self.rows.push(&line);
             } else {
@@ -180,10 +177,8 @@ impl TerminalOutput {
 /// Returns a path for the log file in the temporary directory, such as `/tmp/raft-lab-3fa90c.log`. The file has no size
 /// limit and is not deleted on exit, so that `client verify` can read the whole run.
 fn random_log_path() -> PathBuf {
-    /// Enough for six hexadecimal digits.
-    const RANDOM_BITS: u32 = 24;
-
     let directory = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
-    let random_number = Random::from_os().next_u64() >> (u64::BITS - RANDOM_BITS);
+    // Keep 24 of the 64 bits, for six hexadecimal digits.
+    let random_number = Random::from_os().next_u64() >> 40;
     directory.join(format!("raft-lab-{random_number:06x}.log"))
 }

@@ -15,13 +15,13 @@ use raft_lab::types::NodeId;
 
 use super::config::ClusterConfig;
 use super::instructions;
-use super::output::{ClusterOutput, NodeLine};
-use super::web_page::WebPage;
+use super::output::ClusterOutput;
 use crate::net::console::{self, ConsoleCommand};
-use crate::net::feed::{FeedItem, receive_batch};
+use crate::net::feed::{FeedItem, WatchedLine, receive_batch};
 use crate::net::process::Process;
 use crate::page::note;
 use crate::page::tape::Tape;
+use crate::server::ClusterPage;
 use crate::server::restart::StartNodeFn;
 use crate::terminal::output::Failure;
 use crate::terminal::screen::in_background;
@@ -76,27 +76,33 @@ pub fn start_node_callback(sender: SyncSender<SupervisorEvent>) -> StartNodeFn {
 /// Prints the nodes' output, and executes commands from the console and the web page.
 pub struct Supervisor {
     config: ClusterConfig,
-    help_text: String,
+
     /// The latest process of each node. Dropping a process kills it.
     processes: Vec<Process>,
-    /// The number of node processes whose output has not been read to the end yet.
-    open_output_streams: usize,
-    /// Set by `quit`: the time at which to stop waiting for the nodes' remaining output.
-    quit_deadline: Option<Instant>,
+    /// The number of started processes whose `Exited` event has not been handled yet. That event follows the last log
+    /// line of a process, so all output has been handled when this is zero.
+    pending_exit_count: usize,
     /// The sending end of the supervisor's own channel, for the output of restarted nodes.
     sender: SyncSender<SupervisorEvent>,
+
     stdin_is_terminal: bool,
+    /// False after the end of standard input. The cluster keeps running, but the user can no longer type commands.
     is_console_open: bool,
+    /// Set by `quit`: the time at which to stop waiting for the nodes' remaining output.
+    quit_deadline: Option<Instant>,
+
+    output: ClusterOutput,
+    help_text: String,
     /// The merged log output that the web page displays. `None` if the web page is not served.
     page_log: Option<Arc<Tape>>,
-    output: ClusterOutput,
 }
 
 impl Supervisor {
-    /// Starts the nodes, prints the instructions for the user, and starts reading the console.
+    /// Starts the nodes, prints the instructions for the user, and starts reading the console. `page` is the web page,
+    /// or the reason why it could not be served.
     pub fn start(
         config: ClusterConfig,
-        page: WebPage,
+        page: Result<ClusterPage, String>,
         sender: SyncSender<SupervisorEvent>,
     ) -> Result<Supervisor, Failure> {
         let mut processes = Vec::new();
@@ -125,25 +131,25 @@ impl Supervisor {
         let console_sender = sender.clone();
         console::listen(move |command| console_sender.send(SupervisorEvent::Console(command)).is_ok())?;
 
-        let page_log = match page {
-            WebPage::Served(page) => Some(page.tape),
-            WebPage::Unavailable { .. } => None,
-        };
         Ok(Supervisor {
             config,
-            help_text,
-            open_output_streams: processes.len(),
+            pending_exit_count: processes.len(),
             processes,
-            quit_deadline: None,
             sender,
             stdin_is_terminal,
             is_console_open: true,
-            page_log,
+            quit_deadline: None,
             output,
+            help_text,
+            page_log: page.ok().map(|page| page.tape),
         })
     }
 
-    /// Handles events until `quit` has finished, or an error occurs.
+    /// Handles events until one of these happens:
+    ///
+    /// - After `quit`, all nodes have exited, or [`QUIT_TIMEOUT`] has passed.
+    /// - Without `quit`, all nodes have exited, and none can be restarted. This is an error.
+    /// - The output cannot be written. This is an error too.
     pub fn run(mut self, events: &Receiver<SupervisorEvent>) -> Result<(), Failure> {
         loop {
             let timeout = self.time_until_quit().unwrap_or(RESTARTABLE_CHECK_INTERVAL);
@@ -152,7 +158,7 @@ impl Supervisor {
             self.handle_batch(batch);
             self.output.flush()?;
 
-            let have_all_nodes_exited = self.open_output_streams == 0;
+            let have_all_nodes_exited = self.pending_exit_count == 0;
             if have_all_nodes_exited {
                 if self.is_quitting() {
                     break;
@@ -179,14 +185,16 @@ impl Supervisor {
 
     fn handle_batch(&mut self, batch: Vec<SupervisorEvent>) {
         if self.stdin_is_terminal && batch.iter().any(SupervisorEvent::is_typed_line) {
+            // The terminal has echoed the typed line, which has moved the cursor.
             self.output.handle_typed_line();
         }
 
-        // Collect consecutive log lines, so that they can be sorted. Any other event comes after the lines before it.
+        // Collect consecutive log lines, so that they can be sorted. Pass them on before any other event, so that a
+        // message such as `node_3 is stopped` appears after that node's last lines.
         let mut lines = Vec::new();
         for event in batch {
             if let SupervisorEvent::Node(FeedItem::Line(node, line)) = event {
-                lines.push(NodeLine { node, line });
+                lines.push((node, line));
             } else {
                 self.forward_lines(mem::take(&mut lines));
                 self.handle_event(event);
@@ -195,20 +203,21 @@ impl Supervisor {
         self.forward_lines(lines);
     }
 
-    /// Sorts `lines`, and passes them to the web page and `self.output`.
-    fn forward_lines(&mut self, mut lines: Vec<NodeLine>) {
-        order::sort(&mut lines, |NodeLine { line, .. }| line.event());
+    /// Sorts the lines by time, because the nodes' output is read by separate threads. Then passes them to the page
+    /// and to `self.output`.
+    fn forward_lines(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
+        order::sort(&mut lines, |(_, line)| line.event());
 
         if let Some(page_log) = &self.page_log {
             // A line without an event could not be parsed. It may be a panic message, for example.
-            let parsed_lines = lines.iter().filter(|NodeLine { line, .. }| line.event().is_some());
-            let texts = parsed_lines.map(|NodeLine { line, .. }| line.text()).collect();
+            let parsed_lines = lines.iter().filter(|(_, line)| line.event().is_some());
+            let texts = parsed_lines.map(|(_, line)| line.text()).collect();
             page_log.push_live(texts);
         }
 
         if !self.config.shows_marks {
-            // The mark is the line number and checksum at the end of a line.
-            for NodeLine { line, .. } in &mut lines {
+            // `--marks off` hides the suffix of each line, such as `#45sudh`.
+            for (_, line) in &mut lines {
                 line.remove_mark();
             }
         }
@@ -219,7 +228,7 @@ impl Supervisor {
     fn handle_event(&mut self, event: SupervisorEvent) {
         match event {
             SupervisorEvent::Node(FeedItem::Exited { node, pid }) => self.on_process_exit(node, pid),
-            // A child process sends no other items.
+            // The other items are about network connections. A child process never sends them.
             SupervisorEvent::Node(_) => {}
             SupervisorEvent::Console(command) => self.on_console_command(command),
             SupervisorEvent::StartRequest { node, reply_sender } => self.on_start_request(node, reply_sender),
@@ -227,7 +236,7 @@ impl Supervisor {
     }
 
     fn on_process_exit(&mut self, node: NodeId, pid: u32) {
-        self.open_output_streams -= 1;
+        self.pending_exit_count -= 1;
         if self.is_quitting() {
             return;
         }
@@ -237,10 +246,12 @@ impl Supervisor {
             // An old process has exited, and the node has already been restarted.
             return;
         }
-        // Until `reap`, a process counts as running unless the supervisor has killed it.
+        // `is_running` is only the supervisor's own record, which `kill` and `reap` update. If it is still true, the
+        // process has exited by itself. `reap` collects the exit status.
         let was_killed = !process.is_running();
         let exit_reason = process.reap();
 
+        // Add a line to the page's log, so that the page shows the node as down.
         if let Some(page_log) = &self.page_log {
             let error = note::process_exit_error(&exit_reason);
             page_log.push_note(|now| note::node_disconnected(now, node, &error));
@@ -318,7 +329,7 @@ impl Supervisor {
 
         let pid = new_process.pid();
         *process = new_process;
-        self.open_output_streams += 1;
+        self.pending_exit_count += 1;
         format!("{node} restarted, process {pid}")
     }
 
