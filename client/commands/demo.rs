@@ -93,9 +93,12 @@ fn append_samples(writer: &mut Writer, pause: Duration) -> Result<(), Failure> {
         let entry_id =
             announce_and_append(writer, text).map_err(|failure| report_interruption(failure, appended_before))?;
 
+        let confirmation = match entry_id {
+            Some(id) => format!("ok {id}: the leader has committed it"),
+            None => "ok".to_string(),
+        };
         // The string is committed now, so it counts even if the confirmation cannot be printed.
-        let appended_now = appended_before + 1;
-        print_confirmation(entry_id).map_err(|failure| report_interruption(failure, appended_now))?;
+        print_line(confirmation).map_err(|failure| report_interruption(failure, appended_before + 1))?;
 
         thread::sleep(pause);
     }
@@ -108,19 +111,11 @@ fn announce_and_append(writer: &mut Writer, text: &str) -> Result<Option<EntryId
     writer.write(Change::Append(text.into()))
 }
 
-fn print_confirmation(entry_id: Option<EntryId>) -> Result<(), Failure> {
-    match entry_id {
-        Some(id) => print_line(format_args!("ok {id}: the leader has committed it")),
-        None => print_line("ok"),
-    }
-}
-
 /// Prints the failure and the number of appended strings. Returns the failure that sets the exit code.
 fn report_interruption(failure: Failure, appended_count: usize) -> Failure {
     let total_count = SAMPLE_STRINGS.len();
     let summary = format!("appended: {appended_count} of the {total_count} strings");
-    let are_all_appended = appended_count == total_count;
-    report_output_failure(failure, &summary, are_all_appended)
+    report_output_failure(failure, &summary, appended_count == total_count)
 }
 
 /// Prints the current leader, the URL of the web page, and suggested next commands.
@@ -147,8 +142,7 @@ fn find_web_page_url() -> Option<String> {
     // Compose sets this variable to the service's range of host ports, such as `12341-12343`.
     let host_ports = env::var("HTTP_PORTS").ok()?;
 
-    let is_reachable = Connection::open(COMPOSE_WEB_ADDRESS, PROBE_TIMEOUT).is_ok();
-    if !is_reachable {
+    if Connection::open(COMPOSE_WEB_ADDRESS, PROBE_TIMEOUT).is_err() {
         return None;
     }
 

@@ -1,5 +1,5 @@
 //! `client exam`: tests a student's Python node. This file has only the help text and the flags. The grader is in
-//! `client/exam/mod.rs`.
+//! `client/exam/`.
 
 use crate::exam;
 use crate::terminal::options::{Action, Command};

@@ -36,7 +36,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 
     if key == LOG_KEY {
         // This key holds the replicated log, which may be long. Print it page by page instead of reading it all first.
-        return log::print_from(&mut page_reader, log::FIRST_INDEX, ResponsePage::print_strings);
+        return log::print_from(&mut page_reader, 1, ResponsePage::print_strings);
     }
 
     let quoted_key = quote(key);

@@ -3,7 +3,8 @@
 //! The log is read in chunks called pages. By default, the leader serves them. With `--stale` or `--node`, a node
 //! serves them from its local copy of the log, which may be stale.
 //!
-//! A [`PageReader`] holds the connection to the node. A [`LogReader`] remembers the position in the log.
+//! A [`PageReader`] holds the connection to the node. A [`LogReader`] remembers the position in the log. After a
+//! reconnection, it reads the last printed entry again, and so notices if the node now has a shorter or different log.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -38,8 +39,6 @@ Options:
     action: Action::WithCluster(run),
 };
 
-/// The index of the first entry of a Raft log.
-pub const FIRST_INDEX: Index = 1;
 /// How often `--follow` polls for new entries.
 const FOLLOW_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// If a local copy yields no new entries for this interval, `--follow` checks whether the copy is stale.
@@ -55,7 +54,7 @@ enum NextPage {
 
 pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("log")?;
-    let from = arguments.number("--from", FIRST_INDEX, MAX_NUMBER)?.unwrap_or(FIRST_INDEX);
+    let from = arguments.number("--from", 1, MAX_NUMBER)?.unwrap_or(1);
     let mut page_reader = PageReader::new(options, arguments)?;
 
     if arguments.has("--follow") {
@@ -90,8 +89,7 @@ pub fn print_from(
 
         // Stop at the commit index that came with the first page. The log of a busy cluster keeps growing, so the loop
         // would otherwise never end.
-        let end_index = first_commit_index.unwrap_or(commit_index);
-        first_commit_index = Some(end_index);
+        let end_index = *first_commit_index.get_or_insert(commit_index);
         if next_index > end_index {
             return Ok(());
         }
@@ -123,7 +121,12 @@ fn node_restarted_error() -> Failure {
     Failure::Failed(format!("{reason}\nhelp: run the command again"))
 }
 
-/// Prints new strings until Ctrl-C. If a local copy yields none for a while, checks whether it may be stale, and warns.
+/// Prints new strings until Ctrl-C.
+///
+/// If a local copy yields no new strings, either nobody is writing, or the node is cut off from the cluster. To tell
+/// these apart, a *stale check* runs about once per second while nothing is printed. It switches to the node with the
+/// newest copy if `--stale` allows that, and warns if the copy may be stale. The same warning is not printed twice in
+/// a row.
 fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
     let mut log_reader = LogReader::new(from, page_reader.reads_local_copy);
     let mut stale_check_at = Instant::now() + STALE_CHECK_INTERVAL;
@@ -133,7 +136,6 @@ fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
         let started_at = Instant::now();
         let is_stale_check_due = page_reader.reads_local_copy && started_at >= stale_check_at;
         if is_stale_check_due {
-            // Another node may have a more recent copy.
             page_reader.prefer_newest_copy();
         }
 
@@ -147,6 +149,7 @@ fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
             continue;
         }
 
+        // There is nothing new to print.
         if is_stale_check_due {
             stale_check_at = next_stale_check_time(started_at);
             let warning = check_for_stale_copy(page_reader, &next_page)?;
@@ -186,7 +189,7 @@ fn check_for_stale_copy(page_reader: &mut PageReader, next_page: &NextPage) -> R
 /// first page of the log. `client demo` uses this to find out whether it has run before.
 pub fn find_entry(options: &Options, wanted_text: &str) -> Result<Option<String>, Failure> {
     let mut page_reader = PageReader::new(options, &Arguments::default())?;
-    let page = page_reader.read_page(&Request::Log { from: FIRST_INDEX, local: false })?;
+    let page = page_reader.read_page(&Request::Log { from: 1, local: false })?;
 
     for item in &page.items {
         let Answer::Entry { text, .. } = item else { continue };

@@ -1,7 +1,7 @@
 //! The help entry for `client node`. `main` runs the command itself, by passing the arguments directly to the node's
 //! own parser. The action below is reached only if `node` is not the first argument.
 
-use crate::terminal::options::{Action, Arguments, Command, Options};
+use crate::terminal::options::{Action, Command};
 use crate::terminal::output::Failure;
 
 pub const COMMAND: Command = Command {
@@ -11,9 +11,5 @@ pub const COMMAND: Command = Command {
 `client node --help`.
 ",
     flags: &[],
-    action: Action::Standalone(reject_misplaced_command),
+    action: Action::Standalone(|_, _| Err(Failure::Usage("node must be the first argument".to_string()))),
 };
-
-fn reject_misplaced_command(_: &Options, _: &Arguments) -> Result<(), Failure> {
-    Err(Failure::Usage("node must be the first argument".to_string()))
-}

@@ -36,10 +36,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         return Err(Failure::Usage("put expects KEY VALUE…, or KEY alone for an empty list".to_string()));
     };
 
-    // The user may expect `-` to mean standard input, unless it comes after the separator `--`.
-    let mut values_before_separator = arguments.before_separator().skip(1);
-    let has_dash_value = values_before_separator.any(|value| value == "-");
-    if has_dash_value {
+    // The user may expect the value `-` to mean standard input, unless it comes after the separator `--`. The first
+    // argument is the key.
+    if arguments.before_separator().skip(1).any(|value| value == "-") {
         print_stderr("client: put stores \"-\" as a value; only `append --key KEY -` reads standard input\n");
     }
 

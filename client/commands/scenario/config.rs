@@ -19,11 +19,11 @@ struct Timers<'a> {
     heartbeat_interval_ms: &'a str,
 }
 
-/// The default timers of a node.
+/// The default timers of a node. They are assumed for a live cluster, and `--lab-timers` selects them.
 const LAB_TIMERS: Timers = Timers { election_timeout_ms: "6000-10000", heartbeat_interval_ms: "2000" };
 
-/// A short heartbeat interval speeds up the scenarios. Nodes deny a pre-vote for two heartbeat intervals after a
-/// message from a leader, and a scenario has to wait for that time to pass.
+/// The default for a temporary cluster. The short heartbeat interval speeds up the scenarios: nodes deny a pre-vote for
+/// two heartbeat intervals after a message from a leader, and a scenario has to wait for that time to pass.
 const FAST_TIMERS: Timers = Timers { election_timeout_ms: "6000-10000", heartbeat_interval_ms: "150" };
 
 /// The command-line settings that apply to all selected scenarios.
@@ -35,7 +35,8 @@ pub struct ScenarioConfig<'a> {
     pub node_flags: Vec<String>,
     /// The result of parsing `node_flags`.
     pub node_settings: Settings,
-    /// The value of `--pre-vote`. It can be false only if `is_live` is true.
+    /// False if `--pre-vote off` says that the user's running nodes have pre-vote off. On a temporary cluster, only
+    /// the scenario itself can turn pre-vote off.
     pub pre_vote: bool,
     /// The value of `--keep`: the directory in which the nodes' log output is saved.
     pub keep_dir: Option<PathBuf>,

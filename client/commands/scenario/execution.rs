@@ -20,21 +20,15 @@ use crate::stories::scenario::nodes::ScenarioNodes;
 use crate::stories::scenario::runnable_story::RunnableStory;
 use crate::terminal::output::Failure;
 
-/// Whether to explain the notation of the steps and of the log lines before the scenario starts.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Legend {
-    Print,
-    Omit,
-}
-
 #[derive(Clone, Copy, PartialEq)]
 pub enum Outcome {
     Passed,
     Failed,
 }
 
-/// Runs the scenario, and prints its outcome. An `Err` ends the whole command, as when a log file cannot be written.
-pub fn run_scenario(config: &ScenarioConfig, scenario: &RunnableStory, legend: Legend) -> Result<Outcome, Failure> {
+/// Runs the scenario, and prints its outcome. A failed scenario is `Ok(Outcome::Failed)`, and the next one still runs.
+/// An `Err` ends the whole command, as when a log file cannot be written.
+pub fn run_scenario(config: &ScenarioConfig, scenario: &RunnableStory, is_first: bool) -> Result<Outcome, Failure> {
     let log_files = match &config.keep_dir {
         Some(keep_dir) => Some(LogFiles::open(keep_dir, scenario)?),
         None => None,
@@ -46,14 +40,15 @@ pub fn run_scenario(config: &ScenarioConfig, scenario: &RunnableStory, legend: L
 
     let narrator = if config.quiet { Narrator::quiet() } else { Narrator::new() };
     print_introduction(&narrator, config, scenario, &settings)?;
-    if legend == Legend::Print {
+    if is_first {
+        // Explain the notation of the steps and log lines, but only once per command.
         narrator.print_legend()?;
         narrator.print("\n")?;
     }
 
     let nodes = prepare_nodes(config, scenario, &settings)?;
     let mut harness = Harness::new(nodes, narrator, settings.heartbeat_interval);
-    harness.check_quorum_timeout = step_down_wait(scenario, &settings, harness.options.timeout);
+    harness.check_quorum_timeout = usable_check_quorum_timeout(scenario, &settings, harness.options.timeout);
     let mut result = execute_steps(&mut harness, scenario);
     let (narrator, output_by_node) = harness.tear_down();
 
@@ -104,14 +99,19 @@ fn prepare_nodes(
 
 /// Returns how long it takes an isolated leader to step down, or `None` if the harness should not wait for that.
 ///
-/// A scenario must begin without a leader, so an existing leader has to be deposed. If the harness cannot wait for the
+/// Most scenarios begin without a leader, so an existing leader has to be deposed. If the harness cannot wait for the
 /// leader to step down, it restarts the leader instead.
-fn step_down_wait(scenario: &RunnableStory, settings: &Settings, harness_timeout: Duration) -> Option<Duration> {
+fn usable_check_quorum_timeout(
+    scenario: &RunnableStory,
+    settings: &Settings,
+    harness_timeout: Duration,
+) -> Option<Duration> {
     // With pre-vote, a leader that reaches no majority steps down after the minimum election timeout (check-quorum).
     // A single node is always its own majority.
     let leader_steps_down = settings.pre_vote && scenario.size > 1;
     let (min_election_timeout, _) = settings.election_timeout;
 
+    // `harness_timeout` is the harness's time limit for a wait. Stay well below it.
     let is_soon_enough = min_election_timeout < harness_timeout / 2;
     if leader_steps_down && is_soon_enough { Some(min_election_timeout) } else { None }
 }
@@ -126,6 +126,7 @@ fn execute_steps(harness: &mut Harness, scenario: &RunnableStory) -> ScenarioRes
 fn check_raft_properties(narrator: &Narrator, output_by_node: &BTreeMap<NodeId, String>) -> ScenarioResult {
     let logs = parse_log_output(output_by_node)?;
 
+    // There is one verdict for each property, such as election safety. Report the first violation.
     let findings = check_properties(&logs);
     for (property, verdict) in &findings.verdicts {
         if let Verdict::Broken(violation) = verdict {

@@ -17,7 +17,7 @@ use crate::terminal::file::{OutputFileKind, OutputWriter};
 use crate::terminal::output::Failure;
 use crate::terminal::{container, shell};
 
-/// Opens a log file. `is_log_output` protects an existing file with other content from being overwritten.
+/// The kind of file that `--keep` writes. `open` refuses to overwrite a file whose content is not log output.
 const LOG_FILE: OutputFileKind =
     OutputFileKind { flag: "--keep", description: "log output of client scenario", has_expected_format: is_log_output };
 

@@ -15,7 +15,7 @@ use std::io::{self, BufRead, IsTerminal, Read};
 use std::time::Instant;
 
 use self::config::ScenarioConfig;
-use self::execution::{Legend, Outcome, run_scenario};
+use self::execution::{Outcome, run_scenario};
 use self::log_files::LogFiles;
 use self::selection::{load_scenarios, print_builtin_scenarios};
 use crate::stories::scenario::narrator::MAX_INPUT_BYTES;
@@ -66,15 +66,13 @@ Exit codes: 0 all passed, 1 a story failed, 2 usage error.
     action: Action::Dynamic(choose_action),
 };
 
-/// The length of the line between the output of two scenarios.
-const SEPARATOR_WIDTH: usize = 80;
-
 /// Only with `--live` does the client have to find a running cluster first.
 fn choose_action(arguments: &Arguments) -> Action {
     if arguments.has("--live") { Action::WithCluster(run) } else { Action::Standalone(run) }
 }
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
+    // A selector names the scenarios to run, such as `dead-leader`, `3` or `story.txt`.
     let mut selectors = arguments.positional.clone();
     if selectors.is_empty() {
         print_builtin_scenarios()?;
@@ -129,13 +127,11 @@ fn run_all(config: &ScenarioConfig, scenarios: &[RunnableStory]) -> Result<(), F
     for (index, scenario) in scenarios.iter().enumerate() {
         let is_first = index == 0;
         if !is_first && !config.quiet {
-            let separator = "─".repeat(SEPARATOR_WIDTH);
-            print_report(&format!("\n{separator}\n\n"))?;
+            print_report(&format!("\n{}\n\n", "─".repeat(80)))?;
         }
 
-        let legend = if is_first { Legend::Print } else { Legend::Omit };
         let started_at = Instant::now();
-        let outcome = run_scenario(config, scenario, legend)?;
+        let outcome = run_scenario(config, scenario, is_first)?;
         let seconds = started_at.elapsed().as_secs_f64();
 
         summary += &format_summary_line(&scenario.name, outcome, seconds);

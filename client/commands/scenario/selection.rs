@@ -27,7 +27,8 @@ pub fn print_builtin_scenarios() -> Result<(), Failure> {
     print("\nEach starts a temporary cluster. With --live, it runs on your running cluster.\n")
 }
 
-/// Loads the selected scenarios, in order. `all` selects all built-in scenarios, and `four-runs` the first four.
+/// Loads the selected scenarios, in order. `all`, if it is the only selector, selects all built-in scenarios.
+/// `four-runs` selects the first four.
 pub fn load_scenarios(selectors: &[String]) -> Result<Vec<RunnableStory>, Failure> {
     if selectors == ["all"] {
         return SCENARIOS.iter().map(parse_builtin).collect();
