@@ -11,7 +11,7 @@
 // In a fork:
 //
 // 1. Add a variant to `EventKind`, and its text to `line.rs`. The compiler lists the other places to change, except
-//    `cause.rs`, `tools/verify/audit.rs` and the web page's scripts.
+//    `cause.rs`, `tools/verify/` and the web page's scripts.
 // 2. Describe it in client/docs/log.md. If the algorithm reports it, add a transcript to `tests/transcripts/`.
 //
 // A release of raft-lab itself must not add a variant (see `wire/mod.rs`). It reports free text instead: `Client`,

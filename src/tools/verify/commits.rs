@@ -1,7 +1,9 @@
 //! The entries that any node has logged as committed, and the check that they fit into one log (§5.4.3).
 //!
 //! Terms never decrease along a log. So the committed entries of one term form a range, and the ranges of different
-//! terms must not overlap.
+//! terms must not overlap. For example, `5@1` (index 5, term 1) and `4@2` cannot both be committed.
+//!
+//! Each entry is kept with the line that shows its commit (`Logged`), so that a violation can quote that line.
 
 use std::collections::BTreeMap;
 
@@ -21,8 +23,8 @@ struct CommittedRange {
 pub struct Commits {
     /// Keyed by the term in which the entries were created.
     ranges: BTreeMap<Term, CommittedRange>,
-    /// The committed entry with the highest index, keyed by the term that the committing node was in. A term is left
-    /// out unless its entry has a higher index than those of all earlier terms.
+    /// The committed entry with the highest index, keyed by the term that the committing node was in. Only terms
+    /// that raise the index are kept: if the terms 1, 2 and 3 reach the indexes 5, 4 and 8, term 2 is left out.
     highest_commits: BTreeMap<Term, Logged<EntryId>>,
 }
 

@@ -1,7 +1,15 @@
 //! Checks that entries with the same index and term have the same content on all nodes (§5.3).
 //!
 //! An APPEND or COMMIT line covers a *span* of entries, but shows the texts of only the first and the last one. The
-//! other entries are compared through a checksum, which covers the whole log through a given entry.
+//! other entries are compared through a checksum of the whole log through the last entry:
+//!
+//! ```text
+//! APPEND     71@2..77@2 7 entries "a" … "g" sum=df57b7fe from client
+//! COMMIT     78@2 "h"
+//! ```
+//!
+//! `71@2` is the entry with index 71 and term 2. A line that shows a single entry in full has no checksum, so that is
+//! computed from the checksum of the entries before it.
 
 use std::collections::HashMap;
 
@@ -19,7 +27,7 @@ const EMPTY_LOG_CHECKSUM: u32 = 0;
 pub struct Contents {
     /// The first line that shows each entry's text.
     first_lines: HashMap<EntryId, SharedEvent>,
-    /// The checksum of the log through each entry.
+    /// The checksum of the log through each entry, with the first line that gives it.
     checksums: HashMap<EntryId, Logged<u32>>,
 }
 
@@ -61,6 +69,7 @@ impl Contents {
         Some(contradiction(Property::LogMatching, &earlier.line, line, reason))
     }
 
+    /// Like `record_checksum`, for the text that `line` shows for `entry`.
     fn record_text(&mut self, line: &SharedEvent, entry: EntryId, property: Property) -> Option<Violation> {
         let earlier_line = self.first_lines.entry(entry).or_insert_with(|| line.clone());
         let earlier_text = text_of(earlier_line, entry)?;
@@ -82,9 +91,8 @@ impl Contents {
         let content = match last_text {
             EntryText::Noop => Content::Noop,
             EntryText::Text(text) => Content::Text(text),
-            // `Words` is any other command, such as a key/value write. Its checksum covers the escaped text. If that
-            // has a Unicode escape, the checksum depends on the writer's version: the first release escaped fewer
-            // characters.
+            // `Words` is any other command, such as a key/value write. Its checksum covers the text with its escapes.
+            // The first release escaped fewer characters, so with a Unicode escape the checksum depends on the release.
             EntryText::Words(command) if command.contains("\\u{") => return None,
             EntryText::Words(command) => Content::Words(command),
             // The line shows only a part of the text.
@@ -99,7 +107,7 @@ impl Contents {
             return Some(EMPTY_LOG_CHECKSUM);
         }
 
-        let prev_entry = terms.id_at(entry, entry.index - 1)?;
+        let prev_entry = terms.id_in_log_ending_at(entry, entry.index - 1)?;
         let checksum = self.checksums.get(&prev_entry)?;
         Some(checksum.value)
     }

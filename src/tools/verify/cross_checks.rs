@@ -1,17 +1,22 @@
 //! Compares the votes and copies that a node has counted with the log output of the peers that it has counted.
 //!
-//! A candidate logs `VOTE received from node_2` (§5.2), and a leader logs `REPLICATED 1@1 on node_2` (§5.3). After the
-//! last line of all nodes, this module checks that the lines of node_2 do not rule that out.
+//! The audit records the lines of all nodes here, and calls [`CrossChecks::finish`] after the last one. The peer's
+//! output may have gaps, or end early, so the mere absence of a line proves nothing. These cases are violations:
 //!
-//! The peer's output may have gaps, or end early. A missing vote is therefore a violation only if the peer's lines of
-//! that term are complete up to one that shows the end of the election: a line of a later term, or one that names the
-//! winner. A missing entry is a violation only once the peer has reached a later term.
+//! A candidate logs `VOTE received from node_2` in term 5 (§5.2), but node_2
+//! - has voted for another node in term 5, or
+//! - has skipped term 5, or has left it without a vote and without a gap in its lines, or
+//! - had not voted yet when it learned that this candidate had won.
 //!
-//! Votes and entries are persistent state, so the tables identify a node by its disk (its data directory).
+//! A leader logs `REPLICATED 7@5 on node_2` (index 7, term 5) in term 5 (§5.3), but node_2
+//! - has skipped term 5, or has left it without that entry.
+//!
+//! Votes and entries are persistent state, so the tables identify a node by its disk (its data directory). A `PeerDisk`
+//! is what one node has logged about the disk of another, and a `DiskKey` is the disk that this turns out to be.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::disks::{DiskKey, NodeDisks, PeerDisk};
+use super::disks::{DiskKey, DisksByNode, PeerDisk};
 use super::evidence::{Logged, SharedEvent, contradiction};
 use super::property::{Property, Violation};
 use super::terms::Terms;
@@ -52,10 +57,10 @@ pub struct TermChange {
 #[derive(Debug, Default)]
 pub struct CrossChecks {
     counted_votes: Vec<CountedVote>,
-    /// The last entry that a leader has counted as replicated on each follower.
+    /// The last entry that a leader has counted as replicated on each follower, with the leader's line.
     counted_copies: BTreeMap<Follower, Logged<EntryId>>,
 
-    /// Keyed by the node's disk and the old term.
+    /// How each node has left each of its terms. Keyed by the node's disk and the old term.
     term_changes: BTreeMap<(DiskKey, Term), TermChange>,
     /// The disk of each elected leader, and its term.
     winners: BTreeSet<(DiskKey, Term)>,
@@ -89,16 +94,16 @@ impl CrossChecks {
     }
 
     /// Checks everything that was counted. Call it after the last line. Peers whose disk is unknown are skipped.
-    pub fn finish(&self, terms: &Terms, votes: &Votes, disks: &NodeDisks) -> Vec<Violation> {
+    pub fn finish(&self, terms: &Terms, votes: &Votes, disks: &DisksByNode) -> Vec<Violation> {
         let mut violations = Vec::new();
 
         for counted in &self.counted_votes {
-            let Some(voter_disk) = disks.resolve(counted.voter, counted.voter_disk) else { continue };
+            let Some(voter_disk) = counted.voter_disk.resolve(counted.voter, disks) else { continue };
             violations.extend(self.check_counted_vote(counted, voter_disk, votes));
         }
 
         for (follower, copy) in &self.counted_copies {
-            let Some(follower_disk) = disks.resolve(follower.node, follower.disk) else { continue };
+            let Some(follower_disk) = follower.disk.resolve(follower.node, disks) else { continue };
             violations.extend(self.check_counted_copy(copy, follower.node, follower_disk, terms));
         }
 
@@ -181,7 +186,8 @@ impl CrossChecks {
         Some(contradiction(Property::CommitByMajority, &change.last_line, &copy.line, reason))
     }
 
-    /// Returns the change that took the node with `disk` from `term`, or from an earlier term, to a later one.
+    /// Returns the change with which the node with `disk` has left or skipped `term`. For term 5, that can be a change
+    /// from 5 to 6, or from 3 to 7. Returns `None` if its lines show neither, and so prove nothing about that term.
     fn term_change_past(&self, disk: DiskKey, term: Term) -> Option<&TermChange> {
         let mut changes_until_term = self.term_changes.range((disk, 0)..=(disk, term));
         let (_, latest) = changes_until_term.next_back()?;

@@ -27,26 +27,16 @@ pub enum PeerDisk {
 }
 
 /// The disks with which each node has started.
-#[derive(Default)]
-pub struct NodeDisks {
-    by_node: BTreeMap<NodeId, BTreeSet<DiskKey>>,
-}
+pub type DisksByNode = BTreeMap<NodeId, BTreeSet<DiskKey>>;
 
-impl NodeDisks {
-    pub fn insert(&mut self, node: NodeId, disk: DiskKey) {
-        self.by_node.entry(node).or_default().insert(disk);
-    }
-
-    /// Returns the key of the peer's disk. An unspecified disk is known only if the peer has had exactly one.
-    pub fn resolve(&self, peer: NodeId, disk: PeerDisk) -> Option<DiskKey> {
-        if let PeerDisk::Named(id) = disk {
+impl PeerDisk {
+    /// Returns the key of this disk of `peer`. An unspecified disk is known only if the peer has had exactly one.
+    pub fn resolve(self, peer: NodeId, disks_by_node: &DisksByNode) -> Option<DiskKey> {
+        if let PeerDisk::Named(id) = self {
             return Some(DiskKey::Named(id));
         }
 
-        let disks = self.by_node.get(&peer)?;
-        if disks.len() > 1 {
-            return None;
-        }
-        disks.first().copied()
+        let disks = disks_by_node.get(&peer)?;
+        if disks.len() == 1 { disks.first().copied() } else { None }
     }
 }

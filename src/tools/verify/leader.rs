@@ -1,7 +1,10 @@
 //! Checks a leader's own log output: it must send heartbeats (§5.2), and commit only entries that a majority has stored
 //! (§5.3, §5.4.2).
 //!
-//! Each check also updates the leader's state from the line, and returns the violation that the line shows, if any.
+//! The leader logs `REPLICATED 7@2 on node_3` when a follower has stored an entry (here index 7, term 2). These lines
+//! give the match indexes, which must justify each COMMIT line.
+//!
+//! Each check returns the violation that the line shows, if any. Most also update the leader's state.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +25,8 @@ pub struct LeaderState {
     first_own_index: Option<Index>,
     /// Whether the leader had connected peers when elected and has not sent a heartbeat yet.
     owes_heartbeat: bool,
-    /// The line to quote in a violation: the latest REPLICATED line, or else the election.
-    evidence: SharedEvent,
+    /// The earlier line that a violation quotes: the latest REPLICATED line, or else the election.
+    line_to_quote: SharedEvent,
 }
 
 impl LeaderState {
@@ -32,7 +35,7 @@ impl LeaderState {
             match_indexes: BTreeMap::new(),
             first_own_index: None,
             owes_heartbeat: !connected.is_empty(),
-            evidence: election.clone(),
+            line_to_quote: election.clone(),
         }
     }
 
@@ -44,11 +47,12 @@ impl LeaderState {
         connected: &ConnectedPeers,
         snapshot_index: Option<Index>,
     ) -> Option<Violation> {
+        // A new leader must send its first heartbeat before it counts copies or commits.
         let shows_replication = matches!(line.fact, EventKind::Replicated { .. } | EventKind::Commit { .. });
         if shows_replication && self.owes_heartbeat {
             self.owes_heartbeat = false;
             let reason = format!("{} became the leader of term {}, but sent no heartbeat", line.node, line.term);
-            return Some(contradiction(Property::Heartbeats, &self.evidence, line, reason));
+            return Some(contradiction(Property::Heartbeats, &self.line_to_quote, line, reason));
         }
 
         match &line.fact {
@@ -84,7 +88,7 @@ impl LeaderState {
         for peer in connected.keys() {
             if !recipients.contains(peer) {
                 let reason = format!("{} sent no heartbeat to {peer}, although they were connected", line.node);
-                return Some(contradiction(Property::Heartbeats, &self.evidence, line, reason));
+                return Some(contradiction(Property::Heartbeats, &self.line_to_quote, line, reason));
             }
         }
         None
@@ -102,7 +106,7 @@ impl LeaderState {
     ) -> Option<Violation> {
         let old_match_index = self.match_indexes.get(&follower).copied().unwrap_or(0);
         self.match_indexes.insert(follower, old_match_index.max(last.index));
-        let earlier_line = std::mem::replace(&mut self.evidence, line.clone());
+        let earlier_line = std::mem::replace(&mut self.line_to_quote, line.clone());
 
         let Some(snapshot_index) = snapshot_index else {
             // The snapshot may cover any number of entries.
@@ -138,7 +142,7 @@ impl LeaderState {
         } else {
             format!("{leader} committed {entry} when it knew of copies on only {copies} of {cluster_size} nodes")
         };
-        Some(contradiction(Property::CommitByMajority, &self.evidence, line, reason))
+        Some(contradiction(Property::CommitByMajority, &self.line_to_quote, line, reason))
     }
 
     /// Returns how many followers count toward committing `entry`. If it is from an earlier term, a follower must also

@@ -1,9 +1,17 @@
 //! Selects the pairs of processes that `restart_checks.rs` compares. A process is one run of a node.
 //!
 //! Two processes of one data directory *conflict* if neither can have run after the other, because each starts without
-//! something that the other has stored. They need not be neighbours, and comparing all pairs would take quadratic time.
-//! This is the problem of finding overlapping intervals: sort them by their start, and compare each with the earlier
-//! one that ends last.
+//! something that the other has stored. Here, A and B conflict, since each starts below the other's last term:
+//!
+//! ```text
+//! term  1  2  3  4  5
+//! A     |-----------|
+//! B           |--|
+//! ```
+//!
+//! Any two processes can conflict, but comparing all pairs would take quadratic time. This is the problem of finding
+//! overlapping intervals: sort them by their start, and compare each with the earlier one that ends last. A process
+//! must also start with all committed entries, so it is compared with the earlier one that has committed the most, too.
 
 use std::collections::BTreeSet;
 
@@ -35,21 +43,9 @@ pub struct Progress {
     pub max_commit: Index,
 }
 
-/// Two processes, given by their places in the list of processes.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub struct Pair {
-    pub higher: usize,
-    pub lower: usize,
-}
-
-impl Pair {
-    fn new(a: usize, b: usize) -> Pair {
-        Pair { higher: a.max(b), lower: a.min(b) }
-    }
-}
-
-/// Returns at most two pairs per process. If any processes conflict, then so does one of these pairs.
-pub fn pairs_to_compare(processes: &[Progress]) -> BTreeSet<Pair> {
+/// Returns pairs of indexes into `processes`, each as `(higher, lower)`. There are at most twice as many as processes.
+/// If any processes conflict, then so does one of these pairs.
+pub fn pairs_to_compare(processes: &[Progress]) -> BTreeSet<(usize, usize)> {
     let mut by_start: Vec<usize> = (0..processes.len()).collect();
     by_start.sort_by_key(|process| &processes[*process]);
     let Some((&first, others)) = by_start.split_first() else { return BTreeSet::new() };
@@ -60,8 +56,9 @@ pub fn pairs_to_compare(processes: &[Progress]) -> BTreeSet<Pair> {
 
     let mut pairs = BTreeSet::new();
     for &process in others {
-        pairs.insert(Pair::new(process, with_highest_end));
-        pairs.insert(Pair::new(process, with_highest_commit));
+        for other in [with_highest_end, with_highest_commit] {
+            pairs.insert((process.max(other), process.min(other)));
+        }
 
         if processes[process].end > processes[with_highest_end].end {
             with_highest_end = process;

@@ -44,6 +44,7 @@ struct Candidacy {
 pub struct Votes {
     /// The first vote of each voter's disk in each term.
     votes: BTreeMap<(DiskKey, Term), Vote>,
+    /// The first candidacy of each node in each term.
     candidacies: BTreeMap<(NodeId, Term), Candidacy>,
 }
 
@@ -81,7 +82,7 @@ impl Votes {
         let candidacy = self.candidacies.entry(key).or_insert(new_candidacy);
 
         // If the node was a candidate with two different disks in this term, no line shows which of the two logs a
-        // voter compared.
+        // voter compared. Clear `log_end`, which disables the up-to-date check.
         if candidacy.disk != disk {
             candidacy.log_end = None;
         }
@@ -91,9 +92,9 @@ impl Votes {
     fn check_up_to_date(&self, vote: &Vote) -> Option<Violation> {
         let candidacy = self.candidacies.get(&(vote.candidate, vote.line.term))?;
 
-        // A node can be a candidate twice in one term, if it is killed before logging its candidacy and restarts with
-        // an empty disk. The vote may then be for the other candidacy, so check it only if the voter was connected to
-        // the disk of the recorded candidacy.
+        // The vote may be for another candidacy than the recorded one: a candidate can be killed before it logs its
+        // candidacy, restart with an empty disk, and become a candidate in the same term again. So skip the check
+        // unless the voter was connected to the recorded disk. An unnamed disk has no ID to compare.
         if let DiskKey::Named(disk) = candidacy.disk
             && vote.candidate_disk != Some(disk)
         {
@@ -102,8 +103,8 @@ impl Votes {
 
         let candidate_end = candidacy.log_end?;
         let voter_end = vote.voter_log_end?;
-        let is_up_to_date = (candidate_end.term, candidate_end.index) >= (voter_end.term, voter_end.index);
-        if is_up_to_date {
+        // Entry IDs are compared by term and then by index.
+        if candidate_end >= voter_end {
             return None;
         }
 

@@ -27,8 +27,8 @@ pub fn find_clusters(processes: &[ProcessLines]) -> Vec<usize> {
 
     for (index, process) in processes.iter().enumerate() {
         for line in &process.lines {
-            let has_valid_mark = line.is_sure;
-            if has_valid_mark {
+            // Trust only the lines with a valid mark.
+            if line.is_sure {
                 clusters.observe(index, &line.event);
             }
         }
@@ -109,7 +109,8 @@ impl UnionFind {
 /// Links the processes of older releases, which logged neither marks nor disk IDs, but did log that a disk was new.
 ///
 /// A node's n-th new disk is assumed to belong to the n-th cluster. The node with the fewest new disks determines the
-/// number of clusters. Any further disks join the last cluster.
+/// number of clusters. For example, if node_1 has had three new disks and the other nodes two, there are two clusters.
+/// The third disk of node_1 is taken to be a replacement within the second.
 fn link_unmarked_processes(processes: &[ProcessLines], sets: &mut UnionFind) {
     let mut new_disks_by_node: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut disk_number_by_process: BTreeMap<usize, usize> = BTreeMap::new();
@@ -129,6 +130,7 @@ fn link_unmarked_processes(processes: &[ProcessLines], sets: &mut UnionFind) {
 
     let mut first_process_by_cluster: BTreeMap<usize, usize> = BTreeMap::new();
     for (index, disk_number) in disk_number_by_process {
+        // The disk number is 0 for a process that precedes its node's first new disk. It joins the first cluster.
         let cluster_number = disk_number.clamp(1, cluster_count);
         let first_process = *first_process_by_cluster.entry(cluster_number).or_insert(index);
         sets.union(index, first_process);

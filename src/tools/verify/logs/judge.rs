@@ -2,7 +2,8 @@
 //!
 //! An [`Audit`] finds the violations in the lines of one cluster. This file passes the lines to it, and decides what a
 //! violation proves. A line is *verified* (`is_sure`) if the checksum at its end is valid. An unverified line may have
-//! been edited, so a violation that depends on one proves nothing.
+//! been edited, so a violation that depends on one proves nothing. There are therefore two passes: a violation in the
+//! verified lines alone is proven, and one that appears only with all lines is inconclusive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -102,21 +103,20 @@ enum Scope {
     AllLines,
 }
 
-/// Audits each cluster separately, since only lines from the same cluster can contradict each other.
+/// The input may hold the lines of several clusters. Audits each separately, since they cannot contradict each other.
 fn run_audits(lines: &[LogLine], scope: Scope) -> Findings {
     let mut audit_by_cluster: BTreeMap<usize, Audit> = BTreeMap::new();
     let mut findings = Findings::default();
-    let mut counted_lines = CountedLines::new();
 
     for line in lines {
         let audit = audit_by_cluster.entry(line.cluster).or_default();
         let violations = audit_line(audit, line, scope);
-        findings.record(violations, &mut counted_lines);
+        findings.record(violations);
     }
 
     for audit in audit_by_cluster.values() {
         let final_violations = audit.finish();
-        findings.record(final_violations, &mut counted_lines);
+        findings.record(final_violations);
 
         for property in Property::ALL {
             *findings.check_counts.entry(property).or_default() += audit.times_checked(property);
@@ -130,10 +130,9 @@ fn audit_line(audit: &mut Audit, line: &LogLine, scope: Scope) -> Vec<Violation>
     let node = line.event.node;
     let is_in_scope = scope == Scope::AllLines || line.is_sure;
 
-    // The audit notices a new process of a node by itself only if it sees the START line of that process.
-    let is_first_of_process = line.is_first;
+    // `is_first` marks the first line after a restart. The audit notices the restart by itself only if it sees START.
     let sees_start_line = is_in_scope && matches!(line.event.fact, EventKind::Start { .. });
-    if is_first_of_process && !sees_start_line {
+    if line.is_first && !sees_start_line {
         audit.end_process(node);
     } else if line.after_hole {
         audit.record_gap(node);
@@ -148,18 +147,17 @@ struct Findings {
     violations: BTreeMap<Property, Violations>,
     /// How many times each property was checked.
     check_counts: BTreeMap<Property, u64>,
+    /// The lines that are already counted in `violations`. A line is identified by the address of its event.
+    counted_lines: BTreeSet<(Property, *const Event)>,
 }
 
-/// The lines that are already counted as violations of a property. A line is identified by the address of its event.
-type CountedLines = BTreeSet<(Property, *const Event)>;
-
 impl Findings {
-    fn record(&mut self, violations: Vec<Violation>, counted_lines: &mut CountedLines) {
+    fn record(&mut self, violations: Vec<Violation>) {
         for violation in violations {
             let property = violation.property;
 
             // `Audit::finish` repeats some checks, so count each line only once per property.
-            let is_new = counted_lines.insert((property, Arc::as_ptr(&violation.event)));
+            let is_new = self.counted_lines.insert((property, Arc::as_ptr(&violation.event)));
             if !is_new {
                 continue;
             }

@@ -1,10 +1,19 @@
 //! Checks the log output of a running cluster incrementally, processing each line once as it arrives.
 //!
 //! The web page uses this to show a current verdict. An [`Audit`] finds the violations. This file passes the lines to
-//! it, as long as they are intact and in order.
+//! it, as long as they are intact and in order. It can tell from the *mark* at the end of each line, such as `#14qztk`:
+//! a sequence number (14), and a checksum that yields the ID of the node process. Line 1 has the type START.
 //!
-//! A *process* lasts from one start of a node, when it prints a START line, to its exit. Each line ends with a *mark*,
-//! such as `#14qztk`: its sequence number (14), and a checksum from which the ID of its process is computed.
+//! An audit grows with each line, so two overlapping audits take turns. With a `window` of 100 lines:
+//!
+//! ```text
+//! line          1        101      201      301
+//! first audit   |-----------------|
+//! second audit           |-----------------|
+//! third audit                     |-----------------|
+//! ```
+//!
+//! The older of the two gives the verdict.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,20 +33,22 @@ use crate::types::NodeId;
 /// output.
 #[derive(Debug, Default)]
 pub struct LiveChecker {
+    /// The number of lines between the beginnings of two audits.
+    window: usize,
+    /// The audit that gives the verdict.
     audit: Audit,
     /// The number of lines that `audit` has observed.
     line_count: usize,
-    /// In a long run, each new line is compared with between `window` and `2 * window` earlier lines.
-    window: usize,
-    /// A second audit that starts `window` lines after `audit`. It replaces `audit` once `audit` has observed
-    /// `2 * window` lines. This bounds memory use.
+    /// Begins `window` lines after `audit`, and replaces it after another `window` lines.
     next_audit: Audit,
+
     /// Tracks whether all processes belong to one cluster. One audit cannot check the lines of several clusters.
     clusters: Clusters,
     /// The current process of each node.
     running: BTreeMap<NodeId, RunningProcess>,
     /// The processes that have exited, as (node, process ID).
     exited: BTreeSet<(NodeId, RunId)>,
+
     /// Set for good by a violation or an unexpected line.
     needs_full_check: bool,
 }
@@ -101,7 +112,8 @@ impl LiveChecker {
         let Some(mark) = MarkInfo::of_line(text) else { return false };
         let node = event.node;
 
-        // Another process ID means that the node has restarted.
+        // Another process ID means that the node has restarted, or that this line is altered. In the latter case, the
+        // new process is never confirmed.
         if let Some(previous) = self.running.get(&node)
             && previous.id != mark.process_id
         {
@@ -113,7 +125,14 @@ impl LiveChecker {
         }
 
         let is_new_process = !self.running.contains_key(&node);
-        let process = self.running.entry(node).or_insert_with(|| RunningProcess::register(mark, &mut self.clusters));
+        let process = self.running.entry(node).or_insert_with(|| RunningProcess {
+            id: mark.process_id,
+            index_in_clusters: self.clusters.add_process(),
+            last_number: 0,
+            line_count: 0,
+            is_confirmed: mark.is_start,
+        });
+
         let is_out_of_order = mark.number <= process.last_number;
         let has_exited = self.exited.contains(&(node, mark.process_id));
         if is_out_of_order || has_exited {
@@ -159,18 +178,6 @@ impl LiveChecker {
 }
 
 impl RunningProcess {
-    /// Creates the process whose first received line has `mark`, and adds it to `clusters`.
-    fn register(mark: MarkInfo, clusters: &mut Clusters) -> RunningProcess {
-        let index_in_clusters = clusters.add_process();
-        RunningProcess {
-            id: mark.process_id,
-            index_in_clusters,
-            last_number: 0,
-            line_count: 0,
-            is_confirmed: mark.is_start,
-        }
-    }
-
     fn record_line(&mut self, number: u64) {
         self.last_number = number;
         self.line_count += 1;

@@ -1,7 +1,11 @@
 //! Puts the log output of one node in order across its restarts. `merged.rs` then merges the lines of all nodes.
 //!
 //! Each restart begins a new *process*. Lines show only the time of day, so their dates must be inferred, and the times
-//! alone do not prove which process came first. A *disk* is a node's data directory, which survives a restart.
+//! alone do not prove which process came first. The order of the processes is decided by, in this priority:
+//!
+//! 1. their terms, if they have used the same *disk* (data directory), on which the term never decreases;
+//! 2. their positions, if they appear one after another in a single file;
+//! 3. their times.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,24 +61,31 @@ pub fn concat_processes(processes: Vec<Process>, run: usize) -> Vec<LogLine> {
     lines
 }
 
-/// What decides the order of two processes if their terms do not.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum BaseOrder {
-    FilePosition,
-    Time,
-}
-
-/// Sorts the processes of one node from the earliest to the latest.
+/// Sorts the processes of one node from the earliest to the latest. It applies the weakest criterion first.
 fn sort_processes(mut processes: Vec<Process>) -> Vec<Process> {
-    let base_order = if are_sequential_in_one_file(&processes) { BaseOrder::FilePosition } else { BaseOrder::Time };
+    let is_sequential = are_sequential_in_one_file(&processes);
 
     processes.sort_by_key(|process| process.output.lines.first().map(|line| line.event.at));
-    if base_order == BaseOrder::FilePosition {
+    if is_sequential {
         // The sort is stable, so the time still decides between equal places.
         processes.sort_by_key(|process| process.output.lines.first().map(|line| line.place));
     }
 
-    let new_indexes = reorder_each_disk_by_term(&processes, base_order);
+    // The processes of each disk swap places among themselves, until they are sorted by their first and last term. All
+    // others keep their places. For example, with the disks A and B: A(term 5), B, A(term 2) becomes A(2), B, A(5).
+    let mut new_indexes: Vec<usize> = (0..processes.len()).collect();
+    for indexes in indexes_by_disk(&processes).into_values() {
+        let mut sorted_by_term = indexes.clone();
+        sorted_by_term.sort_by_key(|&index| processes[index].output.terms());
+        if !is_sequential {
+            sort_within_terms(&mut sorted_by_term, &processes);
+        }
+
+        for (old_index, new_index) in sorted_by_term.into_iter().zip(indexes) {
+            new_indexes[old_index] = new_index;
+        }
+    }
+
     let mut numbered: Vec<(usize, Process)> = new_indexes.into_iter().zip(processes).collect();
     numbered.sort_by_key(|(new_index, _)| *new_index);
     numbered.into_iter().map(|(_, process)| process).collect()
@@ -101,59 +112,39 @@ fn are_sequential_in_one_file(processes: &[Process]) -> bool {
     neighbours.all(|(earlier, later)| earlier.first.file == later.first.file && earlier.last < later.first)
 }
 
-/// Returns the new index of each process. The term never decreases on one disk, so the processes of each disk swap
-/// places among themselves until they are sorted by term. A process whose disk is unknown keeps its index.
-fn reorder_each_disk_by_term(processes: &[Process], base_order: BaseOrder) -> Vec<usize> {
-    let mut indexes_by_disk: BTreeMap<DiskId, Vec<usize>> = BTreeMap::new();
+/// Returns the indexes of each disk's processes, in ascending order. Leaves out the processes whose disk is unknown.
+fn indexes_by_disk(processes: &[Process]) -> BTreeMap<DiskId, Vec<usize>> {
+    let mut by_disk: BTreeMap<DiskId, Vec<usize>> = BTreeMap::new();
     for (index, process) in processes.iter().enumerate() {
         if let Some(disk) = process.output.disk() {
-            indexes_by_disk.entry(disk).or_default().push(index);
+            by_disk.entry(disk).or_default().push(index);
         }
     }
-
-    let mut new_indexes: Vec<usize> = (0..processes.len()).collect();
-    for indexes in indexes_by_disk.into_values() {
-        let mut sorted_by_term = indexes.clone();
-        sorted_by_term.sort_by_key(|&index| processes[index].output.terms());
-        if base_order == BaseOrder::Time {
-            sort_within_terms(&mut sorted_by_term, processes);
-        }
-
-        for (old_index, new_index) in sorted_by_term.into_iter().zip(indexes) {
-            new_indexes[old_index] = new_index;
-        }
-    }
-    new_indexes
+    by_disk
 }
 
-/// Sorts each group of processes with the same terms by how soon they start after the preceding group has ended. The
-/// time of day alone would put a restart in the morning before one of the previous evening.
+/// Sorts each group of processes with the same terms by how soon they start after the preceding group has ended. If
+/// that ended at 22:00, a restart at 23:00 comes before one at 07:00, although its time of day is later.
 fn sort_within_terms(sorted_by_term: &mut [usize], processes: &[Process]) {
     let have_same_terms = |a: &usize, b: &usize| processes[*a].output.terms() == processes[*b].output.terms();
+    let time_span = |index: usize| order::span(processes[index].output.lines.iter().map(|line| line.event.at));
 
     let mut previous_end = Duration::ZERO;
     for group in sorted_by_term.chunk_by_mut(have_same_terms) {
-        group.sort_by_key(|&index| order::time_after(processes[index].start_time(), previous_end));
+        group.sort_by_key(|&index| {
+            let (start, _) = time_span(index);
+            order::time_after(start, previous_end)
+        });
 
-        let last_index = group[group.len() - 1];
-        previous_end = processes[last_index].end_time();
-    }
-}
-
-impl Process {
-    fn start_time(&self) -> Duration {
-        self.output.lines.first().map_or(Duration::ZERO, |line| line.event.at)
-    }
-
-    fn end_time(&self) -> Duration {
-        self.output.lines.last().map_or(Duration::ZERO, |line| line.event.at)
+        let (_, end) = time_span(group[group.len() - 1]);
+        previous_end = end;
     }
 }
 
 /// Aligns the dates of the nodes. If the lines of some begin before midnight and those of others after it, moves the
 /// latter to the next day.
 pub fn resolve_midnight(lines_by_node: &mut [Vec<LogLine>]) {
-    let time_spans = lines_by_node.iter().map(|lines| first_and_last_time(lines));
+    let time_spans = lines_by_node.iter().map(|lines| order::span(lines.iter().map(|line| line.event.at)));
     let start_days = order::start_days(time_spans);
 
     for (lines, start_day) in lines_by_node.iter_mut().zip(start_days) {
@@ -165,8 +156,4 @@ pub fn resolve_midnight(lines_by_node: &mut [Vec<LogLine>]) {
             event.at += order::DAY * start_day;
         }
     }
-}
-
-fn first_and_last_time(lines: &[LogLine]) -> (Duration, Duration) {
-    order::span(lines.iter().map(|line| line.event.at))
 }

@@ -2,16 +2,24 @@
 //! the merged [`Logs`], but also contains the damaged lines that `Logs` leaves out.
 //!
 //! Checking that file must give the same result as checking the input. An intact line ends with a valid *mark*, a
-//! checksum that identifies the node process that printed it. For a damaged line, only its position shows the process.
-//! It therefore stays after the same line of its node. START is the first line of a process.
+//! checksum that identifies the node process that printed it. For a damaged line, only its position shows the process,
+//! so it must stay after the same line of its node.
+//!
+//! To achieve this, the texts are sorted by *rank*. The lines of `Logs` have the ranks 1, 2, 3 and so on. Any other
+//! line shares the rank of its neighbour in its process:
+//!
+//! ```text
+//! node_1's lines   START  VOTE  (damaged)  APPEND
+//! rank             1      4     4          7
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::merged::Logs;
 use super::parsed::{FilePlace, Hole, ParsedLine};
-use super::placement::{Placement, Position, place_lines};
+use super::placement::{Placement, place_lines};
 
-/// The output is sorted by *rank*. The lines of `Logs` have the ranks 1, 2, 3 and so on, so this rank precedes them.
+/// The rank that precedes all lines of `Logs`.
 const TOP_RANK: usize = 0;
 
 /// The text of each line, without duplicates.
@@ -22,11 +30,6 @@ pub struct OriginalTexts {
 
 struct OriginalLine {
     place: FilePlace,
-    text: Box<str>,
-}
-
-struct RankedText {
-    rank: usize,
     text: Box<str>,
 }
 
@@ -47,51 +50,60 @@ impl OriginalTexts {
 
     /// Returns the contents of the output file.
     pub fn join_in_order_of(self, logs: &Logs) -> String {
-        let places = logs.lines.iter().map(|line| line.place);
-        let ranks: BTreeMap<FilePlace, usize> = places.zip(TOP_RANK + 1..).collect();
-        let ambiguous_starts = ambiguous_starts(logs);
-
-        let mut texts = Vec::new();
-        for process in self.processes {
-            let must_come_first = process.iter().any(|line| ambiguous_starts.contains(&line.place));
-            if must_come_first {
-                texts.extend(process.into_iter().map(|line| RankedText { rank: TOP_RANK, text: line.text }));
-            } else {
-                push_with_ranks(process, &ranks, &mut texts);
-            }
-        }
         // The sort is stable, so texts of equal rank keep their order.
-        texts.sort_by_key(|ranked| ranked.rank);
+        let mut ranked_texts = self.into_ranked_texts(logs);
+        ranked_texts.sort_by_key(|(rank, _)| *rank);
 
         let mut output = String::new();
-        for ranked in &texts {
-            output.push_str(&ranked.text);
+        for (_, text) in &ranked_texts {
+            output.push_str(text);
             output.push('\n');
         }
         output
     }
-}
 
-/// A line's position in its process, and its index in the input. The order of the fields is the sort order.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct PlacedIndex {
-    position: Position,
-    index: usize,
+    fn into_ranked_texts(self, logs: &Logs) -> Vec<(usize, Box<str>)> {
+        let places = logs.lines.iter().map(|line| line.place);
+        let ranks: BTreeMap<FilePlace, usize> = places.zip(TOP_RANK + 1..).collect();
+        let ambiguous_starts = ambiguous_starts(logs);
+
+        let mut ranked_texts = Vec::new();
+        for process in self.processes {
+            // At the top of the file, a process cannot be mistaken for the continuation of an intact one.
+            let has_ambiguous_start = process.iter().any(|line| ambiguous_starts.contains(&line.place));
+            if has_ambiguous_start {
+                ranked_texts.extend(process.into_iter().map(|line| (TOP_RANK, line.text)));
+                continue;
+            }
+
+            // A line without a rank gets that of the line before it, or else the first rank in its process.
+            let first_rank = process.iter().find_map(|line| ranks.get(&line.place).copied());
+            let mut rank = first_rank.unwrap_or(TOP_RANK);
+            for line in process {
+                if let Some(own_rank) = ranks.get(&line.place) {
+                    rank = *own_rank;
+                }
+                ranked_texts.push((rank, line.text));
+            }
+        }
+        ranked_texts
+    }
 }
 
 /// Returns the indexes of each process's lines, in the process's order. Includes damaged lines, but no duplicates.
 fn line_indexes_by_process(lines: &[ParsedLine]) -> Vec<Vec<usize>> {
-    let mut placed_indexes = Vec::new();
+    let mut placed = Vec::new();
     for (index, placement) in place_lines(lines).by_line.into_iter().enumerate() {
         if let Placement::Placed(position) = placement {
-            placed_indexes.push(PlacedIndex { position, index });
+            placed.push((position, index));
         }
     }
-    placed_indexes.sort();
+    // Positions are ordered by process, and then within the process.
+    placed.sort();
 
     let mut processes = Vec::new();
-    for process in placed_indexes.chunk_by(|a, b| a.position.process == b.position.process) {
-        processes.push(process.iter().map(|placed| placed.index).collect());
+    for process in placed.chunk_by(|(a, _), (b, _)| a.process == b.process) {
+        processes.push(process.iter().map(|(_, index)| *index).collect());
     }
     processes
 }
@@ -101,16 +113,17 @@ fn take_text(lines: &mut [ParsedLine], index: usize) -> Box<str> {
     let text = std::mem::take(&mut lines[index].text);
     let line = &lines[index];
 
-    // A killed node may leave a partial line, which shares its place with the next START line. If START has a mark, the
-    // partial line is in no process, so print it directly before START.
+    // A killed node may leave a partial line without a newline. After the restart, its first line (START) then has the
+    // same place in the file. If START has a mark, the partial line is in no process, so print it before START.
     let earlier_at_same_place = lines[..index].iter().rev().take_while(|earlier| earlier.place == line.place);
     let Some(earliest) = earlier_at_same_place.last() else { return text };
     let follows_partial_line = earliest.mark.is_none() && line.mark.is_some();
     if follows_partial_line { format!("{}\n{text}", earliest.text).into() } else { text }
 }
 
-/// Returns the first place of each process that has neither valid marks nor a START line, and is not the first of its
-/// node. In sorted order, it would seem to continue the previous process, and the gap between them would go unnoticed.
+/// Returns the first place of each process that has neither valid marks nor a START line, unless it is the first
+/// process of its node. Nothing shows where such a process begins. After another process of its node, it would seem to
+/// continue that one, and the gap between them would go unnoticed.
 fn ambiguous_starts(logs: &Logs) -> BTreeSet<FilePlace> {
     let late_starts = logs.holes.iter().filter(|hole| matches!(hole, Hole::StartsLate { .. }));
     let mut places: BTreeSet<FilePlace> = late_starts.map(Hole::place).collect();
@@ -123,18 +136,4 @@ fn ambiguous_starts(logs: &Logs) -> BTreeSet<FilePlace> {
         }
     }
     places
-}
-
-/// Adds the lines of one process to `texts`. A line that is not in `ranks` gets the rank of the line before it. At the
-/// beginning of the process, it gets that of the first line that has one.
-fn push_with_ranks(process: Vec<OriginalLine>, ranks: &BTreeMap<FilePlace, usize>, texts: &mut Vec<RankedText>) {
-    let first_known_rank = process.iter().find_map(|line| ranks.get(&line.place).copied());
-    let mut rank = first_known_rank.unwrap_or(TOP_RANK);
-
-    for line in process {
-        if let Some(own_rank) = ranks.get(&line.place) {
-            rank = *own_rank;
-        }
-        texts.push(RankedText { rank, text: line.text });
-    }
 }

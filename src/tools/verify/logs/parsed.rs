@@ -1,11 +1,7 @@
 //! Types for parsed lines of log output, their positions in the input, and missing or damaged lines.
 //!
-//! A *process* lasts from one start of a node, when it prints a START line, to its exit. A line normally ends with a
-//! *mark*, here `#6cygh`: the line's sequence number in its process (6), and a checksum that identifies the process.
-//!
-//! ```text
-//! 07:51:51.105 node_1 t1  FOLLOWER  VOTE       granted to node_3 #6cygh
-//! ```
+//! A line normally ends with a *mark*, such as `#6cygh`: a sequence number (6), and a checksum that identifies the node
+//! process that printed it. The first line of a process has the type START.
 
 use crate::event::mark::{Mark, RunId};
 use crate::event::{Event, EventKind};

@@ -1,11 +1,19 @@
-//! Decides for each parsed line which process printed it, and where it belongs in that process's output. A *process*
-//! lasts from one start of a node, when it prints a START line, to its exit. `processes.rs` uses the result.
+//! Decides for each parsed line which node process printed it, and where it belongs in that process's output.
 //!
-//! A line ends with a *mark*, such as `#14qztk`: its sequence number (14) and a checksum. The mark and the text of an
-//! intact line together yield the ID of its process. For an altered line, they yield a random ID.
+//! A line ends with a *mark*, such as `#14qztk`: its sequence number (14) and a checksum. Line 1 has the type START.
+//! The mark and the text of an intact line together yield the ID of its process. For an altered line, they yield a
+//! random ID.
 //!
-//! A line is *verified* if its mark yields the ID of a real process. It is then placed by its sequence number. The
-//! position of any other line is guessed from its neighbours in the file.
+//! A line is *verified* if its mark yields the ID of a real process, unless that looks like chance (see
+//! `place_verified`). It is then placed by its sequence number. The position of any other line is guessed from its
+//! neighbours in the file. For example, these lines of one node belong to the processes A and B:
+//!
+//! | Line in the file | Yields      | Placed                                            |
+//! |------------------|-------------|---------------------------------------------------|
+//! | `#14…`           | the ID of A | as line 14 of A, by `place_verified`              |
+//! | no mark          | nothing     | after line 14 of A, by `place_by_previous_line`   |
+//! | `#1…`, altered   | a random ID | before line 2 of B, by `place_by_next_line`       |
+//! | `#2…`            | the ID of B | as line 2 of B, by `place_verified`               |
 
 use std::collections::HashMap;
 
@@ -67,6 +75,7 @@ struct MarkedLine {
 
 /// Places each verified line, and drops its duplicates. Leaves all other lines undecided.
 fn place_verified(lines: &[ParsedLine]) -> Placements {
+    // An ID that belongs to no real process comes from an altered line.
     let mut processes = group_by_process_id(lines);
     let id_count = processes.len();
     processes.retain(|process| is_real_process(process));
@@ -82,7 +91,8 @@ fn place_verified(lines: &[ParsedLine]) -> Placements {
             let copies = &group[1..];
 
             // An altered line may yield the ID of a real process by chance. Its sequence number then either has no
-            // neighbours or collides with that of a different line. Such lines are not verified.
+            // neighbours, like 90 in 1, 2, 3, 90, or collides with that of a different line. Such lines stay
+            // undecided. A number without neighbours is suspect only if the input has altered lines at all.
             let is_stray = has_altered_lines && is_isolated(&groups, group_index);
             let has_collision = copies.iter().any(|copy| lines[copy.index].event != lines[original.index].event);
             if is_stray || has_collision {
@@ -151,11 +161,13 @@ fn is_isolated(groups: &[&[MarkedLine]], index: usize) -> bool {
 /// A line that a terminal has wrapped can be rejoined in several ways, and `lines` has one parse for each way. Keeps
 /// the parse whose mark is valid, or else the first, and drops the others.
 fn keep_one_parse(lines: &[ParsedLine], placements: &mut [Placement]) {
+    // The parses of one line are adjacent, have the same place in the file, and have a mark each.
     let is_same_line = |parse: &ParsedLine, next: &ParsedLine| next.place == parse.place && next.mark.is_some();
 
     let mut start = 0;
     for parses in lines.chunk_by(is_same_line) {
         let indexes = start..start + parses.len();
+        // So far, only the parses with a valid mark have been decided.
         let valid_index = indexes.clone().find(|index| placements[*index] != Placement::Undecided);
         let kept_index = valid_index.unwrap_or(start);
 
@@ -174,8 +186,9 @@ struct ExpectedLine {
     number: u64,
 }
 
-/// Places each undecided line whose sequence number directly precedes that of the node's next line. The damaged first
-/// lines of a process would otherwise join the node's previous process, which may even belong to another cluster.
+/// Places an undecided line in the process of the node's next line, if their sequence numbers are consecutive. The
+/// damaged first lines of a process would otherwise join the node's previous process, which may even belong to another
+/// cluster.
 fn place_by_next_line(lines: &[ParsedLine], placements: &mut [Placement]) {
     let mut expected_by_node: HashMap<NodeId, ExpectedLine> = HashMap::new();
 
@@ -192,6 +205,7 @@ fn place_by_next_line(lines: &[ParsedLine], placements: &mut [Placement]) {
             }
         }
 
+        // If this is line 5 of a process, expect line 4 of that process before it.
         let Placement::Placed(position) = *placement else { continue };
         let Some(number) = number else { continue };
         expected_by_node.insert(line.node, ExpectedLine { process: position.process, number: number - 1 });
@@ -221,6 +235,7 @@ impl PreviousLine {
             return false;
         }
 
+        // Only a process without marks is assumed to continue in another file.
         let is_unmarked_process = self.position.process >= marked_process_count;
         is_unmarked_process || self.file == line.place.file
     }

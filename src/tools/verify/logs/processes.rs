@@ -1,9 +1,15 @@
-//! Groups lines of log output by the process that printed them, and finds the *holes*: missing or damaged lines. A
-//! *process* lasts from one start of a node, when it prints a START line, to its exit.
+//! Groups lines of log output by the node process that printed them, and finds the *holes*: missing or damaged lines.
 //!
 //! A line ends with a *mark*, such as `#14qztk`: its sequence number (14) and a checksum that identifies its process.
-//! A line with a valid mark is *verified*, and its sequence number reveals any gap before it. `placement.rs` decides
-//! where each line belongs. For an unverified line, it has to guess.
+//! Line 1 has the type START. A line with a valid mark is *verified*, and its sequence number reveals any gap before
+//! it. `placement.rs` decides where each line belongs. For an unverified line, it has to guess.
+//!
+//! | Lines of a process              | Hole                 |
+//! |---------------------------------|----------------------|
+//! | 1, 2, 5                         | `Missing` 3 to 4     |
+//! | 1, 2, an unverified line, 4     | `Changed`            |
+//! | 1, 2, a last line without mark  | `CutOff`             |
+//! | no marks at all, and no START   | `StartsLate`         |
 
 use std::collections::BTreeMap;
 
@@ -76,6 +82,7 @@ pub fn group(lines: Vec<ParsedLine>) -> Grouped {
     let mut processes = Vec::with_capacity(lines_by_process.len());
     let mut holes = Vec::new();
     for (process_index, placed_lines) in lines_by_process {
+        // The processes that were identified by their marks have the lowest indexes.
         let is_marked = process_index < placements.marked_process_count;
         let process = build_process(placed_lines, is_marked, &mut holes);
         processes.push(process);
@@ -146,7 +153,8 @@ impl ProcessBuilder<'_> {
         let place = line.place;
         let mut after_hole = self.is_after_unparsable_line;
 
-        // In a process without marks, every line is unverified. Only an unparsable one is known to be damaged.
+        // In a process with marks, an unverified line is a damaged one. In a process without marks, every line is
+        // unverified, and only an unparsable one is known to be damaged.
         let is_damaged = self.process.is_marked || line.event.is_none();
         if is_damaged && is_last && line.mark.is_none() {
             // The line is truncated: the process was killed or is still running.

@@ -1,13 +1,15 @@
 //! Parses files of log output into lines, for `client verify` and the other commands that read saved logs.
 //!
-//! A line ends with a *mark*, here `#6cygh`: a sequence number, and a checksum that proves the line intact.
+//! A node ends each log line with a *mark*, such as `#6cygh`: a sequence number, and a checksum that proves the line
+//! intact. Older releases, and nodes with `MARKS=off`, write *unmarked* lines.
 //!
-//! ```text
-//! node_1  | 07:51:51.105 node_1 t1  FOLLOWER  VOTE       granted to node_3 #6cygh
-//! ```
+//! Users copy their logs from terminals and web pages, so a line of the input is not always one log line:
 //!
-//! A terminal may have wrapped a line into several *fragments*, so a line is *pending* until its mark has been read.
-//! If no mark follows, the line is parsed as *unmarked*. Older releases, and nodes with `MARKS=off`, write no marks.
+//! 1. It may hold several log lines that have lost their newlines. It is cut after each mark.
+//! 2. It may be a *fragment* of a log line that a terminal has wrapped. A log line is therefore *pending* until its
+//!    mark has been read. If the next log line begins first, the pending one is taken to be unmarked.
+//!
+//! Step 3 parses the resulting log lines. Each step has its own `impl` block below.
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -45,28 +47,33 @@ pub enum Unreadable {
 /// Reads log output from one or more files into [`Logs`].
 #[derive(Debug, Default)]
 pub struct LogReader {
-    files: Vec<String>,
-    lines: Vec<ParsedLine>,
+    /// Whether to keep the text of each line, which takes more memory.
+    keeps_text: bool,
+
+    // The state of the file that is being read.
     /// The latest line, if its mark has not been read yet.
     pending: Option<PendingLine>,
-    /// The width of the current file's longest line so far, as a guess at the terminal width.
+    /// The width of the longest line so far, as a guess at the terminal width.
     max_line_width: usize,
+    /// The unmarked lines from the `lab` container, which repeats the lines of restarted nodes. Compose may print these
+    /// copies before a node's earlier lines. Only its position orders an unmarked line, so the copies are parsed last.
+    lab_container_lines: Vec<(FilePlace, String)>,
+
+    // What has been read from all files.
+    files: Vec<String>,
+    lines: Vec<ParsedLine>,
+    /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
+    unmarked_hashes: HashSet<u64>,
+
+    // What was wrong with the input, for the report.
     /// The number of skipped lines that did not come from a node.
     skipped: usize,
     /// The number of skipped duplicates of unmarked lines. Those of marked lines are found in [`LogReader::finish`].
     unmarked_duplicate_count: usize,
     /// The first place where lines without marks have lost their newlines and cannot be separated.
     lost_newlines_at: Option<FilePlace>,
-    /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
-    unmarked_hashes: HashSet<u64>,
-    /// The current file's unmarked lines from the `lab` container, which repeats the lines of restarted nodes. Compose
-    /// may print these copies before a node's earlier lines. Only its position orders an unmarked line, so the copies
-    /// are parsed last.
-    lab_container_lines: Vec<(FilePlace, String)>,
     /// The lines whose characters a wrong encoding may have changed beyond repair.
     maybe_garbled: BTreeSet<FilePlace>,
-    /// Whether to keep the text of each line, which takes more memory.
-    keeps_text: bool,
 }
 
 // The public interface: add files or lines, and then call one of the `finish` methods.
@@ -112,7 +119,7 @@ impl LogReader {
         self.maybe_garbled.clone()
     }
 
-    /// Merges and orders all lines read so far.
+    /// Groups the lines by the process that printed them, and the processes by experiment (run). Then sorts the lines.
     pub fn finish(self) -> Logs {
         let grouped = processes::group(self.lines);
         let memberships = runs::memberships(&grouped.processes);
@@ -132,6 +139,7 @@ impl LogReader {
         let maybe_garbled = std::mem::take(&mut self.maybe_garbled);
         let logs = self.finish();
 
+        // A line whose mark is valid is intact, however it looks. `is_sure` says that the mark is valid.
         let changed_places = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. })).map(Hole::place);
         let places_without_valid_mark = logs.lines.iter().filter(|line| !line.is_sure).map(|line| line.place);
         let mut suspect_places = changed_places.chain(places_without_valid_mark);
@@ -167,6 +175,7 @@ impl LogReader {
             let is_line_end = read_count == 0 || buffer.ends_with(b"\n");
             let consumed = self.process_joined_lines(&mut place, &buffer);
             if is_line_end || consumed == 0 {
+                // The rest is a whole line, or fills the buffer and so cannot be continued.
                 self.process_line(place, &buffer[consumed..]);
                 buffer.clear();
             } else {
@@ -217,6 +226,7 @@ impl LogReader {
         let decoded = String::from_utf8_lossy(bytes);
         let raw_line = decoded.trim_end_matches(['\n', '\r']);
         let width = raw_line.chars().count();
+        // Remove colours, and any prefix such as Compose's `node_1  | `.
         let text = strip(raw_line);
 
         let follows_mark_on_same_line = place.part > 0;
@@ -300,7 +310,8 @@ impl LogReader {
         let Some((text, mark)) = Mark::split(line) else { return };
         let mark_info = MarkInfo::new(text, mark);
 
-        // Two candidates may differ only in spacing, which the mark does not cover. Keep the first valid event.
+        // The checksum ignores spacing, so two candidates that differ only in that have the same `mark_info`. Keep one
+        // of them: the previous candidate if it is a valid event, and otherwise this one.
         if let Some(previous) = self.lines.last() {
             let is_same_line = previous.place == place && previous.mark == Some(mark_info);
             if is_same_line && previous.event.is_some() {
@@ -318,6 +329,7 @@ impl LogReader {
         let Some(node) = parse_line_head(text) else { return };
 
         let mut event = Event::read(text);
+        // A wrong encoding may have garbled the `…` in the line.
         if event.is_none()
             && let Some(repaired) = restore_ellipses(text)
         {

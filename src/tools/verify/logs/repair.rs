@@ -84,9 +84,8 @@ pub fn looks_garbled(text: &str) -> bool {
     adjacent_pairs.any(|(first, second)| is_misread_lead_byte(first) && !second.is_ascii())
 }
 
-/// Returns whether `c` is what the first byte of a UTF-8 character typically becomes in another encoding.
+/// Returns whether `c` is what the first byte of a UTF-8 character typically becomes in another encoding: a box-drawing
+/// character in a console's code page, or one of three letters in Latin-1.
 fn is_misread_lead_byte(c: char) -> bool {
-    let is_from_console_code_page = matches!(c, '─'..='▓');
-    let is_from_latin_1 = matches!(c, 'Â' | 'Ã' | 'Ð');
-    is_from_console_code_page || is_from_latin_1
+    matches!(c, '─'..='▓' | 'Â' | 'Ã' | 'Ð')
 }

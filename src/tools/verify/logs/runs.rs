@@ -1,10 +1,15 @@
 //! Divides the node processes in the log output into *runs*: the experiments that get a report each.
 //!
-//! A *cluster* is a group of processes whose lines mention the same *disks* (data directories, which have random IDs).
-//! Normally each cluster is one run. But a process that never connects to a peer, or whose first lines are missing,
-//! may be linked to no other process. This file guesses the run of such a process.
+//! A process logs the ID of its *disk* (its data directory) in its first line, START, and a peer's disk in a PEER line
+//! when they connect. A *cluster* is a group of processes that are linked by such IDs. Normally each cluster is one
+//! run. But the links can be missing, and then this file has to guess, in two passes:
 //!
-//! A process *starts late* if its first line, START, is missing. A *mark* is the checksum at the end of a line.
+//! 1. `find_runs_by_cluster`: if the beginning of the log is cut off, its processes *start late*, without their START
+//!    lines. One experiment can then fall apart into several clusters, which are joined again.
+//! 2. `fill_in_runs_by_file`: a process that never shows a connection joins the run of its neighbours in the file.
+//!
+//! Clusters and runs are identified by the index of one of their processes. A *mark* is the checksum at the end of a
+//! line, which proves it intact. Older releases wrote none.
 
 use std::collections::BTreeSet;
 
@@ -53,10 +58,11 @@ fn first_appearances(processes: &[ProcessLines]) -> Vec<Appearance> {
     appearances
 }
 
-/// Returns the run of each process, or `None` if its cluster says too little to decide.
+/// Goes through the clusters in file order. Each joins the previous run if it can be a part of it, and otherwise begins
+/// a new run. Returns the run of each process.
 ///
-/// A cluster says enough if it has connected to a peer, or was logged without marks. Such a cluster joins the previous
-/// run if it can be a part of it, and otherwise begins a new run.
+/// A cluster that shows no connection is left to the second pass, with `None`. The exception is a cluster without
+/// marks: only a line with a valid mark counts as a connection, so it cannot show one.
 fn find_runs_by_cluster(
     processes: &[ProcessLines],
     clusters: &[usize],
@@ -72,8 +78,8 @@ fn find_runs_by_cluster(
     for appearance in appearances {
         let cluster = clusters[appearance.process];
         let evidence = &evidence_by_cluster[cluster];
-        let says_enough = evidence.has_peer || evidence.lacks_marks;
-        if run_by_cluster[cluster].is_some() || !says_enough {
+        let is_decided_here = evidence.has_peer || evidence.lacks_marks;
+        if run_by_cluster[cluster].is_some() || !is_decided_here {
             continue;
         }
 
@@ -97,7 +103,7 @@ struct Evidence {
     late_nodes: BTreeSet<NodeId>,
     /// Whether a PEER line shows the disk of a peer.
     has_peer: bool,
-    /// Whether a process lacks valid marks, other than because it has too few lines to verify them.
+    /// Whether a process has no valid marks, although it has enough lines to verify them.
     lacks_marks: bool,
 }
 
@@ -108,8 +114,9 @@ impl Evidence {
             self.late_nodes.insert(process.node);
         }
 
-        let is_too_short_to_verify = is_late && process.lines.len() < MIN_LINES_WITHOUT_START;
-        if !process.is_marked && !is_too_short_to_verify {
+        // Marks are verified against the START line, or without it against several other lines of the process.
+        let is_verifiable = !is_late || process.lines.len() >= MIN_LINES_WITHOUT_START;
+        if is_verifiable && !process.is_marked {
             self.lacks_marks = true;
         }
 
@@ -140,7 +147,9 @@ struct Run {
 }
 
 impl Run {
-    /// Returns whether `cluster` can be a part of this run, although the lines that would link them are missing.
+    /// Returns whether `cluster` can be a part of this run, although the lines that would link them are missing. For
+    /// example, the run shows the disks of node_1 and node_2, and the cluster those of node_3 and node_4. If the
+    /// cluster also showed a disk of node_1, that would be a second one, which suggests another experiment.
     fn can_include(&self, cluster: &Evidence) -> bool {
         let run = &self.evidence;
         if run.lacks_marks || cluster.lacks_marks {
@@ -148,7 +157,6 @@ impl Run {
         }
 
         let are_first_lines_missing = !run.late_nodes.is_empty() || !cluster.late_nodes.is_empty();
-        // No disk links the two groups, so a node in both sets is taken to have a different disk in each.
         let disks_fit = run.nodes_with_disk.is_disjoint(&cluster.nodes_with_disk);
         let late_starts_fit = run.late_nodes.is_disjoint(&cluster.late_nodes);
         are_first_lines_missing && disks_fit && late_starts_fit
@@ -161,8 +169,13 @@ impl Run {
     }
 }
 
-/// Returns the run of each process. One without a known run joins the previous run of its file, or else the first run
-/// of its file. A file without any known run continues the previous file, unless it looks like a run of its own.
+/// Returns the run of each process. A process without a known run gets the first of these that exists:
+///
+/// 1. the run of the previous process in its file;
+/// 2. the first known run in its file;
+/// 3. a new run, if its file looks like a separate experiment;
+/// 4. the last run of the previous file;
+/// 5. the first known run of all files, or else run 0.
 fn fill_in_runs_by_file(
     processes: &[ProcessLines],
     known_runs: &[Option<usize>],
@@ -192,7 +205,8 @@ fn first_known_run(appearances: &[Appearance], known_runs: &[Option<usize>]) -> 
     appearances.iter().find_map(|appearance| known_runs[appearance.process])
 }
 
-/// Returns whether several nodes start late in one file, and also have processes in other files.
+/// Returns whether at least two nodes start late in one file, and also have processes in other files. The file then
+/// looks like an excerpt from another experiment. With one such node, it could be the rest of that node's output.
 fn is_file_a_separate_run(in_file: &[Appearance], in_all_files: &[Appearance], processes: &[ProcessLines]) -> bool {
     let mut late_nodes = BTreeSet::new();
     for appearance in in_file {

@@ -68,10 +68,14 @@ fn parse_docker_json(line: &str) -> Option<String> {
 /// Returns the offset at which the node's line begins, after any prefix added by Compose, docker, kubectl, journald,
 /// `grep -n`, `ts` or quoting with `> `. Text inside a quoted string is never treated as the start of a line.
 ///
-/// A log viewer's prefix may also consist of a time and a node's name, so a match that continues with a term is
-/// preferred. A match without one is a truncated or damaged line. If nothing matches, there is no prefix.
+/// A log viewer's prefix may also consist of a time and a node's name. So the line begins, in order of preference:
+///
+/// 1. at the first time and node that are followed by a term: `07:51:51.105 node_1 t1`;
+/// 2. at the first time and node, if the line is truncated or damaged;
+/// 3. at offset 0.
 fn prefix_len(line: &str) -> usize {
-    let mut first_match = None;
+    let mut first_without_term = None;
+    // `step` takes the next byte, and returns whether a quoted string is open after it.
     let mut quote_scanner = Strings::default();
     let mut is_quoted = false;
 
@@ -80,13 +84,13 @@ fn prefix_len(line: &str) -> usize {
             if is_third_word_a_term(&line[offset..]) {
                 return offset;
             }
-            if first_match.is_none() {
-                first_match = Some(offset);
+            if first_without_term.is_none() {
+                first_without_term = Some(offset);
             }
         }
         is_quoted = quote_scanner.step(byte);
     }
-    first_match.unwrap_or(0)
+    first_without_term.unwrap_or(0)
 }
 
 fn has_time_and_node_at(line: &str, offset: usize) -> bool {

@@ -202,7 +202,7 @@ fn time_is_linear_in_the_number_of_terms() {
     let line = Arc::new(HEARTBEAT.parse().unwrap());
     assert_linear_time(|size| {
         let mut terms = Terms::default();
-        terms.record_commit(&line, EntryId::new(1, 1));
+        terms.commits.record(&line, EntryId::new(1, 1));
         let started = cpu_time();
         for n in 2..150 * size as u64 {
             assert_eq!(terms.record_term_start(&line, EntryId::new(n, n), EntryId::new(n - 1, n - 1)), None);

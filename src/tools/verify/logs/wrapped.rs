@@ -53,17 +53,26 @@ impl PendingLine {
             return texts;
         }
 
-        if leading.is_empty() {
-            add_with_repairs(last.text.clone(), &mut texts);
-            return texts;
-        }
-
         // Copying from a terminal drops each fragment's trailing spaces. Restore them by padding to the terminal width.
-        // That width is unknown, so try several estimates.
+        // That is unknown, so try three estimates: the widest fragment, the same if it has lost one space, and the
+        // widest line of the file. A line that was not wrapped gets no padding, so one attempt is enough.
         let max_fragment_width = leading.iter().map(|fragment| fragment.width).max().unwrap_or(0);
-        for terminal_width in [max_fragment_width, max_fragment_width + 1, max_line_width] {
+        let estimates = [max_fragment_width, max_fragment_width + 1, max_line_width];
+        let attempt_count = if leading.is_empty() { 1 } else { estimates.len() };
+
+        for &terminal_width in &estimates[..attempt_count] {
             let joined = join_fragments(leading, last, terminal_width);
-            add_with_repairs(joined, &mut texts);
+
+            // An editor or a shell may have changed characters. Each repair is `None` if it finds nothing to undo.
+            let with_ascii_punctuation = normalize_punctuation(&joined);
+            let with_ellipses = restore_ellipses(&joined);
+
+            for text in [Some(joined), with_ascii_punctuation, with_ellipses].into_iter().flatten() {
+                let ends_with_mark = Mark::split(&text).is_some();
+                if ends_with_mark && !texts.contains(&text) {
+                    texts.push(text);
+                }
+            }
         }
         texts
     }
@@ -89,26 +98,4 @@ fn join_fragments(leading: &[Fragment], last: &Fragment, terminal_width: usize) 
     }
     text.push_str(&last.text);
     text
-}
-
-/// Adds `text` to `texts`, and also the versions of it in which the changes of an editor or a shell are undone.
-fn add_with_repairs(text: String, texts: &mut Vec<String>) {
-    let with_ascii_punctuation = normalize_punctuation(&text);
-    let with_ellipses = restore_ellipses(&text);
-
-    add_if_complete(text, texts);
-    if let Some(repaired) = with_ascii_punctuation {
-        add_if_complete(repaired, texts);
-    }
-    if let Some(repaired) = with_ellipses {
-        add_if_complete(repaired, texts);
-    }
-}
-
-/// Adds `text` to `texts` if it ends with a mark, and is not there yet.
-fn add_if_complete(text: String, texts: &mut Vec<String>) {
-    let ends_with_mark = Mark::split(&text).is_some();
-    if ends_with_mark && !texts.contains(&text) {
-        texts.push(text);
-    }
 }
