@@ -116,8 +116,31 @@ pub fn allowed_hosts(arguments: &Arguments) -> Result<Vec<String>, Failure> {
 /// Returns the URL of the web page on the first listener, or an empty string if its address is unknown.
 pub fn page_url(listeners: &[(NodeId, TcpListener)]) -> String {
     let Some((_, listener)) = listeners.first() else { return String::new() };
-    let Ok(socket) = listener.local_addr() else { return String::new() };
+    listener.local_addr().map(browser_url).unwrap_or_default()
+}
 
+fn browser_url(socket: SocketAddr) -> String {
     // A browser cannot open 0.0.0.0.
-    format!("http://{socket}/").replace("0.0.0.0", "localhost")
+    if socket.ip() == Ipv4Addr::UNSPECIFIED {
+        return format!("http://localhost:{}/", socket.port());
+    }
+    format!("http://{socket}/")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_ipv4_wildcard_address_becomes_localhost() {
+        for (socket, url) in [
+            ("0.0.0.0:8080", "http://localhost:8080/"),
+            ("10.0.0.0:8080", "http://10.0.0.0:8080/"),
+            ("127.0.0.1:8090", "http://127.0.0.1:8090/"),
+            ("[::]:8080", "http://[::]:8080/"),
+            ("[::1]:8080", "http://[::1]:8080/"),
+        ] {
+            assert_eq!(browser_url(socket.parse().unwrap()), url);
+        }
+    }
 }
