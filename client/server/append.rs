@@ -3,8 +3,7 @@
 //! - `POST /admin/append` is for a program such as `curl`. The server responds when the outcome is known.
 //! - `POST /page/append` is for the web page. The server queues the string, and responds immediately.
 //!
-//! Both record the request and its outcome on the *tape*, which is the buffer of log lines that the page shows. An
-//! `Err(Response)` is the error response to send to the HTTP client.
+//! Both record the request and its outcome on the *tape*, which is the buffer of log lines that the page shows.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -32,10 +31,7 @@ pub fn append_and_wait(gateway: &Gateway, text: &Arc<str>) -> Result<Response, R
     record_on_tape(gateway, text, WriteState::Pending);
     let entry_id = append_and_record(gateway, text).map_err(|error| failed_write_response(&error))?;
 
-    let entry = match entry_id {
-        Some(entry_id) => entry_id.to_string(),
-        None => String::new(),
-    };
+    let entry = entry_id.map(|id| id.to_string()).unwrap_or_default();
     Ok(json_response(200, members! { entry: entry }))
 }
 
@@ -62,7 +58,7 @@ pub fn enqueue_append(gateway: &Arc<Gateway>, text: Arc<str>) -> Result<Response
     Ok(Response::new(204, String::new()))
 }
 
-/// Sends the queued strings until the queue is empty.
+/// Sends the queued strings until the queue is empty. A string that has been queued for `APPEND_TIMEOUT` fails unsent.
 ///
 /// Each string stays in the queue until its outcome is known. Otherwise `enqueue_append` could find the queue empty,
 /// and start a second thread.

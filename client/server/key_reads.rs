@@ -5,9 +5,6 @@
 //! stale. The `Raft-…` response headers report how fresh the data is.
 //!
 //! A node sends a long list in several *pages*. A `PageReader` is a connection that fetches the pages and joins them.
-//! An `Err(Response)` is the error response to send to the HTTP client.
-
-use std::sync::Arc;
 
 use raft_lab::http::Response;
 use raft_lab::session::endpoints::Target;
@@ -24,36 +21,44 @@ use crate::terminal::output::Failure;
 /// at most 1 GiB. Only two lists can be larger than this limit: the list under `LOG_KEY`, and the list of all keys.
 const MAX_RESPONSE_BYTES: usize = 8 * 1024 * 1024;
 
-/// The list that a request asks for.
-enum Query {
-    ValuesOfKey(Arc<str>),
-    AllKeys,
-}
-
 /// Handles `GET /keys/KEY`. `target` is the leader, or the node for a local read.
 pub fn get_list(gateway: &Gateway, target: Target, key: &str) -> Result<Response, Response> {
     if key.len() > MAX_KEY_BYTES {
         return Err(error_response(400, format!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len())));
     }
-    read_and_respond(gateway, target, &Query::ValuesOfKey(key.into()))
+    read_and_respond(gateway, target, |reader| reader.read_list(&key.into(), MAX_RESPONSE_BYTES))
 }
 
 /// Handles `GET /keys`.
 pub fn list_keys(gateway: &Gateway, target: Target) -> Result<Response, Response> {
-    read_and_respond(gateway, target, &Query::AllKeys)
+    read_and_respond(gateway, target, |reader| reader.read_keys(MAX_RESPONSE_BYTES).map(Some))
 }
 
-fn read_and_respond(gateway: &Gateway, target: Target, query: &Query) -> Result<Response, Response> {
+/// `fetch_list` reads the pages of the list, and joins them into one. It stops early once they exceed
+/// `MAX_RESPONSE_BYTES`, and returns `None` if the list keeps changing between two pages.
+fn read_and_respond(
+    gateway: &Gateway,
+    target: Target,
+    fetch_list: impl FnOnce(&mut PageReader) -> Result<Option<ResponsePage>, Failure>,
+) -> Result<Response, Response> {
     let idle_reader = gateway.readers.take(|reader| reader.target() == target);
     let mut reader = idle_reader.unwrap_or_else(|| PageReader::with_target(&gateway.options, target));
 
-    let status = request_status_if_local(&mut reader).map_err(|failure| failed_read_response(target, &failure))?;
-    let list = fetch_list(&mut reader, target, query)?;
-    let node_name = match reader.cached_status() {
-        Some(cached_status) => cached_status.node.to_string(),
-        None => String::new(),
+    // A local read reports how far the node lags behind the leader, which requires the node's status. The status that a
+    // reused connection has cached may be old, so request a new one.
+    let mut status = None;
+    if reader.reads_local_copy {
+        status = Some(reader.request_status().map_err(|failure| failed_read_response(target, &failure))?);
+    }
+
+    let list = fetch_list(&mut reader).map_err(|failure| failed_read_response(target, &failure))?;
+    let Some(list) = list else {
+        return Err(retry_later_response(&format!(
+            "the list changes faster than it can be read; {CHANGING_LIST_HELP}"
+        )));
     };
 
+    let node_name = reader.cached_status().map(|cached| cached.node.to_string()).unwrap_or_default();
     check_complete(&list, &node_name)?;
     let freshness = freshness_of(&list)?;
 
@@ -62,37 +67,9 @@ fn read_and_respond(gateway: &Gateway, target: Target, query: &Query) -> Result<
         response = with_lag_headers(response, &status, freshness);
     }
 
-    // Only a connection that has completed its read is reused. The early returns above close it.
+    // Reuse the connection. After an error, the early returns above close it instead.
     gateway.readers.put(reader);
     Ok(with_source_headers(response, &node_name, target, freshness))
-}
-
-/// A local read reports how far the node lags behind the leader, which requires the node's status. The status that a
-/// reused connection has cached may be old, so this requests a new one.
-fn request_status_if_local(reader: &mut PageReader) -> Result<Option<NodeStatus>, Failure> {
-    if !reader.reads_local_copy {
-        return Ok(None);
-    }
-
-    let status = reader.request_status()?;
-    Ok(Some(status))
-}
-
-/// Reads the pages of the list, and joins them into one. Stops early once they exceed `MAX_RESPONSE_BYTES`.
-fn fetch_list(reader: &mut PageReader, target: Target, query: &Query) -> Result<ResponsePage, Response> {
-    match query {
-        Query::AllKeys => {
-            reader.read_keys(MAX_RESPONSE_BYTES).map_err(|failure| failed_read_response(target, &failure))
-        }
-        Query::ValuesOfKey(key) => match reader.read_list(key, MAX_RESPONSE_BYTES) {
-            Ok(Some(list)) => Ok(list),
-            Ok(None) => {
-                let reason = format!("the list changes faster than it can be read; {CHANGING_LIST_HELP}");
-                Err(retry_later_response(&reason))
-            }
-            Err(failure) => Err(failed_read_response(target, &failure)),
-        },
-    }
 }
 
 /// Fails if the node was not ready to send the list, or if the list was too large to fetch.
@@ -140,7 +117,7 @@ fn list_response(list: &ResponsePage) -> Response {
     }
 }
 
-/// Adds the headers from which a client can tell how many entries a local read omits.
+/// Adds two log indexes. A client can compare them with `Raft-Applied-Index`, to see how stale a local read is.
 fn with_lag_headers(response: Response, status: &NodeStatus, freshness: Freshness) -> Response {
     // The status was requested before the read, so the node may have applied further entries since.
     let leader_commit_index = status.leader_commit.max(freshness.applied);

@@ -5,8 +5,6 @@
 //! {"type": "PUT", "value": ["cat", "dog"]}
 //! {"type": "APPEND", "value": "mouse"}
 //! ```
-//!
-//! An `Err(Response)` is the error response to send to the HTTP client.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,12 +18,12 @@ use raft_lab::types::{EntryId, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES,
 use super::gateway::Gateway;
 use super::pool::WriteError;
 use super::response::{error_response, failed_write_response};
-use super::write_order::Wait;
+use super::write_order::CompletedWait;
 use crate::terminal::json::Json;
 use crate::terminal::output::Failure;
 
 /// Sends the write to `target`, which is the leader or one specific node, and responds once the write is committed.
-/// The server has one port per node, and a write to any port is applied exactly once.
+/// The server retries as needed, and the write is still applied only once.
 pub fn write(gateway: &Gateway, target: Target, key: &str, body: &[u8]) -> Result<Response, Response> {
     let key_write = parse_write(key, body).map_err(invalid_body_response)?;
     check_limits(&key_write)?;
@@ -37,8 +35,7 @@ pub fn write(gateway: &Gateway, target: Target, key: &str, body: &[u8]) -> Resul
     let result = if target == Target::Leader {
         write_in_order(gateway, key, change)
     } else {
-        let deadline = None;
-        gateway.writers.write(&gateway.options, target, change, deadline)
+        gateway.writers.write(&gateway.options, target, change, None)
     };
     let entry_id = result.map_err(|error| failed_write_response(&error))?;
 
@@ -64,7 +61,7 @@ fn parse_write(key: &str, body: &[u8]) -> Result<KeyWrite, String> {
     let Some(kind) = kind else { return Err(r#""type" is missing"#.to_string()) };
     let Some(values) = values else { return Err(r#""value" is missing"#.to_string()) };
 
-    // `plain` would select the string quoting of the first release, which only old log entries use.
+    // `plain: true` is only for log entries from the first release, which quoted strings differently.
     Ok(KeyWrite { kind, key: key.into(), values, plain: false })
 }
 
@@ -130,15 +127,18 @@ fn write_in_order(gateway: &Gateway, key: &str, change: Change) -> Result<Option
 
     let Some(result) = result_if_sent else {
         // The wait has used up the whole timeout.
-        let waited = timeout;
-        let message = format!("not written: {}", describe_long_wait(timeout, waited));
+        let message = format!("not written: {}", describe_long_wait(timeout, timeout));
         return Err(WriteError { failure: Failure::Failed(message), may_be_committed: false });
     };
     result
 }
 
 /// `wait` is `None` if the write did not have to wait for earlier writes.
-fn send_to_leader(gateway: &Gateway, change: Change, wait: Option<Wait>) -> Result<Option<EntryId>, WriteError> {
+fn send_to_leader(
+    gateway: &Gateway,
+    change: Change,
+    wait: Option<CompletedWait>,
+) -> Result<Option<EntryId>, WriteError> {
     let deadline = wait.map(|wait| wait.deadline);
     let result = gateway.writers.write(&gateway.options, Target::Leader, change, deadline);
 
@@ -149,7 +149,7 @@ fn send_to_leader(gateway: &Gateway, change: Change, wait: Option<Wait>) -> Resu
 }
 
 /// Rewords the error of a write that has waited for earlier writes, so that the user learns about the wait.
-fn mention_wait(error: WriteError, wait: Wait, timeout: Duration) -> WriteError {
+fn mention_wait(error: WriteError, wait: CompletedWait, timeout: Duration) -> WriteError {
     // Other kinds of failure, such as a rejection by the cluster, keep their message.
     let Failure::Failed(reason) = &error.failure else { return error };
 

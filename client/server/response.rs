@@ -1,6 +1,6 @@
 //! Builds the HTTP server's responses that have a JSON body.
 //!
-//! The macro `members!` builds a JSON object: `members! { error: "no leader" }` becomes `{"error":"no leader"}`.
+//! `members!` lists the members of a JSON object: `members! { error: "no leader" }` is sent as `{"error":"no leader"}`.
 
 use raft_lab::http::Response;
 use raft_lab::types::NodeId;
@@ -11,8 +11,7 @@ use crate::terminal::output::Failure;
 
 /// Returns a response with a single-line JSON body.
 pub fn json_response(status: u16, body: impl Into<Json>) -> Response {
-    let body: Json = body.into();
-    response_with_json_headers(status, format!("{body}\n"))
+    response_with_json_headers(status, format!("{}\n", body.into()))
 }
 
 /// Returns a response with a pretty-printed JSON body, with one member per line.
@@ -29,8 +28,7 @@ fn response_with_json_headers(status: u16, body: String) -> Response {
 
 /// Returns a response with the body `{"error": reason}`.
 pub fn error_response(status: u16, reason: impl Into<String>) -> Response {
-    let reason: String = reason.into();
-    json_response(status, members! { error: reason })
+    json_response(status, members! { error: reason.into() })
 }
 
 /// Returns 507 (Insufficient Storage) if the cluster has rejected the write, and 503 (Service Unavailable) if the

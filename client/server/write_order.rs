@@ -2,18 +2,19 @@
 //!
 //! The problem: during an election, a user writes A, gets no response, presses Ctrl-C, and writes B to the same key. If
 //! both writes searched for the leader independently, the abandoned A could overwrite the confirmed B. The server
-//! cannot simply drop A: a closed TCP connection looks like a half-closed one, whose client still awaits the response.
+//! cannot simply drop A, because TCP does not show whether A's client has gone, or has only finished sending.
 //!
-//! The solution: B waits until A has ended. As in CockroachDB's latch manager, a write registers itself, and waits only
-//! for writes that registered before it. So there can be no deadlock.
+//! The solution: a write that has been pending for more than 500 ms is *stalled*. If A is stalled when B arrives, B
+//! waits until A has ended. If B arrives sooner, both run concurrently, in no guaranteed order. A write waits only for
+//! older writes, so there can be no deadlock.
 
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 use raft_lab::text::unpoisoned;
 
-/// A write that has been pending for this long is *stalled*, and delays new writes to its key. Other writes run
-/// concurrently, so that they can share a disk sync.
+/// A write that has been pending for longer than this is stalled. Waiting for younger writes too would keep concurrent
+/// writes from sharing a disk sync.
 const STALLED_AFTER: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
@@ -29,18 +30,12 @@ struct PendingWrite {
     arrived_at: Instant,
 }
 
-/// A write's wait for earlier writes to its key.
+/// Describes how a write has waited for earlier writes to its key.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Wait {
+pub struct CompletedWait {
     pub duration: Duration,
-    /// The time at which the write's timeout expires. The timeout starts before the wait.
+    /// The caller must finish the write by this time, because the wait has used up part of the timeout.
     pub deadline: Instant,
-}
-
-enum WaitOutcome {
-    NotNeeded,
-    Finished(Wait),
-    TimedOut,
 }
 
 impl WriteOrder {
@@ -48,36 +43,35 @@ impl WriteOrder {
     /// of `send_write` describes the wait, if there was one.
     ///
     /// If `timeout` expires during the wait, returns `None` without calling `send_write`.
-    pub fn run<T>(&self, key: &str, timeout: Duration, send_write: impl FnOnce(Option<Wait>) -> T) -> Option<T> {
+    pub fn run<T>(
+        &self,
+        key: &str,
+        timeout: Duration,
+        send_write: impl FnOnce(Option<CompletedWait>) -> T,
+    ) -> Option<T> {
         let arrived_at = Instant::now();
         let write = Arc::new(PendingWrite { key: key.to_string(), arrived_at });
 
-        let result = match self.register_and_wait(&write, timeout) {
-            WaitOutcome::NotNeeded => Some(send_write(None)),
-            WaitOutcome::Finished(wait) => Some(send_write(Some(wait))),
-            WaitOutcome::TimedOut => None,
+        let mut pending = unpoisoned(self.pending.lock());
+        pending.push(write.clone());
+        let had_to_wait = must_wait(&write, &pending);
+
+        // This returns at once if there is nothing to wait for. Otherwise it releases the lock while it waits.
+        let wakeup = self.write_ended.wait_timeout_while(pending, timeout, |pending| must_wait(&write, pending));
+        let (pending, wait_result) = unpoisoned(wakeup);
+        drop(pending);
+
+        let result = if wait_result.timed_out() {
+            None
+        } else if had_to_wait {
+            let wait = CompletedWait { duration: arrived_at.elapsed(), deadline: arrived_at + timeout };
+            Some(send_write(Some(wait)))
+        } else {
+            Some(send_write(None))
         };
 
         self.unregister(&write);
         result
-    }
-
-    fn register_and_wait(&self, write: &Arc<PendingWrite>, timeout: Duration) -> WaitOutcome {
-        let mut pending = unpoisoned(self.pending.lock());
-        pending.push(write.clone());
-        if !must_wait(write, &pending) {
-            return WaitOutcome::NotNeeded;
-        }
-
-        // The condition variable releases the lock while it waits.
-        let wakeup = self.write_ended.wait_timeout_while(pending, timeout, |pending| must_wait(write, pending));
-        let (pending, wait_result) = unpoisoned(wakeup);
-        drop(pending);
-
-        if wait_result.timed_out() {
-            return WaitOutcome::TimedOut;
-        }
-        WaitOutcome::Finished(Wait { duration: write.arrived_at.elapsed(), deadline: write.arrived_at + timeout })
     }
 
     fn unregister(&self, write: &Arc<PendingWrite>) {
@@ -90,7 +84,8 @@ impl WriteOrder {
     }
 }
 
-/// Returns true if a pending write to the same key was already stalled when `write` arrived.
+/// Returns true if a pending write to the same key was already stalled when `write` arrived. `pending` includes
+/// `write` itself, which does not count, because it was not stalled on its own arrival.
 fn must_wait(write: &PendingWrite, pending: &[Arc<PendingWrite>]) -> bool {
     pending.iter().any(|other| other.key == write.key && other.arrived_at + STALLED_AFTER < write.arrived_at)
 }
