@@ -1,8 +1,15 @@
 //! Builds the JSON from which the web page draws arrows between log lines, from causes to effects.
 //!
-//! A cause lists *keys* in its JSON member `shows`, and an effect lists keys in its member `needs`. The page draws an
-//! arrow between lines whose keys match. For example, the line in which the leader of term 1 commits entry 2 shows the
-//! key `["Commits(1)",2,2]`, and the line with the reply to the client needs that key.
+//! A cause lists *keys* in its JSON member `shows`, and an effect lists keys in its member `needs`. A key is
+//! `[name, first, last]`, with a range of log indexes or of times. The page draws an arrow if the names are equal, and
+//! the effect's `first` is within the cause's range. For example:
+//!
+//! ```text
+//! the leader of term 1 commits entries 2 to 4     shows ["Commits(1)",2,4]
+//! a client gets the reply for entry 3             needs ["Commits(1)",3,3]
+//! ```
+//!
+//! Most names are the `Debug` output of a [`Cause`], a fact about Raft that other lines can depend on.
 
 use std::fmt;
 
@@ -37,8 +44,8 @@ pub fn cause_members(event: &Event) -> Members {
 fn key_for_cause(event: &Event, cause_ref: CauseRef) -> Json {
     let CauseRef { cause, entries: log_indexes } = cause_ref;
 
-    // `Cause::Denied` stands for both a vote and a pre-vote, but a node denies them for different reasons. So a denied
-    // pre-vote gets a key of its own.
+    // `Cause::Denied` stands for both a vote and a pre-vote. Give a pre-vote a key of its own, so that an arrow never
+    // joins the two. The voter logs the event `Denied`, and the candidate logs `Refused`.
     let is_pre_vote = matches!(event.fact, EventKind::Denied { pre: true, .. } | EventKind::Refused { pre: true, .. });
     if is_pre_vote && matches!(cause, Cause::Denied { .. }) {
         return key_without_range(("pre-vote", cause));
@@ -57,14 +64,15 @@ fn gets_arrow(event: &Event, cause: Cause) -> bool {
         Cause::Beat(_) => false,
         // A won election. Every later line of the leader would get an arrow.
         Cause::Leads(..) => false,
-        // The replication of an entry, as the cause of a commit. Counting replicas does not commit an entry from an
-        // older term (Figure 8 of the Raft paper).
+        // The replication of an entry. It causes a commit only if the entry is from the current term: counting replicas
+        // does not commit an entry from an older term (Figure 8 of the Raft paper).
         Cause::Copied(_, entry_term) if matches!(event.fact, EventKind::Commit { .. }) => entry_term == event.term,
         _ => true,
     }
 }
 
-/// Returns the keys for causes that `order::needs` omits: a pre-vote request, a client request, or a user's command.
+/// Returns the keys for causes that `order::needs` omits: the request for a denied pre-vote, a client request, or a
+/// user's command to start the node or to inject a fault.
 fn extra_needed_keys(event: &Event) -> Vec<Json> {
     let node = event.node;
     let at = millis_of_day(event.at);
@@ -105,7 +113,7 @@ pub fn fault_cause_keys(fault: &Fault, node: NodeId, at: u64) -> [Json; 2] {
 }
 
 /// Returns the key `[name, first, last]`. `first..=last` is a range of log indexes, or of times in milliseconds since
-/// midnight. Pass 0 for both to match by `name` alone.
+/// midnight.
 pub fn cause_key(name: impl fmt::Debug, first: u64, last: u64) -> Json {
     Json::Array(vec![Json::from(format!("{name:?}")), Json::from(first), Json::from(last)])
 }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The field `type` identifies the kind of message. The result is `null` if the page needs no structured data for the
-//! message. `members! { name: value, … }` lists the fields of a JSON object.
+//! message.
 //!
 //! The end of this file converts times, entry ids and entries to the formats of the page.
 
@@ -36,6 +36,7 @@ pub fn reason_json(reason: &Reason) -> Json {
             members! { type: "heardLeader", node: leader, ms: millis(time_since_heard) }
         }
 
+        // Reasons to change the role or term, or to truncate the log. `Leads` also denies a pre-vote.
         Reason::Leads { leader, term } => members! { type: "leads", node: leader, term: term },
         Reason::IsAt { node, term, .. } => members! { type: "newerTerm", node: node, term: term },
         Reason::NoAnswers { quiet: time_without_majority } => {
@@ -43,6 +44,7 @@ pub fn reason_json(reason: &Reason) -> Json {
         }
         Reason::LeaderHas { leader, .. } => members! { type: "conflict", node: leader },
 
+        // A reason in free text may be a notice.
         Reason::Other(ref text) => return notice_json(text),
         _ => return Json::Null,
     };
@@ -68,17 +70,17 @@ pub fn notice_json(text: &str) -> Json {
     let Some((notice, remaining_text)) = Notice::parse(text) else { return Json::Null };
 
     let members = match notice {
-        // A committed entry has no effect. If it is a duplicate from a client's retry, `first` is the index of the
-        // original entry, if known.
-        Notice::SkippedRetry { id, entry, first: original } => members! {
-            type: "skipped", id: id, words: Json::string(entry), retry: true, first: original.index, why: remaining_text
-        },
-        Notice::SkippedOldRetry { id, entry } => members! {
-            type: "skipped", id: id, words: Json::string(entry), retry: true, first: Json::Null, why: remaining_text
-        },
-        Notice::Skipped { id, entry } => members! {
-            type: "skipped", id: id, words: Json::string(entry), retry: false, first: Json::Null, why: remaining_text
-        },
+        // The state machine skips a committed entry, for example because it is a duplicate from a client's retry.
+        Notice::Skipped { id, ref entry }
+        | Notice::SkippedRetry { id, ref entry, .. }
+        | Notice::SkippedOldRetry { id, ref entry } => {
+            let is_retry = matches!(notice, Notice::SkippedRetry { .. } | Notice::SkippedOldRetry { .. });
+            // The index of the entry that a retry duplicates, if the node still knows it.
+            let first = if let Notice::SkippedRetry { first, .. } = notice { Some(first.index) } else { None };
+            members! {
+                type: "skipped", id: id, words: Json::string(entry), retry: is_retry, first: first, why: remaining_text
+            }
+        }
 
         // After a restart, a node's log lacks a committed entry. The node waits to receive the entry again, and denies
         // its vote to a candidate that also lacks the entry.

@@ -44,7 +44,8 @@ pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
 }
 
 fn fill_tape(mut batches: Batches<String>, node_count: u64, tape: &Tape) {
-    // Lines are sorted only within a batch, so the first batch waits for the backlogs of all nodes.
+    // The tape sorts the lines of each batch by time, but never across batches. So the first batch waits for the
+    // backlogs of all nodes.
     let first_batch = batches.receive_first(node_count).unwrap_or_default();
     append_batch(&first_batch, tape);
 
@@ -53,7 +54,14 @@ fn fill_tape(mut batches: Batches<String>, node_count: u64, tape: &Tape) {
     }
 }
 
-/// Appends the batch's log lines to the tape, followed by one note for each node that connected or disconnected.
+/// Appends the batch to the tape, in this order:
+///
+/// 1. the note "is lost" for each node that has disconnected and reconnected within this batch;
+/// 2. all log lines;
+/// 3. one note for each node whose connection has changed, with the latest change.
+///
+/// Step 1 is for a node that has restarted. The page must see it stop before it sees the START line of the new process.
+/// The price is that the note also precedes any lines of the old process in this batch.
 fn append_batch(batch: &[FeedItem<String>], tape: &Tape) {
     let mut lines = Vec::new();
     let mut latest_changes = BTreeMap::new();
@@ -64,8 +72,6 @@ fn append_batch(batch: &[FeedItem<String>], tape: &Tape) {
             FeedItem::Connected(node) => {
                 let previous_change = latest_changes.insert(*node, ConnectionChange::Connected);
                 if let Some(ConnectionChange::Disconnected { error, lost_at }) = previous_change {
-                    // The node may have restarted within this batch. Append the note about its stop now, so that the
-                    // note precedes the START line that the node logs when it starts.
                     tape.push([note::node_disconnected(lost_at, *node, error)]);
                 }
             }
@@ -78,11 +84,13 @@ fn append_batch(batch: &[FeedItem<String>], tape: &Tape) {
         }
     }
 
+    // Unlike `push`, this takes the nodes' raw text. It parses and sorts the lines, and skips some under load.
     tape.push_live(lines);
     append_connection_notes(latest_changes, tape);
 }
 
 /// Appends one note per node: first the new connections, and then the lost ones in the order in which they were lost.
+/// The notes follow all lines of the batch, so `push_note` stamps them with the current time instead of `lost_at`.
 fn append_connection_notes(changes_by_node: BTreeMap<NodeId, ConnectionChange>, tape: &Tape) {
     let mut changes: Vec<(NodeId, ConnectionChange)> = changes_by_node.into_iter().collect();
     // `None` sorts before any `Some`.
