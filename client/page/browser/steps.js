@@ -161,8 +161,11 @@
       findings.push({ line: lastLine, words: 'Heartbeats no longer reset the followers\' election timeouts.' });
     }
 
-    const blocker = why.blocker(state);
-    const outcome = blocker || `${why.status(state)} The running nodes are still a majority.`;
+    // The status is unknown if there is no leader, and the page does not receive the lines of a running node.
+    const status = why.status(state);
+    if (!status) return findings.length > 0 ? findings : [crash];
+
+    const outcome = why.blocker(state) || `${status} The running nodes are still a majority.`;
     return [...findings, { line: lastLine, words: outcome }];
   }
 
@@ -198,13 +201,13 @@
   }
 
   /**
-   * Shows the fault, and then the status of the cluster.
+   * Shows the fault, and then the status of the cluster if it is known.
    * @param {Surroundings} surroundings
    * @returns {Finding[]}
    */
   function faultSteps({ tape, line }) {
     const status = why.status(stateAfter(tape, line));
-    return [line, { line, words: status }];
+    return status ? [line, { line, words: status }] : [line];
   }
 
   Object.assign(Page, { stepsOf });

@@ -233,3 +233,32 @@ fn story_controls_update_caption_and_url() {
     browser.wait_until("document.querySelector('#story .title b')?.textContent === 'Five nodes'");
     assert_no_page_errors(&browser);
 }
+
+/// If there is no leader, and the page has lost the lines of a running node, it cannot tell the cluster's status.
+#[test]
+#[ignore = "needs chromedriver"]
+fn walkthrough_leaves_out_unknown_status() {
+    let browser = Browser::start();
+    let _client = super::play::open_story(&browser, "#story.lab.3.pre-vote_3Doff..timer.1..deliver");
+    browser.wait_until("Page.fold.leader(Page.run.state())?.id === 1");
+
+    // Continue a copy of the story with lines that only a live run has.
+    browser.run_script(
+        "const tape = new Page.Tape();
+         tape.add(Page.run.tape.lines.map(line => ({ ...line })));
+         globalThis.stepsAfter = fields => {
+             tape.add([{ at: tape.head.at + 1000, node: 0, term: 0, role: '', raw: '', ...fields }]);
+             const event = Page.lastEvent(tape, tape.lines.length, tape.head);
+             return Page.stepsOf(tape, event).map(step => step.words).join(' | ');
+         };
+         stepsAfter({ kind: 'webLost', peer: 3, why: 'timed out', down: false });",
+    );
+    let crash_steps = browser.eval("stepsAfter({ kind: 'webLost', peer: 1, why: 'closed', down: true })");
+    let pause_steps = browser
+        .eval("stepsAfter({ kind: 'fault', node: 2, term: 1, role: 'FOLLOWER', does: 'pause', peers: [], by: 3000 })");
+
+    let expected_crash_steps = "Before: node_1 is the leader of term 1. | The leader, node_1, stopped. | \
+                                Heartbeats no longer reset the followers' election timeouts.";
+    assert_eq!([crash_steps, pause_steps], [expected_crash_steps, "node_2 was paused for 3.0 s."]);
+    assert_no_page_errors(&browser);
+}
