@@ -1,7 +1,9 @@
 // Describes an election that is under way: who the candidates are, how many votes they have, and whether the vote is
 // split. A *pre-candidate* asks whether the others would vote for it, before it increments its term (pre-vote).
 //
-// The nodes may also run a student's program (`state.student`). Their calls do not show which votes they have counted.
+// The *state* is what the log lines show of the cluster. In it, a candidate has the number of its `votes`, and the
+// voters' replies, its `ballots`. The state also keeps the recent *candidacies*: each is one node's attempt to win one
+// term. If `state.student` is set, the nodes run a student's program, and the page cannot see how they count votes.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { cluster, phrases } = Page;
@@ -14,7 +16,7 @@
    * @typedef {import('./types.js').State} State
    */
 
-  // Patterns for the texts of the messages.
+  // Patterns for the texts of the messages, such as `request-vote-reply term=4 granted=no`.
   const VOTE = { request: /^request-vote /, reply: /^request-vote-reply / };
   const PRE_VOTE = { request: /^pre-vote /, reply: /^pre-vote-reply / };
 
@@ -42,6 +44,7 @@
   }
 
   /**
+   * Puts candidates before pre-candidates, and then more votes before fewer.
    * @param {Node} a
    * @param {Node} b
    */
@@ -58,7 +61,7 @@
   function currentDenials(node) {
     if (!isCampaigning(node)) return [];
 
-    // A voter's ballot is either the line of its denial, or a boolean.
+    // A ballot is the log line in which the voter has denied its vote. Otherwise it says whether the vote has arrived.
     const denials = [];
     for (const ballot of Object.values(node.ballots)) {
       if (typeof ballot === 'object') denials.push(ballot);
@@ -117,25 +120,42 @@
    */
   function whyNoReply(state, candidate, peer) {
     const patterns = isPreCandidate(candidate) ? PRE_VOTE : VOTE;
-    const obstacle = replyObstacle(state, candidate, peer, patterns.reply);
-    if (obstacle) return obstacle;
-    return requestObstacle(state, candidate, peer, patterns.request);
+    return replyObstacle(state, candidate, peer, patterns.reply)
+      || requestObstacle(state, candidate, peer, patterns.request);
   }
 
   // --- Several candidates
 
   /**
-   * Describes an election with several candidates, none of which has counted a majority. Returns '' if there is none.
+   * Returns true if several candidates compete for the newest term, and nobody has won it yet. Returns false for a
+   * student's program.
    * @param {State} state
    */
-  function describeContest(state) {
-    const rivals = newestCandidates(state).filter((node) => !isPreCandidate(node));
-    if (state.student || rivals.length < 2) return '';
+  function hasOpenContest(state) {
+    const rivals = newestRivals(state);
+    if (state.student || rivals.length < 2) return false;
 
     const { term, votes: mostVotes } = rivals[0];
     const leader = currentLeader(state);
     const isDecided = mostVotes >= majority(state) || (leader && leader.term >= term);
-    if (isDecided) return '';
+    return !isDecided;
+  }
+
+  /**
+   * Like `newestCandidates`, without the pre-candidates.
+   * @param {State} state
+   */
+  function newestRivals(state) {
+    return newestCandidates(state).filter((node) => !isPreCandidate(node));
+  }
+
+  /**
+   * Gives the standings of the candidates, and says so if the vote is split.
+   * @param {State} state has an open contest
+   */
+  function describeContest(state) {
+    const rivals = newestRivals(state);
+    const { term } = rivals[0];
 
     const standings = `${listVoteCounts(rivals)}, and a candidate needs ${majority(state)}`;
     if (!isSplitVote(state, term)) return `Several candidates in term ${term}: ${standings}.`;
@@ -165,13 +185,13 @@
    * @param {number} term
    */
   function isSplitVote(state, term) {
-    // The conclusion rests on the rules of Raft, which the page must not assume if `factsOnly` is set.
+    // The conclusion rests on the rules of Raft. `factsOnly` forbids that, for example if the nodes may have a bug.
     if (state.factsOnly) return false;
 
     const candidacies = state.candidacies.filter((candidacy) => candidacy.term === term);
     if (candidacies.some((candidacy) => candidacy.won)) return false;
 
-    const voterIds = new Set(candidacies.flatMap((candidacy) => candidacy.granted));
+    const voterIds = new Set(candidacies.flatMap(({ granted: supporterIds }) => supporterIds));
     if (voterIds.size < majority(state)) return false;
 
     for (const candidacy of candidacies) {
@@ -189,22 +209,24 @@
    * @param {Set<number>} voterIds the nodes that have voted for any candidate in this term
    */
   function mayVoteFor(state, voter, candidacy, voterIds) {
-    if (candidacy.granted.includes(voter.id)) return true;
-    if (candidacy.lost.includes(voter.id)) return false;
+    const { id: candidateId, term, granted: supporterIds, lost: deniedOrUnreachedIds } = candidacy;
+    if (supporterIds.includes(voter.id)) return true;
+    if (deniedOrUnreachedIds.includes(voter.id)) return false;
 
-    const areMessagesKnown = Boolean(state.messages);
-    if (areMessagesKnown) {
-      const link = { from: state.nodes[candidacy.id - 1], to: voter };
-      return Boolean(findInFlight(state, link, VOTE.request, candidacy.term));
+    // In a simulation, the page knows the messages. The voter can still vote only if the request is on its way.
+    if (state.messages) {
+      const link = { from: state.nodes[candidateId - 1], to: voter };
+      return Boolean(findInFlight(state, link, VOTE.request, term));
     }
 
-    // The request may be in flight. A node with a bug may also have voted a second time, which it does not log.
-    return voter.term <= candidacy.term || voterIds.has(voter.id);
+    // Otherwise the request may be in flight, and counts unless the voter has left the term. A node that has voted for
+    // a rival counts too: with a bug it may have voted a second time, which it does not log.
+    return voter.term <= term || voterIds.has(voter.id);
   }
 
   const candidates = {
-    currentDenials, describeCandidate, describeContest, isCampaigning, isPreCandidate, isSplitVote, newestCandidates,
-    voteCount,
+    currentDenials, describeCandidate, describeContest, hasOpenContest, isCampaigning, isPreCandidate, isSplitVote,
+    newestCandidates, voteCount,
   };
   Object.assign(Page, { candidates });
 })();

@@ -3,6 +3,7 @@
 // event step by step. Meanwhile the caption shows the sentence of each step.
 (() => {
   const { Page } = /** @type {any} */ (window);
+  // `make(tag, className)` creates an element, and `say(element, text)` sets its text.
   const { button, entries, headline, lastEvent, make, say, stepsOf, why } = Page;
   /**
    * @typedef {import('./types.js').EntryId} EntryId
@@ -67,7 +68,7 @@
     }
 
     /**
-     * Updates the caption. `say` sets the text of an element.
+     * Updates the caption.
      * @param {State} state after the first `lineCount` lines
      * @param {number} lineCount
      * @param {Choice} choice
@@ -113,6 +114,8 @@
     }
 
     /**
+     * Returns the first of these that exists: the walkthrough's step, the explanation of the clicked node, that of the
+     * clicked entry, or the headline, which covers the clicked line or the last event.
      * @param {State} state
      * @param {Choice} choice
      * @returns {string}

@@ -1,10 +1,13 @@
 // Answers questions about the state of the cluster: who is the leader, which links work, and why has a message not
 // arrived? The page's explanations are built on these answers.
 //
-// fold.js computes the state from the log lines of the nodes. The messages in flight are known only in a simulation.
+// fold.js computes the *state* from the log lines of the nodes. It includes the faults that the reader has injected: a
+// node can be paused, and a link can be cut, or drop, delay or hold messages. The messages in flight are known only in
+// a simulation.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { fold, meaning } = Page;
+  const { absence: downOrUnreachable, isBlocked: losesAllMessages, leader: newestLeader, trouble: linkFault } = fold;
   /**
    * @typedef {import('./types.js').Node} Node
    * @typedef {import('./types.js').State} State
@@ -18,6 +21,7 @@
    * @param {State} state
    */
   function majority(state) {
+    // The size is 0 until a line has told it.
     const clusterSize = state.size || state.nodes.length;
     return Math.floor(clusterSize / 2) + 1;
   }
@@ -33,9 +37,9 @@
    * @returns {Node | undefined}
    */
   function currentLeader(state) {
-    const leader = fold.leader(state);
+    const leader = newestLeader(state);
     if (!leader) return undefined;
-    // The calls of a student's node do not always show its current term.
+    // If the nodes run a student's program, their lines do not always show their current terms.
     if (state.student) return leader;
 
     const possibleFollowers = state.nodes.filter((node) => node.term <= leader.term);
@@ -46,24 +50,24 @@
    * @param {State} state
    * @param {Node} node
    */
-  function isPaused(state, node) {
-    return node.pausedUntil > state.at;
+  function isPaused({ at: now }, node) {
+    return node.pausedUntil > now;
   }
 
   /**
    * Returns true if the node counts as down only because its host name does not resolve. It may still be running.
    * @param {Node} node
    */
-  function isUnreachable(node) {
-    return !node.up && Boolean(node.downLine?.unresolved);
+  function isUnreachable({ up: isUp, downLine: reportOfStop }) {
+    return !isUp && Boolean(reportOfStop?.unresolved);
   }
 
   /**
    * Returns true if the page is receiving the node's log lines, so that it knows the node's present state.
    * @param {Node} node
    */
-  function isObserved(node) {
-    return node.known && node.heard;
+  function isObserved({ known: hasSentLines, heard: isConnectedToPage }) {
+    return hasSentLines && isConnectedToPage;
   }
 
   /**
@@ -73,7 +77,7 @@
    * @returns {string}
    */
   function whyAbsent(state, node) {
-    if (!node.up) return fold.absence(node);
+    if (!node.up) return downOrUnreachable(node);
     return isPaused(state, node) ? 'paused' : '';
   }
 
@@ -87,7 +91,7 @@
    * @returns {boolean}
    */
   function isLinkCut(state, a, b) {
-    return fold.isBlocked(state, a, b) || fold.isBlocked(state, b, a);
+    return losesAllMessages(state, a, b) || losesAllMessages(state, b, a);
   }
 
   /**
@@ -141,6 +145,7 @@
     const request = findInFlight(state, link, pattern, requester.term);
     if (!request) return peerOrLinkFault(state, peer, link);
 
+    // `meaning.message` returns the symbol and the name of a message, such as '?' and 'RequestVote'.
     const [, messageName] = meaning.message(request.text);
     return `${messageName} in flight`;
   }
@@ -167,12 +172,14 @@
   function peerOrLinkFault(state, peer, { from, to }) {
     const absence = whyAbsent(state, peer);
     if (absence) return absence;
-    if (fold.isBlocked(state, from, to)) return 'link cut';
+    if (losesAllMessages(state, from, to)) return 'link cut';
 
-    const fault = fold.trouble(state, from.id, to.id);
+    const fault = linkFault(state, from.id, to.id);
     if (!fault) return '';
     if (fault.kind === 'loss') return 'link drops messages';
-    return from.hold[to.id] ? 'messages held' : 'link delayed';
+
+    const { hold: holdsMessagesTo } = from;
+    return holdsMessagesTo[to.id] ? 'messages held' : 'link delayed';
   }
 
   const cluster = {

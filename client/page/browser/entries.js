@@ -3,14 +3,20 @@
 //
 //   Entry 2 ("x") is not committed: it is on 1 of 3 nodes, and needs 2. Missing on node_2 and node_3 (link cut).
 //
-// An entry is `{i, t, w}`: its index, its term and its text. Its *holders* are the nodes that have it. Its *fate* is
-// the record that fold.js keeps if the entry was overwritten, or skipped by the state machine.
+// An entry is `{i, t, w}`: its index, its term and its text. Its *holders* are the nodes that have it. If it was
+// overwritten, or the state machine skipped it instead of applying it, the state has a record of that: its *fate*.
+//
+// The page knows only what the nodes' log lines show (fold.js), and its sentences never claim more. It may not know:
+// - a node's log, if no line has shown it yet, or the connection to the running node is lost (`isLogKnown`);
+// - whether an entry is committed, if the web server has skipped lines of a busy run (`isCommitStatusKnown`);
+// - an entry's text, if no line has shown it. The text is then ''.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { cluster, fold, lineKinds, phrases } = Page;
-  const { currentLeader, majority, replyObstacle, requestObstacle } = cluster;
+  const { currentLeader, isObserved, majority, replyObstacle, requestObstacle, whyAbsent } = cluster;
+  const { cell: entryAt, holds, isCommitted, isKnown: isCommitStatusKnown, isLogKnown, textOf } = fold;
   const { hasClientString } = lineKinds;
-  const { join, listIds, listNodes, listWithReasons, ruleOfRaft, shorten } = phrases;
+  const { ifRulesAreShown, join, listIds, listNodes, listWithReasons, shorten } = phrases;
   /**
    * @typedef {import('./types.js').Entry} Entry
    * @typedef {import('./types.js').EntryId} EntryId
@@ -20,40 +26,51 @@
    */
 
   // Matches the messages that bring entries to a follower: a non-empty AppendEntries, or InstallSnapshot.
+  //   append-entries term=1 prev=1@1 commit=1 heartbeat=no entries=1 2@1 append "x"
   const MESSAGE_WITH_ENTRIES = /^append-entries [^"]*entries=[1-9]|^install-snapshot /;
   // Matches a follower's reply that acknowledges entries.
+  //   append-entries-reply term=1 matched=2 round=3
   const ACKNOWLEDGEMENT = / matched=/;
 
   /**
+   * The first case that applies decides:
+   * 1. The state machine has skipped the entry, for example as a client's retry.
+   * 2. The entry is committed.
+   * 3. The page cannot tell whether it is committed.
+   * 4. It is on the leader, which has not committed it yet.
+   * 5. It is not on the leader, or the page knows of no leader whose lines it receives.
    * @param {State} state
-   * @param {EntryId} id
+   * @param {EntryId} id an entry whose text may be missing
    * @returns {string}
    */
   function explain(state, id) {
-    const entry = { i: id.i, t: id.t, w: id.w || fold.textOf(state, id.i, id.t) };
+    const { i: index, t: term, w: givenText } = id;
+    const entry = { i: index, t: term, w: givenText || textOf(state, index, term) };
     const name = nameEntry(entry);
-    const fate = fateOf(state, id);
+    const fate = findFate(state, id);
 
     const skipped = fate?.skipped;
     if (skipped?.retry) {
-      const original = skipped.first ? `entry ${skipped.first}` : 'an earlier entry';
+      const { first: originalIndex } = skipped;
+      const original = originalIndex ? `entry ${originalIndex}` : 'an earlier entry';
       return `${name} is a client's retry of ${original}: it is in the log twice, but applied only once.`;
     }
     if (skipped?.why) return `${name} is committed, but has no effect: ${skipped.why}.`;
 
     const holders = holdersOf(state, id);
-    if (fold.isCommitted(state, id.i, id.t)) return explainCommitted(state, entry, holders, fate);
+    if (isCommitted(state, index, term)) return explainCommitted(state, entry, holders, fate);
 
-    const isCommitStatusKnown = Boolean(fate) || fold.isKnown(state, id.i, id.t);
-    if (!isCommitStatusKnown) return `${name}: the page has skipped the lines that show whether it is committed.`;
+    if (!fate && !isCommitStatusKnown(state, index, term)) {
+      return `${name}: the page has skipped the lines that show whether it is committed.`;
+    }
 
-    // Without the leader's lines (`heard`), the page does not know what the leader has committed.
-    const leader = currentLeader(state);
-    if (leader?.heard && holders.includes(leader)) return explainUncommittedOnLeader(state, entry, holders, leader);
+    const leader = observedLeader(state);
+    if (leader && holders.includes(leader)) return explainUncommittedOnLeader(state, entry, holders, leader);
     return explainUncommittedElsewhere(state, entry, holders);
   }
 
   /**
+   * Explains an entry whose index and term the lines show as committed. The first two cases violate Raft's safety.
    * @param {State} state
    * @param {Entry} entry
    * @param {Node[]} holders
@@ -61,36 +78,40 @@
    */
   function explainCommitted(state, entry, holders, fate) {
     const name = nameEntry(entry);
-    const whereabouts = join(`on ${copies(state, holders)} nodes.`, describeMissing(state, holders));
+    const whereabouts = join(`on ${describeCopyCount(state, holders)} nodes.`, describeMissing(state, holders));
 
-    // If a bug gave the term two leaders, the committed entry with this index and term may be another one.
-    const winners = state.candidacies.filter(({ term, won }) => won && term === entry.t);
-    const isDoubtful = winners.length > 1 && holders.every((node) => node.commit < entry.i);
-    if (isDoubtful) return `${name} is not known to be committed, and is ${whereabouts}`;
+    // If the term had two leaders, the committed entry may be that of the other leader, with the same index and term.
+    const { i: index, t: term } = entry;
+    const leaderCount = state.candidacies.filter((candidacy) => candidacy.term === term && candidacy.won).length;
+    const hasHolderCommitted = holders.some(({ commit: commitIndex }) => commitIndex >= index);
+    if (leaderCount > 1 && !hasHolderCommitted) return `${name} is not known to be committed, and is ${whereabouts}`;
 
     if (fate?.wasCommitted) return `${name} was committed, and then ${whoOverwrote(fate)} on node_${fate.line.node}.`;
     return `${name} was committed, and is ${whereabouts}`;
   }
 
   /**
-   * Explains an entry that the leader has, but has not committed.
+   * Says why the leader has not committed an entry that it has:
+   * 1. The entry is from an earlier term, so no number of copies commits it (Figure 8 of the paper).
+   * 2. It is on a majority, but the leader may not know that yet.
+   * 3. It is on too few nodes.
    * @param {State} state
    * @param {Entry} entry
    * @param {Node[]} holders
    * @param {Node} leader
    */
   function explainUncommittedOnLeader(state, entry, holders, leader) {
+    const { t: entryTerm } = entry;
     const name = nameEntry(entry);
-    const count = copies(state, holders);
+    const count = describeCopyCount(state, holders);
     const isOnMajority = holders.length >= majority(state);
 
-    // No number of copies commits an entry of an earlier term (Figure 8).
-    if (entry.t < leader.term) {
+    if (entryTerm < leader.term) {
       const rule = 'A leader may commit an earlier term\'s entry only together with one from its own term (§5.4.2).';
       return join(
-        `${name} from term ${entry.t} is on ${count} nodes.`,
+        `${name} from term ${entryTerm} is on ${count} nodes.`,
         `node_${leader.id}, the leader of term ${leader.term}, has not committed it.`,
-        isOnMajority ? ruleOfRaft(state, rule) : describeMissing(state, holders),
+        isOnMajority ? ifRulesAreShown(state, rule) : describeMissing(state, holders),
       );
     }
 
@@ -101,7 +122,7 @@
     }
 
     return join(
-      `${notCommitted(state, entry, holders)}: it is on ${count} nodes, and needs ${majority(state)}.`,
+      `${describeAsUncommitted(state, entry, holders)}: it is on ${count} nodes, and needs ${majority(state)}.`,
       describeMissing(state, holders),
     );
   }
@@ -114,8 +135,9 @@
    * @param {Node[]} holders
    * @param {Node} leader
    */
-  function listAwaitedAcknowledgements(state, entry, holders, leader) {
-    const counted = holders.filter((node) => node === leader || leader.match[node.id] >= entry.i);
+  function listAwaitedAcknowledgements(state, { i: index }, holders, leader) {
+    const { match: matchIndex } = leader;
+    const counted = holders.filter((node) => node === leader || matchIndex[node.id] >= index);
     if (counted.length >= majority(state)) return '';
 
     const awaited = holders.filter((node) => !counted.includes(node));
@@ -125,52 +147,59 @@
   }
 
   /**
-   * Explains an entry for which the lines show no commit, if there is no leader that is known to have it.
+   * Explains an entry for which the lines show no commit, and that no observed leader has:
+   * 1. It was overwritten, and is in no log any more, or is surely uncommitted.
+   * 2. It is in no log any more, and the page has not seen why.
+   * 3. The leader of a later term lacks it.
+   * 4. Otherwise the page only says which nodes have it.
    * @param {State} state
    * @param {Entry} entry
    * @param {Node[]} holders
    */
   function explainUncommittedElsewhere(state, entry, holders) {
-    const fate = fateOf(state, entry);
+    const fate = findFate(state, entry);
     const isInNoLog = holders.length === 0;
-    if (fate && (isInNoLog || isSurelyUncommitted(state, entry, holders))) {
-      return explainOverwritten(state, nameEntry(entry), fate, holders);
-    }
+    const countsAsUncommitted = isInNoLog || isSurelyUncommitted(state, entry, holders);
+    if (fate && countsAsUncommitted) return explainOverwritten(state, nameEntry(entry), fate, holders);
     if (isInNoLog) return `${nameEntry(entry)} is no longer in any log.`;
 
-    const status = notCommitted(state, entry, holders);
-    const leader = currentLeader(state);
-    if (leader?.heard && leader.term > entry.t) {
+    const { t: entryTerm } = entry;
+    const status = describeAsUncommitted(state, entry, holders);
+    const leader = observedLeader(state);
+    if (leader && leader.term > entryTerm) {
       return join(
         `${status}: it is on ${listNodes(holders)}, but not on the leader, node_${leader.id}.`,
         describeLaterCopy(state, entry),
       );
     }
-    return join(`${status}, and is on ${copies(state, holders)} nodes.`, describeMissing(state, holders));
+    return join(`${status}, and is on ${describeCopyCount(state, holders)} nodes.`, describeMissing(state, holders));
   }
 
   /**
-   * Explains an uncommitted entry that a leader has overwritten on at least one node.
+   * Explains an uncommitted entry that a leader has overwritten on at least one node:
+   * 1. It remains on other nodes.
+   * 2. It is in no known log, but may come back.
+   * 3. It is gone for good. Only then does the page say "never committed".
    * @param {State} state
    * @param {string} name
-   * @param {Fate} fate
+   * @param {Fate} fate has the index, term and text of the entry too, so it can stand for the entry
    * @param {Node[]} holders
    */
   function explainOverwritten(state, name, fate, holders) {
-    const status = `${name} from term ${fate.t} is not committed.`;
-    const overwrite = `${whoOverwrote(fate)} on node_${fate.line.node}`;
+    const { t: entryTerm, line: overwritingLine, had: formerHolderIds } = fate;
+    const status = `${name} from term ${entryTerm} is not committed.`;
+    const overwrite = `${whoOverwrote(fate)} on node_${overwritingLine.node}`;
     if (holders.length > 0) return `${status} ${overwrite}, but it remains on ${listNodes(holders)}.`;
 
     // A message in flight can bring the entry back, until a later term has committed a log without it.
-    const hasLaterTermCommitted = Object.keys(state.committed).some((term) => Number(term) > fate.t);
+    const { committed: commitIndexByTerm } = state;
+    const hasLaterTermCommitted = Object.keys(commitIndexByTerm).some((term) => Number(term) > entryTerm);
     const mayReturn = !hasLaterTermCommitted || possibleHolders(state, holders).length > 0;
     if (mayReturn) return join(status, `${overwrite}.`, describeLaterCopy(state, fate));
 
-    const formerHolders = listIds(fate.had);
-    const wasOnMajority = fate.had.length >= majority(state);
-    const verdict = wasOnMajority
-      ? `${name} was never committed, although ${formerHolders} had it.`
-      : `${name} was never committed: only ${formerHolders} had it.`;
+    const verdict = formerHolderIds.length >= majority(state)
+      ? `${name} was never committed, although ${listIds(formerHolderIds)} had it.`
+      : `${name} was never committed: only ${listIds(formerHolderIds)} had it.`;
     return join(verdict, `${whoOverwrote(fate)}.`, describeLostString(state, fate));
   }
 
@@ -183,10 +212,11 @@
     const laterCopy = describeLaterCopy(state, entry);
     if (laterCopy) return laterCopy;
 
-    // The page knows a node's entries only from index `first` on. Without all later entries, it cannot rule out a copy.
-    const areLaterEntriesKnown = state.nodes.every((node) => node.first <= entry.i);
-    if (!hasClientString(entry.w) || !areLaterEntriesKnown) return '';
-    return ruleOfRaft(state, 'The client must send it again.');
+    // Without all entries from this index on, the page cannot rule out a copy.
+    const { i: index, w: text } = entry;
+    const areLaterEntriesKnown = state.nodes.every(({ first: firstKnownIndex }) => firstKnownIndex <= index);
+    if (!hasClientString(text) || !areLaterEntriesKnown) return '';
+    return ifRulesAreShown(state, 'The client must send it again.');
   }
 
   // --- Parts of sentences
@@ -205,7 +235,7 @@
    * @param {Entry} entry
    * @param {Node[]} holders
    */
-  function notCommitted(state, entry, holders) {
+  function describeAsUncommitted(state, entry, holders) {
     const status = isSurelyUncommitted(state, entry, holders) ? 'not committed' : 'not known to be committed';
     return `${nameEntry(entry)} is ${status}`;
   }
@@ -214,17 +244,18 @@
    * Returns `2 of 3`, or `at least 2 of 3` if further nodes may have the entry.
    * @param {State} state
    * @param {Node[]} holders
+   * @param {string} atLeast the prefix; the table in logs.js passes '≥'
    */
-  function copies(state, holders, atLeast = 'at least ') {
+  function describeCopyCount(state, holders, atLeast = 'at least ') {
     const count = `${holders.length} of ${state.nodes.length}`;
     return possibleHolders(state, holders).length > 0 ? atLeast + count : count;
   }
 
   /** @param {Fate} fate of an overwritten entry */
-  function whoOverwrote({ line }) {
+  function whoOverwrote({ line: overwritingLine }) {
     // The line that installs a snapshot has the leader in `source`. The line that deletes entries has it in `reason`.
-    const leaderId = line.source || line.reason?.node;
-    return `node_${leaderId}, the leader of term ${line.term}, overwrote it`;
+    const leaderId = overwritingLine.source || overwritingLine.reason?.node;
+    return `node_${leaderId}, the leader of term ${overwritingLine.term}, overwrote it`;
   }
 
   /**
@@ -235,7 +266,7 @@
   function describeMissing(state, holders) {
     const sentences = [];
 
-    const lacking = state.nodes.filter((node) => !holders.includes(node) && fold.isLogKnown(node));
+    const lacking = state.nodes.filter((node) => !holders.includes(node) && isLogKnown(node));
     if (lacking.length > 0) {
       /** @param {Node} node */
       const reasonOf = (node) => whyLacking(state, node, holders);
@@ -249,13 +280,14 @@
   }
 
   /**
-   * Says why this node has not got an entry from its holders. Returns '' if there is no single known reason.
+   * Says why this node has not got an entry, such as 'down' or 'link cut'. The entry should come from the leader, or
+   * else from any running holder. Returns '' if there is no single known reason.
    * @param {State} state
    * @param {Node} node
    * @param {Node[]} holders
    */
   function whyLacking(state, node, holders) {
-    if (!node.up) return fold.absence(node);
+    if (!node.up) return whyAbsent(state, node);
 
     const leader = currentLeader(state);
     const senders = holders.includes(leader) ? [leader] : holders.filter((holder) => holder.up);
@@ -280,15 +312,16 @@
    * @param {State} state
    * @param {Entry} entry
    */
-  function describeLaterCopy(state, entry) {
-    if (!hasClientString(entry.w)) return '';
+  function describeLaterCopy(state, { t: originalTerm, w: originalText }) {
+    if (!hasClientString(originalText)) return '';
 
     for (const node of state.nodes) {
-      const copy = entriesOf(node).find((other) => other.t > entry.t && other.w === entry.w);
+      const copy = entriesOf(node).find(({ t: term, w: text }) => term > originalTerm && text === originalText);
       if (!copy) continue;
 
-      const outcome = fold.isCommitted(state, copy.i, copy.t) ? 'committed' : 'appended again';
-      return `The same string was ${outcome} at index ${copy.i}.`;
+      const { i: index, t: term } = copy;
+      const outcome = isCommitted(state, index, term) ? 'committed' : 'appended again';
+      return `The same string was ${outcome} at index ${index}.`;
     }
     return '';
   }
@@ -296,14 +329,25 @@
   // --- Facts about entries
 
   /**
+   * Returns the leader if the page is receiving its lines. Without them, the page does not know what it has committed.
+   * @param {State} state
+   * @returns {Node | undefined}
+   */
+  function observedLeader(state) {
+    const leader = currentLeader(state);
+    return leader && isObserved(leader) ? leader : undefined;
+  }
+
+  /**
+   * Returns the fate with this index and term, unless its text shows that another entry was overwritten.
    * @param {State} state
    * @param {EntryId} id
    * @returns {Fate | undefined}
    */
-  function fateOf(state, id) {
-    const fate = fold.fateOf(state, id.i, id.t);
+  function findFate(state, { i: index, t: term, w: text }) {
+    const fate = fold.fateOf(state, index, term);
     const isOverwritten = Boolean(fate?.line);
-    if (isOverwritten && textsDiffer(id.w, fate.w)) return undefined;
+    if (isOverwritten && textsDiffer(text, fate.w)) return undefined;
     return fate;
   }
 
@@ -311,8 +355,8 @@
    * @param {State} state
    * @param {EntryId} id
    */
-  function holdersOf(state, { i, t, w }) {
-    return state.nodes.filter((node) => fold.holds(state, node, i, t) && !textsDiffer(w, fold.cell(node, i)?.w));
+  function holdersOf(state, { i: index, t: term, w: text }) {
+    return state.nodes.filter((node) => holds(state, node, index, term) && !textsDiffer(text, entryAt(node, index)?.w));
   }
 
   /**
@@ -331,32 +375,35 @@
    * @param {Node[]} holders
    */
   function possibleHolders(state, holders) {
-    return state.nodes.filter((node) => !holders.includes(node) && !fold.isLogKnown(node));
+    return state.nodes.filter((node) => !holders.includes(node) && !isLogKnown(node));
   }
 
   /**
-   * An entry on a majority may be committed (§5.3) although no node knows it. So may an entry without a text, which was
-   * appended before the first line that the page has.
+   * Returns true if the page can rule out a commit that it has not seen. That takes two things:
+   * - The entry cannot be on a majority. There it may be committed (§5.3) although no node knows it.
+   * - Its text is known. Otherwise it may be older than the page's first line, and so may its commit.
    * @param {State} state
    * @param {Entry} entry for which the lines show no commit
    * @param {Node[]} holders
    */
-  function isSurelyUncommitted(state, entry, holders) {
-    const mostCopies = holders.length + possibleHolders(state, holders).length;
-    return Boolean(entry.w) && mostCopies < majority(state);
+  function isSurelyUncommitted(state, { w: text }, holders) {
+    const maxCopies = holders.length + possibleHolders(state, holders).length;
+    return maxCopies < majority(state) && Boolean(text);
   }
 
   /**
    * Returns the uncommitted entry of this node that matters most to the reader: the first one with a client's string,
-   * or else the last one.
+   * or else the last one. Entries whose text or commit status is unknown do not count.
    * @param {State} state
    * @param {Node} node
    */
-  function awaitedEntry(state, node) {
+  function mainUncommittedEntry(state, node) {
+    const { commit: commitIndex } = node;
     const uncommitted = entriesOf(node)
-      .filter(({ i: index, w: text }) => text && index > node.commit)
-      .filter(({ i, t }) => !fold.isCommitted(state, i, t) && fold.isKnown(state, i, t));
-    return uncommitted.find((entry) => hasClientString(entry.w)) ?? uncommitted.at(-1);
+      .filter(({ i: index, w: text }) => index > commitIndex && text)
+      // Another node may know of a commit that this one has not learned of.
+      .filter(({ i: index, t: term }) => !isCommitted(state, index, term) && isCommitStatusKnown(state, index, term));
+    return uncommitted.find(({ w: text }) => hasClientString(text)) ?? uncommitted.at(-1);
   }
 
   /**
@@ -364,10 +411,10 @@
    * @param {Node} node
    * @returns {Entry[]}
    */
-  function entriesOf(node) {
-    return node.cells.map(({ t, w }, offset) => ({ i: node.first + offset, t, w }));
+  function entriesOf({ first: firstKnownIndex, cells: termsAndTexts }) {
+    return termsAndTexts.map(({ t, w }, offset) => ({ i: firstKnownIndex + offset, t, w }));
   }
 
-  const entries = { awaitedEntry, copies, explain, holdersOf, replicationObstacle };
+  const entries = { copies: describeCopyCount, explain, holdersOf, mainUncommittedEntry, replicationObstacle };
   Object.assign(Page, { entries });
 })();

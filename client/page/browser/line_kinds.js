@@ -1,4 +1,7 @@
-// Classifies the parsed log lines for the scripts that explain them. client/page/event_kinds.rs defines the kinds.
+// Classifies the parsed log lines for the scripts that explain them. client/page/event_kinds.rs defines the kinds, and
+// the fields of each. An example, in which node_1 delays its messages to node_2:
+//
+//   { kind: 'fault', node: 1, term: 3, role: 'LEADER', does: 'delay', peers: [2], by: '500ms' }
 (() => {
   const { Page } = /** @type {any} */ (window);
   /** @typedef {import('./types.js').Line} Line */
@@ -13,7 +16,7 @@
   function stoppedNodeId(line) {
     if (line.kind === 'fault') return line.does === 'crash' ? line.node : null;
 
-    // Another node, or the web server, has noticed the stop.
+    // Another node, or the web server, has noticed that `peer` has stopped.
     return line.isStop ? line.peer : null;
   }
 
@@ -26,7 +29,7 @@
   }
 
   /**
-   * Returns true if the line injects or removes a fault of a link.
+   * Returns true if the line injects or removes a fault of a link. A `heal` that only resumes timers has `keepsLinks`.
    * @param {Line} line
    */
   function isNetworkFault({ kind, does: faultType, keepsLinks }) {
@@ -54,11 +57,19 @@
    * @param {Line} line
    */
   function isRejection(line) {
-    // A 'send' line is the client's view. Only in a simulation does it name the node that got the request.
+    // A 'send' line is the client's view. Only in a simulation does it name the node that got the request, in `peer`.
     if (line.kind === 'send') return line.state === 'failed' && line.peer > 0;
 
     // A node that is not the leader logs a notice with the rejected string.
     return Boolean(line.notice?.string);
+  }
+
+  /**
+   * Returns the last of the entries that a line appends or commits, as `{i, t, w}`: its index, term and text.
+   * @param {Line} line
+   */
+  function lastEntryOf({ last: { i: index, t: term }, end: text }) {
+    return { i: index, t: term, w: text };
   }
 
   /**
@@ -70,7 +81,7 @@
   }
 
   const lineKinds = {
-    citesActiveLeader, hasClientString, isElected, isNetworkFault, isPause, isRejection, stoppedNodeId,
+    citesActiveLeader, hasClientString, isElected, isNetworkFault, isPause, isRejection, lastEntryOf, stoppedNodeId,
   };
   Object.assign(Page, { lineKinds });
 })();

@@ -2,6 +2,7 @@
 // groups. A *level* is a story that poses a puzzle. The menu takes the place of the logs until the reader's first move.
 (() => {
   const { Page } = /** @type {any} */ (window);
+  // `make(tag, className, text)` creates an element.
   const { levels, make } = Page;
   /** @typedef {{name: string, title: string, text: string, group: string}} Story see client/page/play.rs */
 

@@ -2,6 +2,7 @@
 // it asks the web server to do something to the nodes, for example to inject a fault.
 (() => {
   const { Page } = /** @type {any} */ (window);
+  // `say(element, text)` sets the text of an element.
   const { say } = Page;
 
   // The beginning of the error message for a request that got no response.
@@ -22,7 +23,8 @@
    */
   async function request(path, body) {
     try {
-      const options = body ? postOptions(body) : undefined;
+      const headers = { 'Content-Type': 'application/json' };
+      const options = body ? { method: 'POST', headers, body: JSON.stringify(body) } : undefined;
       const response = await fetch(path, options);
       const text = await response.text();
       return { ok: response.ok, said: parseResponse(text), answer: response };
@@ -30,11 +32,6 @@
       const { message } = /** @type {Error} */ (error);
       return { ok: false, said: { error: `${SILENT} (${message})` } };
     }
-  }
-
-  /** @param {object} body */
-  function postOptions(body) {
-    return { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
   }
 
   /**
@@ -80,6 +77,7 @@
         return false;
       }
 
+      // The request can succeed although a node has not carried out the order.
       /** @type {{node: string, done: boolean, why: string}[]} */
       const nodeResults = reply.nodes || [];
       const failures = nodeResults.filter((result) => !result.done);
@@ -89,6 +87,7 @@
         return false;
       }
 
+      // Show the output of the order. If there is none, at least replace the progress text.
       if (reply.output || progressText) this.say(reply.summary || reply.output || '');
       return true;
     }

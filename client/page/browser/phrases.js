@@ -74,9 +74,8 @@
 
     const ending = '…"';
     const beginning = characters.slice(0, MAX_STRING_LENGTH - ending.length).join('');
-    // The cut may have split an escape sequence.
-    const withoutTrailingBackslashes = beginning.replace(/\\+$/, '');
-    return withoutTrailingBackslashes + ending;
+    // Remove trailing backslashes, because the cut may have split an escape sequence.
+    return beginning.replace(/\\+$/, '') + ending;
   }
 
   /**
@@ -85,10 +84,10 @@
    * @param {State} state
    * @param {string} sentence
    */
-  function ruleOfRaft(state, sentence) {
+  function ifRulesAreShown(state, sentence) {
     return state.factsOnly ? '' : sentence;
   }
 
-  const phrases = { isOrAre, join, listIds, listNodes, listWithReasons, ruleOfRaft, shorten };
+  const phrases = { ifRulesAreShown, isOrAre, join, listIds, listNodes, listWithReasons, shorten };
   Object.assign(Page, { phrases });
 })();

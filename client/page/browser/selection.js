@@ -5,6 +5,8 @@
 // real nodes. In the mode 'play' they add a command to a simulation.
 (() => {
   const { Page } = /** @type {any} */ (window);
+  // `make(tag, className)` creates an element, and `say(element, text)` sets its text. `Orders` sends requests to the
+  // web server, and shows their outcome.
   const { Orders, button, cluster, make, say } = Page;
   /**
    * @typedef {import('./types.js').Node} Node
@@ -104,7 +106,7 @@
 
     focusFirstButton() {
       const buttons = [this.timeoutButton, this.powerButton, this.linkButton];
-      const firstUsable = buttons.find((element) => !element.hidden && element.ariaDisabled !== 'true');
+      const firstUsable = buttons.find((element) => !element.hidden && isEnabled(element));
       firstUsable?.focus({ preventScroll: true });
     }
 
@@ -117,7 +119,7 @@
       const name = this.boundsOfNodePart('.name');
       const { offsetWidth: width, style } = this.popup;
 
-      // Move the popup as near to the middle of the ring as its tip allows.
+      // The tip stays at the node. Move the popup as near to the middle of the ring as that allows.
       const tipX = (disc.left + disc.right) / 2 - area.left;
       const centredLeft = (area.width - width) / 2;
       const minLeft = tipX - width + TIP_MARGIN_PX;
@@ -255,7 +257,7 @@
      * @returns {Promise<boolean>} whether all requests have succeeded
      */
     async reconnectLiveNode(node, peers) {
-      // The nodes change with each request, so plan all commands before sending the first.
+      // The page's state changes with each request, so plan all commands before sending the first.
       const plan = [{ id: node.id, commands: commandsToHealLinks(node, this.state.nodes) }];
       for (const peer of peers) {
         const blocksLink = peer.up && (peer.cut[node.id] || peer.loss[node.id]);
@@ -274,7 +276,7 @@
 
   /**
    * Returns the nodes at the other ends of the links that the action affects. Reconnect leaves out the peers that were
-   * cut off themselves, unless all were.
+   * cut off themselves (`isolated`), so that they stay cut off. If that would leave no peer, it takes all.
    * @param {State} state
    * @param {Node} node
    * @param {Action} action
@@ -289,7 +291,8 @@
 
   /**
    * Returns the commands, in the syntax of `client fault`, that remove a node's faults on its links to these peers.
-   * `heal` removes all faults of a node, so the further commands inject the other ones again.
+   * `heal` removes all faults of a node, so the further commands inject the other ones again. For example, a node with
+   * `cut: {2: 'both', 3: 'to'}` heals its link to node_2 with `heal` and `cut --to 3`.
    * @param {Node} node
    * @param {Node[]} healedPeers
    */

@@ -1,12 +1,15 @@
 // Says in a short sentence what one log line did, such as "node_2 voted for node_1." These sentences appear at the top
 // of the page. why.js explains the resulting state.
 //
-// The nodes may also run a student's program (`state.student`). Their lines show only the calls between the nodes.
+// Every parsed line has a `kind`, and the `node`, `term` and `role` of the node that logged it. `peer` is the other
+// node that the line is about. The remaining fields depend on the kind: see client/page/event_kinds.rs.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { cluster, fold, lasted, lineKinds, meaning, phrases } = Page;
   const { isCutOff, isLinkCut } = cluster;
-  const { hasClientString, isNetworkFault, isPause, isRejection, stoppedNodeId } = lineKinds;
+  const { isBlocked: losesAllMessages, leader: newestLeader, trouble: linkFault } = fold;
+  const { hasClientString, isNetworkFault, isPause, isRejection, lastEntryOf, stoppedNodeId } = lineKinds;
+  const { hasTimer: reportsTimeLeft, reason: formatReason, timerLeft: formatTimeLeft } = meaning;
   const { isOrAre, listIds, listNodes, shorten } = phrases;
   /**
    * @typedef {import('./types.js').Line} Line
@@ -16,7 +19,12 @@
    */
 
   /**
-   * Says what this line did. Returns '' if there is no sentence for it, as for a command of a simulation.
+   * Says what this line did. The cases, in the order in which they are tested:
+   * 1. a client's request, or the answer to it: "A client asked node_1 to append "x"."
+   * 2. a fault of the network: "The link from node_1 to node_2 is cut."
+   * 3. a crash: "node_3 stopped."
+   * 4. an action of a node: "node_2 voted for node_1."
+   * Returns '' if there is no sentence for the line, as for a command of a simulation.
    * @param {Line} line
    * @param {State} state after the line
    * @param {number[]} nodeIds all nodes that did the same, if the sentence is to cover several lines
@@ -34,7 +42,7 @@
     const stoppedId = stoppedNodeId(line);
     if (stoppedId && line.kind !== 'peer') return `node_${stoppedId} ${stopVerb(line)}.`;
 
-    // The remaining sentences are about a node. The web server's own lines have none.
+    // The remaining sentences are about a node. In the web server's own lines, `node` is 0.
     if (!line.node) return '';
     if (line.kind === 'voteSelf' && nodeIds.length > 1) {
       return `${listIds(nodeIds)} started elections in term ${line.term}. Each voted for itself.`;
@@ -42,6 +50,8 @@
 
     const action = actionOf(line);
     if (action) return `${listIds(nodeIds)} ${action}.`;
+
+    // If the nodes run a student's program, the other lines get the short label that the table of lines shows.
     return state.student ? `node_${line.node}: ${meaning.short(line)}.` : '';
   }
 
@@ -51,14 +61,14 @@
    * Describes a client's request, or the reply to it. Only in a simulation is it known which node got the request.
    * @param {Line} line
    */
-  function describeClientLine({ state: progress, words: request, peer: receiverId, notice }) {
+  function describeClientLine({ state: progress, words: request, peer: receiverId, notice: rejection }) {
     if (progress === 'asked') {
       const receiver = receiverId ? `node_${receiverId}` : 'the cluster';
       // A bare string is to be appended. Other requests begin with their own verb, such as `put`.
       const verb = request[0] === '"' ? 'append ' : '';
       return `A client asked ${receiver} to ${verb}${shorten(request)}.`;
     }
-    if (receiverId && notice) return describeRejection(receiverId, request, notice.leader);
+    if (receiverId && rejection) return describeRejection(receiverId, request, rejection.leader);
     if (progress === 'ok') return `The client got a confirmation for ${shorten(request)}.`;
     return `The client got no confirmation for ${shorten(request)}.`;
   }
@@ -92,7 +102,12 @@
   }
 
   /**
-   * Summarises the condition of all links.
+   * Summarises all links in one sentence. It says the first of these that is true:
+   * 1. All links are cut.
+   * 2. Some nodes are cut off from all others, and no further link is cut.
+   * 3. One link is cut, or several are.
+   * 4. A link has a milder fault.
+   * 5. All links work.
    * @param {State} state
    */
   function describeNetwork(state) {
@@ -108,7 +123,7 @@
     if (cutLinks.length === 1) return describeCutLink(state, cutLinks[0]);
     if (cutLinks.length > 1) return `${cutLinks.length} links are cut.`;
 
-    const hasFaultyLink = links.some(({ a, b }) => fold.trouble(state, a.id, b.id) || fold.trouble(state, b.id, a.id));
+    const hasFaultyLink = links.some(({ a, b }) => linkFault(state, a.id, b.id) || linkFault(state, b.id, a.id));
     if (hasFaultyLink) return 'A link delays, holds or drops messages.';
     return state.nodes.every((node) => node.up) ? 'All links work.' : 'All links between running nodes work.';
   }
@@ -133,8 +148,8 @@
    * @param {Link} link is cut in at least one direction
    */
   function describeCutLink(state, { a, b }) {
-    const isCutFromA = fold.isBlocked(state, a, b);
-    const isCutFromB = fold.isBlocked(state, b, a);
+    const isCutFromA = losesAllMessages(state, a, b);
+    const isCutFromB = losesAllMessages(state, b, a);
     if (isCutFromA && isCutFromB) return `The link between node_${a.id} and node_${b.id} is cut.`;
     if (isCutFromA) return `The link from node_${a.id} to node_${b.id} is cut.`;
     return `The link from node_${b.id} to node_${a.id} is cut.`;
@@ -147,13 +162,13 @@
    */
   function describeCrash(line, stateBefore) {
     const id = stoppedNodeId(line);
-    const wasLeader = fold.leader(stateBefore)?.id === id;
+    const wasLeader = newestLeader(stateBefore)?.id === id;
     const subject = wasLeader ? `The leader, node_${id},` : `node_${id}`;
     return `${subject} ${stopVerb(line)}.`;
   }
 
   /**
-   * A node whose host name does not resolve may still be running.
+   * A node whose host name does not resolve may still be running, so it is only called unreachable.
    * @param {Line} line shows that a node has stopped, or seems to have
    */
   function stopVerb(line) {
@@ -195,7 +210,7 @@
       case 'commit': return committedEntry(line);
       case 'truncate': return deletedEntries(line);
 
-      // Only a student's nodes have these lines.
+      // Only nodes that run a student's program have these lines. `words` is the client's string, or ''.
       case 'passes': return line.words ? `sent ${shorten(line.words)} to the others` : '';
       case 'took': return answeredCall(line);
 
@@ -206,7 +221,7 @@
   /** @param {Line} line */
   function changedRole(line) {
     switch (line.role) {
-      case 'FOLLOWER': return `stepped down: ${meaning.reason(line)}`;
+      case 'FOLLOWER': return `stepped down: ${formatReason(line)}`;
       case 'PRE-CAND': return 'timed out, and asked whether the others would vote (pre-vote)';
       case 'CANDIDATE': return `started an election in term ${line.term}`;
       case 'LEADER': return `became the leader of term ${line.term}`;
@@ -217,14 +232,15 @@
   /** @param {Line} line */
   function changedTerm(line) {
     const action = `moved to term ${line.term}`;
-    if (!meaning.hasTimer(line)) return action;
-    return `${action}, ${meaning.timerLeft(line)} before its own election timeout`;
+    if (!reportsTimeLeft(line)) return action;
+    return `${action}, ${formatTimeLeft(line)} before its own election timeout`;
   }
 
   /** @param {Line} line */
   function deniedVote(line) {
+    // Such as "denied node_1's pre-vote request". Not every line says `why`.
     const action = `denied ${meaning.request(line.peer, line)}`;
-    return line.why ? `${action}: ${meaning.reason(line)}` : action;
+    return line.why ? `${action}: ${formatReason(line)}` : action;
   }
 
   /** @param {Line} line */
@@ -236,11 +252,12 @@
 
   /** @param {Line} line */
   function appendedEntry(line) {
-    const isFromLeader = Boolean(line.source);
-    if (isFromLeader) return `appended ${nameLastEntry(line)} from the leader`;
+    // A follower's line has the id of the leader in `source`.
+    if (line.source) return `appended ${nameLastEntry(line)} from the leader`;
 
-    const entry = line.end === 'no-op' ? 'a no-op' : nameLastEntry(line);
-    return `appended ${entry} at index ${line.last.i}, and sent AppendEntries`;
+    const { i: index, w: text } = lastEntryOf(line);
+    const entry = text === 'no-op' ? 'a no-op' : nameLastEntry(line);
+    return `appended ${entry} at index ${index}, and sent AppendEntries`;
   }
 
   /** @param {Line} line */
@@ -262,7 +279,8 @@
    * Names the last of the entries that a line appends or commits.
    * @param {Line} line
    */
-  function nameLastEntry({ end: text, last: { i: index } }) {
+  function nameLastEntry(line) {
+    const { i: index, w: text } = lastEntryOf(line);
     if (text === 'no-op') return 'the no-op';
     return hasClientString(text) ? shorten(text) : `entry ${index}`;
   }

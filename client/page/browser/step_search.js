@@ -1,11 +1,11 @@
-// Searches log lines for the steps of an event. steps.js explains what steps are. These functions serve all kinds of
-// events.
+// Helps to search the log lines for the *steps* of an event: the few lines that explain it (steps.js). These functions
+// serve all kinds of events. A *disturbance* is a crash, a start or an injected fault. In a line, `at` is its time.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { lineKinds, sentences } = Page;
+  const { lineKinds, sentences, stateBefore } = Page;
   const { isNetworkFault, isPause, stoppedNodeId } = lineKinds;
   /**
-   * @typedef {import('./types.js').Finding} Finding
+   * @typedef {import('./types.js').Finding} Finding a line, or `{line, words}` for a line with its own sentence
    * @typedef {import('./types.js').Line} Line
    * @typedef {import('./types.js').Tape} Tape all log lines in their order
    */
@@ -14,28 +14,10 @@
   const TOGETHER_MS = 500;
   // If the other nodes react to a line, they do so within this many milliseconds.
   const REACTION_MS = 2000;
-  // The most crashes, starts and faults that one search returns.
+  // The most disturbances that one search returns.
   const MAX_DISTURBANCES = 6;
   // The most lines that are examined for them. There are more lines than results, because several report one crash.
   const MAX_DISTURBANCE_LINES = 10 * MAX_DISTURBANCES;
-
-  /**
-   * Returns the state of the cluster just before this line.
-   * @param {Tape} tape
-   * @param {Line} line
-   */
-  function stateBefore(tape, line) {
-    return tape.stateAt(tape.posOf(line));
-  }
-
-  /**
-   * Returns the state of the cluster just after this line.
-   * @param {Tape} tape
-   * @param {Line} line
-   */
-  function stateAfter(tape, line) {
-    return tape.stateAt(tape.posOf(line) + 1);
-  }
 
   /**
    * Returns the first line of each node.
@@ -50,7 +32,7 @@
   }
 
   /**
-   * Returns the last crashes, starts and faults among these lines.
+   * Returns the last disturbances among these lines, with only one finding for each crash or partition.
    * @param {Tape} tape
    * @param {Line[]} lines
    * @returns {Finding[]}
@@ -61,10 +43,8 @@
       (line) => line.kind === 'start' || stoppedNodeId(line) || isPause(line) || networkFaults.has(line),
     );
 
-    const findings = [];
-    for (const line of disturbances.slice(-MAX_DISTURBANCE_LINES)) {
-      findings.push(stoppedNodeId(line) ? crashStep(tape, line) : line);
-    }
+    const recentLines = disturbances.slice(-MAX_DISTURBANCE_LINES);
+    const findings = recentLines.map((line) => (stoppedNodeId(line) ? crashStep(tape, line) : line));
     return findings.filter(Boolean).slice(-MAX_DISTURBANCES);
   }
 
@@ -93,6 +73,6 @@
     return wasUp ? { line, words: sentences.describeCrash(line, state) } : undefined;
   }
 
-  const stepSearch = { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances, stateAfter, stateBefore };
+  const stepSearch = { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances };
   Object.assign(Page, { stepSearch });
 })();

@@ -6,10 +6,13 @@
 // (tape.js) has all lines. In a line, `n` is its number and `at` its time in milliseconds.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { electionSteps, entrySteps, fold, lineKinds, sentences, stepSearch, why } = Page;
-  const { isNetworkFault, stoppedNodeId } = lineKinds;
+  const {
+    electionSteps, entrySteps, fold, lineKinds, linesAfter, linesBefore, sentences, stateAfter, stateBefore, stepSearch,
+    why,
+  } = Page;
+  const { isNetworkFault, lastEntryOf, stoppedNodeId } = lineKinds;
   const { actionOf, describeLine } = sentences;
-  const { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances, stateAfter, stateBefore } = stepSearch;
+  const { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances } = stepSearch;
   /**
    * @typedef {import('./types.js').Finding} Finding
    * @typedef {import('./types.js').Line} Line
@@ -48,9 +51,8 @@
    * @returns {Step[]}
    */
   function stepsOf(tape, { kind, line }) {
-    const pos = tape.posOf(line);
-    const before = tape.sameCluster(pos, pos - SEARCH_RANGE, pos);
-    const after = tape.sameCluster(pos, pos + 1, pos + SEARCH_RANGE);
+    const before = linesBefore(tape, line, SEARCH_RANGE);
+    const after = linesAfter(tape, line, SEARCH_RANGE);
     const findings = SEARCHES[kind]({ tape, line, before, after });
 
     const drafts = sortedDrafts(findings);
@@ -82,6 +84,7 @@
    */
   function addSentences(tape, drafts) {
     const steps = [];
+    // The nodes of the drafts that share the next step.
     let nodeIds = [];
     for (const [index, draft] of drafts.entries()) {
       const { line } = draft;
@@ -98,6 +101,7 @@
   }
 
   /**
+   * Returns true if both lines get their usual sentence, and it is the same but for its subject.
    * @param {Draft} a
    * @param {Draft} b
    */
@@ -117,6 +121,7 @@
   function introductoryStep(tape, firstLine) {
     const eventStart = isNetworkFault(firstLine) ? firstFaultOfPartition(tape, firstLine) : firstLine;
     const startPos = tape.posOf(eventStart);
+    // The step needs an earlier line to show.
     if (startPos <= 0) return null;
 
     const status = why.status(tape.stateAt(startPos));
@@ -127,7 +132,8 @@
   }
 
   /**
-   * A partition has a fault line for each node, and only the last one is a step. This returns the first one.
+   * A partition has a fault line for each node, and only the last one is a step. This returns the first one, so that
+   * "Before" shows the network without any part of the partition.
    * @param {Tape} tape
    * @param {Line} lastFault
    */
@@ -151,6 +157,7 @@
     const lostConnections = firstOfEachNode(
       reactions.filter((line) => line.kind === 'peer' && line.peer === crashedId && line.state !== 'connected'),
     );
+    // `lastDisturbances` gives the crash its sentence, unless the node already counted as down.
     const findings = [...lastDisturbances(tape, [crash]), ...lostConnections];
 
     const wasLeader = fold.leader(stateBefore(tape, crash))?.id === crashedId;
@@ -165,6 +172,7 @@
     const status = why.status(state);
     if (!status) return findings.length > 0 ? findings : [crash];
 
+    // `why.blocker` says what keeps the cluster from committing, or is ''.
     const outcome = why.blocker(state) || `${status} The running nodes are still a majority.`;
     return [...findings, { line: lastLine, words: outcome }];
   }
@@ -179,6 +187,7 @@
     const nextStart = ownLines.find((line) => line.kind === 'start');
     const linesUntilRestart = nextStart ? ownLines.slice(0, ownLines.indexOf(nextStart)) : ownLines;
 
+    // The node catches up right after the first heartbeat that it receives.
     const heartbeat = linesUntilRestart.find((line) => line.kind === 'beatHeard');
     if (!heartbeat) return [start];
 
@@ -190,11 +199,13 @@
     /** @type {Finding[]} */
     const findings = [start, heartbeat, termChange];
     if (lastAppend) {
-      const words = `node_${start.node} received the entries that it lacked, up to index ${lastAppend.last.i}.`;
+      const { i: index } = lastEntryOf(lastAppend);
+      const words = `node_${start.node} received the entries that it lacked, up to index ${index}.`;
       findings.push({ line: lastAppend, words });
     }
     if (lastCommit) {
-      const words = `node_${start.node} learned that the entries up to index ${lastCommit.last.i} are committed.`;
+      const { i: index } = lastEntryOf(lastCommit);
+      const words = `node_${start.node} learned that the entries up to index ${index} are committed.`;
       findings.push({ line: lastCommit, words });
     }
     return findings;

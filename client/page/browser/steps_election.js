@@ -1,21 +1,26 @@
-// Finds the steps of the events that concern elections: a node wins, nobody has won yet, or a pre-vote is denied.
+// Picks the log lines that explain an election, so that the page can replay them as *steps* (steps.js sorts them). The
+// events are: a node wins, nobody has won yet, or a pre-vote is denied.
 //
-// Each search gets the log line of the event, and the lines `before` and `after` it. It returns *findings* in any
-// order: lines, or `{line, words}` for a line with a sentence of its own, or undefined for a line that was not found.
-// steps.js turns them into steps. In a line, `n` is its number, `at` its time, and `pre` marks a pre-vote. A line of
-// the kind 'voteSelf' starts an election, and a line of the kind 'state' changes the node's role.
+// In a line, `n` is its number, `at` its time, `peer` the other node, and `pre` marks a pre-vote. The kinds of lines:
+//
+//   state, askedAgain     a node changes its role; a pre-candidate asks for pre-votes again
+//   voteSelf              a candidate starts an election
+//   granted, denied       a voter answers
+//   received              the candidate counts a vote
+//   beatSent, beatHeard   a leader sends a heartbeat; a follower receives it
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { candidates, entrySteps, lineKinds, meaning, phrases, rivalsOf, stepSearch } = Page;
+  const { candidates, entrySteps, lineKinds, meaning, phrases, rivalsOf, stateAfter, stateBefore, stepSearch } = Page;
   const { isLeaderAppend, replicationLines } = entrySteps;
   const { isElected } = lineKinds;
-  const { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances, stateAfter, stateBefore } = stepSearch;
+  const { hasTimer: reportsTimeLeft } = meaning;
+  const { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances } = stepSearch;
   /**
-   * @typedef {import('./types.js').Finding} Finding
+   * @typedef {import('./types.js').Finding} Finding a line, `{line, words}` with its own sentence, or undefined
    * @typedef {import('./types.js').Line} Line
    * @typedef {import('./types.js').State} State
-   * @typedef {import('./types.js').Surroundings} Surroundings
-   * @typedef {import('./types.js').Tape} Tape
+   * @typedef {import('./types.js').Surroundings} Surroundings the event's line, and those before and after it
+   * @typedef {import('./types.js').Tape} Tape all log lines in their order
    */
 
   // The most granted and denied votes that are shown of one term.
@@ -31,13 +36,14 @@
   function wonElectionSteps(surroundings) {
     const { tape, line: elected, before } = surroundings;
     const previousWin = before.filter((line) => isElected(line) && line.term < elected.term).at(-1);
-    const lines = sinceLastHeartbeat(linesAfter(before, previousWin), elected);
+    const lines = sinceLastHeartbeat(skipPast(before, previousWin), elected);
 
+    // Of the elections that failed before this one, only the last is shown.
     const failedAttempt = lines.filter((line) => line.kind === 'voteSelf' && line.term < elected.term).at(-1);
     const failedElection = failedAttempt ? failedElectionSteps(tape, lines, failedAttempt.term) : [];
 
     // When a voter enters the term, it logs how much time its own election timer had left.
-    const timerReports = lines.filter((line) => meaning.hasTimer(line) && line.term === elected.term);
+    const timerReports = lines.filter((line) => reportsTimeLeft(line) && line.term === elected.term);
     const winnerLines = lines.filter((line) => line.node === elected.node);
     const decidingVote = winnerLines.filter((line) => line.kind === 'received' && !line.pre).at(-1);
 
@@ -45,7 +51,7 @@
       ...outdatedRivalLines(surroundings),
       ...lastDisturbances(tape, lines),
       ...failedElection,
-      ...preVoteLines(lines, elected.node),
+      ...preVoteLines(lines, winnerLines),
       ...timerReports,
       ...voteLines(lines, elected.term),
       decidingVote,
@@ -61,8 +67,8 @@
    */
   function outdatedRivalLines({ tape, line: elected, before }) {
     const lines = [];
-    for (const { timedOut, logDenial } of rivalsOf(stateBefore(tape, elected), elected.node)) {
-      if (logDenial) lines.push(timedOut, logDenial);
+    for (const { timeoutLine, logDenial } of rivalsOf(stateBefore(tape, elected), elected.node)) {
+      if (logDenial) lines.push(timeoutLine, logDenial);
     }
     return lines.filter((line) => before.includes(line));
   }
@@ -70,10 +76,9 @@
   /**
    * Returns the winner's last request for pre-votes, and the pre-votes that were granted before it became a candidate.
    * @param {Line[]} lines
-   * @param {number} winnerId
+   * @param {Line[]} winnerLines the winner's own among them
    */
-  function preVoteLines(lines, winnerId) {
-    const winnerLines = lines.filter((line) => line.node === winnerId);
+  function preVoteLines(lines, winnerLines) {
     const request = winnerLines.filter((line) => line.role === 'PRE-CAND' && isRoleChangeOrRetry(line)).at(-1);
     if (!request) return [];
 
@@ -81,7 +86,7 @@
     if (!electionStart) return [request];
 
     const preVotes = lines
-      .filter((line) => line.kind === 'granted' && line.pre && line.peer === winnerId)
+      .filter((line) => line.kind === 'granted' && line.pre && line.peer === request.node)
       .filter((line) => request.n < line.n && line.n < electionStart.n);
     return [request, ...preVotes];
   }
@@ -97,14 +102,15 @@
     if (!appended) return [];
 
     /** @type {Line[]} */
-    const replication = replicationLines(tape, appended, linesAfter(after, appended));
+    const replication = replicationLines(tape, appended, skipPast(after, appended));
     const committed = replication.find((line) => line.kind === 'commit' && line.node === elected.node);
     if (!committed) return [appended];
     return [appended, ...replication.filter((line) => line.n <= committed.n)];
   }
 
   /**
-   * A leader that runs a student's program shows no first entry. Its first heartbeats end the election instead.
+   * If the nodes run a student's program, the leader shows no first entry. Its first heartbeats end the election
+   * instead. Returns no lines for other nodes.
    * @param {Surroundings} surroundings
    * @returns {Line[]}
    */
@@ -122,7 +128,7 @@
    */
   function openElectionSteps({ tape, line: electionStart, before, after }) {
     const previousWin = before.filter(isElected).at(-1);
-    const lines = sinceLastHeartbeat(linesAfter(before, previousWin), electionStart);
+    const lines = sinceLastHeartbeat(skipPast(before, previousWin), electionStart);
     const reactions = after.filter((line) => line.at - electionStart.at < REACTION_MS);
 
     return [
@@ -184,7 +190,7 @@
     const request = before.filter((line) => line.node === denial.peer && isRoleChangeOrRetry(line)).at(-1);
     if (!request) return [denial];
 
-    const sinceRequest = linesAfter(before, request);
+    const sinceRequest = skipPast(before, request);
     const earlierDenials = sinceRequest.filter((line) => line.kind === 'denied' && line.peer === denial.peer);
     return [request, ...earlierDenials, denial];
   }
@@ -203,7 +209,7 @@
     // A voter that runs a student's program shows the term of its last vote, not that of the request. So this takes the
     // votes up to the start of a later election, whatever their terms are.
     const votes = [];
-    for (const line of linesAfter(lines, electionStarts[0])) {
+    for (const line of skipPast(lines, electionStarts[0])) {
       if (line.kind === 'voteSelf' && line.term > term) break;
 
       const isVote = line.kind === 'granted' || line.kind === 'denied';
@@ -213,8 +219,9 @@
   }
 
   /**
-   * Returns the lines since the last heartbeat of an earlier term that a candidate received or sent. They begin when
-   * the heartbeat was sent, because the leader may stop before it arrives.
+   * Leaves out the time in which the old leader still worked: the lines up to the last heartbeat of an earlier term
+   * that the candidate received, or sent itself. The cut is where that heartbeat was sent, because the leader may
+   * crash before it arrives, and that crash is to be shown.
    * @param {Line[]} lines
    * @param {Line} candidateLine a line of the candidate, in its new term
    */
@@ -223,7 +230,7 @@
     if (!heartbeat) return lines;
 
     const sent = lines.filter((line) => line.kind === 'beatSent' && line.n <= heartbeat.n).at(-1);
-    return linesAfter(lines, sent);
+    return skipPast(lines, sent);
   }
 
   /**
@@ -231,7 +238,7 @@
    * @param {Line[]} lines
    * @param {Line | undefined} boundary
    */
-  function linesAfter(lines, boundary) {
+  function skipPast(lines, boundary) {
     return boundary ? lines.slice(lines.indexOf(boundary) + 1) : lines;
   }
 
@@ -241,7 +248,7 @@
   }
 
   /**
-   * A pre-candidate asks for pre-votes in these lines: when it takes that role, and when it asks again.
+   * Returns true for a change of role or a repeated pre-vote. A pre-candidate asks for pre-votes in both.
    * @param {Line} line
    */
   function isRoleChangeOrRetry(line) {

@@ -1,20 +1,25 @@
-// Finds the steps of the events that concern a log entry: a client's string is committed, or an entry is overwritten.
+// Picks the log lines that explain what happened to an entry, so that the page can replay them as *steps* (steps.js
+// sorts them). The events are: a client's string is appended or committed, or an entry is overwritten.
 //
-// Each search gets the log line of the event, and the lines `before` and `after` it. It returns *findings* in any
-// order: lines, or `{line, words}` for a line with a sentence of its own, or undefined for a line that was not found.
-// steps.js turns them into steps. In a line, `n` is its number and `at` its time. An entry is `{i, t, w}`: its index,
-// its term and its text.
+// In a line, `n` is its number, `at` its time, and `causes` are the lines that directly led to it. A line about entries
+// has their range from `first` to `last`. An entry is `{i, t, w}`: its index, term and text. The kinds of lines:
+//
+//   send         a client sends a request, or gets the reply
+//   append       a leader or a follower appends entries
+//   replicated   a leader counts the `copies` of entries
+//   commit       a node commits entries
+//   truncate     a follower deletes entries
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { entries, lineKinds, phrases, stepSearch, why } = Page;
-  const { isElected } = lineKinds;
-  const { firstOfEachNode, lastDisturbances, stateAfter } = stepSearch;
+  const { entries, lineKinds, phrases, stateAfter, stepSearch, why } = Page;
+  const { isElected, lastEntryOf } = lineKinds;
+  const { firstOfEachNode, lastDisturbances } = stepSearch;
   /**
-   * @typedef {import('./types.js').Finding} Finding
+   * @typedef {import('./types.js').Finding} Finding a line, `{line, words}` with its own sentence, or undefined
    * @typedef {import('./types.js').Line} Line
    * @typedef {import('./types.js').Step} Step
-   * @typedef {import('./types.js').Surroundings} Surroundings
-   * @typedef {import('./types.js').Tape} Tape
+   * @typedef {import('./types.js').Surroundings} Surroundings the event's line, and those before and after it
+   * @typedef {import('./types.js').Tape} Tape all log lines in their order
    */
 
   // The most lines that are shown of a request to a student's nodes that has no reply.
@@ -25,12 +30,14 @@
   // --- A client's string
 
   /**
-   * Follows a client's string from the request to the reply.
+   * Follows a client's string from the request to the reply. If it is not committed, the last step shows that its
+   * leader has deleted it, or else says what it waits for.
    * @param {Surroundings} surroundings
    * @returns {Finding[]}
    */
   function stringSteps(surroundings) {
     const { tape, line: eventLine, before, after } = surroundings;
+    // `tape.head` is the latest state of the cluster.
     if (tape.head.student) return studentStringSteps(surroundings);
 
     const lines = [...before, eventLine, ...after];
@@ -42,7 +49,7 @@
     const request = appended.causes.find((cause) => cause.kind === 'send');
     const replication = replicationLines(tape, appended, laterLines);
     const committed = replication.find((line) => line.kind === 'commit');
-    const reply = laterLines.find((line) => line.id === `${index}@${term}`);
+    const reply = laterLines.find(({ id: confirmedEntry }) => confirmedEntry === `${index}@${term}`);
 
     // Crashes, faults and an election may have made the client wait.
     const waitStart = request ?? appended;
@@ -53,7 +60,8 @@
     const findings = [request, ...lastDisturbances(tape, linesOfWait), lastElection, appended, ...replication, reply];
     if (committed) return findings;
 
-    const deleted = laterLines.find((line) => line.node === appended.node && isDeletionOf(line, index));
+    const truncations = laterLines.filter((line) => line.kind === 'truncate' && line.node === appended.node);
+    const deleted = truncations.find((line) => coversIndex(line, index));
     const lastSearchedLine = lines[lines.length - 1];
     return [...findings, deleted ?? uncommittedStep(tape, appended, lastSearchedLine)];
   }
@@ -74,7 +82,7 @@
   }
 
   /**
-   * Returns the lines that show how an entry is replicated and committed, possibly by the leader of a later term.
+   * Returns the lines in which the followers append an entry, a leader counts a majority, and the nodes commit it.
    * @param {Tape} tape
    * @param {Line} appended the line in which the leader appends the entry
    * @param {Line[]} laterLines
@@ -85,14 +93,14 @@
     const appends = firstOfEachNode(linesOfEntry.filter((line) => line.kind === 'append'));
     const commits = firstOfEachNode(linesOfEntry.filter((line) => line.kind === 'commit'));
 
-    // The first commit is that of a leader. A later leader commits the entry by counting the replicas of an entry of
-    // its own term.
+    // The first commit is that of a leader, possibly of a later term. A leader counts only replicas of its own term's
+    // entries, so the deciding count may be that of a later entry (§5.4.2).
     const { i: index, t: entryTerm } = appended.last;
-    const committer = commits[0] ?? { node: appended.node, term: entryTerm };
+    const { node: leaderId, term: leaderTerm } = commits[0] ?? { node: appended.node, term: entryTerm };
     const majorityCount = laterLines
-      .filter((line) => line.kind === 'replicated' && line.node === committer.node && line.term === committer.term)
-      .filter((line) => line.last.i >= index && line.last.t === committer.term)
-      .find((line) => line.copies > line.size / 2);
+      .filter((line) => line.kind === 'replicated' && line.node === leaderId && line.term === leaderTerm)
+      .filter(({ last: { i: countedIndex, t: countedTerm } }) => countedIndex >= index && countedTerm === leaderTerm)
+      .find(({ copies, size: clusterSize }) => copies > clusterSize / 2);
 
     return [...appends, majorityCount, ...commits].filter(Boolean);
   }
@@ -105,10 +113,11 @@
    */
   function concernsEntry(tape, line, appended) {
     const entry = lastEntryOf(appended);
-    if (!coversIndex(line, entry.i)) return false;
+    const { i: index, t: term } = entry;
+    if (!coversIndex(line, index)) return false;
 
     // If a bug gives the term a second leader, that one has another entry with the same index and term.
-    const isOfRivalLeader = line.role === 'LEADER' && line.term === entry.t && line.node !== appended.node;
+    const isOfRivalLeader = line.role === 'LEADER' && line.term === term && line.node !== appended.node;
     if (isOfRivalLeader) return false;
 
     const state = stateAfter(tape, line);
@@ -133,8 +142,8 @@
   }
 
   /**
-   * The lines of nodes that run a student's program show only calls. This returns those with the string of the event,
-   * from the client's request to the reply.
+   * If the nodes run a student's program, their lines show no entries, only calls with the client's string in `words`.
+   * This returns the calls with the string of the event, from the client's request (`state` is 'asked') to the reply.
    * @param {Surroundings} surroundings
    */
   function studentStringSteps({ line: eventLine, before, after }) {
@@ -143,14 +152,18 @@
     const lines = request ? linesOfString.slice(linesOfString.indexOf(request)) : linesOfString;
 
     const replyIndex = lines.findIndex((line) => line.kind === 'send' && line.state !== 'asked');
-    const hasReply = replyIndex >= 0;
-    return lines.slice(0, hasReply ? replyIndex + 1 : MAX_UNANSWERED_LINES);
+    return lines.slice(0, replyIndex >= 0 ? replyIndex + 1 : MAX_UNANSWERED_LINES);
   }
 
   // --- An overwritten entry
 
   /**
-   * Shows how an entry was appended, how another leader took over, and how its entry replaced the first one.
+   * Shows how an entry was replaced. A typical order of the steps:
+   * 1. `earlierFault`: the leader is cut off.
+   * 2. `lostAppend`: it appends the entry, which reaches no majority.
+   * 3. `election` and `newAppend`: another node is elected, and appends its own entry at that index.
+   * 4. `termChange`, `truncation` and `repair`: a node with the lost entry learns of the new term, deletes the entry,
+   *    and appends the new one.
    * @param {Surroundings} surroundings
    * @returns {Finding[]}
    */
@@ -174,7 +187,7 @@
   }
 
   /**
-   * The crash or fault that kept an entry from the other nodes may have come before the entry.
+   * Returns the last crash or fault shortly before an entry was appended. It may have kept the entry from the others.
    * @param {Tape} tape
    * @param {Line} appended
    * @param {Line[]} lines
@@ -193,14 +206,15 @@
    * @returns {Step | undefined}
    */
   function clientRetryStep(lostAppend, laterLines) {
-    for (const line of laterLines) {
-      const appendsSameString = line.client && line.term > lostAppend.term && line.end === lostAppend.end;
-      if (!appendsSameString) continue;
+    const { w: lostText } = lastEntryOf(lostAppend);
+    const laterAppends = laterLines.filter(({ client: isForClient, term }) => isForClient && term > lostAppend.term);
 
+    for (const line of laterAppends) {
+      const { i: index, w: text } = lastEntryOf(line);
       const isSameRequest = line.causes.some((cause) => lostAppend.causes.includes(cause));
-      if (!isSameRequest) continue;
+      if (text !== lostText || !isSameRequest) continue;
 
-      const result = `node_${line.node} appended it at index ${line.last.i}`;
+      const result = `node_${line.node} appended it at index ${index}`;
       return { line, words: `The client had no confirmation, and sent its string again: ${result}.` };
     }
     return undefined;
@@ -225,25 +239,12 @@
   }
 
   /**
-   * @param {Line} line
-   * @param {number} index
-   */
-  function isDeletionOf(line, index) {
-    return line.kind === 'truncate' && coversIndex(line, index);
-  }
-
-  /**
    * Returns true if the line is about a range of entries, and the range includes this index.
    * @param {Line} line
    * @param {number} index
    */
   function coversIndex({ first, last }, index) {
     return Boolean(first) && first.i <= index && index <= last.i;
-  }
-
-  /** @param {Line} line appends one or more entries */
-  function lastEntryOf({ last, end: text }) {
-    return { i: last.i, t: last.t, w: text };
   }
 
   const entrySteps = { isLeaderAppend, replicationLines, stringSteps, truncationSteps };

@@ -151,6 +151,14 @@
  */
 
 /**
+ * An explanation of the state: see why.js. The optional members keep headline.js from saying the same thing twice.
+ * @typedef {object} Reason
+ * @property {string[]} sentences some of them may be ''
+ * @property {number} [candidateId] is set if the sentences are only about this candidate
+ * @property {boolean} [reportsDenial] the sentences report a denied vote
+ */
+
+/**
  * A step of the walkthrough "See it again, slowly": the page shows the moment of `line`, with the sentence `words`.
  * @typedef {{line: Line, words: string}} Step
  */
@@ -161,7 +169,6 @@
  */
 
 /**
- * What the search for the steps of an event finds. A line gets its usual sentence, and a step brings its own.
- * `undefined` stands for a line that was not found, and is left out.
+ * What the search for the steps of an event finds: see steps.js.
  * @typedef {Line | Step | undefined} Finding
  */

@@ -116,8 +116,9 @@
     }
 
     /**
-     * Returns the messages to draw now: those that were sent up to this step, and arrive up to the next one. See
-     * `flight` in meaning.js.
+     * Returns the messages to draw now: those that were sent up to this step, and arrive up to the next one. A message
+     * shows in the lines as a line of the receiver that has a line of the sender among its `causes`. `meaning.flight`
+     * returns the message for such a pair in a list, which is empty if the two lines stand for no message.
      */
     flights() {
       const nextStep = this.steps[this.at + 1];

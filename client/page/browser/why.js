@@ -3,18 +3,24 @@
 //
 //   Only 1 of 3 nodes is up. node_1 is still the leader, but a commit needs 2 nodes.
 //
-// Each sentence is a function of the state, which fold.js computes from the log lines. tests/nodes/page/why.js checks
-// the sentences against the nodes. The nodes may also run a student's program (`state.student`). Then the page sees
-// only their calls, and can say less.
+// If the cluster cannot commit, there is a *blocking reason*. If it can, there may be a *side note* on something
+// unusual. tests/nodes/page/why.js checks the sentences against the nodes.
+//
+// The *state* is what the log lines show of the cluster (fold.js). A node is *observed* if the page is receiving its
+// lines. If `state.student` is set, the nodes run a student's program, of which the page sees less, and so says less.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { candidates, cluster, entries, fold, lineKinds, phrases, sentences, whyNode } = Page;
   const {
-    currentDenials, describeCandidate, describeContest, isPreCandidate, isSplitVote, newestCandidates, voteCount,
+    currentDenials, describeCandidate, describeContest, hasOpenContest, isPreCandidate, isSplitVote, newestCandidates,
+    voteCount,
   } = candidates;
   const { currentLeader, isObserved, isUnreachable, majority, reachableFrom } = cluster;
+  // `newestLeader` is the running leader with the highest term. It is the `currentLeader` too, unless too many nodes
+  // are in a later term.
+  const { leader: newestLeader } = fold;
   const { citesActiveLeader } = lineKinds;
-  const { isOrAre, join, listIds, listNodes, ruleOfRaft } = phrases;
+  const { ifRulesAreShown, isOrAre, join, listIds, listNodes } = phrases;
   const { describeLine } = sentences;
   const { describeMissingHeartbeats, describeStrandedEntry, explainNode, explainStall } = whyNode;
   /** @type {(state: State) => Node[]} */
@@ -22,15 +28,9 @@
   /**
    * @typedef {import('./types.js').Line} Line
    * @typedef {import('./types.js').Node} Node
+   * @typedef {import('./types.js').Reason} Reason its `sentences`, with hints on what they mention, so that the
+   *   headline does not say that twice
    * @typedef {import('./types.js').State} State
-   */
-
-  /**
-   * An explanation. The optional members keep the headline (events.js) from saying the same thing twice.
-   * @typedef {object} Reason
-   * @property {string[]} sentences some of them may be ''
-   * @property {number} [candidateId] is set if the sentences are only about this candidate
-   * @property {boolean} [reportsDenial] the sentences report a denied vote
    */
 
   /**
@@ -46,10 +46,10 @@
    * @param {State} state
    */
   function status(state) {
-    const obstacle = blocker(state);
+    const obstacle = describeBlockage(state);
     if (obstacle) return obstacle;
 
-    const leader = fold.leader(state);
+    const leader = newestLeader(state);
     return leader ? `node_${leader.id} is the leader of term ${leader.term}.` : '';
   }
 
@@ -58,23 +58,28 @@
    * @param {State} state
    * @returns {string}
    */
-  function blocker(state) {
+  function describeBlockage(state) {
     const reason = blockingReason(state);
     return reason ? join(...reason.sentences) : '';
   }
 
   /**
-   * Says why the cluster commits nothing now. Returns null if nothing is in the way, or if the lines do not tell.
+   * Says why the cluster commits nothing now. The first case that applies decides:
+   * 1. A bug has given the newest term several leaders.
+   * 2. Fewer than a majority of the nodes are up.
+   * 3. A running node is not observed: null, because the page cannot tell.
+   * 4. There is a leader: what keeps it from committing, or null if nothing does.
+   * 5. There is no leader.
    * @param {State} state
    * @returns {Reason | null}
    */
   function blockingReason(state) {
     const up = upNodes(state);
 
-    const newestLeader = fold.leader(state);
-    const leaders = up.filter((node) => node.role === 'LEADER' && node.term === newestLeader.term);
+    const leaderTerm = newestLeader(state)?.term;
+    const leaders = up.filter((node) => node.role === 'LEADER' && node.term === leaderTerm);
     if (leaders.length > 1 && !state.student) {
-      return because(`Term ${newestLeader.term} has ${leaders.length} leaders: ${listNodes(leaders)}.`);
+      return because(`Term ${leaderTerm} has ${leaders.length} leaders: ${listNodes(leaders)}.`);
     }
 
     if (up.length < majority(state)) return explainNoMajority(state);
@@ -86,7 +91,10 @@
 
   // --- Fewer than a majority of the nodes are up
 
-  /** @param {State} state */
+  /**
+   * Says how few nodes are up, and what that means for the leader, or else for a candidate, or else for an election.
+   * @param {State} state
+   */
   function explainNoMajority(state) {
     const up = upNodes(state);
     const condition = state.nodes.some(isUnreachable) ? 'reachable' : 'up';
@@ -111,7 +119,7 @@
    * @param {Node} leader
    */
   function describeLeaderOfMinority(state, leader) {
-    const entry = entries.awaitedEntry(state, leader);
+    const entry = entries.mainUncommittedEntry(state, leader);
     if (entry) return entries.explain(state, entry);
     return `node_${leader.id} is still the leader, but a commit needs ${majority(state)} nodes.`;
   }
@@ -131,12 +139,12 @@
    */
   function ruleForFailingCandidate(state, candidate) {
     if (isPreCandidate(candidate)) {
-      return ruleOfRaft(state, 'Without a majority, it must not start an election or increment its term.');
+      return ifRulesAreShown(state, 'Without a majority, it must not start an election or increment its term.');
     }
 
-    // With pre-vote, the next timeout does not start a new term.
+    // If the candidate began with a pre-vote, its next timeout leads to another one, and not to a new term.
     if (candidate.preVote) return '';
-    return ruleOfRaft(state, 'While there is no leader, each election timeout starts a new term.');
+    return ifRulesAreShown(state, 'While there is no leader, each election timeout starts a new term.');
   }
 
   /**
@@ -145,8 +153,8 @@
    */
   function stepDownLines(state) {
     const lines = [];
-    for (const node of upNodes(state)) {
-      if (node.steppedDown) lines.push(node.steppedDown);
+    for (const { steppedDown: stepDownLine } of upNodes(state)) {
+      if (stepDownLine) lines.push(stepDownLine);
     }
     return lines;
   }
@@ -154,13 +162,20 @@
   // --- A majority is up, but there is no leader
 
   /**
+   * The first case that applies decides:
+   * 1. Links are cut, so that no node can win.
+   * 2. The nodes run a student's program: only who has requested votes.
+   * 3. An election is under way.
+   * 4. No node has started an election yet.
    * @param {State} state
    * @returns {Reason}
    */
   function explainNoLeader(state) {
-    const stepDown = describeLatestStepDown(state);
-    const needed = majority(state);
+    // `n` is the number of a line.
+    const [latestStepDown] = stepDownLines(state).sort((a, b) => b.n - a.n);
+    const stepDown = latestStepDown ? describeLine(latestStepDown, state) : '';
 
+    const needed = majority(state);
     const isPartitioned = upNodes(state).every((node) => reachableFrom(state, node).length < needed);
     if (isPartitioned) {
       return because(stepDown, `No node can reach a majority of ${needed} nodes, because links are cut.`);
@@ -172,15 +187,6 @@
     return because(stepDown, describeVacancy(state), describeWaitForElection(state));
   }
 
-  /**
-   * Returns '' if no leader has stepped down.
-   * @param {State} state
-   */
-  function describeLatestStepDown(state) {
-    const [latest] = stepDownLines(state).sort((a, b) => b.n - a.n);
-    return latest ? describeLine(latest, state) : '';
-  }
-
   /** @param {Node[]} contenders the candidates of one term, if there are any */
   function describeVoteRequests(contenders) {
     if (contenders.length === 0) return '';
@@ -188,22 +194,23 @@
   }
 
   /**
+   * Reports a denied vote; or else the standings of several candidates; or else how far the favourite has come.
    * @param {State} state
    * @param {Node[]} contenders the candidates and pre-candidates of one term. The closest to winning comes first.
    * @param {string} stepDown says that a leader has stepped down, or is ''
    * @returns {Reason}
    */
   function explainOpenElection(state, contenders, stepDown) {
-    const contest = describeContest(state);
+    const isContested = hasOpenContest(state);
 
     /** @type {Line[]} */
     let denials = contenders.flatMap(currentDenials);
-    if (contest) {
-      // Several candidates deny each other their votes, because each has already voted. `contest` covers that.
+    if (isContested) {
+      // Several candidates deny each other their votes, because each has already voted. The standings cover that.
       denials = denials.filter((denial) => denial.reason?.type !== 'voted');
     }
     if (denials.length > 0) return explainDenial(state, denials[0]);
-    if (contest) return because(contest);
+    if (isContested) return because(describeContest(state));
 
     const [favourite] = contenders;
     const progress = describeCandidate(state, favourite);
@@ -212,6 +219,7 @@
   }
 
   /**
+   * Reports the denial. Then names the nodes whose timers are paused, or else the votes that the candidate lacks.
    * @param {State} state
    * @param {Line} denial the line in which a voter has denied its vote to the candidate `denial.peer`
    * @returns {Reason}
@@ -236,7 +244,7 @@
 
   /** @param {State} state has no leader that a majority could follow */
   function describeVacancy(state) {
-    const staleLeader = fold.leader(state);
+    const staleLeader = newestLeader(state);
     if (!staleLeader) return 'There is no leader.';
 
     const { id, term } = staleLeader;
@@ -248,6 +256,8 @@
    * @param {State} state
    */
   function describeWaitForElection(state) {
+    // In addition to the paper's rules, a node whose disk has lost a committed entry waits until it has got it back.
+    // `missing` names that entry, such as `2@1`.
     const lackingNodes = upNodes(state).filter((node) => node.missing);
     if (lackingNodes.length > 0) {
       const loss = lackingNodes.length > 1
@@ -256,15 +266,20 @@
       return `${listNodes(lackingNodes)} ${loss}, and cannot start an election without it.`;
     }
 
-    const pausedTimers = describePausedTimers(state);
-    if (pausedTimers) return pausedTimers;
-    return 'A follower may start an election when its election timeout expires.';
+    return describePausedTimers(state) || 'A follower may start an election when its election timeout expires.';
   }
 
   // --- The cluster works
 
   /**
-   * Returns the most important thing that is worth explaining although the cluster works, or null.
+   * Returns the first of these that exists, or null:
+   * 1. a pre-candidate that is cut off from the leader, and was denied a pre-vote;
+   * 2. any other denied vote;
+   * 3. a leader that has stepped down;
+   * 4. a *stranded* entry: a client's string from an earlier term that is uncommitted, and that the leader lacks;
+   * 5. an entry that was recently overwritten, or skipped by the state machine;
+   * 6. pre-candidates that are cut off from the leader, without a denial to report;
+   * 7. a node that challenges the leader.
    * @param {State} state
    * @returns {Reason | null}
    */
@@ -277,9 +292,10 @@
     const [denial] = upNodes(state).flatMap(currentDenials);
     if (denial) return { sentences: [describeLine(denial, state)], reportsDenial: true };
 
-    const formerLeader = upNodes(state).find((node) => node.steppedDown);
-    if (formerLeader) {
-      return because(describeLine(formerLeader.steppedDown, state), describeStrandedEntry(state, formerLeader));
+    const [stepDown] = stepDownLines(state);
+    if (stepDown) {
+      const formerLeader = state.nodes[stepDown.node - 1];
+      return because(describeLine(stepDown, state), describeStrandedEntry(state, formerLeader));
     }
 
     for (const node of state.nodes) {
@@ -287,10 +303,9 @@
       if (strandedEntry) return because(strandedEntry);
     }
 
-    const { notice: overwrittenOrSkippedEntry } = state;
-    if (overwrittenOrSkippedEntry) return because(entries.explain(state, overwrittenOrSkippedEntry));
-    if (cutOff) return cutOff;
-    return explainChallenger(state);
+    // `notice` is the entry of case 5, until the next write, election or fault.
+    if (state.notice) return because(entries.explain(state, state.notice));
+    return cutOff ?? explainChallenger(state);
   }
 
   /**
@@ -311,7 +326,8 @@
 
     const [node] = cutOff;
     const cause = describeMissingHeartbeats(state, node, leader);
-    const denials = Object.values(node.denials).filter((line) => citesActiveLeader(line) && line.term === leader.term);
+    const lastDenialOfEachVoter = Object.values(node.denials);
+    const denials = lastDenialOfEachVoter.filter((line) => citesActiveLeader(line) && line.term === leader.term);
     if (denials.length === 0) return because(cause, `node_${node.id} has timed out, and asks for pre-votes.`);
 
     const voters = listIds(denials.map((line) => line.node));
@@ -333,6 +349,6 @@
     return null;
   }
 
-  const why = { blocker, blockingReason, isSplitVote, ofNode: explainNode, sideNote, status };
+  const why = { blocker: describeBlockage, blockingReason, isSplitVote, ofNode: explainNode, sideNote, status };
   Object.assign(Page, { why });
 })();

@@ -3,14 +3,17 @@
 //   node_3 is a follower of node_1 in term 1. node_3 lacks the leader's entry 2 (link cut).
 //
 // why.js explains the whole cluster, and reuses some of these sentences. A function that has nothing to say returns ''.
-// The nodes may also run a student's program (`state.student`), of which the page sees only the calls.
+//
+// The *state* is what the log lines show of the cluster (fold.js). In it, a node's `commit` is its commitIndex, and its
+// `leader` is the id of the leader that it knows, or 0. An entry is `{i, t, w}`: its index, its term and its text.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { candidates, cluster, entries, fold, lineKinds, phrases, sentences } = Page;
   const { currentDenials, describeCandidate, isCampaigning } = candidates;
   const { currentLeader, isObserved, isPaused, isUnreachable, majority, reachableFrom, upNodes, whyAbsent } = cluster;
+  const { cell: entryAt, end: lastIndexOf, holds, isBlocked: losesAllMessages, isCommitted } = fold;
   const { hasClientString } = lineKinds;
-  const { join, listWithReasons, ruleOfRaft } = phrases;
+  const { ifRulesAreShown, join, listWithReasons } = phrases;
   const { describeLine } = sentences;
   /**
    * @typedef {import('./types.js').Line} Line
@@ -37,8 +40,9 @@
    * @param {Node} node
    */
   function explainDownNode(state, node) {
-    // A student's node needs no disk.
-    const diskRule = state.student ? '' : ruleOfRaft(state, 'Its disk must keep currentTerm, votedFor and the log.');
+    // A node that runs a student's program needs no disk.
+    const rule = 'Its disk must keep currentTerm, votedFor and the log.';
+    const diskRule = state.student ? '' : ifRulesAreShown(state, rule);
     return join(`node_${node.id} is down.`, diskRule, describeStrandedEntry(state, node));
   }
 
@@ -62,10 +66,9 @@
     const role = `node_${node.id} is the leader of term ${node.term}.`;
 
     if (node !== currentLeader(state)) {
-      const { top: newestTerm } = state;
-      // Only a bug gives the newest term a second leader.
-      if (node.term >= newestTerm) return role;
-      return `node_${node.id} still acts as the leader of term ${node.term}: it has not learned of term ${newestTerm}.`;
+      // `state.top` is the highest term of any node. Only a bug gives that term a second leader.
+      if (node.term >= state.top) return role;
+      return `node_${node.id} still acts as the leader of term ${node.term}: it has not learned of term ${state.top}.`;
     }
 
     const stall = explainStall(state, node);
@@ -75,7 +78,10 @@
   }
 
   /**
-   * Says what keeps the leader from committing. Returns null if nothing does.
+   * Says what keeps the leader from committing, with the first of these that applies. Returns null if none does.
+   * 1. The leader is paused.
+   * 2. It has an uncommitted entry, whose explanation says what is missing.
+   * 3. It cannot reach a majority, so its next entry would get stuck.
    * @param {State} state
    * @param {Node} leader
    * @returns {{sentences: string[], namesLeader: boolean} | null} `namesLeader`: the sentences say who the leader is
@@ -84,11 +90,11 @@
     const role = `node_${leader.id} is the leader of term ${leader.term}`;
     if (isPaused(state, leader)) return { sentences: [`${role}, but it is paused.`], namesLeader: true };
 
-    const entry = entries.awaitedEntry(state, leader);
+    const entry = entries.mainUncommittedEntry(state, leader);
     if (entry) {
       const explanation = entries.explain(state, entry);
-      const isNoOp = entry.w === 'no-op';
-      if (isNoOp) return { sentences: [`${role}.`, explanation], namesLeader: true };
+      // A no-op is the first entry of a new leader, so introduce that leader.
+      if (entry.w === 'no-op') return { sentences: [`${role}.`, explanation], namesLeader: true };
       return { sentences: [explanation], namesLeader: false };
     }
 
@@ -120,15 +126,23 @@
    * @param {Node} node
    */
   function describeFollowerRole(state, node) {
+    // A former leader keeps the line in which it stepped down, until it knows a leader again.
     if (node.steppedDown) return describeLine(node.steppedDown, state);
 
     const ofLeader = node.leader ? ` of node_${node.leader}` : '';
+    // The lines of a student's program do not always show the current term.
     const inTerm = state.student ? '' : ` in term ${node.term}`;
     return `node_${node.id} is a follower${ofLeader}${inTerm}.`;
   }
 
   /**
-   * Returns the first sentence that applies, in the order of their importance.
+   * Says the first of these that applies:
+   * 1. The follower has denied a candidate its vote.
+   * 2. Its disk has lost a committed entry (`missing`, such as `2@1`).
+   * 3. Its log lags behind the leader's.
+   * 4. Its commitIndex lags behind.
+   * 5. It gets no heartbeats.
+   * 6. Nothing is special, so there is room to explain its election timer.
    * @param {State} state
    * @param {Node} node
    */
@@ -142,31 +156,26 @@
       return `node_${node.id} lost the committed entry ${node.missing}, and cannot start an election without it.`;
     }
 
-    const logLag = describeLogLag(state, node);
-    if (logLag) return logLag;
-
-    const commitLag = describeCommitLag(state, node);
-    if (commitLag) return commitLag;
-
     const knownLeader = state.nodes.find(({ id }) => id === node.leader);
-    const missingHeartbeats = describeMissingHeartbeats(state, node, knownLeader);
-    if (missingHeartbeats) return missingHeartbeats;
-
-    return describeTimer(node);
+    return describeLogLag(state, node)
+      || describeCommitLag(state, node)
+      || describeMissingHeartbeats(state, node, knownLeader)
+      || describeTimer(node);
   }
 
   /**
-   * Says that the follower lacks the leader's last entry.
+   * Says that the follower lacks the leader's last entry, if a line has shown the follower's log (`hasLog`). A stranded
+   * entry takes precedence.
    * @param {State} state
    * @param {Node} node
    */
   function describeLogLag(state, node) {
     const leader = currentLeader(state);
-    if (!leader || leader.cells.length === 0 || !node.hasLog) return '';
+    if (!leader || !node.hasLog) return '';
 
-    const lastIndex = fold.end(leader);
-    const lastTerm = leader.cells.at(-1).t;
-    if (fold.holds(state, node, lastIndex, lastTerm)) return '';
+    const lastIndex = lastIndexOf(leader);
+    const lastEntry = entryAt(leader, lastIndex);
+    if (!lastEntry || holds(state, node, lastIndex, lastEntry.t)) return '';
 
     const strandedEntry = describeStrandedEntry(state, node);
     if (strandedEntry) return strandedEntry;
@@ -177,17 +186,18 @@
   }
 
   /**
-   * Explains a client's string that this node has from an earlier term, uncommitted, and that the leader lacks.
+   * Explains a *stranded* entry of this node: a client's string from an earlier term that is uncommitted, and that the
+   * leader lacks.
    * @param {State} state
    * @param {Node} node
    */
   function describeStrandedEntry(state, node) {
     const leader = currentLeader(state);
-    const entry = entries.awaitedEntry(state, node);
+    const entry = entries.mainUncommittedEntry(state, node);
     if (!leader || !entry) return '';
 
     const { i: index, t: term, w: text } = entry;
-    const isStranded = hasClientString(text) && term < leader.term && !fold.holds(state, leader, index, term);
+    const isStranded = hasClientString(text) && term < leader.term && !holds(state, leader, index, term);
     return isStranded ? entries.explain(state, entry) : '';
   }
 
@@ -198,8 +208,8 @@
    */
   function describeCommitLag(state, node) {
     const nextIndex = node.commit + 1;
-    const nextEntry = fold.cell(node, nextIndex);
-    if (!nextEntry || !fold.isCommitted(state, nextIndex, nextEntry.t)) return '';
+    const nextEntry = entryAt(node, nextIndex);
+    if (!nextEntry || !isCommitted(state, nextIndex, nextEntry.t)) return '';
 
     const cause = `the node has not learned from a leader that entry ${nextIndex} is committed`;
     return `node_${node.id}'s commitIndex is ${node.commit}: ${cause}.`;
@@ -215,8 +225,8 @@
     if (!leader) return '';
 
     const fact = `node_${node.id} receives no heartbeats from node_${leader.id}`;
-    if (!leader.up) return `${fact} (${fold.absence(leader)}).`;
-    if (fold.isBlocked(state, leader, node)) return `${fact} (link cut).`;
+    if (!leader.up) return `${fact} (${whyAbsent(state, leader)}).`;
+    if (losesAllMessages(state, leader, node)) return `${fact} (link cut).`;
     return '';
   }
 
@@ -227,8 +237,8 @@
   function describeTimer({ id, timerOff, low: shortestMs, high: longestMs }) {
     if (timerOff) return `node_${id}'s timers are paused.`;
 
-    const isTimeoutKnown = longestMs > 0;
-    if (!isTimeoutKnown) return '';
+    // The range is 0 until a line has shown it.
+    if (!longestMs) return '';
 
     const range = `${shortestMs / 1000}–${longestMs / 1000} s`;
     return `The arc shows node_${id}'s election timeout: random in ${range}, and reset by each heartbeat.`;

@@ -3,12 +3,15 @@
 //   node_2 was elected leader of term 2: it counted 2 of 3 votes, from itself and node_3.
 //   node_1 timed out earlier, but did not win.
 //
-// The *tape* (tape.js) has all log lines in their order. `tape.stateAt(pos)` is the state before the line at `pos`.
+// The *tape* has the parsed log lines of all nodes in their order. A line has a `kind`, its time `at`, and the `node`
+// and `term` of the node that logged it. The *state* is what the lines show of the cluster at some moment. If
+// `state.student` is set, the nodes run a student's program, which logs neither its timers nor the votes it counts.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { candidates, cluster, meaning, phrases } = Page;
+  const { candidates, cluster, linesBefore, meaning, phrases, stateBefore } = Page;
   const { isSplitVote } = candidates;
   const { currentLeader, isObserved, isPaused } = cluster;
+  const { hasNewerLog: citesNewerLog, hasTimer: reportsTimeLeft, timerLeft: formatTimeLeft } = meaning;
   const { listIds, listNodes } = phrases;
   /**
    * @typedef {import('./types.js').Line} Line
@@ -21,7 +24,7 @@
    * Another node that timed out before the winner was elected.
    * @typedef {object} Rival
    * @property {number} id
-   * @property {Line} timedOut the line of its timeout
+   * @property {Line} timeoutLine the line that shows its timeout
    * @property {Line | undefined} logDenial a line in which a voter with a more up-to-date log denied it the vote
    */
 
@@ -30,15 +33,15 @@
 
   /**
    * @param {Tape} tape
-   * @param {number} pos the position of the line in which a node becomes the leader
+   * @param {Line} elected the line in which a node becomes the leader
    * @returns {{summary: string, details: string}} `details` is '' if the lines do not tell why this node has won
    */
-  function describeElection(tape, pos) {
-    const elected = tape.lines[pos];
-    const nearbyLines = tape.sameCluster(pos, pos - MAX_ELECTION_LINES, pos + 1);
-    const electionLines = nearbyLines.filter(({ term, pre: isPreVote }) => term === elected.term && !isPreVote);
+  function describeElection(tape, elected) {
+    /** @type {Line[]} */
+    const recentLines = linesBefore(tape, elected, MAX_ELECTION_LINES);
+    const electionLines = recentLines.filter(({ term, pre: isPreVote }) => term === elected.term && !isPreVote);
 
-    return { summary: describeVotes(elected, electionLines), details: whyElected(tape, pos, electionLines) };
+    return { summary: describeVotes(elected, electionLines), details: whyElected(tape, elected, electionLines) };
   }
 
   /**
@@ -49,7 +52,7 @@
   function describeVotes(elected, electionLines) {
     const result = `node_${elected.node} was elected leader of term ${elected.term}`;
 
-    // A candidate that runs a student's program has no line for a vote.
+    // A candidate logs a 'received' line for each vote of a `peer`, unless it runs a student's program.
     const receivedVotes = electionLines.filter((line) => line.kind === 'received' && line.node === elected.node);
     if (receivedVotes.length === 0) return `${result}.`;
 
@@ -61,14 +64,19 @@
   }
 
   /**
-   * Says why this node has won and no other. Returns '' if the lines do not tell.
+   * Says why this node has won and no other, with the first of these that applies:
+   * 1. Another node's log was too old: "node_1 also timed out, but its log was less up-to-date than a voter's."
+   * 2. The previous election failed: "In term 1, node_1 and node_3 had split the vote."
+   * 3. Another node was faster, and lost for an unknown reason: "node_1 timed out earlier, but did not win."
+   * 4. The winner was the only candidate: see `whyOnlyCandidate`.
+   * Otherwise returns ''.
    * @param {Tape} tape
-   * @param {number} pos the position of the line in which the winner becomes the leader
+   * @param {Line} elected the line in which the winner becomes the leader
    * @param {Line[]} electionLines the lines of its term
    */
-  function whyElected(tape, pos, electionLines) {
-    const elected = tape.lines[pos];
-    const state = tape.stateAt(pos);
+  function whyElected(tape, elected, electionLines) {
+    /** @type {State} */
+    const state = stateBefore(tape, elected);
     const winner = state.nodes[elected.node - 1];
     const rivals = rivalsOf(state, winner.id);
 
@@ -84,17 +92,9 @@
     const earlierRivals = rivals.filter((rival) => timedOutEarlier(rival, winner));
     if (earlierRivals.length > 0) return `${listNodes(earlierRivals)} timed out earlier, but did not win.`;
 
-    // With several candidates, the timers do not tell why this one has won.
+    // Each candidate logs that it votes for itself.
     const candidateCount = electionLines.filter((line) => line.kind === 'voteSelf').length;
-    if (!winner.timedOut || candidateCount !== 1) return '';
-
-    const unusualTimeout = describeUnusualTimeout(tape, winner.id, winner.timedOut);
-    if (unusualTimeout) return unusualTimeout;
-
-    // The random timeouts have decided only if each running node could have timed out, and no other one did.
-    const allCouldTimeOut = state.nodes.every((node) => !node.up || couldTimeOut(state, node));
-    if (!allCouldTimeOut || rivals.length > 0) return '';
-    return describeTimerRace(winner, electionLines);
+    return candidateCount === 1 ? whyOnlyCandidate(tape, state, winner, electionLines) : '';
   }
 
   /**
@@ -103,15 +103,15 @@
    * @returns {Rival[]}
    */
   function rivalsOf(state, winnerId) {
-    // The page cannot see the timers of a student's program.
     if (state.student) return [];
 
     const rivals = [];
-    for (const { id, timedOut, denials } of state.nodes) {
-      if (id === winnerId || !timedOut) continue;
+    for (const { id, timedOut: timeoutLine, denials: lastDenialByVoter } of state.nodes) {
+      if (id === winnerId || !timeoutLine) continue;
 
-      const logDenial = Object.values(denials).find((line) => line.at >= timedOut.at && meaning.hasNewerLog(line));
-      rivals.push({ id, timedOut, logDenial });
+      // These are the lines in which voters have denied this node their votes.
+      const denialsSinceTimeout = Object.values(lastDenialByVoter).filter((denial) => denial.at >= timeoutLine.at);
+      rivals.push({ id, timeoutLine, logDenial: denialsSinceTimeout.find(citesNewerLog) });
     }
     return rivals;
   }
@@ -131,24 +131,34 @@
    * @param {Rival} rival
    * @param {Node} winner
    */
-  function timedOutEarlier(rival, winner) {
-    return winner.timedOut !== null && rival.timedOut.at < winner.timedOut.at;
+  function timedOutEarlier(rival, { timedOut: winnerTimeoutLine }) {
+    return winnerTimeoutLine !== null && rival.timeoutLine.at < winnerTimeoutLine.at;
   }
 
   /**
-   * Describes a timeout that a fault has forced, or that happened while there was a leader. Otherwise returns ''.
+   * Says why the winner was the only candidate of its term, with the first of these that applies:
+   * 1. Its timeout was forced: "A fault fired node_2's election timer."
+   * 2. It missed the heartbeats of a running leader: "node_2 timed out while node_1 was still the leader of term 1."
+   * 3. It won a fair race: "node_2's random election timeout expired first; node_3 had 40 ms left."
+   * Otherwise returns ''.
    * @param {Tape} tape
-   * @param {number} winnerId
-   * @param {Line} timedOut the line of the winner's timeout
+   * @param {State} state just before the winner becomes the leader
+   * @param {Node} winner
+   * @param {Line[]} electionLines
    */
-  function describeUnusualTimeout(tape, winnerId, timedOut) {
-    if (timedOut.kind === 'fault') return `A fault fired node_${winnerId}'s election timer.`;
+  function whyOnlyCandidate(tape, state, { id, timedOut: timeoutLine }, electionLines) {
+    if (!timeoutLine) return '';
+    if (timeoutLine.kind === 'fault') return `A fault fired node_${id}'s election timer.`;
 
-    // If the tape has dropped the line, its position is -1.
-    const timeoutPos = Math.max(0, tape.posOf(timedOut));
-    const oldLeader = currentLeader(tape.stateAt(timeoutPos));
-    if (!oldLeader) return '';
-    return `node_${winnerId} timed out while node_${oldLeader.id} was still the leader of term ${oldLeader.term}.`;
+    const oldLeader = currentLeader(stateBefore(tape, timeoutLine));
+    if (oldLeader) {
+      return `node_${id} timed out while node_${oldLeader.id} was still the leader of term ${oldLeader.term}.`;
+    }
+
+    // The random timeouts have decided only if each running node could have been first, and no other one timed out.
+    const wasRaceFair = state.nodes.filter((node) => node.up).every((node) => couldStartElection(state, node));
+    const hasRivals = rivalsOf(state, id).length > 0;
+    return wasRaceFair && !hasRivals ? describeTimerRace(id, electionLines) : '';
   }
 
   /**
@@ -156,22 +166,27 @@
    * @param {State} state
    * @param {Node} node
    */
-  function couldTimeOut(state, node) {
-    const lacksCommittedEntry = Boolean(node.missing);
-    return isObserved(node) && !node.timerOff && !isPaused(state, node) && !lacksCommittedEntry;
+  function couldStartElection(state, node) {
+    // The page observes a node if it is receiving the node's lines. Of other nodes it knows too little.
+    if (!isObserved(node)) return false;
+
+    // In addition to the paper's rules, a node whose disk has lost a committed entry waits until it has got it back.
+    const { missing: lostCommittedEntry, timerOff: areTimersStopped } = node;
+    return !lostCommittedEntry && !areTimersStopped && !isPaused(state, node);
   }
 
   /**
-   * Says how close the next node was to its own timeout, or returns ''. A voter logs that when it enters the term.
-   * @param {Node} winner
+   * Says how close the next node was to its own timeout, or returns ''. When a voter enters the new term, it logs the
+   * time left on its election timer.
+   * @param {number} winnerId
    * @param {Line[]} electionLines
    */
-  function describeTimerRace(winner, electionLines) {
-    const [runnerUp] = electionLines.filter(meaning.hasTimer).sort((a, b) => a.timerLeft - b.timerLeft);
-    if (!runnerUp || runnerUp.timerLeft === 0) return '';
+  function describeTimerRace(winnerId, electionLines) {
+    const [closestReport] = electionLines.filter(reportsTimeLeft).sort((a, b) => a.timerLeft - b.timerLeft);
+    if (!closestReport || closestReport.timerLeft === 0) return '';
 
-    const margin = `node_${runnerUp.node} had ${meaning.timerLeft(runnerUp)} left`;
-    return `node_${winner.id}'s random election timeout expired first; ${margin}.`;
+    const margin = `node_${closestReport.node} had ${formatTimeLeft(closestReport)} left`;
+    return `node_${winnerId}'s random election timeout expired first; ${margin}.`;
   }
 
   Object.assign(Page, { MAX_ELECTION_LINES, describeElection, rivalsOf });
