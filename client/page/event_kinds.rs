@@ -13,12 +13,10 @@
 //! - `size`: the number of nodes in the cluster
 //! - `first`, `last`: the ids of log entries
 
-use std::time::Duration;
-
 use raft_lab::event::notice::{NotLeader, Notice};
 use raft_lab::event::{EventKind, Reason, Source, Span, StartSettings};
 use raft_lab::types::NodeId;
-use raft_lab::wire::fault::{CutDirection, Fault};
+use raft_lab::wire::fault::{CutDirection, DisplayDuration, Fault};
 
 use super::details::{entry_texts, millis, not_leader_json, notice_json, paper_section, reason_json};
 use crate::terminal::json::{Json, Members, members};
@@ -189,7 +187,7 @@ pub fn fault_members(fault: &Fault) -> Members {
         Fault::Cut { way: CutDirection::Both, .. } => Json::from("both"),
         Fault::Cut { way: CutDirection::From, .. } => Json::from("from"),
         Fault::Cut { way: CutDirection::To, .. } => Json::from("to"),
-        Fault::Delay { by: delay, .. } => Json::from(format_delay(delay)),
+        Fault::Delay { by: delay, .. } => Json::from(DisplayDuration(delay).to_string()),
         Fault::Loss { percent, .. } => Json::from(format!("{percent}%")),
         Fault::Timer { runs: timers_run } => Json::from(timers_run),
         Fault::Pause { lasts: duration } => Json::from(millis(duration)),
@@ -198,10 +196,4 @@ pub fn fault_members(fault: &Fault) -> Members {
     };
 
     members! { kind: "fault", words: command.as_str(), does: fault_type, peers: fault.peers().to_vec(), by: parameter }
-}
-
-/// Formats a delay as the command `delay` does: `5s` for whole seconds, and otherwise `1500ms`.
-fn format_delay(delay: Duration) -> String {
-    let is_whole_seconds = !delay.is_zero() && delay.subsec_millis() == 0;
-    if is_whole_seconds { format!("{}s", delay.as_secs()) } else { format!("{}ms", delay.as_millis()) }
 }
