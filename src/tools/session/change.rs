@@ -46,10 +46,8 @@ impl Change {
         self.request(None).encode(&mut line);
 
         // Parse the request as a node would.
-        match Request::decode(&line) {
-            Ok(_) => Ok(()),
-            Err(error) => Err(error.to_string()),
-        }
+        Request::decode(&line).map_err(|error| error.to_string())?;
+        Ok(())
     }
 
     /// Returns the request that performs the change. Without a session, the nodes cannot detect a duplicate of it.

@@ -25,7 +25,7 @@ use std::collections::VecDeque;
 
 use super::change::Change;
 use super::exchange::{Exchange, ReplyProgress, is_rejection};
-use super::loss_check::{CommittedEntry, LossCheck, Verdict};
+use super::loss_check::{CommittedEntry, LossCheck};
 use crate::types::{ClientId, EntryId, Session};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
@@ -45,22 +45,28 @@ pub struct Changes {
     session: Option<Session>,
     /// The unanswered changes, oldest first. Replies arrive in the same order.
     pending: VecDeque<Pending>,
-    /// The number of unanswered requests on the current connection.
-    in_flight: usize,
-    /// Set if the session was resumed: an earlier client process may have sent the changes before this sequence number.
+    /// Set if this process has resumed the session of an earlier one, such as an interrupted command. That process may
+    /// have sent the changes before this sequence number.
     maybe_sent_before_seq: Option<u64>,
+
+    // Detecting lost writes.
     /// If set, the changes do not depend on each other, so losing an earlier one does not block later ones.
     are_independent: bool,
     /// The last committed change. Always `None` if the changes are independent.
     last_committed: Option<CommittedEntry>,
+    has_lost_writes: bool,
+
+    // The state of the current connection, which `reconnected` resets.
+    /// The number of unanswered requests: either the request for a session, or the first so many of `pending`.
+    in_flight: usize,
     /// The running check whether the cluster still has `last_committed`. No change is sent until it has passed.
     loss_check: Option<LossCheck>,
-    has_lost_writes: bool,
 }
 
 struct Pending {
     change: Change,
-    /// The number of copies of the request that may reach a node's log: those sent, minus those rejected.
+    /// The number of copies of the request that may reach a node's log: those sent, minus those rejected. For example,
+    /// a redirected copy does not count, but one whose connection broke does.
     live_copies: u32,
 }
 
@@ -94,6 +100,7 @@ impl Changes {
     ///
     /// Returns the queue, and the number of changes that the caller must skip at the start of its input. The last
     /// [`WINDOW`] applied changes are not skipped but resent, because the earlier process may have missed the replies.
+    /// For example, if the store expects number 101, the caller skips 36 changes, and resends those from 37 to 100.
     #[doc(hidden)]
     pub fn resume_with_replay(expected: Session) -> (Changes, u64) {
         let applied_count = expected.seq.saturating_sub(FIRST_SEQ);
@@ -185,7 +192,7 @@ impl Exchange for Changes {
 
         if let Some(loss_check) = &mut self.loss_check {
             let progress = loss_check.heard(answer);
-            progress.and_then(|verdict| self.on_loss_check_done(verdict))
+            progress.and_then(|is_lost| self.on_loss_check_done(is_lost))
         } else if self.session.is_none() {
             self.on_session_reply(answer)
         } else {
@@ -193,7 +200,8 @@ impl Exchange for Changes {
         }
     }
 
-    /// Checks only the oldest change: the store applies a session's changes in order.
+    /// Returns whether a pending change may still be committed. It suffices to check the oldest one, because the store
+    /// applies a session's changes in order.
     fn may_be_committed(&self) -> bool {
         self.pending.front().is_some_and(|pending| pending.live_copies > 0)
     }
@@ -227,8 +235,8 @@ impl Changes {
 
 // The steps of `heard`, which has checked that `pending` is not empty.
 impl Changes {
-    fn on_loss_check_done(&mut self, verdict: Verdict) -> ReplyProgress<Outcome> {
-        if verdict == Verdict::Lost {
+    fn on_loss_check_done(&mut self, is_lost: bool) -> ReplyProgress<Outcome> {
+        if is_lost {
             return self.fail_because_of_loss();
         }
 
@@ -280,9 +288,10 @@ impl Changes {
                 self.fail_because_of_loss()
             }
 
-            // Independent changes can continue after such a gap, but only in a new session.
-            Answer::Error { code: ErrorCode::SessionGap { .. }, text } => self.on_session_rejected(text),
-            Answer::Error { code: ErrorCode::SessionExpired, text } => self.on_session_rejected(text),
+            // Independent changes can continue after such a gap, but only in a new session, as after an expiry.
+            Answer::Error { code: ErrorCode::SessionGap { .. } | ErrorCode::SessionExpired, text } => {
+                self.on_session_rejected(text)
+            }
 
             unexpected => {
                 if is_rejection(&unexpected) {
@@ -306,14 +315,17 @@ impl Changes {
 
     /// Handles the reply that the session cannot be used any more. This also happens in a healthy cluster: the store
     /// evicts idle sessions once it has about a thousand, and a lagging node can reject a new one.
+    ///
+    /// If the rejected request was the only copy of the oldest change, the pending changes move to a new session.
+    /// Otherwise an earlier copy may have been applied, so the change must fail.
     fn on_session_rejected(&mut self, message: String) -> ReplyProgress<Outcome> {
         let was_only_copy = self.pending[0].live_copies == 1;
         if was_only_copy {
-            // Neither this change nor a later one was applied, so they can safely move to a new session.
+            // The store applies a session's changes in order, so it has not applied a later one either.
             self.mark_all_as_not_applied();
         } else if self.last_committed.is_none() {
-            // An earlier copy may have been applied, so the change must fail. If there is a `last_committed`, it fails
-            // later, in `on_loss_check_done`, so that the user also learns of a loss.
+            // With a `last_committed`, the change fails in `on_loss_check_done` instead, so that the user also learns
+            // of a loss.
             return self.fail_oldest(message);
         }
 

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::endpoints::Probed;
+use super::probe::Probed;
 use crate::types::Index;
 use crate::wire::client::NodeStatus;
 
@@ -21,8 +21,8 @@ const PROBES_UNTIL_BROKEN: u32 = 6;
 /// trip to its followers.
 const PROBES_UNTIL_BROKEN_READ: u32 = 14;
 
-/// The cap for a limit that was raised after a slow request. 22 probes take 11 s, which is longer than the 10 s that a
-/// node waits for the end of a request line.
+/// After a slow attempt, these limits are raised, normally up to this cap. 22 probes take 11 s, so a request gets all
+/// of the 10 s that a node allows for receiving it.
 const PROBE_LIMIT_CAP: u32 = 22;
 
 /// An open connection of type `C`, and what the client knows about the node at its other end.
@@ -64,8 +64,8 @@ impl<C> Link<C> {
             self.status = status.clone();
         }
 
-        // A delay is expected while a long disk sync is running, or while the leader has not yet applied the entries
-        // that an earlier probe saw. The node does not count as healthy then.
+        // The node does not count as healthy if it has a reason for the delay: a long disk sync, or entries that the
+        // leader already had at an earlier probe and has still not applied. The request may be among those.
         let is_in_long_sync = probed.syncing.is_some_and(|sync_time| sync_time >= CHECK_INTERVAL);
         let has_backlog = status.leads() && status.applied < self.last_index_when_healthy;
         if is_in_long_sync || has_backlog {
@@ -78,13 +78,13 @@ impl<C> Link<C> {
 
     /// Returns whether the node should have replied by now.
     ///
-    /// `peak_healthy_probes` is the highest count that a recent attempt has reached, on this or an earlier connection.
+    /// `peak_healthy_probes` is the highest `healthy_probes` of a recent attempt, on this or an earlier connection.
     /// `timeout` is the time after which the client gives up altogether.
     pub(super) fn is_broken(&self, peak_healthy_probes: u32, timeout: Duration) -> bool {
         let normal_limit = if self.is_linearizable_read { PROBES_UNTIL_BROKEN_READ } else { PROBES_UNTIL_BROKEN };
 
         // On a slow network, every attempt could exceed a fixed limit. So allow twice as many probes as the slowest
-        // recent attempt took, up to a cap. A long timeout raises the cap.
+        // recent attempt took (6, then 12, and so on), up to a cap. With a long timeout, the cap is half of it.
         let probes_in_half_the_timeout = timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32;
         let cap = PROBE_LIMIT_CAP.max(probes_in_half_the_timeout);
         let raised_limit = (2 * peak_healthy_probes).min(cap);

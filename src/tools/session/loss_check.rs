@@ -3,8 +3,8 @@
 //! The cluster loses committed writes if its data is replaced, or restored from a backup. `changes.rs` runs this check
 //! before it continues in a new session, so that it does not send further writes after a lost one.
 //!
-//! Only one change is checked. A log that differs only before that change passes the check, and so does a key that
-//! another client has since written at a higher index.
+//! The check reads back only that one change. It therefore misses a loss if the log differs only before
+//! the change, or if another client has since written the same key at a higher index.
 
 use super::change::Change;
 use super::exchange::{Exchange, ReplyProgress};
@@ -17,13 +17,6 @@ use crate::wire::client::{Answer, Request};
 pub(super) struct CommittedEntry {
     pub(super) id: EntryId,
     pub(super) change: Change,
-}
-
-/// The result of a [`LossCheck`].
-#[derive(PartialEq)]
-pub(super) enum Verdict {
-    NotLost,
-    Lost,
 }
 
 /// A check in progress, on one connection.
@@ -53,32 +46,32 @@ impl LossCheck {
         self.read.unsent()
     }
 
-    /// Handles one line of the reply, and returns the verdict once the reply is complete.
-    pub(super) fn heard(&mut self, answer: Answer) -> ReplyProgress<Verdict> {
+    /// Handles one line of the reply, and returns whether the change is lost once the reply is complete.
+    pub(super) fn heard(&mut self, answer: Answer) -> ReplyProgress<bool> {
         let progress = self.read.heard(answer);
-        progress.and_then(|reply| ReplyProgress::Done(self.verdict(&reply)))
+        progress.and_then(|reply| ReplyProgress::Done(self.is_lost(&reply)))
     }
 
-    fn verdict(&self, reply: &Page) -> Verdict {
+    fn is_lost(&self, reply: &Page) -> bool {
         let first_string = match &self.expected.change {
             Change::Append(text) => Some(text),
             Change::Write(write) => write.values.first(),
         };
         let Some(expected_text) = first_string else {
             // A write with no values may leave nothing to read back, so assume that it was not lost.
-            return Verdict::NotLost;
+            return false;
         };
         let expected_id = self.expected.id;
 
-        let is_present = if let Answer::EndOfValues { changed: last_modification, .. } = reply.end {
-            // The reply for a key names only the entry that modified it last, so a later entry must also pass.
-            is_same_or_later(last_modification, expected_id)
+        if let Answer::EndOfValues { changed: last_modification, .. } = reply.end {
+            // The reply for a key names only the entry that modified it last, so a later entry is no sign of a loss.
+            !is_same_or_later(last_modification, expected_id)
         } else if let Some(Answer::Entry { id, text }) = reply.items.first() {
-            *id == expected_id && text == expected_text
+            *id != expected_id || text != expected_text
         } else {
-            false
-        };
-        if is_present { Verdict::NotLost } else { Verdict::Lost }
+            // The key does not exist, or the log has no string at that index or later.
+            true
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 //!
 //! - [`route`]: which node to contact, how long to wait, and when to resend.
 //! - [`endpoints`]: the state of each node address.
+//! - `probe`: a status request to one address, and its timing.
 //! - `selection`: selects the leader, or the best node for a read that needs no leader.
 //! - `link`: the connection to the selected node, and the test for whether it is broken.
 //! - [`no_answer`]: the error for a request that a node did not answer or did not execute.
@@ -20,7 +21,7 @@
 //! # Retries
 //!
 //! - While a reply is pending, the client polls the status of all nodes twice per second.
-//! - It resends a write only if
+//! - It resends a write or a linearizable read only if
 //!   - the leader rejects it,
 //!   - the connection closes,
 //!   - another node becomes the leader of a newer term, or
@@ -30,7 +31,7 @@
 //!   the nodes apply only the first. [`changes`] explains what happens if the session has expired, or the cluster was
 //!   restored from a backup.
 //!
-//! Some options of the command-line client have rules of their own:
+//! # Options of the command-line client
 //!
 //! - `--stale` reads a node's own copy of the data. It moves to another node if one is not ready, busy or silent, and
 //!   skips a node whose log conflicts with the leader's.
@@ -60,6 +61,7 @@ mod link;
 pub mod log_reader;
 mod loss_check;
 pub mod no_answer;
+mod probe;
 pub mod question;
 pub mod route;
 mod selection;

@@ -6,9 +6,6 @@ use std::ops::Deref;
 
 use crate::wire::client::{Answer, ErrorCode};
 
-const TOO_MANY_CLIENTS_HELP: &str =
-    "help: too many clients are connected. Close some, or raise the nodes' limit of open files (ulimit -n)";
-
 /// The error for a request that a node did not answer or did not execute. Dereferences to the message.
 #[derive(Clone, Debug)]
 pub struct NoAnswer {
@@ -63,7 +60,9 @@ impl NoAnswerKind {
     /// node.
     pub fn help(self) -> Option<&'static str> {
         match self {
-            NoAnswerKind::Crowded => Some(TOO_MANY_CLIENTS_HELP),
+            NoAnswerKind::Crowded => Some(
+                "help: too many clients are connected. Close some, or raise the nodes' limit of open files (ulimit -n)",
+            ),
             _ => None,
         }
     }

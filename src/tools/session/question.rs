@@ -42,7 +42,7 @@ pub fn item_text(line: &Answer) -> Option<&Arc<str>> {
 }
 
 impl IdempotentRequest {
-    /// Creates an operation whose reply is complete at the first line for which `is_end` returns true.
+    /// Creates an operation whose reply ends at the first line that is not an item, and for which `is_end` is true.
     pub fn new(request: Request, is_end: fn(&Answer) -> bool) -> IdempotentRequest {
         IdempotentRequest { request, is_end, is_sent: false, unanswered_copies: 0, items: Vec::new() }
     }
@@ -56,16 +56,12 @@ impl IdempotentRequest {
     /// error instead of retrying until the node is ready.
     #[doc(hidden)]
     pub fn page_or_not_ready(request: Request) -> IdempotentRequest {
-        IdempotentRequest::new(request, is_end_of_page_or_not_ready)
+        IdempotentRequest::new(request, |line| is_end_of_page(line) || line.why_not_ready().is_some())
     }
 }
 
 fn is_end_of_page(line: &Answer) -> bool {
     matches!(line, Answer::End { .. } | Answer::EndOfValues { .. } | Answer::EndOfKeys { .. } | Answer::NoKey { .. })
-}
-
-fn is_end_of_page_or_not_ready(line: &Answer) -> bool {
-    is_end_of_page(line) || line.why_not_ready().is_some()
 }
 
 impl Exchange for IdempotentRequest {
@@ -89,8 +85,7 @@ impl Exchange for IdempotentRequest {
 
     /// Handles one line of the reply, and returns the page once it is complete.
     fn heard(&mut self, answer: Answer) -> ReplyProgress<Page> {
-        let is_item = item_text(&answer).is_some();
-        if is_item {
+        if item_text(&answer).is_some() {
             self.items.push(answer);
             return ReplyProgress::More;
         }
@@ -108,8 +103,8 @@ impl Exchange for IdempotentRequest {
         }
     }
 
-    /// Of the requests that are sent this way, only `readmit` changes the cluster: it accepts a node that has lost its
-    /// data. The client also sends an `append` this way, to resume a session, but the nodes always reject that one.
+    /// Returns whether the request may still change the cluster. Only `readmit` can: it accepts a node that has lost
+    /// its data. (The client also sends an `append` this way, to resume a session, but the nodes always reject it.)
     fn may_be_committed(&self) -> bool {
         let changes_cluster = matches!(self.request, Request::Readmit { .. });
         changes_cluster && self.unanswered_copies > 0

@@ -5,22 +5,29 @@
 //!
 //! - An [`Exchange`] is the operation that produces the requests, and handles each line of a reply ([`Answer`]).
 //! - An *endpoint* is a node's address. A *probe* asks an endpoint for the node's status, on a new connection.
-//! - The *link* is the connection on which the requests are sent.
+//! - The *link* is the connection on which the requests are sent. Without a link, the client *searches* for a node.
+//!
+//! For example, this is a write whose connection breaks silently:
+//!
+//! ```text
+//! 0 s     Search: probe all endpoints. The connection of the leader's probe becomes the link. Send the write.
+//! 0.5 s   No reply yet. Keep the link, and probe all endpoints twice per second.
+//! 3 s     Six probes have found the leader healthy, so the link must be broken. Close it, search, and resend.
+//! ```
 //!
 //! Elapsed time alone never causes a resend: a slow leader may still be alive, and each duplicate request slows it
-//! further. While a node is silent, the client keeps the link and probes the cluster, as MongoDB's drivers do ("Server
-//! Discovery and Monitoring"). It closes the link only if
+//! further. Like MongoDB's drivers ("Server Discovery and Monitoring"), the client closes the link only if
 //!
 //! - the node rejects the request, or closes the connection;
 //! - another node is the leader of a newer term;
-//! - probes find the node healthy, but it still does not reply, so the connection must be broken;
-//! - the request needs no leader, and the node is frozen or another node can serve it.
+//! - probes find the node healthy, but it still does not reply, as in the example;
+//! - the request does not depend on this node as the leader, and the node is frozen or another node can serve it.
 //!
-//! Two rules prevent false timeouts on a healthy cluster:
+//! Two rules keep a healthy cluster from causing timeouts:
 //!
-//! - Like TCP's retransmission timer (RFC 6298 §5.5), the time limit of each attempt is twice the duration of the
-//!   previous attempt. With a fixed limit, a slow network or name server would make every attempt time out.
-//! - The timeout counts only time spent waiting, not time in which the client is suspended or receiving a reply.
+//! - Like TCP's retransmission timer (RFC 6298 §5.5), the time limit of an attempt grows to twice the duration of the
+//!   previous one. With a fixed limit, a slow network or name server would make every attempt time out.
+//! - The overall timeout counts only waiting, not the time in which the client is suspended or receiving a reply.
 
 use std::time::Duration;
 
@@ -40,7 +47,8 @@ const SELECTION_TIMEOUT: Duration = Duration::from_millis(300);
 /// Replaces [`SELECTION_TIMEOUT`] when the client looks for the node that has applied the most entries. It is longer
 /// because that node may reply last.
 const FRESHEST_SELECTION_TIMEOUT: Duration = Duration::from_secs(1);
-/// A gap this long between ticks means that the client was suspended: no step waits longer than [`CHECK_INTERVAL`].
+/// If this much time passes between two calls of [`Route::tick`], the client must have been suspended, because no step
+/// waits longer than [`CHECK_INTERVAL`].
 const SUSPEND_THRESHOLD: Duration = Duration::from_millis(1500);
 
 /// The action that the caller must perform next.
@@ -58,14 +66,20 @@ pub enum Step<'a, C> {
 
 /// Finds a node that can serve the requests, and manages the connection to it. Dropping a connection `C` closes it.
 pub struct Route<C> {
-    /// The target of the requests: which nodes may serve them.
+    /// Which nodes may serve the requests: the leader, any node, or one particular node.
     pub whom: Target,
     /// Whether to keep searching until the timeout. If false, the client gives up once it has probed all addresses
     /// without finding the node. After a slow probe it may search longer (see `Endpoints::is_search_exhausted`).
     pub retries: bool,
+
     endpoints: Endpoints<C>,
     /// `None` while the client searches for a node.
     link: Option<Link<C>>,
+    /// How slow the recent attempts were: the most probes that found the node healthy while one reply was pending.
+    /// After a slow attempt, the client waits longer before it considers the link broken.
+    peak_healthy_probes: u32,
+
+    /// The overall timeout, after which the client gives up.
     timeout: Duration,
     /// The time from which `timeout` counts: that of [`Route::begin`], moved forward by any time that does not count.
     started_at: Duration,
@@ -73,15 +87,6 @@ pub struct Route<C> {
     quiet_since: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
-    /// The highest `Link::healthy_probes` since the client was last idle. It estimates how long the requests take to
-    /// reach the node, measured in probes.
-    peak_healthy_probes: u32,
-}
-
-/// The next probe that is due.
-struct ScheduledProbe {
-    due_at: Duration,
-    endpoint_index: usize,
 }
 
 // Starting a request, and deciding on the next step.
@@ -92,11 +97,11 @@ impl<C> Route<C> {
             retries: true,
             endpoints: Endpoints::new(cluster),
             link: None,
+            peak_healthy_probes: 0,
             timeout,
             started_at: now,
             quiet_since: now,
             last_tick: now,
-            peak_healthy_probes: 0,
         }
     }
 
@@ -124,9 +129,11 @@ impl<C> Route<C> {
 
         // Start a probe if one is due. Otherwise wait, but not past the time of the next probe.
         let mut wake_at = deadline.min(now + CHECK_INTERVAL);
-        if let Some(ScheduledProbe { due_at, endpoint_index }) = self.next_probe() {
+        let next_to_probe = (0..self.endpoints.all.len()).min_by_key(|&index| self.probe_due_at(index));
+        if let Some(endpoint_index) = next_to_probe {
+            let due_at = self.probe_due_at(endpoint_index);
             if due_at <= now {
-                // Ask whether the node's disk is the cause only once the request is delayed.
+                // Once the request is delayed, also ask the node whether its disk is slow.
                 let asks_disk = self.waited(now) >= CHECK_INTERVAL;
                 let probe = self.endpoints.start_probe(endpoint_index, now, asks_disk);
                 return Step::Probe(probe);
@@ -148,7 +155,8 @@ impl<C> Route<C> {
         exchange.reconnected();
     }
 
-    /// Returns the time at which the current search stops waiting for slow probes.
+    /// Returns the time at which the current search stops waiting for slow probes. The wait is at most half of the
+    /// timeout, to leave time for the request itself.
     fn selection_deadline(&self) -> Duration {
         let wait = if self.endpoints.prefers_freshest { FRESHEST_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
         self.quiet_since + wait.min(self.timeout / 2)
@@ -160,26 +168,20 @@ impl<C> Route<C> {
             return false;
         }
 
-        let has_waited_long_enough = self.waited(now) >= self.timeout / 10;
-        self.endpoints.is_search_exhausted(has_waited_long_enough)
+        // A frozen node must not hold up the client for the whole timeout, so it gets only a tenth.
+        let may_skip_slow_nodes = self.waited(now) >= self.timeout / 10;
+        self.endpoints.is_search_exhausted(may_skip_slow_nodes)
     }
 
-    /// Returns the probe that is due first. A tie goes to the endpoint that is listed first.
-    fn next_probe(&self) -> Option<ScheduledProbe> {
-        let endpoints = self.endpoints.all.iter().enumerate();
-        endpoints
-            .map(|(endpoint_index, endpoint)| ScheduledProbe { due_at: self.probe_due_at(endpoint), endpoint_index })
-            .min_by_key(|probe| probe.due_at)
-    }
-
-    fn probe_due_at(&self, endpoint: &Endpoint<C>) -> Duration {
+    fn probe_due_at(&self, endpoint_index: usize) -> Duration {
+        let schedule = &self.endpoints.all[endpoint_index].probe_schedule;
         if self.link.is_none() {
-            return endpoint.next_probe_at(SEARCH_INTERVAL);
+            return schedule.next_due_at(SEARCH_INTERVAL);
         }
 
         // No probes are needed while the connected node keeps sending data.
         let not_before = self.quiet_since + CHECK_INTERVAL;
-        endpoint.next_probe_at(CHECK_INTERVAL).max(not_before)
+        schedule.next_due_at(CHECK_INTERVAL).max(not_before)
     }
 
     /// Returns a step that waits until `wake_at` at the latest. With a link, the step first sends any new requests.
@@ -209,7 +211,8 @@ impl<C> Route<C> {
             return;
         }
 
-        // Postpone the deadline by the gap, or by more if needed to leave time for another attempt.
+        // Postpone the deadline by the gap, and leave at least `SUSPEND_THRESHOLD` for another attempt. The deadline is
+        // `started_at + timeout`, so this moves `started_at`, but never into the future.
         let earliest_deadline = now + SUSPEND_THRESHOLD;
         let earliest_start = earliest_deadline.saturating_sub(self.timeout);
         let postponed_start = (self.started_at + gap).max(earliest_start);
@@ -243,19 +246,21 @@ impl<C> Route<C> {
         if let Some(status) = probed_endpoint.status()
             && let Some(leader) = self.newer_leader(link, status)
         {
+            // There has been an election, so move to the new leader.
             let reason = format!("did not answer, and {leader} is now the leader of term {}", status.term);
             self.endpoints.all[link.endpoint_index].deposed_in = Some(link.status.term);
             self.leave_node(now, reason.into());
         } else if probed_index == link.endpoint_index {
             self.on_probe_of_connected_node(now);
         } else if self.is_better_than_link(link, probed_endpoint) {
+            // The connected node is silent, and the probed one can take over.
             self.endpoints.all[link.endpoint_index].was_slow = true;
             self.leave_node(now, NoAnswerKind::Silent.into());
         }
     }
 
-    /// Returns the leader that `status` names, if the requests should move there: they go to whichever node is the
-    /// leader, and `status` names another node than the connected one, in a newer term.
+    /// If the requests must follow the leader, and `status` shows that another node leads a newer term than the
+    /// connected node, returns that leader.
     fn newer_leader(&self, link: &Link<C>, status: &NodeStatus) -> Option<NodeId> {
         if self.whom != Target::Leader {
             return None;
@@ -273,8 +278,8 @@ impl<C> Route<C> {
         let endpoint = &self.endpoints.all[link.endpoint_index];
 
         let Some(probed) = endpoint.probed() else {
-            // The probe has failed. Stay with a leader anyway: a frozen leader may resume, and no other node can help
-            // until there is an election.
+            // The probe has failed. Stay anyway if the request needs this node as the leader: a frozen leader may
+            // resume, and no other node can help until there is an election.
             if !waits_for_leader && let Some(probe_error) = endpoint.problem.clone() {
                 self.leave_node(now, probe_error);
             }
@@ -376,8 +381,8 @@ impl<C> Route<C> {
             link.is_receiving = false;
         }
 
-        let is_idle = !exchange.may_be_committed();
-        if is_idle {
+        // Further writes that are already on their way may be just as slow, so keep the peak until they are answered.
+        if !exchange.may_be_committed() {
             self.peak_healthy_probes = 0;
         }
     }
@@ -390,11 +395,18 @@ impl<C> Route<C> {
                 if self.whom != Target::Leader {
                     return Err(format!("is not the leader ({leader} is); no other node was tried"));
                 }
-                self.follow_redirect(*leader, address);
+
+                // The client contacts a follower only to learn the leader's address. If it took this node for the
+                // leader, it ignores the address, and searches the user's list first.
+                let has_asked_follower = self.status().is_some_and(|status| !status.leads());
+                if has_asked_follower {
+                    self.endpoints.add_redirect(*leader, address);
+                }
                 format!("says that {leader} is the leader").into()
             }
 
-            // A leader's "busy" falls through to the next arm, which keeps the line as it is for `is_busy_leader`.
+            // If the request needs this leader, its "busy" goes to the next arm, which keeps the line as it is for
+            // `is_busy_leader`.
             Answer::Error { code: ErrorCode::Busy, text } if !self.waits_for_leader() => {
                 format!("is busy: {text}").into()
             }
@@ -407,15 +419,6 @@ impl<C> Route<C> {
 
         self.disconnect(now, reason);
         Ok(())
-    }
-
-    /// Adds the address from a follower's redirect, because the client contacts a follower only to learn that address.
-    /// Ignores the redirect of a node that the client took for the leader: the user's list is searched first then.
-    fn follow_redirect(&mut self, leader: NodeId, address: &str) {
-        let has_asked_follower = self.status().is_some_and(|status| !status.leads());
-        if has_asked_follower {
-            self.endpoints.add_redirect(leader, address);
-        }
     }
 
     /// Closes the link. The next step searches for a node again.
@@ -460,7 +463,7 @@ impl<C> Route<C> {
         self.link.as_ref().map(|link| &link.status)
     }
 
-    /// Returns the time since [`Route::begin`].
+    /// Returns how much of the timeout has been used since [`Route::begin`].
     pub fn waited(&self, now: Duration) -> Duration {
         now.saturating_sub(self.started_at)
     }
@@ -484,7 +487,8 @@ impl<C> Route<C> {
             return false;
         }
 
-        // `retry_or_fail` stores a leader's "busy" line unchanged. It rewords that of any other node.
+        // `NoAnswerKind` has no variant for "busy", and a new one would break users of the library. So check the text:
+        // `retry_or_fail` stores the line `error busy …` unchanged only if the request needed that node as the leader.
         let Some(problem) = &endpoint.problem else { return false };
         matches!(Answer::decode(&problem.words), Ok(Answer::Error { code: ErrorCode::Busy, .. }))
     }
@@ -515,7 +519,8 @@ impl<C> Route<C> {
         self.link.as_ref().is_some_and(|link| link.endpoint_index == endpoint_index)
     }
 
-    /// Returns whether the endpoint's disk is slow. A short timeout lowers the threshold below [`SLOW_SYNC`].
+    /// Returns whether the endpoint's disk is slow: a sync has taken longer than [`SLOW_SYNC`], or has used up more
+    /// than a quarter of the timeout.
     pub fn is_slow(&self, endpoint: &Endpoint<C>) -> bool {
         let threshold = SLOW_SYNC.min(self.timeout / 4);
         endpoint.longest_sync > threshold

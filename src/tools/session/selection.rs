@@ -2,9 +2,14 @@
 //!
 //! An *endpoint* is a node's address. The client *probes* all endpoints concurrently, which means that it asks each for
 //! the node's status. The results arrive one by one, so `select` often has to decide between the best node so far and
-//! waiting for more results. The caller ends the waiting with `must_choose`.
+//! waiting for more results. After a while, the caller ends the waiting with `must_choose`.
 //!
-//! A *local read* is served from a node's own copy of the data, so it needs no leader.
+//! The [`Target`] of the requests says which node is wanted:
+//!
+//! - `Leader`: the leader of the newest term. If its address is unknown, a follower, whose redirect supplies it.
+//! - `Anybody`: any node, for a *local read* from the node's own copy of the data. This is the first listed node that
+//!   has caused no trouble, or with `prefers_freshest` the one that has applied the most entries.
+//! - `One` and `OneAsLeader`: the node that the user has named.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -28,6 +33,7 @@ struct Penalty {
     /// When the node last replied "not ready". A node without such a reply ranks first. The others follow with the
     /// oldest reply first, so they are tried in turn.
     not_ready_at: Option<Duration>,
+    /// Whether the client has left the node because it was slow or busy.
     was_slow: bool,
 }
 
@@ -49,7 +55,7 @@ impl<C> Endpoints<C> {
 
             Target::Anybody if self.prefers_freshest => self.select_freshest(is_done_waiting),
             Target::Anybody if must_choose => self.best_responder(|status| !status.has_conflicting_log()),
-            Target::Anybody => self.select_best_once_probed(),
+            Target::Anybody => self.select_or_wait_for_best(),
 
             Target::One(node) => self.best_responder(|status| status.node == node),
             // Wait until the node knows a leader. If that is another node, it redirects, and the request fails.
@@ -94,17 +100,20 @@ impl<C> Endpoints<C> {
         Some(best.index)
     }
 
-    /// Returns whether the client's address for this follower's leader may be missing or wrong. Only then does the
-    /// client send the request to the follower, to get a redirect. It avoids redirects otherwise: the follower logs
-    /// each one, and the address in it is often unusable outside the nodes' network.
+    /// Returns whether to send the request to this follower, to get a redirect to its leader.
+    ///
+    /// The client does so only if its own address for the leader may be missing or wrong. Redirects are a last resort:
+    /// the follower logs each one, and the address in it is often unusable outside the nodes' network.
     fn needs_redirect(&self, follower: &NodeStatus) -> bool {
         let Some(leader) = follower.leader else { return false };
 
         let has_leader_replied = self.all.iter().any(|endpoint| endpoint.node == Some(leader));
-        if has_leader_replied || self.redirect_targets.contains(&leader) {
+        let was_already_redirected = self.redirect_targets.contains(&leader);
+        if has_leader_replied || was_already_redirected {
             return false;
         }
 
+        // The user has listed fewer addresses than the cluster has nodes.
         let may_be_missing = (self.listed_count as u64) < self.cluster_size;
 
         // The client did not find the leader at any address, but the follower is connected to it.
@@ -130,9 +139,9 @@ impl<C> Endpoints<C> {
         Some(best.index)
     }
 
-    /// Selects a node for a local read. Endpoints without a probe result compete too: if one of them has the lowest
-    /// penalty, returns `None` to wait for its result.
-    fn select_best_once_probed(&self) -> Option<usize> {
+    /// Selects a node for a local read. Endpoints whose probe has not ended compete too, so that the order of the list
+    /// decides, and not the speed of the replies. If such an endpoint wins, returns `None` to wait for its probe.
+    fn select_or_wait_for_best(&self) -> Option<usize> {
         let candidates = self.all.iter().enumerate().filter(|(_, endpoint)| may_serve_local_read(endpoint));
         let (index, best) = candidates.min_by_key(|(_, endpoint)| Penalty::of(endpoint))?;
 
