@@ -57,7 +57,7 @@ pub fn lesson(level_name: &str) -> Option<&'static str> {
 pub struct Level {
     pub name: &'static str,
     title: &'static str,
-    /// The level's commands, including its goals.
+    /// The level's commands, including its goals. A [`Line`] has the text (`words`) and its parsed form (`says`).
     commands: Vec<Line>,
 }
 

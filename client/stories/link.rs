@@ -64,7 +64,7 @@ fn encode_line(line: &str) -> String {
 
 /// Returns true if `byte` must be escaped. `following` is the rest of its line.
 fn needs_escape(byte: u8, following: &[u8]) -> bool {
-    // At the end of a link, `-` and `_` would be mistaken for punctuation. So they stay only inside a word.
+    // At the end of a link, `-` and `_` would be mistaken for punctuation. So they stay only before a letter or digit.
     let word_continues = following.first().is_some_and(u8::is_ascii_alphanumeric);
 
     match byte {
@@ -83,7 +83,7 @@ fn needs_escape(byte: u8, following: &[u8]) -> bool {
 /// Returns the story for a URL fragment. The fragment is an encoded story, or the name of a story in one of the
 /// `builtin_lists`. Returns `None` if the fragment is corrupt.
 pub fn decode_fragment(fragment: &str, builtin_lists: &[&[NamedStory]]) -> Option<String> {
-    // Undo the changes that a link may undergo when it is shared.
+    // Undo the changes that a link may undergo when it is shared: `story%2Elab.3).` becomes `story.lab.3`.
     let percent_decoded = decode_escapes(fragment.as_bytes(), b'%').unwrap_or_default();
     let visible = percent_decoded.replace(INVISIBLE_CHARS, "");
     let cleaned = visible.trim_end_matches(TRAILING_PUNCTUATION);
@@ -94,30 +94,23 @@ pub fn decode_fragment(fragment: &str, builtin_lists: &[&[NamedStory]]) -> Optio
         }
     }
 
-    match cleaned.strip_prefix(STORY_PREFIX) {
-        Some(encoded) => decode_story(encoded),
-        None => decode_legacy_story(fragment),
-    }
+    let lines: Option<Vec<String>> = match cleaned.strip_prefix(STORY_PREFIX) {
+        Some(encoded) => encoded.split("..").map(decode_line).collect(),
+        None => fragment.split(';').map(decode_legacy_line).collect(),
+    };
+    Some(lines?.join("\n"))
 }
 
-/// Decodes the part of a fragment after [`STORY_PREFIX`], such as `lab.3..timer.1..deliver.1-to-2`.
-fn decode_story(encoded: &str) -> Option<String> {
-    let mut lines = Vec::new();
-    for encoded_line in encoded.split("..") {
-        let escaped_line = encoded_line.replace("-to-", "->").replace('.', " ");
-        lines.push(decode_escapes(escaped_line.as_bytes(), b'_')?);
-    }
-    Some(lines.join("\n"))
+/// Decodes a line such as `deliver.1-to-2`.
+fn decode_line(encoded: &str) -> Option<String> {
+    let escaped = encoded.replace("-to-", "->").replace('.', " ");
+    decode_escapes(escaped.as_bytes(), b'_')
 }
 
-/// Decodes a fragment in the format of earlier versions, such as `lab+3;timer+1;deliver+1~2`.
-fn decode_legacy_story(fragment: &str) -> Option<String> {
-    let mut lines = Vec::new();
-    for encoded_line in fragment.split(';') {
-        let escaped_line = encoded_line.replace('+', " ").replace('~', "->").replace('\'', "\"");
-        lines.push(decode_escapes(escaped_line.as_bytes(), b'%')?);
-    }
-    Some(lines.join("\n"))
+/// Decodes a line in the format of earlier versions, whose fragments look like `lab+3;timer+1;deliver+1~2`.
+fn decode_legacy_line(encoded: &str) -> Option<String> {
+    let escaped = encoded.replace('+', " ").replace('~', "->").replace('\'', "\"");
+    decode_escapes(escaped.as_bytes(), b'%')
 }
 
 /// Like [`decode_escaped_bytes`], but returns text. Returns `None` if the result is not valid UTF-8.

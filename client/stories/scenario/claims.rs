@@ -9,8 +9,8 @@
 
 use std::time::{Duration, Instant};
 
-use raft_lab::play::{Claim, Entries, Finding, Instruction, Line};
-use raft_lab::types::{Command, EntryId, NodeId};
+use raft_lab::play::{Claim, Entries, Finding, Line};
+use raft_lab::types::EntryId;
 
 use super::harness::{Harness, POLL_INTERVAL, ScenarioError, ScenarioResult};
 use super::received_lines::{LineIndex, ReceivedLines};
@@ -22,24 +22,14 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub struct ClaimChecker {
     /// The index of the first log line after the start of the story.
-    story_start_line: LineIndex,
+    pub story_start_line: LineIndex,
     /// Tracks which Raft entries the story's writes have created, so that a claim can name an entry by its string.
-    entries: Entries,
+    pub entries: Entries,
     /// The index of the first log line that has not been passed to `entries` yet.
     next_untracked_line: LineIndex,
 }
 
 impl ClaimChecker {
-    /// Records the index of the first log line that belongs to the story.
-    pub fn start_story_at(&mut self, first_line: LineIndex) {
-        self.story_start_line = first_line;
-    }
-
-    /// Records that the story's `instruction` sends the write `command` to `node`.
-    pub fn record_write(&mut self, node: NodeId, command: &Command, instruction: &Instruction) {
-        self.entries.record_write(node, command, instruction.strings());
-    }
-
     /// Checks the claim in `story_line`, and prints it with the log lines that satisfy it.
     ///
     /// A story is written for a new cluster. `base` holds the cluster's highest index and term before the story, which
@@ -80,7 +70,9 @@ impl ClaimChecker {
             self.track_entries(&harness.lines);
 
             let finding = claim.check(harness.lines.events_and_replies_since(first_line), &self.entries);
-            // A `see` claim may still come true: its line is `Missing` so far, or its property has been `Kept` so far.
+
+            // Only a failed `see` claim is worth waiting for. `Missing`: its line has not been logged yet. `Kept`: the
+            // violation that it requires has not happened yet.
             let may_come_true = matches!(finding, Finding::Missing { .. } | Finding::Kept(_));
             if !may_come_true || timed_out {
                 return Ok(finding);

@@ -1,32 +1,30 @@
 //! Executes the commands of a *story* (a script for a cluster) that deliver messages, cut links and crash nodes.
 //!
-//! A *link* carries the messages from one node to another. The nodes are real processes, so each command is implemented
-//! with faults that the [`Harness`] injects into the sending node:
+//! A [`Link`] is a pair `(from, to)`, and carries the messages in that direction. The nodes are real processes, so
+//! links are controlled with faults that the [`Harness`] injects into the sending node:
 //!
 //! - [`Fault::Loss`] drops messages. A link is *blocked* while it drops all of them.
-//! - [`Fault::Held`] makes the node *hold* its outgoing messages in a queue, until the story delivers or drops them.
+//! - [`Fault::Held`] controls a queue of outgoing messages. After `Hold`, the node keeps them in this queue. `Pass`
+//!   delivers and `Lose` drops the queued messages, or only those from before a `Mark`. `Flow` ends the holding.
 //!
-//! A *temporary* cluster consists of child processes, which the harness can kill and start. An *existing* cluster was
-//! started by the user. The harness cannot start its nodes, so a killed node restarts itself. To make such a node
-//! appear stopped, it is *isolated*: its links are blocked.
+//! The command `crash` has three cases:
+//!
+//! - In a *temporary* cluster, which consists of the harness's child processes, the process is killed.
+//! - In an *existing* cluster, which the user has started, the harness could not start the process again. So the node
+//!   restarts itself, and is *isolated* to make it appear stopped: its links are blocked.
+//! - While messages are held, killing the node would lose those that it sent before the crash. So at first only the
+//!   links to it are blocked. It is killed in one of the above ways by the next `deliver_all`, or before its restart.
 
 use std::collections::BTreeSet;
 use std::mem;
-use std::time::Duration;
 
-use raft_lab::play::Members;
+use raft_lab::play::{Direction as Link, Members};
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::NodeStatus;
 use raft_lab::wire::fault::{Fault, Held};
 
 use super::harness::{Harness, ScenarioResult};
 use super::timers;
-
-/// A killed node of an existing cluster restarts itself after this delay.
-pub const RESTART_DELAY: Duration = Duration::from_secs(1);
-
-/// A one-way link, as `(from, to)`.
-type Link = (NodeId, NodeId);
 
 /// The faults that a story has injected so far.
 pub struct StoryFaults {
@@ -38,9 +36,7 @@ pub struct StoryFaults {
     is_holding: bool,
     /// The nodes that received a `timer` or write command since all messages were last delivered, in command order.
     pending_senders: Vec<NodeId>,
-    /// The nodes that the story has crashed, but whose processes have not been killed yet. Such a process may still
-    /// hold messages from before the crash, and killing it would lose them. It receives no messages, and is killed
-    /// after the next `deliver_all`.
+    /// The nodes that the story has crashed, but whose processes are still running because they may hold messages.
     pending_kills: Vec<NodeId>,
 }
 
@@ -105,10 +101,11 @@ impl StoryFaults {
     }
 
     /// Delivers the held messages in rounds, until a round has no effect. Each round visits the `senders` in order, and
-    /// delivers the messages from and to each of them.
+    /// delivers the messages from and to each of them. For the senders 2 and 1 in a cluster of three, that is first
+    /// 1->2, 2->1, 2->3 and 3->2, and then 1->3 and 3->1.
     fn deliver_in_rounds(&self, harness: &mut Harness, senders: &[NodeId]) -> ScenarioResult {
         loop {
-            let round_start = harness.checkpoint()?;
+            let round_start = harness.next_line_index()?;
             // Limit this round to the messages that are held now. Replies to them wait for the next round.
             self.apply_to_held_messages(harness, Held::Mark, &self.all_links)?;
 
@@ -153,6 +150,7 @@ impl StoryFaults {
 
     /// Tells the sender of each link to apply `action` to its messages on that link.
     fn apply_to_held_messages(&self, harness: &Harness, action: Held, links: &[Link]) -> ScenarioResult {
+        // The harness counts the nodes in `pending_kills` as stopped, but they can still deliver their messages.
         let mut senders = harness.running_nodes();
         senders.extend(&self.pending_kills);
 
@@ -180,10 +178,11 @@ impl StoryFaults {
 
     /// Undoes [`StoryFaults::cut`] for `links`. The links of an isolated node stay blocked.
     pub fn heal(&mut self, harness: &mut Harness, links: &[Link]) -> ScenarioResult {
+        let isolated_nodes = self.isolated_nodes(harness);
         let mut links_to_unblock = Vec::new();
         for &link in links {
             let was_cut = self.cut_links.remove(&link);
-            if was_cut && self.should_be_open(harness, link) {
+            if was_cut && self.should_be_open(link, &isolated_nodes) {
                 links_to_unblock.push(link);
             }
         }
@@ -201,22 +200,19 @@ impl StoryFaults {
         self.cut(harness, links_to_cut)
     }
 
-    /// Returns true if the link should carry messages now.
-    fn should_be_open(&self, harness: &Harness, link: Link) -> bool {
-        self.should_be_open_after_restart(harness, link, &[])
-    }
-
-    /// Returns true if the link should carry messages once the nodes in `restarting` have restarted.
-    fn should_be_open_after_restart(&self, harness: &Harness, link: Link, restarting: &[NodeId]) -> bool {
+    fn should_be_open(&self, link: Link, isolated_nodes: &[NodeId]) -> bool {
         let (from, to) = link;
-        let stays_isolated = |node| self.is_isolated(harness, node) && !restarting.contains(&node);
-        !self.cut_links.contains(&link) && !stays_isolated(from) && !stays_isolated(to)
+        !self.cut_links.contains(&link) && !isolated_nodes.contains(&from) && !isolated_nodes.contains(&to)
     }
 
-    /// Returns true if the story has crashed the node, but the node's process is running.
-    fn is_isolated(&self, harness: &Harness, node: NodeId) -> bool {
-        let has_restarted_itself = !harness.cluster_nodes.is_temporary() && harness.is_stopped(node);
-        has_restarted_itself || self.pending_kills.contains(&node)
+    /// Returns the nodes that the story has crashed, but whose processes are running.
+    fn isolated_nodes(&self, harness: &Harness) -> Vec<NodeId> {
+        let mut nodes = self.pending_kills.clone();
+        if !harness.cluster_nodes.is_temporary() {
+            // These have restarted themselves.
+            nodes.extend(harness.stopped_nodes());
+        }
+        nodes
     }
 
     /// Waits until every pair of running nodes is connected, unless a link between them is cut.
@@ -241,7 +237,7 @@ impl StoryFaults {
 
     // ---- crashing and restarting nodes ---------------------------------------------------------
 
-    /// Crashes the nodes. If messages are being held, their processes are killed later (see `pending_kills`).
+    /// Crashes the nodes. If messages are being held, their processes are killed later.
     pub fn crash(&mut self, harness: &mut Harness, nodes: &[NodeId]) -> ScenarioResult {
         if !self.is_holding {
             return self.kill(harness, nodes);
@@ -264,18 +260,14 @@ impl StoryFaults {
         }
         self.kill(harness, &nodes)?;
 
+        let isolated_nodes = self.isolated_nodes(harness);
         let mut links_to_unblock = self.links_to(&nodes);
-        links_to_unblock.retain(|&link| self.should_be_open(harness, link));
+        links_to_unblock.retain(|&link| self.should_be_open(link, &isolated_nodes));
         unblock(harness, &links_to_unblock)
     }
 
     fn kill(&self, harness: &mut Harness, nodes: &[NodeId]) -> ScenarioResult {
-        if harness.cluster_nodes.is_temporary() {
-            let restart_delay = None;
-            harness.kill(nodes, restart_delay)
-        } else {
-            self.kill_and_isolate(harness, nodes)
-        }
+        if harness.cluster_nodes.is_temporary() { harness.kill(nodes) } else { self.kill_and_isolate(harness, nodes) }
     }
 
     /// Kills nodes of an existing cluster. They restart themselves, but stay isolated until the story restarts them.
@@ -284,7 +276,7 @@ impl StoryFaults {
         let links = self.links_from_or_to(nodes);
         block(harness, &links)?;
 
-        harness.kill(nodes, Some(RESTART_DELAY))?;
+        harness.kill(nodes)?;
         harness.restart(nodes)?;
 
         // The restart has cleared the faults of the killed nodes, so inject them again. The incoming links are still
@@ -303,15 +295,17 @@ impl StoryFaults {
             self.kill_pending_nodes(harness)?;
         }
 
+        let mut still_isolated = self.isolated_nodes(harness);
+        still_isolated.retain(|node| !nodes.contains(node));
         let links = self.links_from_or_to(nodes);
         let (open_links, blocked_links): (Vec<Link>, Vec<Link>) =
-            links.iter().partition(|&&link| self.should_be_open_after_restart(harness, link, nodes));
+            links.iter().partition(|&&link| self.should_be_open(link, &still_isolated));
 
         if !harness.cluster_nodes.is_temporary() {
             // In an existing cluster, the nodes have already restarted themselves, and are isolated. Their peers notice
             // a restart only when a new connection is opened, so restore the links and restart the processes again.
             unblock(harness, &open_links)?;
-            harness.kill(nodes, Some(RESTART_DELAY))?;
+            harness.kill(nodes)?;
         }
         harness.restart(nodes)?;
 

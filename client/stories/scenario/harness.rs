@@ -35,7 +35,9 @@ const PORT_PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// All messages are assumed to have been delivered once no node has logged a line for this duration.
 pub const SETTLE_TIME: Duration = Duration::from_millis(150);
-/// The maximum number of log lines in a scenario.
+/// A killed node of an existing cluster restarts itself after this delay.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// A scenario fails if it receives more log lines than this, because all of them are kept in memory.
 const MAX_LINES: usize = 500_000;
 
 /// The reason why a scenario ended early.
@@ -71,8 +73,8 @@ pub struct Harness {
     pub narrator: Narrator,
     /// The heartbeat interval of the nodes.
     pub heartbeat_interval: Duration,
-    /// The time after which a leader without replies from a majority steps down (check-quorum). `None` if the scenario
-    /// cannot wait for that.
+    /// The time after which a leader without replies from a majority steps down (check-quorum). `None` if it would not
+    /// step down, or the scenario cannot wait that long.
     pub check_quorum_timeout: Option<Duration>,
     /// The addresses of the nodes, and the timeout of [`Harness::wait_for`].
     pub options: Options,
@@ -140,11 +142,11 @@ impl Harness {
     }
 
     pub fn running_nodes(&self) -> Vec<NodeId> {
-        self.all_nodes().filter(|&node| !self.is_stopped(node)).collect()
+        self.all_nodes().filter(|node| !self.stopped_nodes.contains_key(node)).collect()
     }
 
-    pub fn is_stopped(&self, node: NodeId) -> bool {
-        self.stopped_nodes.contains_key(&node)
+    pub fn stopped_nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.stopped_nodes.keys().copied()
     }
 
     pub fn address(&self, node: NodeId) -> &str {
@@ -172,8 +174,9 @@ impl Harness {
 
     // ---- receiving log lines -------------------------------------------------------------------
 
-    /// Receives all pending lines, and returns the index that the next line will have.
-    pub fn checkpoint(&mut self) -> ScenarioResult<LineIndex> {
+    /// Receives all pending lines, and returns the index that the next line will have. Call it before an action, to
+    /// search only the lines that follow the action.
+    pub fn next_line_index(&mut self) -> ScenarioResult<LineIndex> {
         self.receive(Duration::ZERO)?;
         Ok(self.lines.count())
     }
@@ -263,7 +266,7 @@ impl Harness {
     pub fn wait_until_idle(&mut self) -> ScenarioResult {
         let deadline = Instant::now() + self.options.timeout;
         loop {
-            let since = self.checkpoint()?;
+            let since = self.next_line_index()?;
             self.receive_for(SETTLE_TIME)?;
 
             let polled_at = Instant::now();
@@ -343,14 +346,14 @@ impl Harness {
     // ---- killing and restarting ----------------------------------------------------------------
 
     /// Kills nodes, like `kill -9`. The harness cannot start the nodes of an existing cluster, so it tells each of them
-    /// to restart itself after `restart_delay`, if that is set.
-    pub fn kill(&mut self, nodes: &[NodeId], restart_delay: Option<Duration>) -> ScenarioResult {
+    /// to restart itself after [`RESTART_DELAY`].
+    pub fn kill(&mut self, nodes: &[NodeId]) -> ScenarioResult {
         for &node in nodes {
-            let first_line_after_kill = self.checkpoint()?;
+            let first_line_after_kill = self.next_line_index()?;
             if self.cluster_nodes.is_temporary() {
                 self.cluster_nodes.kill(node);
             } else {
-                self.send_fault(&[node], Fault::Crash { back_after: restart_delay })?;
+                self.send_fault(&[node], Fault::Crash { back_after: Some(RESTART_DELAY) })?;
             }
             self.stopped_nodes.insert(node, first_line_after_kill);
         }
@@ -368,10 +371,9 @@ impl Harness {
 
     /// Treats the nodes as stopped without killing them, so that the harness no longer waits for them.
     pub fn mark_stopped(&mut self, nodes: &[NodeId]) {
-        // There is no kill to compare with, so the search for a restart begins at the very first line.
-        let first_line = 0;
+        // There is no kill to compare with, so the search for a restart begins at line 0.
         for &node in nodes {
-            self.stopped_nodes.insert(node, first_line);
+            self.stopped_nodes.insert(node, 0);
         }
     }
 

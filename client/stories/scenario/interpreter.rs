@@ -11,7 +11,10 @@
 //! tells it to. The interpreter injects two faults for this purpose:
 //!
 //! - All timers are paused. They are resumed only for the story commands `run` and `timer`.
-//! - Each node *holds* its outgoing messages in a queue, until the story delivers or drops them.
+//! - Each node *holds* its outgoing messages in a queue, until the story delivers or drops them. This is skipped if the
+//!   next command delivers all messages anyway, or the story ends.
+//!
+//! A parsed [`Line`] has the text of the line (`words`), and its [`Instruction`] (`says`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +25,7 @@ use raft_lab::wire::client::Request;
 use raft_lab::wire::fault::Fault;
 
 use super::claims::ClaimChecker;
-use super::faults::{RESTART_DELAY, StoryFaults};
+use super::faults::StoryFaults;
 use super::harness::{Harness, SETTLE_TIME, ScenarioResult};
 use super::renumber::offset_terms_and_indexes;
 use super::runnable_story::RunnableStory;
@@ -68,7 +71,7 @@ impl Interpreter<'_> {
     // ---- the command `lab` ---------------------------------------------------------------------
 
     /// Makes the cluster behave like a new one, and records where the story starts. The nodes may have been running for
-    /// a long time.
+    /// a long time. `client scenario` has already removed their old faults, with [`Harness::set_up`].
     fn prepare_cluster(&mut self, story: &RunnableStory) -> ScenarioResult {
         self.harness.wait_until_caught_up()?;
         timers::pause(self.harness, &self.harness.running_nodes())?;
@@ -82,9 +85,7 @@ impl Interpreter<'_> {
         let index = statuses.iter().map(|status| status.last.index).max().unwrap_or_default();
         let term = statuses.iter().map(|status| status.term).max().unwrap_or_default();
         self.story_base = EntryId { index, term };
-
-        let first_log_line = self.harness.checkpoint()?;
-        self.claims.start_story_at(first_log_line);
+        self.claims.story_start_line = self.harness.next_line_index()?;
         Ok(())
     }
 
@@ -122,7 +123,7 @@ impl Interpreter<'_> {
         let announcement = format!("A story begins without a leader. {leader} does not step down, so it is restarted.");
         self.harness.narrator.print_paragraph(&announcement)?;
 
-        self.harness.kill(&[leader], Some(RESTART_DELAY))?;
+        self.harness.kill(&[leader])?;
         self.harness.restart(&[leader])?;
         timers::pause(self.harness, &[leader])?;
         self.faults.wait_until_connected(self.harness)
@@ -150,7 +151,7 @@ impl Interpreter<'_> {
         let Line { words: text, says: instruction, .. } = line;
         self.harness.narrator.print_story_command(text)?;
 
-        if may_cause_messages(instruction) && !lets_all_messages_through(later_lines) {
+        if may_cause_messages(instruction) && needs_held_messages(later_lines) {
             self.faults.start_holding(self.harness)?;
         }
         self.execute(instruction)
@@ -165,11 +166,11 @@ impl Interpreter<'_> {
             Instruction::Read(node, key) => self.read(*node, key.as_ref(), instruction),
 
             Instruction::DeliverAll => self.faults.deliver_all(self.harness),
-            Instruction::Deliver((links, _)) => {
+            Instruction::Deliver((links, _position)) => {
                 self.faults.deliver_held(self.harness, links)?;
                 self.harness.wait_until_idle()
             }
-            Instruction::Drop((links, _)) => self.faults.drop_held(self.harness, links),
+            Instruction::Drop((links, _position)) => self.faults.drop_held(self.harness, links),
 
             Instruction::Cut(links) => self.faults.cut(self.harness, links),
             Instruction::Heal(links) => self.faults.heal(self.harness, links),
@@ -205,7 +206,7 @@ impl Interpreter<'_> {
     /// Asks `node` to append a string to the log, or to modify a key.
     fn write(&mut self, node: NodeId, command: &Command, instruction: &Instruction) -> ScenarioResult {
         self.faults.record_sender(node);
-        self.claims.record_write(node, command, instruction);
+        self.claims.entries.record_write(node, command, instruction.strings());
 
         let request = match command {
             Command::Append { text, .. } => Request::Append { session: None, text: text.clone() },
@@ -232,13 +233,12 @@ fn may_cause_messages(instruction: &Instruction) -> bool {
     !sends_nothing && !delivers_all_messages(instruction)
 }
 
-/// Returns true if the story ends, or delivers all messages next. The nodes then need not hold their messages.
-fn lets_all_messages_through(later_lines: &[Line]) -> bool {
+/// Returns true if the nodes must hold their messages before `later_lines`. That is unnecessary if the story ends, or
+/// delivers all messages next.
+fn needs_held_messages(later_lines: &[Line]) -> bool {
     let is_comment = |line: &Line| matches!(line.says, Instruction::Words(_));
-    match later_lines.iter().find(|line| !is_comment(line)) {
-        Some(next_line) => delivers_all_messages(&next_line.says),
-        None => true,
-    }
+    let Some(next_line) = later_lines.iter().find(|line| !is_comment(line)) else { return false };
+    !delivers_all_messages(&next_line.says)
 }
 
 fn delivers_all_messages(instruction: &Instruction) -> bool {

@@ -52,19 +52,11 @@ struct TemporaryCluster {
     _port_reservation: TcpListener,
 }
 
-/// A reserved block of ports on 127.0.0.1.
-struct PortBlock {
-    /// Listens on the block's first port.
-    reservation: TcpListener,
-    /// The addresses for the nodes, which use the following ports.
-    cluster: Cluster,
-}
-
 impl ScenarioNodes {
     /// Creates a temporary cluster of `size` nodes, each with the command-line flags `node_flags`. Does not start the
     /// nodes.
     pub fn temporary(size: u64, node_flags: Vec<String>) -> Result<ScenarioNodes, Failure> {
-        let PortBlock { reservation, cluster } = reserve_port_block(size)?;
+        let (reservation, cluster) = reserve_port_block(size)?;
         let temporary = TemporaryCluster {
             node_flags,
             processes: BTreeMap::new(),
@@ -87,7 +79,7 @@ impl ScenarioNodes {
         let reachable: BTreeSet<NodeId> = statuses_of(&polled).map(|status| status.node).collect();
         let reachable_members = cluster.members().filter(|(node, _)| reachable.contains(node));
         let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
-        // The harness ignores a `FeedItem::Backlog`, which has the lines from before the scenario.
+        // A node first sends the lines from before the scenario (its backlog). As one item, they are easy to ignore.
         watch_nodes(reachable_members, BacklogAs::OneItem, &sender)?;
 
         wait_for_connection_attempts(reachable, &receiver);
@@ -145,8 +137,9 @@ impl ScenarioNodes {
     }
 }
 
-/// Reserves a random block of ports for `size` nodes.
-fn reserve_port_block(size: u64) -> Result<PortBlock, Failure> {
+/// Reserves a random block of ports for `size` nodes. Returns the listener on the block's first port, and the addresses
+/// for the nodes, which use the following ports.
+fn reserve_port_block(size: u64) -> Result<(TcpListener, Cluster), Failure> {
     let mut rng = Random::from_os();
     for _ in 0..MAX_RESERVATION_ATTEMPTS {
         let block_index = rng.below(PORT_BLOCK_COUNT) as u16;
@@ -160,12 +153,12 @@ fn reserve_port_block(size: u64) -> Result<PortBlock, Failure> {
 }
 
 /// Reserves the block that starts at `first_port`. Returns `None` if one of the needed ports is in use.
-fn try_reserve_block(first_port: u16, size: u64) -> Option<PortBlock> {
+fn try_reserve_block(first_port: u16, size: u64) -> Option<(TcpListener, Cluster)> {
     let reservation = TcpListener::bind(("127.0.0.1", first_port)).ok()?;
     let cluster = loopback_cluster(first_port + 1, size).ok()?;
 
     let are_node_ports_free = cluster.members().all(|(_, address)| TcpListener::bind(address).is_ok());
-    if are_node_ports_free { Some(PortBlock { reservation, cluster }) } else { None }
+    if are_node_ports_free { Some((reservation, cluster)) } else { None }
 }
 
 /// Builds the member list from the ids and addresses of the polled nodes.

@@ -27,7 +27,7 @@ use crate::net::thread::start_thread;
 /// Sends a write to the node, and waits until the node appends the entry or replies. The wait is needed because the
 /// story's next command may depend on the entry. `instruction` is the story command that asks for the write.
 pub fn send_write(harness: &mut Harness, node: NodeId, instruction: &Instruction, request: Request) -> ScenarioResult {
-    let since = harness.checkpoint()?;
+    let since = harness.next_line_index()?;
     send_in_background(harness, node, instruction, request)?;
 
     let is_append = |event: &Event| matches!(event.fact, EventKind::Append { .. });

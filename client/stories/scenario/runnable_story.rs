@@ -43,8 +43,12 @@ impl RunnableStory {
             return Err(line.error_message("not supported with real processes; use client play"));
         }
 
-        let ClusterSettings { size, pre_vote } =
-            find_cluster_settings(&lines).ok_or("a story must start with a command like `lab 3`")?;
+        let mut instructions = lines.iter().map(|line| &line.says);
+        let lab_command = instructions.find(|instruction| matches!(instruction, Instruction::Lab { .. }));
+        let Some(&Instruction::Lab { size, pre_vote, .. }) = lab_command else {
+            return Err("a story must start with a command like `lab 3`".to_string());
+        };
+
         let description = take_leading_comment(&mut lines).unwrap_or_default();
         Ok(RunnableStory { name: name.to_string(), description, size, pre_vote, keeps_leader: false, lines })
     }
@@ -60,21 +64,6 @@ fn needs_simulator(instruction: &Instruction) -> bool {
         Instruction::Duplicate(_) | Instruction::Snapshot(_) | Instruction::Goal(..) => true,
         _ => false,
     }
-}
-
-/// The arguments of a story's `lab` command, such as `lab 3 pre-vote=off`.
-struct ClusterSettings {
-    size: u64,
-    pre_vote: Option<bool>,
-}
-
-fn find_cluster_settings(lines: &[Line]) -> Option<ClusterSettings> {
-    for line in lines {
-        if let Instruction::Lab { size, pre_vote, .. } = line.says {
-            return Some(ClusterSettings { size, pre_vote });
-        }
-    }
-    None
 }
 
 /// If the first line is a comment, removes the line and returns the comment.

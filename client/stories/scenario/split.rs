@@ -3,6 +3,8 @@
 //! `split_plan.rs` chooses the candidates, and writes the steps as a *story*, which is a text script that controls a
 //! cluster. This file runs the story, which leaves all timers paused and all messages held back. It then removes these
 //! injected faults. The candidates' timers are resumed first, so that one of them wins the next election.
+//!
+//! The [`Harness`] injects the faults and collects the nodes' log lines. Its [`Narrator`] prints the progress.
 
 use std::time::{Duration, Instant};
 
@@ -135,14 +137,16 @@ fn elect_leader(
     stop_holding_messages(harness, &non_candidates)?;
     harness.send_fault(&plan.candidates, Fault::Heal)?;
 
-    if let Some(winner) = wait_for_winner(harness, split_term, timeout)? {
-        harness.send_fault(&non_candidates, Fault::Heal)?;
-        return Ok(winner);
+    let winner = wait_for_winner(harness, split_term, timeout)?;
+    if winner.is_none() {
+        harness.narrator.print_comment("No candidate has won in time. Next: the timers of all nodes run.")?;
     }
-
-    harness.narrator.print_comment("No candidate has won in time. Next: the timers of all nodes run.")?;
     harness.send_fault(&non_candidates, Fault::Heal)?;
-    harness.wait_for("the next leader", |harness| leader_after(harness, split_term))
+
+    match winner {
+        Some(winner) => Ok(winner),
+        None => harness.wait_for("the next leader", |harness| leader_after(harness, split_term)),
+    }
 }
 
 /// Makes `nodes` deliver the messages that they have held back, and all later ones. Their timers stay paused.
@@ -177,6 +181,8 @@ fn leader_after(harness: &Harness, split_term: Term) -> Option<Leader> {
 
 /// Converts the error of a failed attempt to a message for the user.
 fn explain_error(error: ScenarioError, plan: &SplitPlan, stopped_nodes: &[NodeId], options: &Options) -> Failure {
+    // The story cuts off the old leader, so the candidates can win their pre-votes only if the followers alone are a
+    // majority. Otherwise the story's checks are bound to fail, and the user needs advice instead of their error.
     let running_followers = plan.candidates.len() + plan.voters.len();
     let can_win_pre_vote = running_followers >= majority(options.cluster.size() as usize);
 

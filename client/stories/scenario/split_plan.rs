@@ -138,6 +138,7 @@ impl SplitPlan {
             assertions.push(format!("see {}: t1 VOTE voted {candidate}", candidate.0));
         }
 
+        // The voters are assigned in turn, so with few voters only the first candidates receive a vote.
         let candidates_with_voter = self.candidates.iter().take(self.voters.len());
         for candidate in candidates_with_voter {
             assertions.push(format!("see {}: t1 VOTE received", candidate.0));

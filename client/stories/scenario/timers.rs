@@ -31,7 +31,7 @@ pub fn run_all_for(harness: &mut Harness, duration: Duration) -> ScenarioResult 
 
 /// Triggers a heartbeat if the node is the leader, and otherwise an election timeout.
 pub fn fire(harness: &mut Harness, node: NodeId) -> ScenarioResult {
-    let first_new_line = harness.checkpoint()?;
+    let first_new_line = harness.next_line_index()?;
     let statuses = harness.wait_for_statuses()?;
 
     let is_leader = statuses.iter().any(|status| status.node == node && status.leads());
@@ -48,6 +48,7 @@ fn trigger_heartbeat(harness: &mut Harness, leader: NodeId, first_new_line: Line
 
     // A leader with no connected peer sends no heartbeat, so this wait needs a deadline.
     let deadline = Instant::now() + harness.heartbeat_interval * 2;
+    let is_heartbeat = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
     while !harness.lines.has_event(leader, first_new_line, is_heartbeat) && Instant::now() < deadline {
         harness.receive_for(POLL_INTERVAL)?;
     }
@@ -65,10 +66,6 @@ fn trigger_election(harness: &mut Harness, node: NodeId, first_new_line: LineInd
     harness.wait_until("the node to start an election", |harness| {
         harness.lines.has_event(node, first_new_line, shows_election)
     })
-}
-
-fn is_heartbeat(event: &Event) -> bool {
-    matches!(event.fact, EventKind::HeartbeatSent { .. })
 }
 
 /// Returns true if the event's node is not a follower, and the event does more than confirm an injected fault.
