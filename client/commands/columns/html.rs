@@ -35,7 +35,7 @@ impl<'a> PageFile<'a> {
 
     /// Writes the page, and prints a summary unless the page itself went to standard output.
     pub fn write(mut self, table: &Table) -> Result<(), Failure> {
-        let row_count = table.visible().count();
+        let row_count = table.visible_rows().count();
         if row_count > MAX_PAGE_ROWS {
             return Err(too_many_rows_error(table, row_count));
         }
@@ -58,7 +58,7 @@ fn too_many_rows_error(table: &Table, row_count: usize) -> Failure {
     let problem = format!("the page would have {row_count} rows; the limit is {MAX_PAGE_ROWS}");
 
     let mut help = String::new();
-    let heartbeat_count = table.visible().filter(|row| row.is_heartbeat).count();
+    let heartbeat_count = table.visible_rows().filter(|row| row.is_heartbeat).count();
     if heartbeat_count > 0 {
         help += &format!("use --no-heartbeats (remaining rows: {}), ", row_count - heartbeat_count);
     }
@@ -74,27 +74,28 @@ fn build_page(table: &Table) -> String {
     html.replacen(browser::NO_SCRIPT_NOTICE, &lines_as_html(table), 1)
 }
 
-/// Builds the JSON object that the page's script reads.
+/// Builds the JSON object that the page's script reads. `members!` lists the names and values of an object.
 pub fn page_data(table: &Table) -> Json {
-    let visible_lines: Vec<Json> = table.visible().map(row_to_json).collect();
+    let visible_lines: Vec<Json> = table.visible_rows().map(row_to_json).collect();
 
     let files = plain(&table.logs.files.join(", "));
     let mut header_notes = vec![format!("{} from {files}", pluralize(visible_lines.len(), "line"))];
     header_notes.extend(table.notes());
 
-    // `whole: true` stops the page from collapsing bursts of lines. It still collapses heartbeats.
     Json::object(members! {
         before: lines_before_visible_range(table),
         lines: visible_lines,
         notes: header_notes,
         verdict: page_verdict(table.logs),
+        // Show a burst of lines in full. The page then collapses only heartbeats.
         whole: true,
     })
 }
 
-/// Returns the lines that precede the first visible row. The page computes each node's initial role from them.
+/// Returns the lines that precede the first visible row. The page computes each node's initial role from them. To keep
+/// the page small, goes back at most [`MAX_PAGE_ROWS`] rows, and omits heartbeats.
 fn lines_before_visible_range(table: &Table) -> Vec<Json> {
-    let first_visible = table.rows.iter().position(|row| row.visible).unwrap_or(0);
+    let first_visible = table.rows.iter().position(|row| row.is_visible).unwrap_or(0);
     let first_included = first_visible.saturating_sub(MAX_PAGE_ROWS);
 
     let earlier_rows = &table.rows[first_included..first_visible];
@@ -110,8 +111,9 @@ fn row_to_json(row: &Row) -> Json {
     Json::object(members)
 }
 
-/// Checks the log output against the rules of Raft, and returns the result as JSON. If `client verify` would report
-/// INCOMPLETE, returns `{"error": message}` with the message of that command.
+/// Returns the result of checking the log output against the rules of Raft, which the page displays.
+///
+/// If the log output is not sufficient to pass, returns `{"error": message}` with the message of `client verify`.
 fn page_verdict(logs: &Logs) -> Json {
     let verdict = judge_run(logs, &check_properties(logs));
     match verdict.outcome {
@@ -122,7 +124,7 @@ fn page_verdict(logs: &Logs) -> Json {
 
 /// Formats the visible lines for browsers without JavaScript.
 fn lines_as_html(table: &Table) -> String {
-    let text: String = table.visible().map(|row| format!("{}\n", row.line.event)).collect();
+    let text: String = table.visible_rows().map(|row| format!("{}\n", row.line.event)).collect();
     let escaped_text = text.replace('&', "&amp;").replace('<', "&lt;");
 
     let mut html = String::from("<p>Times are UTC.</p>\n<pre class=\"notranslate\" translate=\"no\">");
@@ -141,6 +143,7 @@ fn push_with_isolated_strings(html: &mut String, line: &str) {
     let mut was_in_string = false;
 
     for c in line.chars() {
+        // `step` returns true for the opening quote, and false for the closing quote.
         let is_in_string = quote_tracker.step(c);
         if is_in_string && !was_in_string {
             html.push_str("<bdi>\"");

@@ -3,12 +3,13 @@
 //! ```text
 //! time (UTC)   node_1                                   node_2
 //! 12:00:07.412 ┃ L t1 COMMIT 1@1 no-op                  │
-//! 12:00:07.412 ┃                                        │ F t1 COMMIT 1@1 no-op
+//! 12:00:07.412                                          │ F t1 COMMIT 1@1 no-op
 //! … 21 s                                                │
 //! ```
 //!
-//! As in a sequence diagram, a vertical *lifeline* runs down a node's column while the node is running. The last row
-//! above is a *separator*, which shows that time has passed. By then, node_1 has stopped.
+//! As in a sequence diagram, a vertical *lifeline* runs down a node's column while the node is running. Here, node_1
+//! has stopped after the first row. `L t1` means leader in term 1. The last row is a *separator*, which shows that time
+//! has passed.
 
 use std::time::Duration;
 
@@ -46,7 +47,7 @@ pub fn print_table(
     renderer.push_legend();
 
     for row in &table.rows {
-        if row.visible {
+        if row.is_visible {
             renderer.push_row(row);
         }
         // A hidden row can change a node's role too.
@@ -130,7 +131,7 @@ impl<'a> Renderer<'a> {
         self.latest_time = Some(new_time);
 
         if time::day_index(new_time) != time::day_index(previous_time) {
-            let day = time::day_of_log(new_time, self.table.start);
+            let day = time::day_of_log(new_time, self.table.log_start);
             self.push_separator("midnight");
             self.push_separator(&format!("day {day}"));
         }
@@ -173,8 +174,9 @@ impl<'a> Renderer<'a> {
         }
     }
 
+    /// Adds a cell with the lifeline and one line of the event's message.
     fn push_text_cell(&mut self, event: &Event, text: &str) {
-        // The event's style (bold, dim or red) is applied on top of the role's colour.
+        // The kind of event (`fact`) may add a style to the role's colour: bold, dim or red.
         let role_color = paint::of_role(event.role);
         let event_style = paint::of_fact(&event.fact).unwrap_or_default();
         let unused_width = self.text_width() - display_width(text);

@@ -1,7 +1,13 @@
 //! Parses the values of `--from` and `--to` for `client columns`, and formats times in the same syntax.
 //!
-//! A log line shows only the time of day, but a log may cover several days. A *timestamp* is therefore a duration since
-//! a midnight that keeps increasing past 24 hours. The user writes `2/12:00` for 12:00 on the second day of the log.
+//! A log line shows only the time of day, but a log may cover several days. Its *timestamp* is therefore a duration
+//! since a midnight, which keeps increasing past 24 hours:
+//!
+//! ```text
+//!                 line shows   timestamp   day_index   day_of_log   user may write
+//! first line      23:59        23:59       0           1            23:59 or 1/23:59
+//! a later line    00:01        24:01       1           2            00:01 or 2/00:01
+//! ```
 
 use std::time::Duration;
 
@@ -61,6 +67,7 @@ fn expand_to_full_form(text: &str) -> String {
         fields.push("00".to_string());
     }
 
+    // Pad on the right: `.4` means 400 ms.
     let millis = format!("{fraction:0<3}");
     format!("{}.{millis}", fields.join(":"))
 }
@@ -69,6 +76,9 @@ fn expand_to_full_form(text: &str) -> String {
 ///
 /// A bound without a day number, like `12:00`, matches one timestamp per day. Returns the first match between
 /// `not_before` and `log_end`. If there is no match in that range, returns the match that is closest to the log.
+///
+/// For example, in a log from 22:00 to 02:00, `01:00` means the second day. `21:00` is not in that log. It means the
+/// first day, where it misses the log by only one hour.
 pub fn resolve(bound: TimeBound, not_before: Duration, log_start: Duration, log_end: Duration) -> Duration {
     if let Some(day_of_log) = bound.day_of_log {
         let days_after_start = u64::from(day_of_log) - 1;
