@@ -17,16 +17,19 @@ pub fn nodes_without_output(logs: &Logs) -> Option<String> {
     Some(names.join(", "))
 }
 
-/// Describes the first [`MAX_LISTED_HOLES`] holes. If there are more, a final item states how many were omitted.
+/// Like [`describe_all`], but lists at most [`MAX_LISTED_HOLES`] holes.
 pub fn summarize(logs: &Logs) -> Vec<String> {
-    let mut descriptions = describe_all(logs);
+    shorten_list(describe_all(logs), MAX_LISTED_HOLES)
+}
 
-    if descriptions.len() > MAX_LISTED_HOLES {
-        let omitted_count = descriptions.len() - MAX_LISTED_HOLES;
-        descriptions.truncate(MAX_LISTED_HOLES);
-        descriptions.push(format!("and {omitted_count} more"));
+/// Keeps the first `max_len` items, and replaces any further ones with a single item like `and 3 more`.
+pub fn shorten_list(mut items: Vec<String>, max_len: usize) -> Vec<String> {
+    if items.len() > max_len {
+        let omitted_count = items.len() - max_len;
+        items.truncate(max_len);
+        items.push(format!("and {omitted_count} more"));
     }
-    descriptions
+    items
 }
 
 /// Describes each hole that is worth reporting.

@@ -12,7 +12,7 @@
 //! not seen  split vote: no line shows a split vote
 //! ```
 //!
-//! The checklist lists situations that a student must demonstrate. A *position* is an index into `Logs::lines`.
+//! The checklist lists situations that a student must demonstrate.
 
 use raft_lab::event::EventKind;
 use raft_lab::text::TimeOfDay;
@@ -67,23 +67,28 @@ impl Report<'_> {
     /// Summarises the input: its nodes, time range, starts, elections and skipped lines.
     fn push_header(&mut self) {
         let logs = self.logs;
+        let mut summary = Vec::new();
         if let (Some(first_line), Some(last_line)) = (logs.lines.first(), logs.lines.last()) {
             let line_count = pluralize(logs.lines.len(), "line");
             let nodes: Vec<String> = logs.nodes().iter().map(NodeId::to_string).collect();
             let start = TimeOfDay(first_line.event.at);
             let end = TimeOfDay(last_line.event.at);
-            self.push_text(&format!("{line_count} of {}, from {start} to {end}", nodes.join(", ")));
+            summary.push(format!("{line_count} of {}, from {start} to {end}", nodes.join(", ")));
         }
 
         let starts = logs.lines.iter().filter(|line| matches!(line.event.fact, EventKind::Start { .. })).count();
         let elections = logs.lines.iter().filter(|line| is_election_win(line)).count();
-        self.push_text(&format!("node starts: {starts}, elections won: {elections}"));
+        summary.push(format!("node starts: {starts}, elections won: {elections}"));
 
         if logs.skipped > 0 {
-            self.push_text(&format!("skipped: {} from other programs", pluralize(logs.skipped, "line")));
+            summary.push(format!("skipped: {} from other programs", pluralize(logs.skipped, "line")));
         }
         if logs.repeated > 0 {
-            self.push_text(&format!("skipped: {}", pluralize(logs.repeated, "duplicate line")));
+            summary.push(format!("skipped: {}", pluralize(logs.repeated, "duplicate line")));
+        }
+
+        for line in summary {
+            self.push_indented(0, &line);
         }
     }
 
@@ -95,13 +100,12 @@ impl Report<'_> {
             gaps.push(format!("there is no log output from {nodes}, so only the other nodes' lines are checked"));
         }
 
-        // A node that no line links to the others counts as a cluster of its own.
+        // Nodes that no line links to each other have different `cluster` numbers, and their lines are not compared.
         let has_unconnected_nodes = logs.lines.iter().any(|line| line.cluster != logs.lines[0].cluster);
         if has_unconnected_nodes {
             gaps.push("no PEER line shows that some nodes were connected, so they are checked separately".to_string());
         }
 
-        // A hole is a place where lines are missing or may have been altered.
         gaps.extend(holes::summarize(logs));
 
         for gap in gaps {
@@ -118,12 +122,12 @@ impl Report<'_> {
             self.push_property(*property, verdict);
         }
 
-        let has_failed = !results.holds();
-        if has_failed {
+        if !results.holds() {
             self.text += "\nEach FAIL shows the first violation. One bug can make several properties fail.\n";
         }
     }
 
+    /// Adds the row of a property. Its unit is what the checks have counted, such as `elections`.
     fn push_property(&mut self, property: Property, verdict: &Verdict) {
         let name_and_unit = format!("{property:PROPERTY_WIDTH$}  {}", property.count_unit());
 
@@ -180,11 +184,6 @@ impl Report<'_> {
 
 // The layout of the lines.
 impl Report<'_> {
-    /// Adds `text`, wrapped to the report's width.
-    fn push_text(&mut self, text: &str) {
-        self.push_indented(0, text);
-    }
-
     /// Adds `text`, wrapped to the report's width and indented by `indent` columns.
     fn push_indented(&mut self, indent: usize, text: &str) {
         let margin = " ".repeat(indent);
@@ -194,6 +193,7 @@ impl Report<'_> {
     }
 
     /// Adds a coloured label, and `text` to the right of it. Continuation lines are indented past the label.
+    /// The caller pads `label` with spaces, so that the rows of a section align.
     fn push_row(&mut self, label: &str, color: &str, text: &str) {
         let separator = "  ";
         let indent = label.len() + separator.len();
@@ -204,7 +204,7 @@ impl Report<'_> {
         self.text += &format!("{painted_label}{separator}{wrapped_text}\n");
     }
 
-    /// Quotes the log line at `position`, prefixed with its file name and line number.
+    /// Quotes `logs.lines[position]`, prefixed with its file name and line number.
     fn push_quote(&mut self, indent: usize, position: usize) {
         let Some(line) = self.logs.lines.get(position) else { return };
 

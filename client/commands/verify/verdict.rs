@@ -4,8 +4,11 @@
 //! run.log: PASS: no violation found; checked 14 of 14 properties
 //! ```
 //!
-//! A *run* is the log output of one cluster. The library gives each property of Raft a [`Verdict`] of its own, and this
-//! module combines those into an [`OverallVerdict`].
+//! A *run* is the log output of one cluster. Each property of Raft already has a [`Verdict`] of its own: it `Holds`, is
+//! `Broken`, is inconclusive, or is `NotSeen` because no line concerns it. This module combines those into an
+//! [`OverallVerdict`].
+//!
+//! Each log line ends with a *mark*, which is a line number and a checksum. Marks reveal missing and altered lines.
 
 use std::fmt;
 
@@ -14,7 +17,7 @@ use raft_lab::verify::property::Property;
 
 use super::{checklist, holes};
 
-/// The properties that a run needs evidence for in order to pass, each with the reason to give if there is none.
+/// The properties that must not be `NotSeen` for a run to pass, each with the reason to give otherwise.
 const REQUIRED_PROPERTIES: [(Property, &str); 3] = [
     (Property::ElectionSafety, "no line shows a leader's election"),
     (Property::StateMachineSafety, "there is no COMMIT line"),
@@ -67,10 +70,14 @@ pub fn judge_run(logs: &Logs, results: &Verdicts) -> OverallVerdict {
     if let Some(explanation) = explain_violations(results) {
         return OverallVerdict { outcome: Outcome::Fail, explanation };
     }
-    if let Some(explanation) = explain_unproven_violations(results) {
+    if let Some(explanation) = explain_inconclusive_properties(results) {
         return OverallVerdict { outcome: Outcome::Incomplete, explanation };
     }
-    if let Some(explanation) = explain_missing_evidence(logs, results) {
+
+    let missing_evidence = list_missing_evidence(logs, results);
+    if !missing_evidence.is_empty() {
+        let reasons = holes::shorten_list(missing_evidence, MAX_LISTED_REASONS);
+        let explanation = format!("no violation found, but {}", reasons.join("; "));
         return OverallVerdict { outcome: Outcome::Incomplete, explanation };
     }
 
@@ -90,7 +97,7 @@ fn explain_violations(results: &Verdicts) -> Option<String> {
     }
 }
 
-fn explain_unproven_violations(results: &Verdicts) -> Option<String> {
+fn explain_inconclusive_properties(results: &Verdicts) -> Option<String> {
     let properties: Vec<String> = results.inconclusive().map(|(property, _)| property.to_string()).collect();
     if properties.is_empty() {
         return None;
@@ -98,20 +105,7 @@ fn explain_unproven_violations(results: &Verdicts) -> Option<String> {
     Some(format!("lines that may have been altered seem to violate these properties: {}", properties.join("; ")))
 }
 
-fn explain_missing_evidence(logs: &Logs, results: &Verdicts) -> Option<String> {
-    let mut reasons = list_missing_evidence(logs, results);
-    if reasons.is_empty() {
-        return None;
-    }
-
-    if reasons.len() > MAX_LISTED_REASONS {
-        let omitted_count = reasons.len() - MAX_LISTED_REASONS;
-        reasons.truncate(MAX_LISTED_REASONS);
-        reasons.push(format!("and {omitted_count} more"));
-    }
-    Some(format!("no violation found, but {}", reasons.join("; ")))
-}
-
+/// Returns the reasons why a run cannot pass even if it has no violation.
 fn list_missing_evidence(logs: &Logs, results: &Verdicts) -> Vec<String> {
     let mut reasons = Vec::new();
     if let Some(nodes) = holes::nodes_without_output(logs) {
@@ -127,14 +121,12 @@ fn list_missing_evidence(logs: &Logs, results: &Verdicts) -> Vec<String> {
         }
     }
 
-    // A hole is a place where lines are missing or may have been altered.
     reasons.extend(holes::describe_all(logs));
-    reasons.extend(checklist::describe_failed_rejoins(logs));
+    reasons.extend(checklist::describe_nodes_that_never_joined(logs));
     reasons
 }
 
-/// Returns a warning to append to the verdict if any line lacks a valid mark, and an empty string otherwise. A mark is
-/// the line number and checksum at the end of a log line.
+/// Returns a warning to append to the verdict if any line lacks a valid mark, and an empty string otherwise.
 pub fn unverified_lines_warning(logs: &Logs) -> &'static str {
     let all_have_valid_marks = logs.lines.iter().all(|line| line.is_sure);
     if all_have_valid_marks { "" } else { "; lines without a valid mark may be incomplete or edited" }

@@ -1,10 +1,8 @@
 //! Finds out whether restarted nodes have recovered, for the checklist and the verdict of `client verify`.
 //!
-//! A restarted node has *rejoined* once it leads, or hears from a leader. It has *caught up* once it has also committed
-//! all entries that were committed before its restart.
-//!
-//! A *position* is an index into the merged log lines of all nodes. A [`Process`] is one execution of a node, from a
-//! start until the node stops. Its fields `first_line`, `last_line` and `next_start` are positions.
+//! A [`Process`] is one execution of a node, from a start until the node stops. After a restart, the new process has
+//! *joined* the cluster once it leads, or hears from a leader. It has *caught up* once it has also committed all
+//! entries that were committed before the restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,49 +16,67 @@ use super::evidence::{Observation, commit_index, not_seen};
 use super::processes::{Process, find_processes};
 use crate::terminal::output::pluralize;
 
-/// The progress of a node after a restart.
 struct Restart {
     node: NodeId,
-    /// The position of the first line of the new process.
-    first_line: usize,
+    /// The position, among all log lines, of the new process's first line.
+    first_position: usize,
     /// The index that the node must catch up to: the highest commit index of any node at the time of the restart.
     target_index: Index,
-    /// The position of the first line in which the node's commit index reaches `target_index`.
-    target_line: Option<usize>,
-    has_rejoined: bool,
-    /// True if the node has not caught up, but was stopped again before it had time to. This is not held against it.
-    is_cut_short: bool,
+    progress: Progress,
 }
 
-impl Restart {
-    fn has_caught_up(&self) -> bool {
-        self.has_rejoined && self.target_line.is_some()
-    }
+/// How far a restarted node has got.
+#[derive(PartialEq)]
+enum Progress {
+    /// `position` is that of the first line in which the node's commit index reaches the target.
+    CaughtUp {
+        position: usize,
+    },
+    /// The node was stopped again before it had time to catch up. This is not held against it.
+    StoppedEarly,
+    /// The node has joined the cluster, but has not reached the target.
+    Behind,
+    NeverJoined,
 }
 
-/// Evaluates the checklist item "catch-up": has each restarted node caught up?
+/// Evaluates the checklist item "catch-up": has each restarted node caught up? A node that was stopped early does not
+/// count, and is only mentioned in a remark.
 pub fn find_catch_up(lines: &[LogLine], processes: &[Process]) -> Observation {
     let restarts = find_restarts(lines, processes);
     if restarts.is_empty() {
         return not_seen("no node was restarted");
     }
 
-    let (cut_short, judged): (Vec<&Restart>, Vec<&Restart>) = restarts.iter().partition(|restart| restart.is_cut_short);
-    let cut_short_text = format!("{} restarted, but stopped again before catching up", node_names(&cut_short));
-    if judged.is_empty() {
-        return not_seen(&cut_short_text);
+    let mut caught_up = Vec::new();
+    let mut stopped_early = Vec::new();
+    let mut failed = Vec::new();
+    let mut positions_to_quote = Vec::new();
+    for restart in &restarts {
+        match restart.progress {
+            Progress::CaughtUp { position } => {
+                caught_up.push(restart);
+                positions_to_quote.extend([restart.first_position, position]);
+            }
+            Progress::StoppedEarly => stopped_early.push(restart),
+            Progress::Behind | Progress::NeverJoined => failed.push(restart),
+        }
     }
-    let remark = if cut_short.is_empty() { String::new() } else { format!(". At another time, {cut_short_text}") };
 
-    let lagging: Vec<&Restart> = judged.iter().copied().filter(|restart| !restart.has_caught_up()).collect();
-    if !lagging.is_empty() {
-        let share = format!("{} of {}", lagging.len(), pluralize(judged.len(), "restart"));
-        return not_seen(&format!("{} restarted, but did not catch up ({share}){remark}", node_names(&lagging)));
+    let stopped_text = format!("{} restarted, but stopped again before catching up", node_names(&stopped_early));
+    if stopped_early.len() == restarts.len() {
+        return not_seen(&stopped_text);
+    }
+    let remark = if stopped_early.is_empty() { String::new() } else { format!(". At another time, {stopped_text}") };
+
+    if !failed.is_empty() {
+        let share = format!("{} of {}", failed.len(), pluralize(failed.len() + caught_up.len(), "restart"));
+        return not_seen(&format!("{} restarted, but did not catch up ({share}){remark}", node_names(&failed)));
     }
 
-    let target_index = judged.iter().map(|restart| restart.target_index).max().unwrap_or(0);
-    let description = format!("{} restarted and caught up through entry {target_index}{remark}", node_names(&judged));
-    Observation::Seen { description, positions: positions_to_quote(&judged) }
+    let target_index = caught_up.iter().map(|restart| restart.target_index).max().unwrap_or(0);
+    let description =
+        format!("{} restarted and caught up through entry {target_index}{remark}", node_names(&caught_up));
+    Observation::Seen { description, positions: positions_to_quote }
 }
 
 /// Lists each node once, like `node_1 and node_3`.
@@ -69,19 +85,8 @@ fn node_names(restarts: &[&Restart]) -> String {
     join_with_and(&Vec::from_iter(nodes))
 }
 
-fn positions_to_quote(restarts: &[&Restart]) -> Vec<usize> {
-    let mut positions = Vec::new();
-    for restart in restarts {
-        positions.push(restart.first_line);
-        if let Some(target_line) = restart.target_line {
-            positions.push(target_line);
-        }
-    }
-    positions
-}
-
-/// Returns a message for each node that had time to rejoin after its last restart, but did not.
-pub fn describe_failed_rejoins(logs: &Logs) -> Vec<String> {
+/// Returns a message for each node that had time to join the cluster after its last restart, but did not.
+pub fn describe_nodes_that_never_joined(logs: &Logs) -> Vec<String> {
     let processes = find_processes(&logs.lines);
     let mut last_restart_by_node = BTreeMap::new();
     for restart in find_restarts(&logs.lines, &processes) {
@@ -90,8 +95,8 @@ pub fn describe_failed_rejoins(logs: &Logs) -> Vec<String> {
 
     let mut messages = Vec::new();
     for (node, restart) in last_restart_by_node {
-        if !restart.has_rejoined && !restart.is_cut_short {
-            let file_and_line = logs.format_place(logs.lines[restart.first_line].place);
+        if restart.progress == Progress::NeverJoined {
+            let file_and_line = logs.format_place(logs.lines[restart.first_position].place);
             messages.push(format!("{node} restarted at {file_and_line} and never followed a leader"));
         }
     }
@@ -104,8 +109,14 @@ fn find_restarts(lines: &[LogLine], processes: &[Process]) -> Vec<Restart> {
     let mut restarts = Vec::new();
     for process in processes {
         if process.is_restart && !imitates_stopped_node(lines, process) {
-            let target_index = max_commit_before[process.first_line];
-            restarts.push(measure_progress(lines, process, target_index));
+            let target_index = max_commit_before[process.first_position];
+            let progress = measure_progress(lines, process, target_index);
+            restarts.push(Restart {
+                node: process.node,
+                first_position: process.first_position,
+                target_index,
+                progress,
+            });
         }
     }
     restarts
@@ -129,42 +140,43 @@ fn max_commit_before_each_line(lines: &[LogLine]) -> Vec<Index> {
 /// `client scenario --live` imitates a stopped node by restarting the node and isolating it from its peers. To end the
 /// imitation, the command crashes the node again. Only the start after that crash counts as a restart.
 fn imitates_stopped_node(lines: &[LogLine], process: &Process) -> bool {
-    let ends_with_injected_fault = matches!(lines[process.last_line].event.fact, EventKind::Fault { .. });
-    let has_crashed = ends_with_injected_fault && process.next_start.is_some();
+    let ends_with_injected_fault = matches!(lines[process.last_position].event.fact, EventKind::Fault { .. });
+    let has_crashed = ends_with_injected_fault && process.restart_position.is_some();
     has_crashed && !process.has_joined_cluster(lines)
 }
 
-fn measure_progress(lines: &[LogLine], process: &Process, target_index: Index) -> Restart {
+fn measure_progress(lines: &[LogLine], process: &Process, target_index: Index) -> Progress {
     let reaches_target = |line: &LogLine| commit_index(line).is_some_and(|index| index >= target_index);
-    let mut restart = Restart {
-        node: process.node,
-        first_line: process.first_line,
-        target_index,
-        target_line: process.own_positions(lines).find(|&position| reaches_target(&lines[position])),
-        has_rejoined: process.has_joined_cluster(lines),
-        is_cut_short: false,
-    };
+    let target_position = process.own_positions(lines).find(|&position| reaches_target(&lines[position]));
+    let has_joined = process.has_joined_cluster(lines);
 
-    if !restart.has_caught_up() {
-        restart.is_cut_short = was_stopped_early(lines, process);
+    if has_joined && let Some(position) = target_position {
+        Progress::CaughtUp { position }
+    } else if was_stopped_early(lines, process) {
+        Progress::StoppedEarly
+    } else if has_joined {
+        Progress::Behind
+    } else {
+        Progress::NeverJoined
     }
-    restart
 }
 
-/// Returns whether the process was stopped before a leader had been available to it for one election timeout.
+/// Returns whether the process was stopped before a leader had been available to it for one election timeout. A
+/// leader sends heartbeats more often than that, so a process that ran for longer should have heard from it.
 fn was_stopped_early(lines: &[LogLine], process: &Process) -> bool {
-    let Some(election_timeout) = max_election_timeout(&lines[process.first_line].event) else { return false };
+    let Some(election_timeout) = max_election_timeout(&lines[process.first_position].event) else { return false };
 
     // A process that ends with an error of its own was not stopped from outside.
-    let last_event = &lines[process.last_line].event;
+    let last_event = &lines[process.last_position].event;
     if matches!(last_event.fact, EventKind::Error { .. }) {
         return false;
     }
 
-    // The process has ended if the node restarted later, or logged nothing during the last election timeout.
+    // The process has ended if the node restarted later, or if the log output goes on without it for more than an
+    // election timeout.
     let Some(end_of_log) = lines.last() else { return false };
     let final_silence = end_of_log.event.at.saturating_sub(last_event.at);
-    let has_ended = process.next_start.is_some() || final_silence > election_timeout;
+    let has_ended = process.restart_position.is_some() || final_silence > election_timeout;
 
     has_ended && time_with_leader(lines, process) < election_timeout
 }
@@ -179,12 +191,12 @@ fn max_election_timeout(event: &Event) -> Option<Duration> {
 /// Returns how long a leader was available to the process: from the first line that another node logs as the leader
 /// while the process runs, to the last line of the process.
 fn time_with_leader(lines: &[LogLine], process: &Process) -> Duration {
-    let lifetime = &lines[process.first_line..=process.last_line];
+    let lifetime = &lines[process.first_position..=process.last_position];
     let is_from_other_leader = |line: &LogLine| line.event.role == Role::Leader && line.event.node != process.node;
     let Some(first_leader_line) = lifetime.iter().find(|line| is_from_other_leader(line)) else {
         return Duration::ZERO;
     };
 
-    let end_of_process = lines[process.last_line].event.at;
+    let end_of_process = lines[process.last_position].event.at;
     end_of_process.saturating_sub(first_leader_line.event.at)
 }

@@ -1,5 +1,5 @@
 //! Searches the nodes' log output for two items of the checklist of `client verify`: "typical run" and "logs in sync".
-//! Both are about committed entries. A *position* is an index into the merged log lines of all nodes.
+//! Both are about committed entries. `lines` are the merged log lines of all nodes.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Searches the nodes' log output for two items of the checklist of `client verify`: "dead follower" and "dead leader".
 //!
-//! A *position* is an index into the merged log lines of all nodes. A [`Process`] is one execution of a node, from a
-//! start until the node stops. Its fields `first_line`, `last_line` and `next_start` are positions.
+//! A node that is killed does not log that, so a stop is inferred from the last line of a [`Process`], which is one
+//! execution of a node. A *position* is an index into the merged log lines of all nodes.
 
 use std::collections::BTreeSet;
 
@@ -11,25 +11,27 @@ use raft_lab::verify::logs::LogLine;
 use super::evidence::{Observation, is_election_win, not_seen};
 use super::processes::Process;
 
-/// Looks for a follower that stops and restarts while the leader stays the same.
+/// Looks for a follower that stops and restarts while the leader stays the same: the first line of a leader after the
+/// restart has the same term as the follower's last line before it.
 pub fn find_dead_follower(lines: &[LogLine], processes: &[Process]) -> Observation {
     let leader_positions: Vec<usize> =
         (0..lines.len()).filter(|&position| lines[position].event.role == Role::Leader).collect();
 
     for process in processes {
-        let Some(restart) = process.next_start else { continue };
+        let Some(restart) = process.restart_position else { continue };
 
         // Find the first line of a leader from the restart on, by binary search.
         let count_before_restart = leader_positions.partition_point(|&position| position < restart);
         let Some(&leader_position) = leader_positions.get(count_before_restart) else { continue };
 
-        let before_stop = &lines[process.last_line].event;
+        let before_stop = &lines[process.last_position].event;
         let leader = &lines[leader_position].event;
         let was_follower_in_same_term = before_stop.role == Role::Follower && before_stop.term == leader.term;
+        // A node starts as a follower, so the role alone does not show that it followed the leader.
         if was_follower_in_same_term && process.has_joined_cluster(lines) {
             let description =
                 format!("{} restarted, and {} remained the leader of term {}", process.node, leader.node, leader.term);
-            return Observation::Seen { description, positions: vec![process.last_line, restart, leader_position] };
+            return Observation::Seen { description, positions: vec![process.last_position, restart, leader_position] };
         }
     }
     not_seen("no follower stopped and rejoined within one term")
@@ -38,7 +40,7 @@ pub fn find_dead_follower(lines: &[LogLine], processes: &[Process]) -> Observati
 struct StoppedLeader {
     node: NodeId,
     /// The position of its last line before it stopped.
-    last_line: usize,
+    last_position: usize,
     /// The position of the next line in which a node wins a later term, if there is one.
     next_election: Option<usize>,
 }
@@ -47,20 +49,20 @@ struct StoppedLeader {
 /// the old leader's stop until the election. This excludes a restart of the whole cluster.
 pub fn find_dead_leader(lines: &[LogLine], processes: &[Process]) -> Observation {
     let stopped_leaders = find_stopped_leaders(lines, processes);
-    // The node and position of each start. In this order, the starts of one node form a range of the set.
+    // Sorted by node and then by position, so that one lookup finds a node's starts between two positions.
     let starts: BTreeSet<(NodeId, usize)> =
-        processes.iter().map(|process| (process.node, process.first_line)).collect();
+        processes.iter().map(|process| (process.node, process.first_position)).collect();
 
     for old_leader in &stopped_leaders {
         let Some(election) = old_leader.next_election else { continue };
         let winner = lines[election].event.node;
         let term = lines[election].event.term;
 
-        let winner_from_stop_to_election = (winner, old_leader.last_line)..(winner, election);
-        let winner_kept_running = starts.range(winner_from_stop_to_election).next().is_none();
+        let mut starts_of_winner = starts.range((winner, old_leader.last_position)..(winner, election));
+        let winner_kept_running = starts_of_winner.next().is_none();
         if winner_kept_running {
             let description = format!("{} stopped after the line below, and {winner} won term {term}", old_leader.node);
-            return Observation::Seen { description, positions: vec![old_leader.last_line, election] };
+            return Observation::Seen { description, positions: vec![old_leader.last_position, election] };
         }
     }
 
@@ -73,14 +75,18 @@ fn find_stopped_leaders(lines: &[LogLine], processes: &[Process]) -> Vec<Stopped
 
     let mut stopped_leaders = Vec::new();
     for process in processes {
-        let ended_as_leader = lines[process.last_line].event.role == Role::Leader;
-        let next_election = next_elections[process.last_line];
+        let ended_as_leader = lines[process.last_position].event.role == Role::Leader;
+        let next_election = next_elections[process.last_position];
         // Count a leader as stopped only if it restarts, or if another election follows. Otherwise its output may have
         // ended merely because the recording ended.
-        let has_stopped = process.next_start.is_some() || next_election.is_some();
+        let has_stopped = process.restart_position.is_some() || next_election.is_some();
 
         if ended_as_leader && has_stopped {
-            stopped_leaders.push(StoppedLeader { node: process.node, last_line: process.last_line, next_election });
+            stopped_leaders.push(StoppedLeader {
+                node: process.node,
+                last_position: process.last_position,
+                next_election,
+            });
         }
     }
     stopped_leaders
@@ -88,8 +94,12 @@ fn find_stopped_leaders(lines: &[LogLine], processes: &[Process]) -> Vec<Stopped
 
 /// For each line, returns the position of the next line in which a node wins a later term.
 ///
-/// A forward search from each line would take quadratic time. So this function walks backwards once, and keeps a stack
-/// of the wins that it has passed. The top of the stack is the nearest win, and the terms decrease towards the top.
+/// A forward search from each line would take quadratic time. So this function walks backwards once, and keeps the wins
+/// that can still be a result, with the nearest one last.
+///
+/// For example, if the wins ahead are in the terms 4, 3 and 5, in this order, it keeps those of terms 5 and 4. The win
+/// of term 3 is never a result, because the win of term 4 is both nearer and of a later term. So the terms in `wins`
+/// decrease, which allows a binary search.
 fn next_elections(lines: &[LogLine]) -> Vec<Option<usize>> {
     let mut next_elections = vec![None; lines.len()];
     let mut wins: Vec<usize> = Vec::new();
@@ -100,7 +110,6 @@ fn next_elections(lines: &[LogLine]) -> Vec<Option<usize>> {
         next_elections[position] = wins_of_later_terms.last().copied();
 
         if is_election_win(line) {
-            // For all earlier lines, this win is nearer. Only the wins of later terms can still be a result.
             wins.truncate(later_term_count);
             wins.push(position);
         }

@@ -13,7 +13,7 @@ mod split_vote;
 
 use raft_lab::verify::logs::Logs;
 
-pub use catch_up::describe_failed_rejoins;
+pub use catch_up::describe_nodes_that_never_joined;
 pub use evidence::{Observation, is_election_win};
 
 /// Returns the name and result of each item. The first four items are the example runs that the assignment shows.

@@ -1,7 +1,15 @@
 //! Finds out when each node was running, for the checklist of `client verify`.
 //!
 //! A *process* is one execution of a node, from a start until the node stops. The input is the merged log output of all
-//! nodes, and a *position* is an index into its lines.
+//! nodes, and a *position* is an index into its lines. For example:
+//!
+//! ```text
+//! 0  node_1 START       first_position of node_1's first process
+//! 1  node_2 START
+//! 2  node_1 HEARTBEAT   its last_position
+//! 3  node_2 PEER
+//! 4  node_1 START       its restart_position, and first_position of node_1's second process
+//! ```
 
 use std::collections::BTreeMap;
 
@@ -11,14 +19,14 @@ use raft_lab::verify::logs::LogLine;
 
 pub struct Process {
     pub node: NodeId,
-    /// The position of the first available line of this process.
-    pub first_line: usize,
-    /// The position of the last available line of this process.
-    pub last_line: usize,
+    /// The position of the process's first line. It is a START line, unless the input lacks that.
+    pub first_position: usize,
+    /// The position of the process's last line.
+    pub last_position: usize,
     /// True if the log output contains an earlier process of the same node.
     pub is_restart: bool,
     /// The position of the first line of the node's next process, if there is one.
-    pub next_start: Option<usize>,
+    pub restart_position: Option<usize>,
 }
 
 /// Returns the processes of all nodes, in the order of their first lines.
@@ -29,20 +37,26 @@ pub fn find_processes(lines: &[LogLine]) -> Vec<Process> {
 
     for (position, line) in lines.iter().enumerate() {
         let node = line.event.node;
-        let starts_new_process = line.is_first;
         let latest = latest_by_node.get(&node).copied();
 
         if let Some(latest) = latest {
-            if !starts_new_process {
-                processes[latest].last_line = position;
+            let continues_latest_process = !line.is_first;
+            if continues_latest_process {
+                processes[latest].last_position = position;
                 continue;
             }
-            processes[latest].next_start = Some(position);
+            processes[latest].restart_position = Some(position);
         }
 
         let is_restart = latest.is_some();
         latest_by_node.insert(node, processes.len());
-        processes.push(Process { node, first_line: position, last_line: position, is_restart, next_start: None });
+        processes.push(Process {
+            node,
+            first_position: position,
+            last_position: position,
+            is_restart,
+            restart_position: None,
+        });
     }
     processes
 }
@@ -55,12 +69,13 @@ impl Process {
 
     /// Returns the positions of the lines that this process has logged. Other nodes' lines lie between them.
     pub fn own_positions(&self, lines: &[LogLine]) -> impl Iterator<Item = usize> {
-        (self.first_line..=self.last_line).filter(|&position| lines[position].event.node == self.node)
+        (self.first_position..=self.last_position).filter(|&position| lines[position].event.node == self.node)
     }
 }
 
 fn leads_or_follows(event: &Event) -> bool {
     match event.fact {
+        // `Installed` means that the node has installed a leader's snapshot.
         EventKind::HeartbeatReceived { .. } | EventKind::Installed { .. } | EventKind::Append { .. } => true,
         _ => event.role == Role::Leader,
     }

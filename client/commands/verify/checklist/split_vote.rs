@@ -1,5 +1,5 @@
 //! Searches the nodes' log output for a split vote (§5.2 of the Raft paper), an item of the checklist of
-//! `client verify`. A *position* is an index into the merged log lines of all nodes.
+//! `client verify`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use super::evidence::{Observation, is_election_win, not_seen};
 /// Two nodes that became candidates in the same term, which nobody won.
 struct Rivals {
     term: Term,
-    /// The position of the line in which the first node becomes a candidate.
+    /// The position, in `Logs::lines`, of the line in which the first node becomes a candidate.
     first_candidacy: usize,
     /// The same for the second node.
     second_candidacy: usize,
@@ -36,6 +36,7 @@ pub fn find_split_vote(logs: &Logs) -> Observation {
     Observation::Seen { description, positions: vec![first_candidacy, second_candidacy, election] }
 }
 
+/// Returns the first two nodes that became candidates in the same undecided term.
 fn find_rivals(logs: &Logs) -> Option<Rivals> {
     let decided_terms = decided_terms(logs);
     let mut first_candidacy_by_term: BTreeMap<Term, usize> = BTreeMap::new();
@@ -56,7 +57,8 @@ fn find_rivals(logs: &Logs) -> Option<Rivals> {
     None
 }
 
-/// Returns the terms in which a majority voted for one candidate, even if the votes never reached it.
+/// Returns the terms that cannot have had a split vote: those with a leader, and those in which a majority voted
+/// for one candidate, even if the votes never reached it.
 fn decided_terms(logs: &Logs) -> BTreeSet<Term> {
     // `None` if no line shows the size of the cluster.
     let quorum = logs.size().map(|cluster_size| majority(cluster_size as usize));
