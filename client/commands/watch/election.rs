@@ -1,67 +1,47 @@
 //! Finds the start of the most recent election in the nodes' recent log lines. On a terminal, `client watch` begins its
 //! output there.
 //!
-//! The search starts at a vote in that election, and goes back to the last reset of the voter's election timer. The
-//! election starts with the first line about it after that reset. The winner's own lines are not needed. They may be
-//! unavailable, because a node loses its recent log lines when it restarts.
+//! The search has three steps, numbered here:
+//!
+//! ```text
+//! node_3 t1 HEARTBEAT received from leader node_2   2. Go back to the last reset of that voter's election timer.
+//! node_3 t1 PEER      node_2 lost
+//! node_1 t1 STATE     follower -> pre-candidate     3. Go forward to the first line about a new election.
+//! node_3 t2 VOTE      granted to node_1             1. Find the first vote in the highest term.
+//! ```
+//!
+//! The winner's own lines are not needed. They may be unavailable, because a node loses its recent log lines when it
+//! restarts.
 
 use raft_lab::event::{Event, EventKind};
-use raft_lab::types::{NodeId, Role, Term};
+use raft_lab::types::{Role, Term};
 
-use crate::net::feed::WatchedLine;
+/// Returns the index of the event that starts the last election, or `events.len()` if there is no election. An election
+/// includes any directly preceding rounds without a winner. The events must be in chronological order.
+pub fn find_last_election_start(events: &[&Event]) -> usize {
+    let Some(vote_index) = find_first_vote_of_highest_term(events) else { return events.len() };
+    let voter = events[vote_index].node;
 
-/// An event, and the index of its line.
-struct Found<'a> {
-    index: usize,
-    event: &'a Event,
-}
-
-/// Returns the index of the line that starts the last election. An election includes any directly preceding rounds
-/// without a winner. Returns `lines.len()` if there is no election. The lines must be in chronological order.
-pub fn find_last_election_start(lines: &[WatchedLine]) -> usize {
-    let Some(vote) = find_first_vote_of_highest_term(lines) else { return lines.len() };
-    let before_vote = &lines[..vote.index];
-
-    // The election must have started after the voter's election timer was last reset.
-    let (search_start, term_at_reset) = match find_last_timer_reset(before_vote, vote.event.node) {
-        Some(reset) => (reset.index, reset.event.term),
-        // Search all lines, and begin with the term of a new cluster.
+    let last_reset = events[..vote_index].iter().rposition(|event| event.node == voter && resets_timer(event));
+    let (search_start, term_at_reset) = match last_reset {
+        Some(index) => (index, events[index].term),
+        // Search all events, and begin with the term of a new cluster.
         None => (0, 0),
     };
 
-    for (index, line) in before_vote.iter().enumerate().skip(search_start) {
-        let Some(event) = line.event() else { continue };
-        // Late votes from the previous election may follow the reset, so accept only events for a later term.
-        if is_election_event(event) && contested_term(event) > term_at_reset {
-            return index;
-        }
-    }
-    vote.index
+    // Late votes from the previous election may follow the reset, so accept only events for a later term.
+    let is_about_new_election = |event: &Event| is_election_event(event) && contested_term(event) > term_at_reset;
+    (search_start..vote_index).find(|&index| is_about_new_election(events[index])).unwrap_or(vote_index)
 }
 
-fn find_first_vote_of_highest_term(lines: &[WatchedLine]) -> Option<Found<'_>> {
-    let events = lines.iter().filter_map(WatchedLine::event);
-    let highest_term = events.filter(|event| is_vote(event)).map(|vote| vote.term).max()?;
-
-    for (index, line) in lines.iter().enumerate() {
-        let Some(event) = line.event() else { continue };
-        if is_vote(event) && event.term == highest_term {
-            return Some(Found { index, event });
-        }
-    }
-    None
+fn find_first_vote_of_highest_term(events: &[&Event]) -> Option<usize> {
+    let highest_term = events.iter().filter(|event| is_vote(event)).map(|vote| vote.term).max()?;
+    events.iter().position(|event| is_vote(event) && event.term == highest_term)
 }
 
-/// Returns the last event in which `node` starts, or sends or receives a heartbeat.
-fn find_last_timer_reset(lines: &[WatchedLine], node: NodeId) -> Option<Found<'_>> {
-    for (index, line) in lines.iter().enumerate().rev() {
-        let Some(event) = line.event() else { continue };
-        let resets_timer = event.fact.is_heartbeat() || matches!(event.fact, EventKind::Start { .. });
-        if event.node == node && resets_timer {
-            return Some(Found { index, event });
-        }
-    }
-    None
+/// Returns true if the node starts, or sends or receives a heartbeat.
+fn resets_timer(event: &Event) -> bool {
+    event.fact.is_heartbeat() || matches!(event.fact, EventKind::Start { .. })
 }
 
 /// Returns true if the node casts a real vote, as opposed to a pre-vote.
@@ -73,7 +53,8 @@ fn is_election_event(event: &Event) -> bool {
     match &event.fact {
         // The node becomes a pre-candidate, a candidate or the leader.
         EventKind::State { .. } => event.role != Role::Follower,
-        // The node adopts a new term. It reports the time left on its timer only if it was asked for its vote.
+        // The node adopts a new term. Only if a vote request caused that does the line add the time left on the
+        // election timer: `t1 -> t2: node_1 is at t2; my own timer had 0.412 s left`.
         EventKind::Term { why: reason, .. } => reason.timer_left().is_some(),
         fact => fact.topic() == "VOTE",
     }

@@ -12,8 +12,8 @@ use raft_lab::types::NodeId;
 
 /// Consecutive heartbeats of one leader in one term.
 ///
-/// The leader and every follower log each heartbeat, so only one node's lines are counted. If a follower's line arrives
-/// first, that follower's lines are counted. The count restarts with the leader's lines as soon as one arrives.
+/// The leader and every follower log each heartbeat, so only one node's lines are counted. The leader's are preferred.
+/// But the client may be unable to reach the leader, so a follower's lines are counted until the leader's arrive.
 #[derive(Debug)]
 pub struct HeartbeatGroup {
     leader: NodeId,
@@ -46,6 +46,7 @@ impl HeartbeatGroup {
             self.duration += new_time.saturating_sub(previous_time);
             self.last_event = heartbeat.clone();
         } else if heartbeat.node == self.leader {
+            // A follower's lines were counted so far. Start again with the leader's.
             *self = HeartbeatGroup::start(self.leader, heartbeat);
         }
     }

@@ -38,9 +38,10 @@ pub struct LiveRows {
     colors: bool,
     /// A row that stays below all others.
     footer: Option<String>,
-    /// The widths of the bottom rows, which the next `render` will redraw. Between renders, the cursor rests on the
-    /// line below these rows. Typed input, messages on standard error and the shell prompt therefore start on an empty
-    /// line.
+    /// The widths of the open groups and the footer that are now on the screen. The next `render` redraws them.
+    ///
+    /// Until then, the cursor rests on the line below them. Typed input, messages on standard error and the shell
+    /// prompt therefore start on an empty line.
     redrawable_widths: Vec<usize>,
 }
 
@@ -65,7 +66,9 @@ impl LiveRows {
     /// Processes a log line without showing it. This records the text of any appended entries, which a later TRUNCATE
     /// row may need to show.
     pub fn skip(&mut self, line: &WatchedLine) {
-        self.row_builder.skip(line);
+        if let Some(event) = line.event() {
+            self.row_builder.observe(event);
+        }
     }
 
     /// Adds a message from the client, as opposed to a node's log line.
@@ -101,6 +104,10 @@ impl LiveRows {
     }
 
     /// Returns the output that replaces the previous redrawable rows with `finished`, followed by `redrawable`.
+    /// There are three cases:
+    /// - There are no old rows, or they cannot be overwritten. Print below them.
+    /// - No row is added or removed, as when only a count has changed. Overwrite each old row.
+    /// - Otherwise, erase the old rows, and print from there.
     fn replace_bottom_rows(&self, finished: String, redrawable: &[RedrawableRow], screen: Screen) -> String {
         let old_row_count = self.redrawable_widths.len();
         let new_rows: Vec<&str> = redrawable.iter().map(|row| row.text.as_str()).collect();
@@ -115,7 +122,7 @@ impl LiveRows {
         let move_to_first_old_row = format!("\x1b[{old_row_count}A\r");
         let fits_in_place = finished.is_empty() && new_rows.len() == old_row_count;
         if fits_in_place {
-            // Overwrite row by row. Save and restore the cursor, because the user may be in the middle of typing.
+            // Save and restore the cursor, because the user may be in the middle of typing.
             let overwrite_rows: String = new_rows.iter().map(|row| format!("{ERASE_TO_END_OF_LINE}{row}")).collect();
             return format!("{SAVE_CURSOR}{move_to_first_old_row}{overwrite_rows}{RESTORE_CURSOR}");
         }
@@ -156,10 +163,10 @@ impl LiveRows {
         }
 
         let mut rows = Vec::new();
-        if let Some(group) = self.row_builder.faults() {
+        if let Some(group) = self.row_builder.open_faults() {
             rows.push(self.format_truncated(&group.last_event, &faults_text(group), screen.width));
         }
-        for group in self.row_builder.heartbeats() {
+        for group in self.row_builder.open_heartbeats() {
             rows.push(self.format_truncated(&group.last_event, &heartbeats_text(group), screen.width));
         }
         if let Some(footer) = &self.footer {

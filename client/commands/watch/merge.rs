@@ -22,6 +22,9 @@ pub fn can_share_row(earlier: &Event, later: &Event) -> bool {
 }
 
 /// Returns whether `earlier` is a change to the same term as `term_change`, at about the same time.
+///
+/// Such events keep their own rows. The caller puts those rows next to each other, so that the votes
+/// that follow them can share a row.
 pub fn is_same_term_change(earlier: &Event, term_change: &Event) -> bool {
     let is_term_change = matches!(earlier.fact, EventKind::Term { .. });
     is_term_change && earlier.term == term_change.term && are_close_in_time(earlier, term_change)
@@ -59,7 +62,8 @@ fn join_spans(earlier: &Span, later: &Span) -> Option<Span> {
         return None;
     }
 
-    // `opening` and `closing` are the texts of the first and the last entry. `sum` is an optional checksum.
+    // `opening` and `closing` are the texts of the first and the last entry. The checksum `sum` is dropped: it serves
+    // `client verify`, and would only lengthen the row.
     Some(Span {
         first: earlier.first,
         opening: earlier.opening.clone(),

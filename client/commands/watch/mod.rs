@@ -19,7 +19,7 @@ mod uncommitted;
 use std::env;
 use std::sync::mpsc::{Receiver, sync_channel};
 
-use raft_lab::event::order;
+use raft_lab::event::{Event, order};
 use raft_lab::settings::cluster::Cluster;
 
 use crate::net::batches::Batches;
@@ -28,7 +28,7 @@ use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::Failure;
 use crate::terminal::{palette, width};
 pub use live_rows::LiveRows;
-use printer::{Filter, Format, Printer};
+use printer::{Format, Printer};
 
 pub const COMMAND: Command = Command {
     usage: "watch [OPTIONS]",
@@ -66,13 +66,14 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("watch")?;
     let only_restarted = arguments.has("--restarted");
     let show_heartbeats = !arguments.has("--no-heartbeats");
-    let filter = Filter { show_heartbeats, show_connection_changes: !only_restarted };
+    let show_connection_changes = !only_restarted;
 
     let receiver = start_watching(&options.cluster, only_restarted)?;
     let mut batches = Batches::new(receiver);
-    let mut printer = Printer::new(choose_format(only_restarted), filter);
+    let mut printer = Printer::new(choose_format(only_restarted), show_heartbeats, show_connection_changes);
 
-    // A terminal first gets the lines since the last election, which may be older than this command.
+    // A terminal first gets the lines since the last election, which may be older than this command. They are in the
+    // first batch, which waits for the recent lines of all nodes.
     if let Format::ShortRows(rows) = &mut printer.format
         && let Some(first_batch) = batches.receive_first(options.cluster.size())
     {
@@ -103,14 +104,14 @@ fn choose_format(only_restarted: bool) -> Format {
 
     if only_restarted {
         // These lines appear among the nodes' own output in Compose, so they follow the nodes' settings.
+        // A mark is the line number and checksum at the end of a line.
         let omits_marks = env::var("MARKS").is_ok_and(|marks| marks == "off");
         return Format::FullLines { colors: palette::nodes_use_colors(), omits_marks };
     }
 
     let colors = palette::use_colors();
     if is_terminal {
-        let footer = None;
-        Format::ShortRows(Box::new(LiveRows::new(colors, footer)))
+        Format::ShortRows(Box::new(LiveRows::new(colors, None)))
     } else {
         Format::FullLines { colors, omits_marks: false }
     }
@@ -131,9 +132,11 @@ fn start_at_last_election(batch: Vec<FeedItem>, rows: &mut LiveRows) -> Vec<Feed
     backlog.retain(|line| line.event().is_some());
     order::sort(&mut backlog, WatchedLine::event);
 
-    // The lines before the election are not shown, but later rows may refer to their contents.
-    let election_start = election::find_last_election_start(&backlog);
+    let events: Vec<&Event> = backlog.iter().filter_map(WatchedLine::event).collect();
+    let election_start = election::find_last_election_start(&events);
     let since_election = backlog.split_off(election_start);
+
+    // The earlier lines are not shown, but `rows` needs them. For example, it shows the text of a truncated entry.
     for line in &backlog {
         rows.skip(line);
     }

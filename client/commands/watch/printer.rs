@@ -16,7 +16,7 @@ use crate::net::throttle::{self, Throttle};
 use crate::terminal::output::{Failure, print_stderr};
 use crate::terminal::screen::Screen;
 
-/// Output to a pipe is throttled once the client has spent this much time printing while it lags behind the nodes.
+/// A pipe counts as too slow once [`Printer::lagging_print_time`] exceeds this. Lines are then skipped.
 const SLOW_PIPE_THRESHOLD: Duration = Duration::from_secs(3);
 
 pub enum Format {
@@ -26,14 +26,10 @@ pub enum Format {
     FullLines { colors: bool, omits_marks: bool },
 }
 
-pub struct Filter {
-    pub show_heartbeats: bool,
-    pub show_connection_changes: bool,
-}
-
 pub struct Printer {
     pub format: Format,
-    filter: Filter,
+    show_heartbeats: bool,
+    show_connection_changes: bool,
     /// The nodes that were reported as lost, and have not reconnected since.
     lost_nodes: BTreeSet<NodeId>,
     throttle: Throttle,
@@ -42,10 +38,11 @@ pub struct Printer {
 }
 
 impl Printer {
-    pub fn new(format: Format, filter: Filter) -> Printer {
+    pub fn new(format: Format, show_heartbeats: bool, show_connection_changes: bool) -> Printer {
         Printer {
             format,
-            filter,
+            show_heartbeats,
+            show_connection_changes,
             lost_nodes: BTreeSet::new(),
             throttle: Throttle::default(),
             lagging_print_time: Duration::ZERO,
@@ -74,17 +71,17 @@ impl Printer {
         Ok(())
     }
 
-    /// Returns the log lines and the connection changes that the filter lets through.
+    /// Returns the log lines and the connection changes that are to be shown.
     fn filter_and_split(&self, batch: Vec<FeedItem>) -> (Vec<WatchedLine>, Vec<FeedItem>) {
         let mut lines = Vec::new();
         let mut connection_changes = Vec::new();
 
         for item in batch {
             if let FeedItem::Line(_, line) = item {
-                if self.filter.show_heartbeats || !line.is_heartbeat() {
+                if self.show_heartbeats || !line.is_heartbeat() {
                     lines.push(line);
                 }
-            } else if self.filter.show_connection_changes {
+            } else if self.show_connection_changes {
                 connection_changes.push(item);
             }
         }
@@ -105,7 +102,8 @@ impl Printer {
                 FeedItem::Connected(node) if self.lost_nodes.contains(&node) => {
                     self.lost_nodes.remove(&node);
 
-                    // The notice is redundant if the terminal will show the node's START row below "node_N is lost".
+                    // A START row below "node_N is lost" already shows that the node is back. But a batch's notices
+                    // follow its rows, so that order needs the node to have been lost in an earlier batch.
                     let is_redundant =
                         self.shows_short_rows() && lost_before_batch.contains(&node) && has_start_line(lines, node);
                     if !is_redundant {

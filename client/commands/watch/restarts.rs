@@ -28,7 +28,7 @@ use crate::net::feed::{self, BacklogAs, FeedItem, IDLE_TIMEOUT, RECONNECT_DELAY,
 use crate::net::thread::start_thread;
 use crate::terminal::output::{Failure, print_line};
 
-/// How many of the oldest lines in a node's backlog to search for the notice that the node has restarted itself.
+/// A node that has restarted itself says so among its first lines. This many lines are searched for that notice.
 const STARTUP_LINES: u64 = 100;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -63,23 +63,25 @@ fn stream_after_restart(expected_node: NodeId, address: &str, sender: &SyncSende
 }
 
 /// Blocks until the node at `address` has been restarted, and returns its ID.
+///
+/// Each round of the loop connects, notes which process answers, and waits until the connection breaks.
 fn wait_for_restart(mut expected_node: NodeId, address: &str) -> NodeId {
     let mut run_id_by_node = BTreeMap::new();
 
     loop {
-        if let Some((mut idle_connection, process)) = connect_and_identify(address) {
-            if process.node == expected_node {
+        match connect_and_identify(address) {
+            Some((mut idle_connection, process)) if process.node == expected_node => {
                 let previous_run_id = run_id_by_node.insert(process.node, process.run_id);
                 let is_new_process = previous_run_id.is_some_and(|previous| previous != process.run_id);
                 if is_new_process && !process.is_self_restart {
                     return process.node;
                 }
                 wait_until_broken(&mut idle_connection);
-            } else {
-                // A different node may answer at this address, because Docker can reassign IP addresses. Accept its ID
-                // only if the next connection returns it too.
-                expected_node = process.node;
             }
+            // A different node answers, which can happen because Docker reassigns IP addresses. Watch that node from
+            // now on, if the next connection reaches it too.
+            Some((_, process)) => expected_node = process.node,
+            None => {}
         }
         thread::sleep(RECONNECT_DELAY);
     }
@@ -92,7 +94,8 @@ fn connect_and_identify(address: &str) -> Option<(Connection, Process)> {
     let node = query_node_id(&mut idle_connection)?;
     let oldest_lines = fetch_oldest_lines(node, address)?;
 
-    // Each line ends with a *mark*, which is a line number and a checksum. The run ID is derived from that checksum.
+    // Each line ends with a *mark*, which is a line number and a checksum. The checksum also encodes the run ID, so
+    // any line of a process reveals it.
     let oldest_line = oldest_lines.first()?;
     let (text, mark) = Mark::split(oldest_line.text())?;
     let run_id = mark.run_id(text);
@@ -135,16 +138,9 @@ fn reports_self_restart(event: &Event) -> bool {
 
 /// Blocks for as long as the connection is idle and the node still answers.
 fn wait_until_broken(connection: &mut Connection) {
-    loop {
-        let received = connection.receive_line(IDLE_TIMEOUT);
-        let has_timed_out = matches!(received, Ok(None));
-        if !has_timed_out {
-            return;
-        }
-
-        // A connection can break without being closed, so test it with a request.
-        let answering_node = query_node_id(connection);
-        if answering_node.is_none() {
+    // `Ok(None)` is a timeout. The connection may have broken without being closed, so test it with a request.
+    while let Ok(None) = connection.receive_line(IDLE_TIMEOUT) {
+        if query_node_id(connection).is_none() {
             return;
         }
     }

@@ -36,11 +36,11 @@ pub enum WatchRow {
 #[derive(Default)]
 pub struct RowBuilder {
     /// The finished rows that have not been shown yet. Until then, later events can still be merged into them.
-    rows: Vec<WatchRow>,
-    /// The open groups of heartbeats, one for each leader and term.
-    heartbeats: Vec<HeartbeatGroup>,
-    /// The open group of a story's faults.
-    faults: Option<FaultGroup>,
+    finished_rows: Vec<WatchRow>,
+    /// One group for each leader and term. The next event that gets a row finishes them.
+    open_heartbeats: Vec<HeartbeatGroup>,
+    /// A story's faults. Other events occur between them, so the group stays open until the faults pause.
+    open_faults: Option<FaultGroup>,
     /// Needed to recognise the start of a story.
     paused_timers: PausedTimers,
     /// Needed to show the text of truncated entries.
@@ -55,7 +55,7 @@ impl RowBuilder {
         };
         self.observe(event);
 
-        if self.faults.as_ref().is_some_and(|group| group.has_ended_before(event)) {
+        if self.open_faults.as_ref().is_some_and(|group| group.has_ended_before(event)) {
             self.finish_faults();
         }
 
@@ -70,17 +70,16 @@ impl RowBuilder {
         }
     }
 
-    /// Records the paused timers and uncommitted entries that a line reports, without adding a row for it.
-    pub fn skip(&mut self, line: &WatchedLine) {
-        if let Some(event) = line.event() {
-            self.observe(event);
-        }
+    /// Records the paused timers and uncommitted entries that an event reports, without adding a row for it.
+    pub fn observe(&mut self, event: &Event) {
+        self.paused_timers.observe(event);
+        self.uncommitted.observe(event);
     }
 
     /// Adds a [`WatchRow::Text`] or a [`WatchRow::Message`].
     pub fn push_text_row(&mut self, row: WatchRow) {
         self.finish_heartbeats();
-        self.rows.push(row);
+        self.finished_rows.push(row);
     }
 
     /// Turns the open groups into finished rows.
@@ -91,50 +90,44 @@ impl RowBuilder {
 
     /// Drops the open groups without adding rows for them.
     pub fn discard_groups(&mut self) {
-        self.faults = None;
-        self.heartbeats.clear();
+        self.open_faults = None;
+        self.open_heartbeats.clear();
     }
 
     /// Removes and returns the finished rows.
     pub fn take_finished(&mut self) -> Vec<WatchRow> {
-        std::mem::take(&mut self.rows)
+        std::mem::take(&mut self.finished_rows)
     }
 
-    /// Returns the open heartbeat groups.
-    pub fn heartbeats(&self) -> &[HeartbeatGroup] {
-        &self.heartbeats
+    pub fn open_heartbeats(&self) -> &[HeartbeatGroup] {
+        &self.open_heartbeats
     }
 
-    /// Returns the open group of faults, if any.
-    pub fn faults(&self) -> Option<&FaultGroup> {
-        self.faults.as_ref()
-    }
-
-    fn observe(&mut self, event: &Event) {
-        self.paused_timers.observe(event);
-        self.uncommitted.observe(event);
+    pub fn open_faults(&self) -> Option<&FaultGroup> {
+        self.open_faults.as_ref()
     }
 
     fn finish_faults(&mut self) {
-        if let Some(group) = self.faults.take() {
-            self.rows.push(WatchRow::Faults(group));
+        if let Some(group) = self.open_faults.take() {
+            self.finished_rows.push(WatchRow::Faults(group));
         }
     }
 
     /// Turns the open heartbeat groups into finished rows. A group with a single heartbeat is dropped.
+    /// Otherwise, a busy cluster would get a row for each heartbeat.
     fn finish_heartbeats(&mut self) {
-        for group in self.heartbeats.drain(..) {
+        for group in self.open_heartbeats.drain(..) {
             if group.count > 1 {
-                self.rows.push(WatchRow::Heartbeats(group));
+                self.finished_rows.push(WatchRow::Heartbeats(group));
             }
         }
     }
 
     fn count_heartbeat(&mut self, leader: NodeId, heartbeat: &Event) {
-        let open_group = self.heartbeats.iter_mut().find(|group| group.accepts(leader, heartbeat));
+        let open_group = self.open_heartbeats.iter_mut().find(|group| group.accepts(leader, heartbeat));
         match open_group {
             Some(group) => group.add(heartbeat),
-            None => self.heartbeats.push(HeartbeatGroup::start(leader, heartbeat)),
+            None => self.open_heartbeats.push(HeartbeatGroup::start(leader, heartbeat)),
         }
     }
 
@@ -147,25 +140,33 @@ impl RowBuilder {
         }
     }
 
+    /// Counts a story's fault in the open group, or opens a group. Any other fault gets an ordinary row.
     fn push_fault(&mut self, event: &Event) {
-        if let Some(group) = &mut self.faults
+        if let Some(group) = &mut self.open_faults
             && is_story_fault(event)
         {
             group.add(event);
         } else if is_story_start(event, &self.paused_timers) {
-            self.faults = Some(FaultGroup::start(event));
+            self.open_faults = Some(FaultGroup::start(event));
         } else {
             self.push_or_merge(event);
         }
     }
 
-    /// Adds a TERM row directly after the other nodes' TERM rows for the same term. Each voter logs TERM and then VOTE.
-    /// Keeping the TERM rows together puts all VOTE events after them, where they can be merged into one row.
+    /// Adds a TERM row directly after the other nodes' TERM rows for the same term, so that the votes can share a row:
+    ///
+    /// ```text
+    /// events         rows
+    /// node_2 TERM    node_2 TERM
+    /// node_2 VOTE    node_3 TERM
+    /// node_3 TERM    node_2, node_3 VOTE
+    /// node_3 VOTE
+    /// ```
     fn push_term_change(&mut self, event: &Event) {
         let row = WatchRow::Event { nodes: vec![event.node], event: event.clone() };
         match self.find_row_of_other_nodes(event, is_same_term_change) {
-            Some(index) => self.rows.insert(index + 1, row),
-            None => self.rows.push(row),
+            Some(index) => self.finished_rows.insert(index + 1, row),
+            None => self.finished_rows.push(row),
         }
     }
 
@@ -175,12 +176,13 @@ impl RowBuilder {
             self.push_or_merge(event);
             return;
         };
-        self.rows.push(WatchRow::Truncate { event: event.clone(), entries, reason: reason.clone() });
+        self.finished_rows.push(WatchRow::Truncate { event: event.clone(), entries, reason: reason.clone() });
     }
 
+    /// Merges the event into a row that has not been shown yet, or else adds a row for it.
     fn push_or_merge(&mut self, event: &Event) {
         // If the last row is this node's alone, the event may continue that row's range of log entries.
-        if let Some(WatchRow::Event { nodes, event: row_event }) = self.rows.last_mut()
+        if let Some(WatchRow::Event { nodes, event: row_event }) = self.finished_rows.last_mut()
             && *nodes == [event.node]
             && let Some(merged) = merge_consecutive(row_event, event)
         {
@@ -190,14 +192,14 @@ impl RowBuilder {
 
         // If other nodes have logged the same event, add this node to their row.
         if let Some(index) = self.find_row_of_other_nodes(event, can_share_row)
-            && let WatchRow::Event { nodes, .. } = &mut self.rows[index]
+            && let WatchRow::Event { nodes, .. } = &mut self.finished_rows[index]
         {
             nodes.push(event.node);
             nodes.sort_unstable();
             return;
         }
 
-        self.rows.push(WatchRow::Event { nodes: vec![event.node], event: abbreviate_start(event) });
+        self.finished_rows.push(WatchRow::Event { nodes: vec![event.node], event: abbreviate_start(event) });
     }
 
     /// Searches backwards for a row for which `is_match(row_event, event)` holds, and returns its index.
@@ -205,7 +207,7 @@ impl RowBuilder {
     /// The search stops at a row that is not a plain event. It also stops at the previous row of the event's own node,
     /// because showing the event above that row would reorder the node's events.
     fn find_row_of_other_nodes(&self, event: &Event, is_match: fn(&Event, &Event) -> bool) -> Option<usize> {
-        for (index, row) in self.rows.iter().enumerate().rev() {
+        for (index, row) in self.finished_rows.iter().enumerate().rev() {
             let WatchRow::Event { nodes, event: row_event } = row else { return None };
             if nodes.contains(&event.node) {
                 return None;
@@ -219,7 +221,8 @@ impl RowBuilder {
 }
 
 /// Returns whether the event needs no row, because other rows imply it:
-/// - A candidate always votes for itself. The replies that it receives are shown in the voters' rows.
+/// - A candidate always votes for itself. The replies that it receives (`Received`, `Refused`) are shown in the
+///   voters' rows.
 /// - A term change is visible in the node's next row. The exception is a TERM event that also reports the time left on
 ///   the node's election timer, because no other row shows that.
 /// - A new connection to a peer is evident from the peer's later rows.

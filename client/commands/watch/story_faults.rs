@@ -39,15 +39,15 @@ impl FaultGroup {
         self.count += 1;
     }
 
+    /// Returns whether `event` is more than [`IDLE_TIMEOUT`] after the last fault, even with midnight in between.
     pub fn has_ended_before(&self, event: &Event) -> bool {
-        // Events have only a time of day. `time_after` adds a day if midnight has passed.
         let last_fault_time = self.last_event.at;
         let event_time = time_after(event.at, last_fault_time);
         event_time > last_fault_time + IDLE_TIMEOUT
     }
 }
 
-/// The nodes whose timers are paused by a fault.
+/// The nodes whose timers are paused by a fault. [`is_story_start`] needs them.
 #[derive(Default)]
 pub struct PausedTimers {
     nodes: BTreeSet<NodeId>,

@@ -273,7 +273,9 @@ fn render_line_by_line(text: &str) -> Vec<String> {
 fn last_election_starts_at_its_first_timeout() {
     // Returns the first 39 characters of the election's first line: its time, node, term, role and topic.
     let election_start = |text: &str| {
-        parse_lines(text).get(find_last_election_start(&parse_lines(text))).map(|line| line.text()[..39].to_string())
+        let lines = parse_lines(text);
+        let events: Vec<_> = lines.iter().filter_map(WatchedLine::event).collect();
+        lines.get(find_last_election_start(&events)).map(|line| line.text()[..39].to_string())
     };
     let timeout_line = Some("23:47:34.955 node_1 t1  PRE-CAND  STATE");
     assert_eq!(election_start(SAMPLE_LOG).as_deref(), timeout_line);

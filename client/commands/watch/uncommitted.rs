@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use raft_lab::event::{EntryText, Event, EventKind, Span};
 use raft_lab::types::{EntryId, NodeId};
 
-/// The maximum number of APPEND events that are tracked per node.
+/// The maximum number of APPEND events that are tracked per node. It bounds the memory while a node cannot commit.
 const MAX_SPANS_PER_NODE: usize = 1000;
 
 #[derive(Default)]
