@@ -23,13 +23,13 @@ const STARTUP_TIME: Duration = Duration::from_secs(5);
 const RECONNECT_TIME: Duration = Duration::from_secs(1);
 
 /// Describes the mistake if the nodes that have answered are not the members of one cluster.
-pub fn describe_conflict(nodes: &[PolledNode]) -> Option<String> {
-    describe_size_conflict(nodes)
+pub fn describe_cluster_mismatch(nodes: &[PolledNode]) -> Option<String> {
+    describe_size_mismatch(nodes)
         .or_else(|| describe_duplicate_node(nodes))
-        .or_else(|| describe_cluster_id_conflict(nodes))
+        .or_else(|| describe_cluster_id_mismatch(nodes))
 }
 
-fn describe_size_conflict(nodes: &[PolledNode]) -> Option<String> {
+fn describe_size_mismatch(nodes: &[PolledNode]) -> Option<String> {
     let size_of_each_node = statuses_of(nodes).map(|status| (status.node, status.size)).collect();
     let sizes = describe_disagreement(size_of_each_node)?;
     Some(format!(
@@ -55,7 +55,8 @@ fn describe_duplicate_node(nodes: &[PolledNode]) -> Option<String> {
     ))
 }
 
-fn describe_cluster_id_conflict(nodes: &[PolledNode]) -> Option<String> {
+/// All data directories of one cluster have the same cluster ID.
+fn describe_cluster_id_mismatch(nodes: &[PolledNode]) -> Option<String> {
     let mut known_ids = Vec::new();
     for polled in nodes {
         if let Some(cluster_id) = polled.details.cluster_id {
@@ -94,8 +95,12 @@ fn describe_disagreement<T: Ord + Display>(values: Vec<(NodeId, T)>) -> Option<S
 /// asks the node again.
 pub fn describe_missing_connections(nodes: &[PolledNode]) -> String {
     let settled_nodes = find_settled_nodes(nodes);
-    let affected_nodes: Vec<&SettledNode> =
-        settled_nodes.iter().filter(|node| node.lacks_connection_to_any(&settled_nodes)).collect();
+    let mut affected_nodes = Vec::new();
+    for node in &settled_nodes {
+        if settled_nodes.iter().any(|other| node.lacks_connection_to(other)) {
+            affected_nodes.push(node);
+        }
+    }
     if affected_nodes.is_empty() {
         return String::new();
     }
@@ -134,10 +139,6 @@ fn find_settled_nodes(nodes: &[PolledNode]) -> Vec<SettledNode<'_>> {
 }
 
 impl SettledNode<'_> {
-    fn lacks_connection_to_any(&self, others: &[SettledNode]) -> bool {
-        others.iter().any(|other| self.lacks_connection_to(other))
-    }
-
     /// Returns whether this node is not connected to `other`, and no fault from `client fault` explains that.
     fn lacks_connection_to(&self, other: &SettledNode) -> bool {
         let is_intended = self.has_fault_on_link_to(other) || other.has_fault_on_link_to(self);
@@ -152,11 +153,11 @@ impl SettledNode<'_> {
 
 /// Returns whether `status` lists `peer` as not connected.
 fn reports_no_connection(status: &NodeStatus, peer: NodeId) -> bool {
-    status.peers.iter().any(|&(node, is_connected)| node == peer && !is_connected)
+    status.peers.contains(&(peer, false))
 }
 
-/// Asks each of the `sources` for its status again. Returns, for each of the `targets`, the sources that lack a
-/// connection to it in both their old and their new status. Omits a target without such sources.
+/// Asks each of the `sources` for its status again, to see whether it still cannot connect to some of the `targets`.
+/// For example, the result `{node_3: [node_1, node_2]}` means that node_1 and node_2 cannot connect to node_3.
 fn recheck_connections(sources: &[&SettledNode], targets: &[SettledNode]) -> BTreeMap<NodeId, Vec<NodeId>> {
     let mut sources_by_target: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
     for source in sources {

@@ -1,7 +1,12 @@
 //! Infers from the nodes' answers to a status request which nodes can reach, elect and follow each other.
 //! `diagnosis/mod.rs` uses this to explain why a cluster cannot commit.
 //!
-//! Some nodes may not have answered. A node or a link is assumed to work unless an answer shows otherwise.
+//! A node that has not answered is *absent*. A node or a link is assumed to work unless an answer shows otherwise.
+//!
+//! The relations between two nodes build on each other:
+//! 1. They are *linked* if they can exchange messages.
+//! 2. They can *cooperate* if they are linked, and no lost disk or conflicting log keeps them apart.
+//! 3. One would *follow* or *vote for* the other if they can cooperate, and Raft's rules allow it.
 
 use raft_lab::types::{EntryId, NodeId, Term, majority};
 use raft_lab::wire::client::NodeStatus;
@@ -55,12 +60,17 @@ impl<'a> ClusterView<'a> {
         (1..=self.size).map(NodeId).filter(|node| predicate(*node)).collect()
     }
 
+    /// Returns whether `predicate` is true for a majority of all nodes.
+    pub fn is_majority(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
+        self.nodes_where(predicate).len() >= self.quorum
+    }
+
     /// Returns `None` if the node has not answered.
     pub fn status(&self, node: NodeId) -> Option<&NodeStatus> {
         self.statuses.iter().copied().find(|status| status.node == node)
     }
 
-    /// Returns `None` if the node has not answered.
+    /// Returns what the node has reported besides its status, or `None` if it has not answered.
     pub fn details(&self, node: NodeId) -> Option<&NodeDetails> {
         let (_, details) = self.answers.iter().find(|(status, _)| status.node == node)?;
         Some(details)
@@ -86,12 +96,7 @@ impl<'a> ClusterView<'a> {
 // Which nodes can reach each other.
 impl ClusterView<'_> {
     pub fn nodes_linked_to_majority(&self) -> Vec<NodeId> {
-        self.nodes_where(|node| self.is_linked_to_majority(node))
-    }
-
-    fn is_linked_to_majority(&self, node: NodeId) -> bool {
-        let linked_nodes = self.nodes_where(|peer| self.is_linked(peer, node));
-        linked_nodes.len() >= self.quorum
+        self.nodes_where(|node| self.is_majority(|peer| self.is_linked(peer, node)))
     }
 
     /// Returns whether `a` and `b` can exchange messages. An RPC needs both directions, so a problem at either end
@@ -119,6 +124,7 @@ impl ClusterView<'_> {
 
 /// Returns whether the fault blocks all messages to or from `peer`, in at least one direction.
 fn blocks_link_to(fault: &Fault, peer: NodeId) -> bool {
+    // `Held::Hold` queues the messages until the user releases them.
     let blocks_all_messages =
         matches!(fault, Fault::Cut { .. } | Fault::Loss { percent: 100, .. } | Fault::Held { what: Held::Hold, .. });
     blocks_all_messages && fault.peers().contains(&peer)
@@ -128,16 +134,11 @@ fn blocks_link_to(fault: &Fault, peer: NodeId) -> bool {
 impl ClusterView<'_> {
     /// Returns whether a majority may be following one leader. That leader need not have answered.
     pub fn may_have_working_leader(&self) -> bool {
-        let leaders = self.nodes_where(|node| self.has_majority_of_followers(node));
+        let leaders = self.nodes_where(|leader| self.is_majority(|node| self.would_follow(node, leader)));
         !leaders.is_empty()
     }
 
-    fn has_majority_of_followers(&self, leader: NodeId) -> bool {
-        let followers = self.nodes_where(|node| self.would_follow(node, leader));
-        followers.len() >= self.quorum
-    }
-
-    /// Returns whether `follower` would accept entries from `leader`.
+    /// Returns whether `follower` would accept entries from `leader`. A leader counts as its own follower.
     fn would_follow(&self, follower: NodeId, leader: NodeId) -> bool {
         if !self.can_cooperate(follower, leader) {
             return false;
@@ -173,13 +174,8 @@ impl ClusterView<'_> {
     }
 
     fn would_win_election(&self, candidate: NodeId) -> bool {
-        // A node that waits for a lost entry does not become a candidate.
-        if self.awaited_entry(candidate).is_some() {
-            return false;
-        }
-
-        let voters = self.nodes_where(|node| self.would_vote(node, candidate));
-        voters.len() >= self.quorum
+        let can_campaign = self.unrecovered_entry(candidate).is_none();
+        can_campaign && self.is_majority(|voter| self.would_vote(voter, candidate))
     }
 
     /// Returns whether `voter` would vote for `candidate` under the election restriction (§5.4.1).
@@ -192,8 +188,8 @@ impl ClusterView<'_> {
         let Some(candidate_status) = self.status(candidate) else { return true };
         let Some(voter_status) = self.status(voter) else { return true };
 
-        // A node that waits for a lost entry votes as if it still had the entry.
-        if let Some(lost_entry) = self.awaited_entry(voter)
+        // Entry IDs compare by term and then by index, so the log with the greater `last` entry is more up to date.
+        if let Some(lost_entry) = self.unrecovered_entry(voter)
             && candidate_status.last < lost_entry
         {
             return false;
@@ -201,9 +197,11 @@ impl ClusterView<'_> {
         candidate_status.last >= voter_status.last
     }
 
-    /// Returns the committed entry that `node` has lost, if it will have to keep waiting for that entry. See
-    /// `src/raft/extensions/missing_entry.rs`.
-    fn awaited_entry(&self, node: NodeId) -> Option<EntryId> {
+    /// Returns the committed entry that `node` has lost, if the node cannot recover it now.
+    ///
+    /// A damaged log file can lose a committed entry. The node then waits to get it back. Meanwhile, it does not
+    /// campaign, and votes as if it still had the entry. See `src/raft/extensions/missing_entry.rs`.
+    fn unrecovered_entry(&self, node: NodeId) -> Option<EntryId> {
         let lost_entry = self.details(node)?.missing_entry?;
 
         // If the node can ask all peers, its wait ends soon: it either recovers the entry or finds that no node has it.

@@ -5,7 +5,13 @@
 //! ```
 //!
 //! The input is the nodes' answers to a status request. [`ClusterView`] infers from them which nodes can reach, elect
-//! and follow each other. This file picks the most important problem, and describes it.
+//! and follow each other. This file reports the first of these cases that applies:
+//!
+//! 1. Too few nodes are running.
+//! 2. A majority may be following a leader. There is no problem, unless that leader is busy.
+//! 3. Enough links work, but nodes have lost data, so their votes or acknowledgements do not count.
+//! 4. There is a leader, but it is cut off from the majority.
+//! 5. There is no leader, so an election is needed.
 
 mod cluster_view;
 
@@ -23,7 +29,7 @@ use crate::net::status::NodeDetails;
 /// commit yet" only if the problem can go away by itself.
 ///
 /// `answers` has one element for each node that answered the status request, and `absent` says what is known about the
-/// other nodes. `hint` tells the user how to make more nodes reachable.
+/// other nodes. `hint` tells the user how to make more nodes reachable. It is shown only after a loss of data.
 ///
 /// Nodes and links are assumed to work unless `answers` shows otherwise. A result of `None` therefore does not prove
 /// that the cluster is healthy.
@@ -55,20 +61,20 @@ pub fn find_commit_problem(
 
 /// Returns whether the answers suggest that only a minority of the nodes is running.
 fn may_lack_running_majority(cluster: &ClusterView) -> bool {
+    // The nodes that the client has not asked may well be running.
     if cluster.absent == AbsentNodes::NotQueried {
         return false;
     }
-
-    let running_nodes = cluster.nodes_where(|node| cluster.appears_running(node));
-    if running_nodes.len() < cluster.quorum {
+    if !cluster.is_majority(|node| cluster.appears_running(node)) {
         return true;
     }
 
-    // A majority appears to be running, but an open connection is no proof: a frozen node keeps its connections open
-    // for a while. So do not rely on a presumed leader if only a minority answers and none of those nodes has a leader.
+    // An absent node appears to be running if a peer is connected to it, but a frozen node keeps its connections open
+    // for a while. Suppose that only node_1 of three answers, is connected to both peers, and knows no leader. The
+    // peers could form a majority with a leader of their own, but they may just as well be frozen.
     let only_minority_answers = cluster.answering_node_count() < cluster.quorum;
     let nobody_knows_leader = cluster.statuses.iter().all(|status| status.leader.is_none());
-    cluster.may_have_working_leader() && only_minority_answers && nobody_knows_leader
+    only_minority_answers && nobody_knows_leader && cluster.may_have_working_leader()
 }
 
 fn describe_too_few_answers(cluster: &ClusterView) -> String {
@@ -94,12 +100,14 @@ fn describe_leader_if_busy(cluster: &ClusterView) -> Option<String> {
 fn is_blocked_by_data_loss(cluster: &ClusterView) -> bool {
     let well_connected_nodes = cluster.nodes_linked_to_majority();
 
+    // The leader reaches a majority, and yet no majority follows it.
     if let Some(leader) = cluster.leader_of_max_term()
         && well_connected_nodes.contains(&leader)
     {
         return true;
     }
 
+    // Some node reaches a majority, and yet no node can win an election.
     let nobody_is_electable = cluster.electable_nodes().is_empty();
     nobody_is_electable && !well_connected_nodes.is_empty()
 }

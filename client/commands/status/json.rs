@@ -6,11 +6,12 @@
 //! ```
 //!
 //! `.into()` converts a number, a `bool`, a `Vec` or an `Option` to [`Json`]. `None` becomes `null`.
+//! `Json::seconds(duration, n)` gives a number of seconds with `n` decimal places.
 
 use raft_lab::types::Index;
 use raft_lab::wire::client::NodeStatus;
 
-use super::computed::{connected_peer_count, lag, max_commit_index};
+use super::table::{connected_peer_count, lag, max_commit_index};
 use crate::net::status::PolledNode;
 use crate::terminal::json::Json;
 
@@ -21,12 +22,8 @@ type Field = (&'static str, Json);
 /// index in the cluster.
 type FieldGetter = fn(status: &NodeStatus, max_commit: Index) -> Json;
 
-// The number of decimal places for `Json::seconds`.
-const ONE_DECIMAL: usize = 1;
-const THREE_DECIMALS: usize = 3;
-
 /// The fields that come from the status. Every object has them. A field is null if the node is down or does not report
-/// the value.
+/// the value. The help text in `mod.rs` explains the less obvious ones.
 const STATUS_FIELDS: [(&str, FieldGetter); 26] = [
     ("role", |status, _| Json::string(status.role)),
     ("term", |status, _| status.term.into()),
@@ -46,8 +43,8 @@ const STATUS_FIELDS: [(&str, FieldGetter); 26] = [
     ("peers_up", |status, _| (connected_peer_count(status) as u64).into()),
     ("peers", |status, _| (status.peers.len() as u64).into()),
     ("untrusted", |status, _| untrusted_nodes_to_json(status)),
-    ("heard_seconds", |status, _| status.heard.map(|heard| Json::seconds(heard, THREE_DECIMALS)).into()),
-    ("uptime_seconds", |status, _| Json::seconds(status.uptime, ONE_DECIMAL)),
+    ("heard_seconds", |status, _| status.heard.map(|heard| Json::seconds(heard, 3)).into()),
+    ("uptime_seconds", |status, _| Json::seconds(status.uptime, 1)),
     ("entries_written", |status, _| status.entries.into()),
     ("syncs", |status, _| status.syncs.into()),
     ("messages_sent", |status, _| status.sent.into()),
@@ -73,7 +70,7 @@ fn node_to_json(polled: &PolledNode, max_commit: Index) -> Json {
             }
             fields.extend(leader_fields(status));
 
-            let syncing_seconds = polled.details.sync_duration.map(|duration| Json::seconds(duration, ONE_DECIMAL));
+            let syncing_seconds = polled.details.sync_duration.map(|duration| Json::seconds(duration, 1));
             fields.push(("syncing_seconds", syncing_seconds.into()));
         }
         Err(error) => {
@@ -109,8 +106,8 @@ fn leader_fields(status: &NodeStatus) -> Vec<Field> {
     vec![("next_index", Json::object(next_indexes)), ("match_index", Json::object(match_indexes))]
 }
 
-/// Returns the nodes that this node does not trust, each with the reason. For example, `{"node_2":"other-disk"}` means
-/// that node_2 runs with a new data directory.
+/// Returns the nodes whose stored data this node does not trust, each with the reason. For example,
+/// `{"node_2":"other-disk"}` means that node_2 runs with a new data directory.
 fn untrusted_nodes_to_json(status: &NodeStatus) -> Json {
     let Some(untrusted) = &status.untrusted else { return Json::Null };
     Json::object(untrusted.iter().map(|(node, reason)| (node, Json::string(reason))))

@@ -6,7 +6,6 @@
 //! Each node is described by a [`PolledNode`], which holds its status or the reason why it has not answered, and the
 //! `details` that further requests provide.
 
-mod computed;
 mod json;
 mod notes;
 mod table;
@@ -15,7 +14,7 @@ mod trust;
 use raft_lab::wire::client::NodeStatus;
 
 use crate::commands::diagnosis::{AbsentNodes, find_commit_problem};
-use crate::commands::setup_mistakes::describe_conflict;
+use crate::commands::setup_mistakes::describe_cluster_mismatch;
 use crate::net::advice::{UnreachableNodes, heal_hint, join_sentences, majority_help, specific_help};
 use crate::net::connection::is_other_service;
 use crate::net::status::{PolledNode, node_failures, poll_all, statuses_of};
@@ -104,7 +103,7 @@ fn print_text_report(options: &Options, nodes: &[PolledNode]) -> Result<(), Fail
 
 /// Returns the last line of the report, if the answers show that the nodes are not one cluster or cannot commit.
 fn find_cluster_problem(options: &Options, nodes: &[PolledNode]) -> Option<String> {
-    if let Some(setup_mistake) = describe_conflict(nodes) {
+    if let Some(setup_mistake) = describe_cluster_mismatch(nodes) {
         return Some(setup_mistake);
     }
 
@@ -118,7 +117,7 @@ fn find_cluster_problem(options: &Options, nodes: &[PolledNode]) -> Option<Strin
     let (first_status, _) = answers.first()?;
 
     let absent = classify_absent_nodes(nodes, first_status.size);
-    let hint = recovery_hint(options, nodes);
+    let hint = data_loss_hint(options, nodes);
     find_commit_problem(&answers, absent, hint.as_deref())
 }
 
@@ -135,8 +134,9 @@ fn classify_absent_nodes(nodes: &[PolledNode], cluster_size: u64) -> AbsentNodes
     if are_all_stopped { AbsentNodes::Stopped } else { AbsentNodes::MaybeRunning }
 }
 
-/// Tells the user how to bring back the unreachable nodes, and how to remove injected faults, if there are any.
-fn recovery_hint(options: &Options, nodes: &[PolledNode]) -> Option<String> {
+/// Tells the user how to bring back the unreachable nodes, and how to remove injected faults, if there are any. The
+/// diagnosis shows this hint only if a loss of data blocks the cluster.
+fn data_loss_hint(options: &Options, nodes: &[PolledNode]) -> Option<String> {
     let unreachable = UnreachableNodes::new(node_failures(nodes));
     let statuses: Vec<&NodeStatus> = statuses_of(nodes).collect();
     let restart_hint = unreachable.hint_after_data_loss(options.runner(), &statuses);
@@ -151,7 +151,8 @@ fn has_faults(node: &PolledNode) -> bool {
 
 /// Returns the error for the case that no node has answered.
 fn no_answer_failure(options: &Options, nodes: &[PolledNode]) -> Failure {
-    // Some errors, such as a wrong port, have a help text of their own. Otherwise, suggest starting the nodes.
+    // Some errors, such as an answer from another service, have a help text of their own. Otherwise, suggest starting
+    // the nodes.
     let mut errors = nodes.iter().filter_map(|node| node.status.as_ref().err());
     let help = match errors.find_map(specific_help) {
         Some(help) => help.to_string(),

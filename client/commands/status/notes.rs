@@ -8,7 +8,7 @@ use raft_lab::wire::client::{NodeStatus, SLOW_SYNC};
 
 use super::trust::format_trust_warnings;
 use crate::commands::fault::describe_fault;
-use crate::commands::setup_mistakes::{describe_conflict, describe_missing_connections};
+use crate::commands::setup_mistakes::{describe_cluster_mismatch, describe_missing_connections};
 use crate::net::status::{PolledNode, find_leader_status, statuses_of};
 use crate::terminal::options::Options;
 
@@ -21,8 +21,9 @@ const MIN_ENTRIES_PER_SECOND_TO_SHOW_LOAD: u64 = 20;
 pub fn collect_notes(options: &Options, nodes: &[PolledNode]) -> String {
     let mut notes = String::new();
 
-    // Nodes that are not one cluster reject each other, but these two kinds of notes would name the wrong cause.
-    let is_one_cluster = describe_conflict(nodes).is_none();
+    // If the nodes were set up as different clusters, they reject each other. These two kinds of notes would then blame
+    // the network or a loss of data.
+    let is_one_cluster = describe_cluster_mismatch(nodes).is_none();
     if is_one_cluster {
         notes += &describe_missing_connections(nodes);
         notes += &format_trust_warnings(options, nodes);

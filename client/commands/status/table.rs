@@ -11,7 +11,6 @@ use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::types::{EntryId, Index, NodeId};
 use raft_lab::wire::client::NodeStatus;
 
-use super::computed::{connected_peer_count, lag, max_commit_index};
 use crate::net::status::{PolledNode, statuses_of};
 
 const COLUMN_COUNT: usize = 10;
@@ -59,6 +58,20 @@ fn status_row(node: NodeId, status: &NodeStatus, max_commit: Index) -> Row {
         snapshot,
         peers_up,
     ]
+}
+
+/// Returns the highest commit index that any node has reached itself or has received from a leader.
+pub fn max_commit_index(nodes: &[PolledNode]) -> Index {
+    statuses_of(nodes).map(|status| status.leader_commit).max().unwrap_or(0)
+}
+
+/// Returns how many committed entries the node has not applied yet. `max_commit` comes from [`max_commit_index`].
+pub fn lag(status: &NodeStatus, max_commit: Index) -> u64 {
+    max_commit.saturating_sub(status.applied)
+}
+
+pub fn connected_peer_count(status: &NodeStatus) -> usize {
+    status.peers.iter().filter(|(_, is_connected)| *is_connected).count()
 }
 
 fn has_snapshot(status: &NodeStatus) -> bool {

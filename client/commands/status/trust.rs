@@ -1,8 +1,16 @@
 //! The warnings of `client status` about nodes that have lost data.
 //!
-//! Each node's data directory, its *disk*, has an ID that is registered in the replicated log. A node is *untrusted* if
-//! its current disk is not the registered one, for example because it has lost its data. Its votes then do not count
-//! until the user runs `client readmit`. Each node's status lists the nodes that it does not trust, with a reason.
+//! Raft assumes that a node never loses its data, so such a loss must be detected. Each node's data directory, its
+//! *disk*, has an ID that is registered in the replicated log. A node is *untrusted* if its current disk is not the
+//! registered one. Its votes then do not count until the user runs `client readmit`.
+//!
+//! Each status has a list of untrusted nodes, each with a reason. The list also serves two other purposes:
+//!
+//! ```text
+//! node_2:other-disk      node_2 is untrusted.
+//! node_2:not-named       node_2's disk is not registered yet. Nothing is lost.
+//! node_1:missing-entry   In node_1's own status: its log has a problem.
+//! ```
 
 use raft_lab::types::{Distrust, EntryId, NodeId, majority};
 use raft_lab::wire::client::NodeStatus;
@@ -19,8 +27,12 @@ struct UntrustedNode<'a> {
     reason: Option<Distrust>,
 }
 
-/// Returns a warning line for each node that has a problem with its log, is untrusted, or has an outdated list of
-/// untrusted nodes.
+/// Returns the warnings, one per line, in this order:
+/// 1. Nodes that report a problem with their own log.
+/// 2. Nodes that the most reliable list names as untrusted.
+/// 3. Nodes whose own list is outdated.
+///
+/// A new cluster without warnings of the first two kinds gets a note about its first election instead.
 pub fn format_trust_warnings(options: &Options, nodes: &[PolledNode]) -> String {
     // The nodes' lists may differ. Use the most reliable list, which is usually the leader's.
     let statuses: Vec<&NodeStatus> = statuses_of(nodes).collect();
@@ -44,7 +56,7 @@ pub fn format_trust_warnings(options: &Options, nodes: &[PolledNode]) -> String 
     warnings
 }
 
-/// Returns the untrusted nodes that `status` lists, without those that need no warning as untrusted nodes.
+/// Parses the list of untrusted nodes in `status`. Skips the elements that are normal, or get another kind of warning.
 fn untrusted_nodes_to_report(status: &NodeStatus) -> Vec<UntrustedNode<'_>> {
     let mut untrusted_nodes = Vec::new();
     for (node, reason_name) in untrusted_list(status) {
@@ -70,11 +82,12 @@ fn untrusted_list(status: &NodeStatus) -> &[(NodeId, String)] {
     status.untrusted.as_deref().unwrap_or_default()
 }
 
-/// Returns whether the node's log is empty, and no loss of data explains that.
+/// Returns whether the node's log is empty because nothing has happened yet, as opposed to a loss of data.
 fn is_new_cluster(status: &NodeStatus) -> bool {
     status.last == EntryId::ZERO && !has_log_problem(status)
 }
 
+/// Returns whether the node's log conflicts with the leader's, or lacks an entry that the node had committed.
 fn has_log_problem(status: &NodeStatus) -> bool {
     status.has_conflicting_log() || status.has_missing_entry()
 }
@@ -141,8 +154,8 @@ fn new_disk_help(options: &Options, node: NodeId) -> String {
     )
 }
 
-/// Returns the line for a node whose disk the log has not registered yet. Unlike the other listed nodes, such a node
-/// has no problem, and its votes count.
+/// Returns the line for a node whose disk the log has not registered yet. Unlike the other reasons, this is no loss
+/// of data, and the node's votes count.
 fn describe_unregistered_node(options: &Options, node: NodeId, statuses: &[&NodeStatus]) -> String {
     let has_answered = statuses.iter().any(|status| status.node == node);
     if has_answered {
@@ -153,7 +166,8 @@ fn describe_unregistered_node(options: &Options, node: NodeId, statuses: &[&Node
     format!("{node} has not joined the cluster yet; help: if it is stopped, {start_hint}\n")
 }
 
-/// Returns a line for each node whose list is outdated, because it contains a node that is not in `reported_nodes`.
+/// Returns a line for each node whose list has a node that the most reliable list, `reported_nodes`, lacks.
+/// For example, a node that is cut off has not learned that another one was readmitted.
 fn describe_outdated_lists(statuses: &[&NodeStatus], reported_nodes: &[UntrustedNode]) -> String {
     let is_reported = |node: NodeId| reported_nodes.iter().any(|untrusted| untrusted.node == node);
 
