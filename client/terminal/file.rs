@@ -259,8 +259,9 @@ fn replace_atomically(path: &Path, text: &str) -> io::Result<()> {
     temp_name.push(format!(".{}.tmp", process::id()));
     let temp_path = path.with_file_name(temp_name);
 
-    let mut temp_file = File::create_new(&temp_path)?;
+    // Read the permissions first, so that no temporary file is left behind if `path` has been deleted.
     let permissions = fs::metadata(path)?.permissions();
+    let mut temp_file = File::create_new(&temp_path)?;
 
     let result = temp_file
         .write_all(text.as_bytes())
@@ -270,4 +271,24 @@ fn replace_atomically(path: &Path, text: &str) -> io::Result<()> {
         let _ = files::remove_file(&temp_path);
     }
     result
+}
+
+#[cfg(test)]
+mod tests {
+    use std::env;
+
+    use super::*;
+
+    #[test]
+    fn replacing_a_deleted_file_leaves_no_temporary_file() {
+        let dir = env::temp_dir().join(format!("raft-lab Prüfung {}", process::id()));
+        fs::create_dir(&dir).unwrap();
+
+        let result = replace_file(&dir.join("deleted.csv"), "new contents");
+        let remaining_files: Vec<PathBuf> = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path()).collect();
+        files::remove_dir_all(&dir).unwrap();
+
+        assert_eq!(result.unwrap_err().kind(), ErrorKind::NotFound);
+        assert!(remaining_files.is_empty(), "{remaining_files:?}");
+    }
 }
