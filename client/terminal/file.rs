@@ -3,8 +3,9 @@
 //! A glob like `--csv node_*.py` can make the flag point at an unrelated file. Therefore an existing file is checked
 //! before the command runs. It may be replaced only if it is empty or looks like earlier output of the same command.
 //!
-//! The old contents are kept until the new contents are complete. The file is locked while the command runs, so that
-//! concurrent runs cannot overwrite each other's output.
+//! A new or empty file receives the output piece by piece. Earlier output is replaced only at the end, so an
+//! interrupted run does not destroy it. In both cases the file is locked while the command runs, so that concurrent
+//! runs cannot overwrite each other's output.
 //!
 //! A command calls [`OutputFileKind::open`], then [`OutputWriter::append`] for each piece of output, and finally
 //! [`OutputWriter::finish`].
@@ -23,7 +24,7 @@ use super::output::{Failure, print_report};
 /// The number of bytes at the start of an existing file that are inspected to recognise its format.
 const HEAD_BYTES: u64 = 4096;
 
-/// The byte order mark (BOM).
+/// The byte order mark. Excel recognises a CSV file as UTF-8 only if it starts with this character.
 const BOM: char = '\u{feff}';
 
 /// The kind of file that a flag writes.
@@ -39,8 +40,8 @@ pub struct OutputFileKind {
 /// An open output file.
 pub struct OutputWriter {
     flag: &'static str,
-    /// The path, with special characters escaped for error messages.
-    display_name: String,
+    /// The path as the user gave it.
+    given_path: PathBuf,
     destination: Destination,
 }
 
@@ -48,24 +49,25 @@ enum Destination {
     /// Standard output, which is selected by the path `-`.
     Stdout,
     /// A pipe or a device. It is opened on the first write, because opening a pipe may block until it has a reader.
-    Device { path: PathBuf, opened: Option<File> },
+    Device { opened: Option<File> },
     /// A file that did not exist, or was empty.
     New(NewFile),
-    /// A non-empty file. The output is buffered, and replaces the file's contents at the end.
-    Existing { path: PathBuf, locked_file: File, new_contents: String },
+    /// A file with earlier output. The new output is buffered, and replaces the file's contents at the end.
+    Existing { resolved_path: PathBuf, locked_file: File, new_contents: String },
 }
 
-/// A file that is written without buffering. On drop, it is deleted if this program created it and wrote nothing.
+/// A file that is written without buffering. On drop, it is deleted if this program created it and wrote nothing, so
+/// that a command that fails early leaves no empty file.
 struct NewFile {
-    path: PathBuf,
-    file: File,
+    resolved_path: PathBuf,
+    locked_file: File,
     is_created_by_us: bool,
 }
 
 impl Drop for NewFile {
     fn drop(&mut self) {
-        if self.is_created_by_us && self.file.metadata().is_ok_and(|metadata| metadata.len() == 0) {
-            let _ = files::remove_file(&self.path);
+        if self.is_created_by_us && self.locked_file.metadata().is_ok_and(|metadata| metadata.len() == 0) {
+            let _ = files::remove_file(&self.resolved_path);
         }
     }
 }
@@ -75,7 +77,7 @@ impl OutputFileKind {
     /// overwritten, and with a runtime error if the file cannot be opened for writing.
     pub fn open(&self, path: &Path) -> Result<OutputWriter, Failure> {
         let destination = self.open_destination(path)?;
-        Ok(OutputWriter { flag: self.flag, display_name: display_name(path), destination })
+        Ok(OutputWriter { flag: self.flag, given_path: path.to_owned(), destination })
     }
 
     fn open_destination(&self, path: &Path) -> Result<Destination, Failure> {
@@ -85,8 +87,8 @@ impl OutputFileKind {
 
         let Ok(metadata) = fs::metadata(path) else {
             // Assume that the file does not exist yet.
-            let (path, file) = self.open_and_lock(path)?;
-            return Ok(Destination::New(NewFile { path, file, is_created_by_us: true }));
+            let (resolved_path, locked_file) = self.open_and_lock(path)?;
+            return Ok(Destination::New(NewFile { resolved_path, locked_file, is_created_by_us: true }));
         };
 
         if metadata.is_dir() {
@@ -94,7 +96,7 @@ impl OutputFileKind {
         } else if metadata.is_file() {
             self.open_existing_file(path)
         } else {
-            Ok(Destination::Device { path: path.to_owned(), opened: None })
+            Ok(Destination::Device { opened: None })
         }
     }
 
@@ -106,21 +108,22 @@ impl OutputFileKind {
         };
 
         if head.is_empty() {
-            let (path, file) = self.open_and_lock(path)?;
-            return Ok(Destination::New(NewFile { path, file, is_created_by_us: false }));
+            let (resolved_path, locked_file) = self.open_and_lock(path)?;
+            return Ok(Destination::New(NewFile { resolved_path, locked_file, is_created_by_us: false }));
         }
 
         let is_earlier_output = (self.has_expected_format)(&head);
         if !is_earlier_output {
             return Err(self.refusal(path, &format!("exists and is not {}", self.description)));
         }
-        let (path, locked_file) = self.open_and_lock(path)?;
-        Ok(Destination::Existing { path, locked_file, new_contents: String::new() })
+        let (resolved_path, locked_file) = self.open_and_lock(path)?;
+        Ok(Destination::Existing { resolved_path, locked_file, new_contents: String::new() })
     }
 
-    /// Opens or creates the file, and locks it. Also returns its path, or the path of its target if it is a symlink.
+    /// Opens or creates the file, and locks it. Also returns the *resolved* path: `path`, or its target if it is a
+    /// symlink.
     fn open_and_lock(&self, path: &Path) -> Result<(PathBuf, File), Failure> {
-        let to_failure = |error| write_failure(self.flag, &display_name(path), &error);
+        let to_failure = |error| write_failure(self.flag, path, &error);
 
         // Request read access too, because Windows cannot lock a file that is open only for appending.
         let file = OpenOptions::new().read(true).append(true).create(true).open(path).map_err(to_failure)?;
@@ -157,9 +160,9 @@ fn display_name(path: &Path) -> String {
     plain(&path.to_string_lossy())
 }
 
-fn write_failure(flag: &str, display_name: &str, error: &io::Error) -> Failure {
+fn write_failure(flag: &str, path: &Path, error: &io::Error) -> Failure {
     let explanation = container::explain_file_error(error);
-    Failure::Failed(format!("{flag}: cannot write {display_name}: {explanation}"))
+    Failure::Failed(format!("{flag}: cannot write {}: {explanation}", display_name(path)))
 }
 
 impl OutputWriter {
@@ -167,8 +170,8 @@ impl OutputWriter {
     pub fn append(&mut self, chunk: &str) -> Result<(), Failure> {
         let result = match &mut self.destination {
             Destination::Stdout => return print_report(chunk),
-            Destination::Device { path, opened } => write_to_device(path, opened, chunk),
-            Destination::New(new_file) => new_file.file.write_all(chunk.as_bytes()),
+            Destination::Device { opened } => write_to_device(&self.given_path, opened, chunk),
+            Destination::New(new_file) => new_file.locked_file.write_all(chunk.as_bytes()),
             Destination::Existing { new_contents, .. } => {
                 new_contents.push_str(chunk);
                 Ok(())
@@ -179,23 +182,49 @@ impl OutputWriter {
             Ok(()) => Ok(()),
             // The file may be a pipe whose reader has stopped early. That must not change the command's exit code.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
-            Err(error) => Err(write_failure(self.flag, &self.display_name, &error)),
+            Err(error) => Err(write_failure(self.flag, &self.given_path, &error)),
         }
     }
 
-    /// Prepends a byte order mark if the contents are not plain ASCII. Excel needs it to recognise a file as UTF-8.
+    /// Prepends [`BOM`] if the contents are not plain ASCII. Call it just before `finish`.
     #[cfg_attr(not(feature = "exam"), allow(dead_code))]
     pub fn add_bom_unless_ascii(&mut self) -> Result<(), Failure> {
-        self.destination.add_bom_unless_ascii().map_err(|error| write_failure(self.flag, &self.display_name, &error))
+        let to_failure = |error| write_failure(self.flag, &self.given_path, &error);
+
+        match &mut self.destination {
+            // The output has been sent, and cannot be changed.
+            Destination::Stdout | Destination::Device { .. } => {}
+            Destination::Existing { new_contents, .. } => {
+                if !new_contents.is_ascii() {
+                    new_contents.insert(0, BOM);
+                }
+            }
+            Destination::New(new_file) => {
+                // Do not open the file again. On a Windows network share (SMB), the lock would block the read.
+                new_file.locked_file.rewind().map_err(to_failure)?;
+                let text = io::read_to_string(&new_file.locked_file).map_err(to_failure)?;
+                let locked_file = new_file.locked_file.try_clone().map_err(to_failure)?;
+
+                // The text is already in the file, so `finish` has to replace the file with a copy that has the BOM.
+                if !text.is_ascii() {
+                    let resolved_path = new_file.resolved_path.clone();
+                    let new_contents = format!("{BOM}{text}");
+                    self.destination = Destination::Existing { resolved_path, locked_file, new_contents };
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Completes the output. If an existing file is being replaced, writes the buffered text.
     pub fn finish(self) -> Result<(), Failure> {
-        let Destination::Existing { path, locked_file, new_contents } = self.destination else { return Ok(()) };
+        let Destination::Existing { resolved_path, locked_file, new_contents } = self.destination else {
+            return Ok(());
+        };
 
         // Close the file first, because Windows and SMB shares cannot replace an open file.
         drop(locked_file);
-        replace_file(&path, &new_contents).map_err(|error| write_failure(self.flag, &self.display_name, &error))
+        replace_file(&resolved_path, &new_contents).map_err(|error| write_failure(self.flag, &self.given_path, &error))
     }
 
     pub fn is_stdout(&self) -> bool {
@@ -215,39 +244,13 @@ fn write_to_device(path: &Path, opened: &mut Option<File>, chunk: &str) -> io::R
     device.write_all(chunk.as_bytes())
 }
 
-impl Destination {
-    fn add_bom_unless_ascii(&mut self) -> io::Result<()> {
-        match self {
-            // The output has been sent, and cannot be changed.
-            Destination::Stdout | Destination::Device { .. } => {}
-            Destination::Existing { new_contents, .. } => {
-                if !new_contents.is_ascii() {
-                    new_contents.insert(0, BOM);
-                }
-            }
-            Destination::New(NewFile { path, file, .. }) => {
-                // Read through the descriptor that holds the lock. On an SMB share, the lock blocks all others.
-                file.rewind()?;
-                let text = io::read_to_string(&*file)?;
-                let locked_file = file.try_clone()?;
-
-                // The text is already in the file, so `finish` has to replace the file with a copy that has the BOM.
-                if !text.is_ascii() {
-                    let new_contents = format!("{BOM}{text}");
-                    *self = Destination::Existing { path: path.clone(), locked_file, new_contents };
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
 /// Replaces the contents of the file, atomically if that is possible.
 fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     let Err(error) = replace_atomically(path, text) else { return Ok(()) };
 
     match error.kind() {
-        // Fall back to writing in place if the directory is not writable, or the file is a mount point.
+        // Fall back to writing in place if the directory is not writable, or the file is a mount point,
+        // as after `docker run -v FILE:FILE`.
         ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem | ErrorKind::ResourceBusy => fs::write(path, text),
         _ => Err(error),
     }

@@ -12,8 +12,6 @@ pub struct Group {
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-const INTRODUCTION: &str = "The command-line client of raft-lab, a replicated log of strings.";
-
 const USAGE: &str = "Usage: client [OPTIONS] COMMAND [ARGS]";
 
 const OPTIONS: &str = "Options:
@@ -50,14 +48,17 @@ pub fn format_page(page: &HelpPage, groups: &[Group]) -> String {
 /// Lists only the first group of commands, so that the text fits an 80 × 24 terminal.
 fn format_overview(groups: &[Group]) -> String {
     let commands = groups.first().map(format_group).unwrap_or_default();
-    let footer = "Run `client COMMAND --help` for details, or `client help all` for all commands.";
-    format!("{INTRODUCTION}\n\n{USAGE}\n\n{commands}{OPTIONS}\n{footer}\n")
+    format!(
+        "The command-line client of raft-lab, a replicated log of strings.\n\n\
+         {USAGE}\n\n\
+         {commands}{OPTIONS}\n\
+         Run `client COMMAND --help` for details, or `client help all` for all commands.\n"
+    )
 }
 
 fn format_all_commands(groups: &[Group]) -> String {
     let commands: String = groups.iter().map(format_group).collect();
-    let footer = "Run `client COMMAND --help` for details.";
-    format!("{USAGE}\n\n{commands}{OPTIONS}\n{ENVIRONMENT_AND_EXIT_CODES}\n{footer}\n")
+    format!("{USAGE}\n\n{commands}{OPTIONS}\n{ENVIRONMENT_AND_EXIT_CODES}\nRun `client COMMAND --help` for details.\n")
 }
 
 /// Returns the title, one row for each command, and an empty line.

@@ -2,6 +2,8 @@
 //!
 //! Every command of the client returns `Result<(), Failure>`. `main` passes that result to [`report_result`], which
 //! prints the error and chooses the exit code.
+//!
+//! Commands print with the functions of this file, because `println!` panics if the reader of a pipe has exited.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
@@ -31,7 +33,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// Returns the error text, for use in another message. The two variants without a text share a fixed one.
+    /// Returns the error text, for use in another message. A variant without a text yields a fixed one.
     pub fn message(&self) -> &str {
         match self {
             Failure::Usage(message) | Failure::Failed(message) | Failure::Refused(message) => message,
@@ -84,7 +86,8 @@ pub fn as_usage_error(failure: Failure) -> Failure {
 }
 
 /// Combines the exit codes of several checks into one result. [`EXIT_FAILURE`] takes precedence, because it means that
-/// a check definitely failed. Otherwise the highest code is used.
+/// a check definitely failed, whereas a higher code means that a check could not be completed. Otherwise the highest
+/// code is used. For example, `[0, 3, 1]` yields 1, and `[0, 3]` yields 3.
 pub fn combine_exit_codes(codes: &[u8]) -> Result<(), Failure> {
     if codes.contains(&EXIT_FAILURE) {
         return Err(Failure::AlreadyReported(EXIT_FAILURE));
@@ -97,8 +100,8 @@ pub fn combine_exit_codes(codes: &[u8]) -> Result<(), Failure> {
 /// The maximum number of characters that [`print()`] includes in its error message.
 const MAX_EXCERPT_CHARS: usize = 1000;
 
-/// Writes `text` to standard output and flushes it. Unlike `println!`, it does not panic on a broken pipe. For any
-/// other error, the message quotes `text`, because the user may have no other confirmation that the cluster committed a
+/// Writes `text` to standard output and flushes it. Returns [`Failure::OutputClosed`] for a broken pipe. For any other
+/// error, the message quotes `text`, because the user may have no other confirmation that the cluster committed a
 /// write.
 pub fn print(text: &str) -> Result<(), Failure> {
     match write_to_stdout(text) {
@@ -142,10 +145,7 @@ pub fn repeat_on_terminal(text: &str) {
 /// Writes to standard error, ignoring write errors.
 pub fn print_stderr(text: impl Display) {
     let mut stderr = io::stderr().lock();
-    let write_result = write!(stderr, "{text}");
-    if write_result.is_ok() {
-        let _ = stderr.flush();
-    }
+    let _ = write!(stderr, "{text}").and_then(|()| stderr.flush());
 }
 
 /// Moves the cursor to the start of the line (`\r`), and erases the line with an ANSI escape code.

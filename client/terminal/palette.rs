@@ -19,9 +19,9 @@ pub fn use_colors() -> bool {
     is_ansi_terminal(&io::stdout()) && !is_color_disabled(env_var)
 }
 
-/// Returns true if the nodes in Docker Compose print in colour. A client that prints log lines on their behalf uses
-/// this to match their output. Compose gives that client the same `COLOR` and `NO_COLOR` as the nodes, so it can read
-/// its own environment.
+/// Returns true if the nodes in Docker Compose print in colour. `client watch` uses this where its lines appear among
+/// the nodes' own output. Compose sets the same `COLOR` and `NO_COLOR` for that client as for the nodes, so the
+/// client's own environment has the answer.
 pub fn nodes_use_colors() -> bool {
     let is_requested = env_var("COLOR").as_deref() == Some("always");
     is_requested && !is_color_disabled(env_var)
@@ -43,11 +43,8 @@ pub fn parse_color_flag(arguments: &Arguments) -> Result<bool, Failure> {
     }
 }
 
-/// Wraps `text` in the ANSI escape codes that switch to the colour of `node`, and back to the default.
-pub fn paint(node: NodeId, text: &str) -> String {
-    // Nodes are numbered from 1.
-    let NodeId(number) = node;
-    let index = number.saturating_sub(1) as usize;
-    let color = COLORS[index % COLORS.len()];
+/// Wraps `text` in the ANSI escape codes that switch to the node's colour and back. Node 1 has the first colour.
+pub fn paint(NodeId(number): NodeId, text: &str) -> String {
+    let color = COLORS[number.saturating_sub(1) as usize % COLORS.len()];
     format!("\x1b[{color}m{text}\x1b[0m")
 }

@@ -44,13 +44,15 @@ impl Screen {
 /// Returns true if this program is a background job, as after `client cluster &`. Returns false on systems that have no
 /// `/proc`.
 pub fn in_background() -> bool {
-    // The file is one line, like `4242 (client) S 4100 4242 4100 34816 4242 …`.
+    // The file is one line, like `4242 (client) S 4100 4242 4100 34816 4242 …`. The name in parentheses may contain
+    // spaces, so split only the text after it.
     let Ok(stat) = fs::read_to_string("/proc/self/stat") else { return false };
     let Some((_, after_name)) = stat.rsplit_once(')') else { return false };
     let fields: Vec<&str> = after_name.split_whitespace().collect();
     let [_state, _parent, own_group, _session, _terminal, foreground_group, ..] = fields[..] else { return false };
 
-    // A program is in the foreground if its process group is the terminal's foreground process group.
+    // A program is in the foreground if its process group is the terminal's foreground process group. That group is -1
+    // if there is no terminal.
     let has_foreground_group = foreground_group != "-1";
     has_foreground_group && own_group != foreground_group
 }
@@ -94,6 +96,7 @@ fn take_suspension() -> bool {
     mem::take(&mut detector.has_unreported_gap)
 }
 
+/// Ticks much more often than [`SUSPEND_THRESHOLD`], so that a tick that is slightly late is no suspension.
 fn tick_forever() {
     loop {
         thread::sleep(SUSPEND_THRESHOLD / 4);

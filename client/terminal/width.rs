@@ -1,4 +1,9 @@
 //! Measures the width of the terminal and of text, and wraps text to fit.
+//!
+//! Under Docker, a terminal may report a width of zero, for two reasons:
+//!
+//! - The option `-t` sets the terminal's size only shortly after the program starts. So it is worth waiting briefly.
+//! - docker-compose 1.29 allocates a terminal even if the output is redirected to a file. Its width stays zero.
 
 use std::fs::File;
 use std::io::{self, IsTerminal};
@@ -7,14 +12,15 @@ use std::sync::Once;
 use std::time::Duration;
 use std::{mem, thread};
 
-/// How many times, and at which interval, [`wait_while_width_is_zero`] reads the width.
+/// The wait for a non-zero width lasts at most 10 × 100 ms = 1 s.
 const MAX_POLLS: u32 = 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the terminal's width in columns, or `None` if standard output is not a terminal of known width. The first
-/// call may block briefly (see [`wait_for_width`]).
+/// call may block briefly.
 pub fn terminal_width() -> Option<u64> {
-    wait_for_width().filter(|columns| *columns > 0)
+    wait_once_for_width();
+    terminal_width_without_waiting()
 }
 
 /// Like [`terminal_width`], but never waits.
@@ -22,27 +28,26 @@ pub fn terminal_width_without_waiting() -> Option<u64> {
     stty_columns().filter(|columns| *columns > 0)
 }
 
-/// Returns true if standard output is an interactive terminal. A terminal of width zero does not count, because
-/// docker-compose 1.29 allocates one when the output is redirected to a file.
+/// Returns true if standard output is a terminal, except for one whose width stays zero.
 pub fn is_interactive() -> bool {
-    io::stdout().is_terminal() && wait_for_width() != Some(0)
-}
-
-/// Returns the terminal width. Only the first call waits for it to become non-zero.
-fn wait_for_width() -> Option<u64> {
-    static INITIAL_WAIT: Once = Once::new();
-    INITIAL_WAIT.call_once(wait_while_width_is_zero);
-    stty_columns()
-}
-
-/// Waits up to 1 s, because Docker's `-t` option sets the terminal's size only shortly after the program starts.
-fn wait_while_width_is_zero() {
-    for _ in 0..MAX_POLLS {
-        if stty_columns() != Some(0) {
-            return;
-        }
-        thread::sleep(POLL_INTERVAL);
+    if !io::stdout().is_terminal() {
+        return false;
     }
+    wait_once_for_width();
+    stty_columns() != Some(0)
+}
+
+/// Waits while the terminal reports a width of zero, up to [`MAX_POLLS`] times. Later calls return immediately.
+fn wait_once_for_width() {
+    static FIRST_CALL: Once = Once::new();
+    FIRST_CALL.call_once(|| {
+        for _ in 0..MAX_POLLS {
+            if stty_columns() != Some(0) {
+                return;
+            }
+            thread::sleep(POLL_INTERVAL);
+        }
+    });
 }
 
 /// Reads the terminal width by running `stty`, because the standard library has no API for it.
@@ -66,7 +71,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
     for word in text.split(' ') {
         // Separate the word from the previous one, by a space or by a new row.
         if rows.current_width > 0 {
-            let width_with_word = rows.current_width + char_display_width(' ') + display_width(word);
+            let width_with_word = rows.current_width + 1 + display_width(word);
             if width_with_word > width {
                 rows.finish_row();
             } else {

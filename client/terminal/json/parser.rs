@@ -15,7 +15,7 @@ use raft_lab::text::utf16::in_utf8;
 
 use super::Json;
 
-/// The maximum nesting depth of arrays and objects.
+/// The maximum nesting depth of arrays and objects. It keeps the recursion from overflowing the stack.
 const MAX_DEPTH: usize = 16;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
@@ -28,6 +28,7 @@ impl Json {
     /// order mark (RFC 8259 §8.1). A body with a byte order mark may also be UTF-16, because Windows programs save
     /// files that way.
     pub fn parse_object(body: &[u8]) -> Result<Vec<(String, Json)>, String> {
+        // `in_utf8` converts UTF-16, and passes any other input through.
         let Ok(text) = io::read_to_string(in_utf8(body)) else {
             let message = "invalid UTF-8 (in PowerShell, use -ContentType 'application/json; charset=utf-8')";
             return Err(message.to_string());
@@ -49,8 +50,7 @@ impl Json {
     /// Parses a single JSON value. An error message gives the position, the expected input and the actual input.
     pub fn parse(text: &str) -> Result<Json, String> {
         let mut parser = Parser { text, offset: 0 };
-        let depth = 0;
-        let value = parser.parse_value(depth)?;
+        let value = parser.parse_value(0)?;
 
         parser.skip_whitespace();
         if parser.peek().is_some() {

@@ -83,7 +83,8 @@ pub fn parse_integer(name: &str, text: &str, min: u64, max: u64) -> Result<u64, 
         Err(message) => message,
     };
 
-    // `MAX_NUMBER` (2^53 - 1) is the limit of all numbers. It is worth mentioning only if the value exceeds it.
+    // A value without a limit of its own has the maximum `MAX_NUMBER`. For the input `0`, "expected a number from 1 to
+    // 9007199254740991" would be confusing, so that maximum is mentioned only if the value exceeds it.
     let accepts_any_positive = min == 1 && max == MAX_NUMBER;
     // The value may be too large for a `u64`, so compare it as an `f64`.
     let exceeds_max = text.parse::<f64>().is_ok_and(|value| value > max as f64);

@@ -15,7 +15,7 @@ pub struct Command {
     pub summary: &'static str,
     /// The text that `client COMMAND --help` prints after the usage line.
     pub help: &'static str,
-    /// The command's flags, each with the name of its value if it takes one.
+    /// The command's flags, each with the name of its value if it takes one: `("--from", Some("INDEX"))`.
     pub flags: &'static [Flag],
     pub action: Action,
 }

@@ -73,6 +73,7 @@ impl<'a> CommandLine<'a> {
             None => accepted_flags(commands),
         };
 
+        // `flags::read` calls these closures only if it needs them.
         let take_value = || remaining_words.next();
         let describe_unknown = |flag: &str| unknown_flag_message(self.command, flag);
         let parsed = flags::read(known_flags.into_iter(), word, take_value, describe_unknown);

@@ -1,8 +1,13 @@
 //! Decides what the user has asked for: to print a help page, or to run a command. `main` calls [`parse_invocation`],
 //! and then does it.
 //!
-//! A command needs the addresses of the nodes. They come from `--cluster`, from the environment variable `CLUSTER`, or
-//! from *discovery*, which looks for running nodes at the default addresses.
+//! Most commands need the addresses of the nodes. They come from the first of these sources that applies:
+//!
+//! 1. the flag `--cluster`,
+//! 2. the environment variable `CLUSTER`,
+//! 3. *discovery*, which looks for running nodes at the default addresses.
+//!
+//! A *standalone* command, such as `client play`, needs no running cluster, and skips the last two.
 
 use std::env::{self, VarError};
 use std::time::Duration;
@@ -30,8 +35,10 @@ pub enum HelpPage<'a> {
     Command(&'a Command),
 }
 
-/// The function that performs discovery. If the variable `CLUSTER_SIZE` is set, `sized_cluster` has the default
-/// addresses for that many nodes. `wait_for_startup` says whether to wait for nodes that are still starting.
+/// The function that performs discovery. `main` passes it in, because this module does not depend on the network code.
+///
+/// If the variable `CLUSTER_SIZE` is set, `sized_cluster` has the default addresses for that many nodes.
+/// `wait_for_startup` says whether to wait for nodes that are still starting.
 type DiscoverCluster =
     fn(sized_cluster: Option<Cluster>, timeout: Duration, wait_for_startup: bool) -> Result<Cluster, Failure>;
 
@@ -50,8 +57,8 @@ pub fn parse_invocation<'a>(commands: &[&'a Command], discover: DiscoverCluster)
         return Err(failure.with_help_hint(command_name));
     }
 
-    let read_env_var: ReadEnvVar = |name| env::var(name);
-    build_invocation(command_line, read_env_var, discover).map_err(|failure| failure.with_help_hint(command_name))
+    build_invocation(command_line, |name| env::var(name), discover)
+        .map_err(|failure| failure.with_help_hint(command_name))
 }
 
 /// Returns the words of the command line, without the name of the program.
@@ -80,13 +87,15 @@ fn build_invocation(
     let arguments = command_line.arguments;
     reject_unknown_flags(command, &arguments)?;
 
-    // Some commands choose their action based on their arguments.
+    // The action says which function runs the command, and whether it needs a cluster. That can depend on the
+    // arguments: `client web` needs a cluster, but `client web --replay` does not.
     let action = match command.action {
         Action::Dynamic(choose_action) => choose_action(&arguments),
         fixed_action => fixed_action,
     };
     let run = match action {
         Action::WithCluster(run) | Action::WithStartingCluster(run) | Action::Standalone(run) => run,
+        // No `choose_action` returns `Dynamic` again.
         Action::Help | Action::Dynamic(_) => return Ok(Invocation::Print(HelpPage::Overview)),
     };
 
@@ -138,7 +147,7 @@ fn choose_cluster(
         return Cluster::parse(list).map_err(|error| Failure::Usage(format!("--cluster: {error}")));
     }
 
-    // A standalone command needs no running cluster, so it skips the environment and discovery.
+    // `Options` always has addresses, so a standalone command gets those of the default cluster.
     if matches!(action, Action::Standalone(_)) {
         return Cluster::of_size(DEFAULT_SIZE).map_err(Failure::Usage);
     }

@@ -55,7 +55,7 @@ fn parse_node(text: &str) -> Option<NodeId> {
     Some(NodeId(number))
 }
 
-/// Returns the message for a flag that `command` does not have. `command` is `None` if the flag precedes the command.
+/// Returns the message for a flag that `command` does not have. `command` is `None` if no command has been read yet.
 pub(super) fn unknown_flag_message(command: Option<&Command>, flag: &str) -> String {
     let Some(command) = command else {
         let global_flags = accepted_flags(&[]);
@@ -66,7 +66,7 @@ pub(super) fn unknown_flag_message(command: Option<&Command>, flag: &str) -> Str
     let suggestion = suggest_flag(flag, accepted_flags(&[command]));
     let mut message = format!("unknown option {flag:?} for {}; {suggestion}", command.name());
 
-    // The user may have meant a text that happens to start with `--`.
+    // If the usage line is like `append TEXT…`, the user may have meant a text that happens to start with `--`.
     let takes_text = command.usage.contains("TEXT") || command.usage.contains("KEY");
     if takes_text {
         message += &format!(". To pass the text {flag:?}, write `-- {flag}`");
@@ -91,12 +91,12 @@ fn suggest_flag(unknown_flag: &str, mut known_flags: Vec<Flag>) -> String {
     }
 
     let known_names = known_flags.iter().map(|(name, _)| *name);
-    let list_prefix = "";
-    format_suggestion(unknown_flag, known_names, list_prefix)
+    format_suggestion(unknown_flag, known_names, "")
 }
 
 /// Returns a hint for the unknown `word`. If one of `known_words` is similar, the hint is like "did you mean log?".
-/// Otherwise it lists all of them, like "expected get, put". `list_prefix` is inserted before that list.
+/// Otherwise it lists all of them, like "expected get, put". `list_prefix` can name further choices before that list,
+/// such as "a file, or one of ".
 pub fn format_suggestion<'a>(word: &str, known_words: impl Iterator<Item = &'a str>, list_prefix: &str) -> String {
     let known_words: Vec<&str> = known_words.collect();
     match nearest(word, known_words.iter().copied()) {
