@@ -2,7 +2,11 @@
 //!
 //! A node's *disk* is its data directory, which has an ID. The other nodes ignore a node that comes back with another
 //! disk, because it has forgotten its votes and entries. This command asks the leader to commit a log entry that
-//! accepts the new disk. The leader learns the new ID from the node, so the command waits until the two are connected.
+//! accepts the new disk.
+//!
+//! The leader learns the new ID only when the node connects to it. Until then, it answers that it has no reason to
+//! distrust the node, just as it does for a healthy node. After that answer, the command therefore waits until the two
+//! are connected, and asks a second time.
 
 use std::thread;
 use std::time::Duration;
@@ -59,12 +63,13 @@ struct Readmission {
     node: NodeId,
     /// The client's connection to the leader.
     connection: ClusterConnection,
-    /// True if an earlier readmit request had an unknown outcome.
+    /// True if a readmit request got no definite answer, so the leader may have committed it anyway.
     may_be_committed: bool,
     /// Whether `node` was connected to the leader when the client last checked.
     link: LeaderLink,
 }
 
+/// The state of the connection between the node to readmit and the leader.
 #[derive(PartialEq)]
 enum LeaderLink {
     /// The client has not checked yet.
@@ -103,6 +108,7 @@ impl Readmission {
     /// Sends the readmit request to the leader. Returns `Answer::Appended` if the leader has committed the readmission,
     /// or the error `NotRefused` if the leader has no reason to distrust the node.
     fn send_request(&mut self) -> Result<Answer, Failure> {
+        // `connection.run` finds the leader, and resends the request until it gets one of these answers or fails.
         let is_final_answer =
             |answer: &Answer| matches!(answer, Answer::Appended(_) | Answer::Error { code: ErrorCode::NotRefused, .. });
         let mut request = IdempotentRequest::new(Request::Readmit { node: self.node }, is_final_answer);
@@ -129,7 +135,8 @@ impl Readmission {
         Ok(())
     }
 
-    /// Updates `self.link` from the leader's status. Reports a missing link, and again if the leader changes.
+    /// Updates `self.link` from the leader's status. If the link is missing, tells the user, but only once while the
+    /// leader stays the same.
     fn update_link(&mut self) -> Result<(), Failure> {
         let status = self.connection.leader_status().map_err(|failure| self.explain_failure(failure))?;
         let node = self.node;
