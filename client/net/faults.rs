@@ -10,7 +10,7 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::fault::{CutDirection, Fault};
 
-use crate::net::status::{PolledNode, find_node};
+use crate::net::status::{PolledNode, poll_node};
 use crate::net::thread::start_thread;
 use crate::terminal::options::{Options, parse_integer};
 use crate::terminal::output::Failure;
@@ -115,8 +115,8 @@ pub fn send_faults(options: &Options, faults_by_node: &[(NodeId, Vec<Fault>)]) -
 
 /// Sends the faults one at a time, and waits for the node to confirm each.
 fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
-    // `find_node` requests the node's status. Fail if that request has failed, and otherwise reuse its connection.
-    let PolledNode { status, connection, .. } = find_node(options, node)?;
+    // `poll_node` requests the node's status. Fail if that request has failed, and otherwise reuse its connection.
+    let PolledNode { status, connection, .. } = poll_node(options, node)?;
     status?;
     let Some(mut connection) = connection else { return Err(NoAnswer::from(NoAnswerKind::Closed)) };
 

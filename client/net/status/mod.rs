@@ -16,7 +16,7 @@ use raft_lab::wire::client::NodeStatus;
 
 pub use details::{DEFAULT_ELECTION_TIMEOUT, query_active_faults, query_election_timeout};
 pub use discovery::{discover_cluster, loopback_cluster};
-pub use poll::{NodeDetails, PolledNode, connect_with_status, find_node, node_failures, poll_all, statuses_of};
+pub use poll::{NodeDetails, PolledNode, connect_with_status, node_failures, poll_all, poll_node, statuses_of};
 
 /// Returns the status of the leader, if any. If several nodes report being leader, picks the one with the highest term,
 /// because the others have been deposed.

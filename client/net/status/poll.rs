@@ -90,7 +90,7 @@ pub fn poll_all(options: &Options) -> Vec<PolledNode> {
 }
 
 /// Finds the node with the given id. Polls all addresses, because the user's list need not be ordered by node id.
-pub fn find_node(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer> {
+pub fn poll_node(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer> {
     let polled_nodes = poll_with_retries(options, StopEarly::OnReplyFrom(node));
     let found = polled_nodes.into_iter().find(|polled| polled.node == node);
     found.ok_or("not found at any address of the cluster".into())
