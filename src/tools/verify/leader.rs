@@ -47,7 +47,7 @@ impl LeaderState {
         connected: &ConnectedPeers,
         snapshot_index: Option<Index>,
     ) -> Option<Violation> {
-        // A new leader must send its first heartbeat before it counts copies or commits.
+        // A new leader with connected peers must send its first heartbeat before it counts copies or commits.
         let shows_replication = matches!(line.fact, EventKind::Replicated { .. } | EventKind::Commit { .. });
         if shows_replication && self.owes_heartbeat {
             self.owes_heartbeat = false;

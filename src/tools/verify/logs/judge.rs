@@ -130,7 +130,8 @@ fn audit_line(audit: &mut Audit, line: &LogLine, scope: Scope) -> Vec<Violation>
     let node = line.event.node;
     let is_in_scope = scope == Scope::AllLines || line.is_sure;
 
-    // `is_first` marks the first line after a restart. The audit notices the restart by itself only if it sees START.
+    // `is_first` marks the first available line of a process. The audit notices a new process by itself only if it
+    // sees START.
     let sees_start_line = is_in_scope && matches!(line.event.fact, EventKind::Start { .. });
     if line.is_first && !sees_start_line {
         audit.end_process(node);

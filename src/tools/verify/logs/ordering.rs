@@ -71,17 +71,24 @@ fn sort_processes(mut processes: Vec<Process>) -> Vec<Process> {
         processes.sort_by_key(|process| process.output.lines.first().map(|line| line.place));
     }
 
-    // The processes of each disk swap places among themselves, until they are sorted by their first and last term. All
-    // others keep their places. For example, with the disks A and B: A(term 5), B, A(term 2) becomes A(2), B, A(5).
+    sort_by_term_on_each_disk(processes, is_sequential)
+}
+
+/// Swaps the processes of each disk among themselves, until they are sorted by their first and last term. For example,
+/// with the disks A and B: A(term 5), B, A(term 2) becomes A(2), B, A(5).
+///
+/// If `is_sequential`, processes with the same terms keep their order. Otherwise, their times decide.
+fn sort_by_term_on_each_disk(processes: Vec<Process>, is_sequential: bool) -> Vec<Process> {
+    // `processes[i]` will move to `new_indexes[i]`.
     let mut new_indexes: Vec<usize> = (0..processes.len()).collect();
-    for indexes in indexes_by_disk(&processes).into_values() {
-        let mut sorted_by_term = indexes.clone();
+    for indexes_of_disk in indexes_by_disk(&processes).into_values() {
+        let mut sorted_by_term = indexes_of_disk.clone();
         sorted_by_term.sort_by_key(|&index| processes[index].output.terms());
         if !is_sequential {
             sort_within_terms(&mut sorted_by_term, &processes);
         }
 
-        for (old_index, new_index) in sorted_by_term.into_iter().zip(indexes) {
+        for (old_index, new_index) in sorted_by_term.into_iter().zip(indexes_of_disk) {
             new_indexes[old_index] = new_index;
         }
     }

@@ -6,7 +6,7 @@
 //!
 //! A line is *verified* if its mark yields the ID of a real process, unless that looks like chance (see
 //! `place_verified`). It is then placed by its sequence number. The position of any other line is guessed from its
-//! neighbours in the file. For example, these lines of one node belong to the processes A and B:
+//! neighbours in the file. For example, here a node's process A ends and B begins. Both have many more lines:
 //!
 //! | Line in the file | Yields      | Placed                                            |
 //! |------------------|-------------|---------------------------------------------------|
@@ -75,7 +75,7 @@ struct MarkedLine {
 
 /// Places each verified line, and drops its duplicates. Leaves all other lines undecided.
 fn place_verified(lines: &[ParsedLine]) -> Placements {
-    // An ID that belongs to no real process comes from an altered line.
+    // An ID that cannot be confirmed as a real process is taken as a sign of an altered line.
     let mut processes = group_by_process_id(lines);
     let id_count = processes.len();
     processes.retain(|process| is_real_process(process));
@@ -161,7 +161,8 @@ fn is_isolated(groups: &[&[MarkedLine]], index: usize) -> bool {
 /// A line that a terminal has wrapped can be rejoined in several ways, and `lines` has one parse for each way. Keeps
 /// the parse whose mark is valid, or else the first, and drops the others.
 fn keep_one_parse(lines: &[ParsedLine], placements: &mut [Placement]) {
-    // The parses of one line are adjacent, have the same place in the file, and have a mark each.
+    // The parses of one line are adjacent, and have the same place in the file. Only the first can lack a mark: a
+    // killed node's partial line, before the START line of its restart.
     let is_same_line = |parse: &ParsedLine, next: &ParsedLine| next.place == parse.place && next.mark.is_some();
 
     let mut start = 0;

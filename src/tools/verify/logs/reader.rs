@@ -173,10 +173,10 @@ impl LogReader {
             }
 
             let is_line_end = read_count == 0 || buffer.ends_with(b"\n");
-            let consumed = self.process_joined_lines(&mut place, &buffer);
+            let consumed = self.handle_joined_lines(&mut place, &buffer);
             if is_line_end || consumed == 0 {
                 // The rest is a whole line, or fills the buffer and so cannot be continued.
-                self.process_line(place, &buffer[consumed..]);
+                self.handle_input_line(place, &buffer[consumed..]);
                 buffer.clear();
             } else {
                 // The last of the joined lines may continue in the next chunk, so keep it.
@@ -193,9 +193,9 @@ impl LogReader {
         }
     }
 
-    /// Splits `bytes` after each mark, in case several log lines have lost the newlines between them. Processes all of
+    /// Splits `bytes` after each mark, in case several log lines have lost the newlines between them. Handles all of
     /// these lines except the last, and counts them in `place.part`. Returns the number of bytes that they take.
-    fn process_joined_lines(&mut self, place: &mut FilePlace, bytes: &[u8]) -> usize {
+    fn handle_joined_lines(&mut self, place: &mut FilePlace, bytes: &[u8]) -> usize {
         let mut start = 0;
         while let Some(line_len) = Mark::end(&bytes[start..]) {
             let end = start + line_len;
@@ -204,7 +204,7 @@ impl LogReader {
                 break;
             }
 
-            self.process_line(*place, &bytes[start..end]);
+            self.handle_input_line(*place, &bytes[start..end]);
             place.part += 1;
             start = end;
         }
@@ -222,7 +222,7 @@ impl LogReader {
 // Step 2: assemble log lines from the input lines.
 impl LogReader {
     /// An input line begins a log line, continues the pending one, or is the output of another program.
-    fn process_line(&mut self, place: FilePlace, bytes: &[u8]) {
+    fn handle_input_line(&mut self, place: FilePlace, bytes: &[u8]) {
         let decoded = String::from_utf8_lossy(bytes);
         let raw_line = decoded.trim_end_matches(['\n', '\r']);
         let width = raw_line.chars().count();
@@ -310,8 +310,8 @@ impl LogReader {
         let Some((text, mark)) = Mark::split(line) else { return };
         let mark_info = MarkInfo::new(text, mark);
 
-        // The checksum ignores spacing, so two candidates that differ only in that have the same `mark_info`. Keep one
-        // of them: the previous candidate if it is a valid event, and otherwise this one.
+        // Outside quoted strings, the checksum ignores repeated spaces, so two candidates can have the same
+        // `mark_info`. Keep one of them: the previous candidate if it is a valid event, and otherwise this one.
         if let Some(previous) = self.lines.last() {
             let is_same_line = previous.place == place && previous.mark == Some(mark_info);
             if is_same_line && previous.event.is_some() {

@@ -77,9 +77,13 @@ fn find_runs_by_cluster(
     let mut previous_run: Option<Run> = None;
     for appearance in appearances {
         let cluster = clusters[appearance.process];
+        if run_by_cluster[cluster].is_some() {
+            continue;
+        }
+
         let evidence = &evidence_by_cluster[cluster];
-        let is_decided_here = evidence.has_peer || evidence.lacks_marks;
-        if run_by_cluster[cluster].is_some() || !is_decided_here {
+        let is_left_to_second_pass = !evidence.shows_connection && !evidence.lacks_marks;
+        if is_left_to_second_pass {
             continue;
         }
 
@@ -102,8 +106,8 @@ struct Evidence {
     /// The nodes with a process that starts late. A log without its beginning has one such process per node.
     late_nodes: BTreeSet<NodeId>,
     /// Whether a PEER line shows the disk of a peer.
-    has_peer: bool,
-    /// Whether a process has no valid marks, although it has enough lines to verify them.
+    shows_connection: bool,
+    /// Whether a process has no valid marks, although it has a START line or enough other lines to verify them.
     lacks_marks: bool,
 }
 
@@ -128,7 +132,7 @@ impl Evidence {
         for line in lines_with_valid_mark {
             if let EventKind::Peer { peer, disk: Some(_), .. } = line.event.fact {
                 self.nodes_with_disk.insert(peer);
-                self.has_peer = true;
+                self.shows_connection = true;
             }
         }
     }
@@ -148,8 +152,8 @@ struct Run {
 
 impl Run {
     /// Returns whether `cluster` can be a part of this run, although the lines that would link them are missing. For
-    /// example, the run shows the disks of node_1 and node_2, and the cluster those of node_3 and node_4. If the
-    /// cluster also showed a disk of node_1, that would be a second one, which suggests another experiment.
+    /// example, the log's beginning is cut off, the run shows the disks of node_1 and node_2, and the cluster those of
+    /// node_3 and node_4. A disk of node_1 in the cluster would be a second one, which suggests another experiment.
     fn can_include(&self, cluster: &Evidence) -> bool {
         let run = &self.evidence;
         if run.lacks_marks || cluster.lacks_marks {
