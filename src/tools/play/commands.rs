@@ -52,9 +52,10 @@ impl VirtualCluster {
 
             // Nodes.
             Instruction::Crash(nodes) => {
+                // In a story, disk writes finish at once, so a crash interrupts none.
+                let surviving_unsynced_records = 0;
                 for id in nodes {
-                    // In a story, disk writes finish at once, so there are 0 records of an unfinished one to keep.
-                    self.crash(*id, 0)?;
+                    self.crash(*id, surviving_unsynced_records)?;
                 }
             }
             Instruction::Restart(nodes) => {

@@ -1,7 +1,7 @@
 //! Goals and scoring, which turn a *story* (a script that drives a simulated cluster) into a puzzle.
 //!
-//! A goal contains a *claim*: an assertion about the log output. The user must make it true by adding commands, in as
-//! few moves (see [`Score`]) as possible. Several goals must be reached in order.
+//! A goal has the form `goal [MIN_MOVES] CLAIM`. The *claim* starts with `see`, and asserts that the output has a
+//! matching line. The user must make it true by adding commands, in as few moves (see [`Score`]) as possible.
 //!
 //! ```text
 //! lab 3 pre-vote=off
@@ -10,6 +10,9 @@
 //! deliver 1->2                  move 1
 //! deliver 2->1                  move 2 reaches the goal
 //! ```
+//!
+//! Several goals must be reached in order. The exception is a claim that the safety checker finds a violation, such as
+//! `see judge: election-safety`: an earlier violation counts too.
 
 use std::fmt;
 use std::ops::Range;
@@ -35,44 +38,62 @@ pub struct Score {
     pub moves: u64,
     /// The number of moves it took to reach all goals, or `None` if they have not all been reached.
     pub reached: Option<u64>,
-    /// The minimum number of moves, if the story gives it.
+    /// The `MIN_MOVES` of the last goal, if the story gives it.
     pub fewest: Option<u64>,
 }
 
 impl Score {
     /// Computes the score, or returns `None` if there are no goals.
     ///
-    /// `setup_moves` is the number of moves before the first goal. `move_counts` has the number of moves made up to
-    /// each output line of the run, followed by the total. `holds` checks a claim against a range of output lines.
+    /// - `setup_moves` is the number of moves before the first goal.
+    /// - `move_counts` has the [`RunLine::moves`](super::RunLine::moves) of each output line, and then the total.
+    /// - `holds` checks a claim against a range of output lines.
     pub fn of(
         goals: &[Goal],
         setup_moves: usize,
         move_counts: &[usize],
         holds: impl Fn(&Claim, Range<usize>) -> bool,
     ) -> Option<Score> {
-        let last_goal = goals.last()?;
-        let line_count = move_counts.len() - 1;
-        let total_moves = move_counts[line_count];
+        let min_moves = goals.last()?.min_moves;
+        let [moves_by_line @ .., total_moves] = move_counts else { unreachable!("the total is missing") };
         let without_setup = |moves: usize| moves.saturating_sub(setup_moves) as u64;
 
-        let final_line = line_reaching_all(goals, line_count, &holds);
-        let reached = final_line.map(|line| without_setup(move_counts[line]));
-        Some(Score { moves: without_setup(total_moves), reached, fewest: last_goal.min_moves })
+        let final_line = line_reaching_last_goal(goals, moves_by_line.len(), &holds);
+        let moves_to_reach = final_line.map(|line| without_setup(moves_by_line[line]));
+        Some(Score { moves: without_setup(*total_moves), reached: moves_to_reach, fewest: min_moves })
     }
 }
 
-/// Returns the index of the output line that reaches the last goal, or `None` if the goals are not reached in order.
-fn line_reaching_all(goals: &[Goal], line_count: usize, holds: impl Fn(&Claim, Range<usize>) -> bool) -> Option<usize> {
-    // The number of lines that it took to reach the goals so far.
-    let mut lines_used = 0;
+/// Returns the index of the output line that reaches the last goal, or `None` if any goal is not reached.
+fn line_reaching_last_goal(
+    goals: &[Goal],
+    line_count: usize,
+    holds: impl Fn(&Claim, Range<usize>) -> bool,
+) -> Option<usize> {
+    // The line that has reached the previous goal.
+    let mut reached_at = None;
     for goal in goals {
-        // Search only the output after this goal was set and the previous one was reached. The exception is a claim
-        // about a safety violation, because the checker needs the whole run.
-        let start = if goal.claim.is_about_violation() { 0 } else { lines_used.max(goal.line_index) };
-        let prefix = shortest_prefix(start..line_count, |lines| holds(&goal.claim, lines))?;
-        lines_used = prefix.end;
+        let start = goal.first_line_to_search(reached_at);
+        let needed_lines = shortest_prefix(start..line_count, |lines| holds(&goal.claim, lines))?;
+        // A `see` claim needs at least one line, so the range is not empty.
+        reached_at = Some(needed_lines.end - 1);
     }
-    Some(lines_used - 1)
+    reached_at
+}
+
+impl Goal {
+    /// Returns the index of the first output line that counts for this goal.
+    fn first_line_to_search(&self, previous_goal_reached_at: Option<usize>) -> usize {
+        if self.claim.is_about_violation() {
+            // The safety checker needs the whole run.
+            return 0;
+        }
+
+        match previous_goal_reached_at {
+            Some(line) => self.line_index.max(line + 1),
+            None => self.line_index,
+        }
+    }
 }
 
 /// Returns the shortest prefix of `lines` for which `holds` is true, or `None` if it is false even for all `lines`.
@@ -81,7 +102,7 @@ fn shortest_prefix(lines: Range<usize>, holds: impl Fn(Range<usize>) -> bool) ->
         return None;
     }
 
-    // Once a claim holds it stays true, so a binary search finds the line that made it true.
+    // A binary search. It relies on goals being `see` claims: unlike `never`, they stay true when lines are added.
     let mut too_early_end = lines.start;
     let mut sufficient_end = lines.end;
     while sufficient_end - too_early_end > 1 {
@@ -97,12 +118,14 @@ fn shortest_prefix(lines: Range<usize>, holds: impl Fn(Range<usize>) -> bool) ->
 
 impl fmt::Display for Score {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(moves) = self.reached else { return write!(f, "not reached; {} so far", format_moves(self.moves)) };
+        let Some(moves_to_reach) = self.reached else {
+            return write!(f, "not reached; {} so far", format_moves(self.moves));
+        };
 
-        write!(f, "reached with {}", format_moves(moves))?;
+        write!(f, "reached with {}", format_moves(moves_to_reach))?;
         match self.fewest {
-            Some(fewest) if moves <= fewest => write!(f, ", the fewest"),
-            Some(fewest) => write!(f, "; it can be done with {fewest}"),
+            Some(min_moves) if moves_to_reach <= min_moves => write!(f, ", the fewest"),
+            Some(min_moves) => write!(f, "; it can be done with {min_moves}"),
             None => Ok(()),
         }
     }

@@ -95,9 +95,7 @@ impl VirtualCluster {
             self.work_used += copy.line.len();
             self.in_flight.push(copy);
         }
-
-        // The copies are already counted. Fail if they exceed the story's limit on work or on messages in flight.
-        self.spend_work_budget(0)
+        self.check_limits()
     }
 
     /// Blocks `links`. In `story_mode`, this also drops the messages in flight on them.

@@ -13,8 +13,8 @@ use crate::event::Event;
 use crate::raft::ready::{Effect, HeartbeatTimer, Input, Ready, Unsynced};
 use crate::types::NodeId;
 
-/// The work budget of a story, needed because stories are untrusted input. Each byte of a message, log line or reply
-/// costs 1, and each step costs [`STEP_COST`].
+/// The work budget of a story, needed because stories are untrusted input. Each byte of a message, log line, reply or
+/// snapshot costs 1, and each step costs [`STEP_COST`].
 const MAX_WORK: usize = 2 * 1024 * 1024;
 pub const STEP_COST: usize = 100;
 /// The maximum number of messages in flight.
@@ -131,10 +131,14 @@ impl VirtualCluster {
         self.trace.push(TraceItem::Logged(event, line));
     }
 
-    /// Adds `work` to the story's cost. Fails if the work budget or the message limit is exceeded. Only stories have
-    /// these limits.
+    /// Adds `work` to the story's cost, and checks its limits.
     pub fn spend_work_budget(&mut self, work: usize) -> Result<(), String> {
         self.work_used += work;
+        self.check_limits()
+    }
+
+    /// Fails if the work budget or the message limit is exceeded. Only stories have these limits.
+    pub(super) fn check_limits(&self) -> Result<(), String> {
         if !self.story_mode {
             return Ok(());
         }

@@ -194,8 +194,9 @@ fn parse_goal<C: ReadClaim>(arguments: &str, members: Members) -> Result<Instruc
         return Err(format!("expected a number of moves before `see`, got {moves_text:?}"));
     }
 
-    // `false` makes it a `see` claim. `None` allows any string in it, because the user may append that string later.
-    let claim = C::read(false, claim_text, members, None)?;
+    let is_never = false;
+    // `None` allows any string in the claim, because the user may append that string later.
+    let claim = C::read(is_never, claim_text, members, None)?;
     Ok(Instruction::Goal(min_moves, claim))
 }
 

@@ -99,6 +99,8 @@ fn expect_match_from_each<'a>(
 /// Returns the index of the line that is most similar to `pattern`, or `None` if no line matches even one word. Among
 /// equally similar lines, the latest wins.
 fn closest_line<'a>(pattern: &Pattern, lines: impl Iterator<Item = OutputLine<'a>>) -> Option<usize> {
-    let (similarity, index) = lines.map(|line| (pattern.similarity(&line), line.index)).max()?;
-    if similarity > 0 { Some(index) } else { None }
+    let scored_lines = lines.map(|line| (pattern.similarity(&line), line.index));
+    // Pairs are compared by their first element, so the index only breaks a tie.
+    let (best_similarity, index) = scored_lines.max()?;
+    if best_similarity > 0 { Some(index) } else { None }
 }

@@ -15,7 +15,7 @@
 use std::iter::Peekable;
 use std::str::Split;
 
-// The placeholders. A format uses the same ones, so a token matches a word of a format if the two are equal.
+// The placeholders. A token matches an equal word of a format. An entry id or a string also matches `VALUES`.
 pub(super) const ANY_NODE: &str = "node_1";
 pub(super) const ANY_TERM: &str = "t1";
 /// A role in upper case, as in the role column.

@@ -67,9 +67,10 @@ enum Word {
 }
 
 impl Claim {
-    /// Returns this claim with its indexes and terms offset by `base`, the last log entry when the story starts.
+    /// Returns this claim with its indexes and terms offset by `base`: the cluster's highest index and term when the
+    /// story starts.
     ///
-    /// A story is written for a new cluster. On one whose log already ends at `10@5`, `2@1` becomes `12@6`.
+    /// A story is written for a new cluster. On one that has reached index 10 and term 5, `2@1` becomes `12@6`.
     pub fn offset_by(&self, base: EntryId) -> Claim {
         let words = self.words.iter().map(|word| word.offset_by(base)).collect();
         Claim { never: self.never, subject: self.subject.clone(), words }

@@ -11,6 +11,7 @@ const NODE: &str = "%";
 
 /// The words of common claims (without a leading term), and their English phrases.
 const PHRASES: [(&str, &str); 20] = [
+    // A claim that has only a term, such as `see t1`.
     ("", "logged a line"),
     ("PRE-CAND", "became pre-candidate"),
     ("CANDIDATE", "became candidate"),
