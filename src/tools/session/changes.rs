@@ -65,8 +65,8 @@ pub struct Changes {
 
 struct Pending {
     change: Change,
-    /// The number of copies of the request that may reach a node's log: those sent, minus those rejected. For example,
-    /// a redirected copy does not count, but one whose connection broke does.
+    /// The number of copies of the request that may reach a node's log: those sent, minus those whose rejection (such
+    /// as a redirect) the client has read. So a copy still counts if its connection closes before the reply.
     live_copies: u32,
 }
 

@@ -1,7 +1,8 @@
 //! What the client knows about each node address (an *endpoint*). It has two sources:
 //!
 //! - A *probe* opens a connection (of the caller's type `C`) to an endpoint, and requests the node's status. All
-//!   endpoints are probed concurrently, so a frozen node does not delay the others. Nodes do not log status requests.
+//!   endpoints are probed concurrently, so a frozen node does not delay the others. Nodes do not log status requests,
+//!   so probes do not clutter their output.
 //! - The *current request* is the read or write that the client is trying to get served, perhaps in several attempts.
 //!
 //! `route.rs` updates this state as follows:
@@ -9,6 +10,7 @@
 //! 1. A new request starts: `forget_problems` and `forget_probes`.
 //! 2. The client *searches* for a node: `start_probe` and `record_probe_result`, until `selection.rs` selects one.
 //! 3. It sends the request on the connection of that node's probe: `take_probed`, and `forget_probes` for the others.
+//!    If the reply is late, it probes again.
 //! 4. If the node does not serve the request, the client notes why in the [`Endpoint`], and returns to step 2.
 
 use std::collections::BTreeSet;
@@ -53,7 +55,8 @@ pub struct Endpoint<C> {
     pub problem: Option<NoAnswer>,
     /// The longest disk sync that the node has reported during the request.
     pub longest_sync: Duration,
-    /// Whether the client has left this node because it was slow or busy. The next search prefers other nodes.
+    /// Whether the client has left this node because it was slow or busy. The next search prefers other nodes, if the
+    /// request allows a choice.
     pub(super) was_slow: bool,
     /// The node's last "not ready" reply to a local read. The next search prefers other nodes.
     pub(super) not_ready: Option<NotReady>,
@@ -171,7 +174,7 @@ pub struct Endpoints<C> {
     pub all: Vec<Endpoint<C>>,
     /// The number of endpoints that come from the user's list.
     pub(super) listed_count: usize,
-    /// The nodes that a redirect has named as the leader.
+    /// The nodes that a follower's redirect has named as the leader.
     pub(super) redirect_targets: BTreeSet<NodeId>,
     /// The number of nodes in the cluster, as last reported by a node. The user's list may be shorter.
     pub(super) cluster_size: u64,

@@ -21,8 +21,8 @@ const PROBES_UNTIL_BROKEN: u32 = 6;
 /// trip to its followers.
 const PROBES_UNTIL_BROKEN_READ: u32 = 14;
 
-/// After a slow attempt, these limits are raised, normally up to this cap. 22 probes take 11 s, so a request gets all
-/// of the 10 s that a node allows for receiving it.
+/// After a slow attempt, these limits grow, but not beyond this cap unless the timeout is long. 22 probes take 11 s, so
+/// a request gets all of the 10 s that a node allows for receiving it.
 const PROBE_LIMIT_CAP: u32 = 22;
 
 /// An open connection of type `C`, and what the client knows about the node at its other end.
@@ -84,7 +84,7 @@ impl<C> Link<C> {
         let normal_limit = if self.is_linearizable_read { PROBES_UNTIL_BROKEN_READ } else { PROBES_UNTIL_BROKEN };
 
         // On a slow network, every attempt could exceed a fixed limit. So allow twice as many probes as the slowest
-        // recent attempt took (6, then 12, and so on), up to a cap. With a long timeout, the cap is half of it.
+        // recent attempt took (6, then 12, and so on), up to a cap.
         let probes_in_half_the_timeout = timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32;
         let cap = PROBE_LIMIT_CAP.max(probes_in_half_the_timeout);
         let raised_limit = (2 * peak_healthy_probes).min(cap);

@@ -93,7 +93,7 @@ impl LogReader {
     /// Ends the request, checks that the page continues the strings returned so far, and advances past it.
     fn on_complete_page(&mut self, mut page: Page) -> ReadOutcome {
         self.request = None;
-        // A node ends each page of the log with `End`, so any other page is passed on unchecked.
+        // A node ends each page of the log with `End`, so the `else` does not occur in practice.
         let Answer::End { next: next_index, commit: commit_index } = page.end else { return ReadOutcome::Page(page) };
 
         let is_new_connection = self.next_index.is_none();

@@ -16,7 +16,8 @@
 //! ```
 //!
 //! Elapsed time alone never causes a resend: a slow leader may still be alive, and each duplicate request slows it
-//! further. Like MongoDB's drivers ("Server Discovery and Monitoring"), the client closes the link only if
+//! further. Instead, the client keeps the link and probes the cluster, as MongoDB's drivers do ("Server Discovery and
+//! Monitoring"). It closes the link only if
 //!
 //! - the node rejects the request, or closes the connection;
 //! - another node is the leader of a newer term;
@@ -140,7 +141,7 @@ impl<C> Route<C> {
             }
             wake_at = wake_at.min(due_at);
         }
-        self.send_and_wait(now, wake_at, exchange)
+        self.waiting_step(now, wake_at, exchange)
     }
 
     /// If the probe results so far suffice to select a node, turns the connection of its probe into the link.
@@ -168,7 +169,8 @@ impl<C> Route<C> {
             return false;
         }
 
-        // A frozen node must not hold up the client for the whole timeout, so it gets only a tenth.
+        // A frozen node must not hold up the client for the whole timeout. If another node replies quickly, the frozen
+        // one gets a tenth of the timeout, or its first probe if that takes longer.
         let may_skip_slow_nodes = self.waited(now) >= self.timeout / 10;
         self.endpoints.is_search_exhausted(may_skip_slow_nodes)
     }
@@ -185,7 +187,7 @@ impl<C> Route<C> {
     }
 
     /// Returns a step that waits until `wake_at` at the latest. With a link, the step first sends any new requests.
-    fn send_and_wait(&mut self, now: Duration, mut wake_at: Duration, exchange: &mut impl Exchange) -> Step<'_, C> {
+    fn waiting_step(&mut self, now: Duration, mut wake_at: Duration, exchange: &mut impl Exchange) -> Step<'_, C> {
         let selection_deadline = self.selection_deadline();
         let Some(link) = &mut self.link else {
             if now < selection_deadline {
@@ -495,14 +497,19 @@ impl<C> Route<C> {
 
     /// Returns the node whose slow disk is delaying the request, if any.
     pub fn slow_disk(&self) -> Option<NodeId> {
-        let endpoints = self.endpoints.all.iter().enumerate();
-        let slow = endpoints.filter(|(index, endpoint)| self.may_wait_for_disk_of(*index) && self.is_slow(endpoint));
+        let endpoints = &self.endpoints.all;
+        let is_suspect = |index: usize| self.may_wait_for_disk_of(index) && self.is_slow(&endpoints[index]);
 
-        // Prefer the connected node: the request always waits for its disk, but not for every follower's. Among the
-        // others, take the one with the longest sync.
-        let (_, slowest) =
-            slow.max_by_key(|(index, endpoint)| (self.is_connected_to(*index), endpoint.longest_sync))?;
-        slowest.node
+        // Prefer the connected node: the request always waits for its disk, but not for every follower's.
+        if let Some(link) = &self.link
+            && is_suspect(link.endpoint_index)
+        {
+            return endpoints[link.endpoint_index].node;
+        }
+
+        let suspects = (0..endpoints.len()).filter(|&index| is_suspect(index));
+        let slowest = suspects.max_by_key(|&index| endpoints[index].longest_sync)?;
+        endpoints[slowest].node
     }
 
     /// Returns whether the disk of this endpoint's node can be the reason why the request is waiting.
@@ -511,12 +518,10 @@ impl<C> Route<C> {
             // A leader depends on its followers' disks too. But without a majority, no disk is to blame.
             Target::Leader => self.endpoints.majority_is_up(),
             Target::OneAsLeader(_) => self.endpoints.majority_is_up() && self.link.is_some(),
-            Target::Anybody | Target::One(_) => self.is_connected_to(endpoint_index),
+            Target::Anybody | Target::One(_) => {
+                self.link.as_ref().is_some_and(|link| link.endpoint_index == endpoint_index)
+            }
         }
-    }
-
-    fn is_connected_to(&self, endpoint_index: usize) -> bool {
-        self.link.as_ref().is_some_and(|link| link.endpoint_index == endpoint_index)
     }
 
     /// Returns whether the endpoint's disk is slow: a sync has taken longer than [`SLOW_SYNC`], or has used up more

@@ -7,9 +7,10 @@
 //! The [`Target`] of the requests says which node is wanted:
 //!
 //! - `Leader`: the leader of the newest term. If its address is unknown, a follower, whose redirect supplies it.
-//! - `Anybody`: any node, for a *local read* from the node's own copy of the data. This is the first listed node that
-//!   has caused no trouble, or with `prefers_freshest` the one that has applied the most entries.
-//! - `One` and `OneAsLeader`: the node that the user has named.
+//! - `Anybody`: any node whose log does not conflict with the leader's, for a *local read* from the node's own copy of
+//!   the data. The client prefers a node that has caused no trouble. Among those, it prefers the one that is listed
+//!   first, or with `prefers_freshest` the one that has applied the most entries.
+//! - `One` and `OneAsLeader`: one particular node.
 
 use std::cmp::Reverse;
 use std::time::Duration;
