@@ -56,12 +56,15 @@ pub fn lesson(level_name: &str) -> Option<&'static str> {
 #[derive(Debug)]
 pub struct Level {
     pub name: &'static str,
-    title: &'static str,
     /// The level's commands, including its goals. A [`Line`] has the text (`words`) and its parsed form (`says`).
     commands: Vec<Line>,
 }
 
 impl Level {
+    fn parse(level: &NamedStory) -> Level {
+        Level { name: level.name, commands: parse_commands(level.text) }
+    }
+
     /// Returns true if a story's commands consist of this level's commands, followed by moves that add no goal.
     fn is_continued_by(&self, story_commands: &[Line]) -> bool {
         let starts_with_level = common_prefix_len(&self.commands, story_commands) == self.commands.len();
@@ -85,7 +88,7 @@ pub fn find_level(story: &str) -> Result<Level, String> {
         return Err(explain_missing_goal(first_line));
     }
 
-    if let Some(level) = parse_levels().find(|level| level.is_continued_by(&story_commands)) {
+    if let Some(level) = LEVELS.iter().map(Level::parse).find(|level| level.is_continued_by(&story_commands)) {
         return Ok(level);
     }
 
@@ -98,14 +101,6 @@ fn parse_commands(story: &str) -> Vec<Line> {
     let mut lines = Story::read(story).lines;
     lines.retain(|line| !matches!(line.says, Instruction::Words(_) | Instruction::Question(..)));
     lines
-}
-
-fn parse_levels() -> impl Iterator<Item = Level> {
-    LEVELS.iter().map(|NamedStory { name, text }| Level {
-        name,
-        title: story_title(text),
-        commands: parse_commands(text),
-    })
 }
 
 /// Returns the error for a story that has no goal and starts with `first_line`.
@@ -126,10 +121,13 @@ fn explain_missing_goal(first_line: &str) -> String {
 
 /// Returns the level with the same title as the story, or else the one that shares the most leading commands with it.
 fn closest_level(first_line: &str, story_commands: &[Line]) -> Option<Level> {
-    parse_levels().max_by_key(|level| {
-        let has_same_title = first_line.starts_with(&format!("# {}:", level.title));
-        (has_same_title, common_prefix_len(&level.commands, story_commands))
-    })
+    for level in LEVELS {
+        let title = story_title(level.text);
+        if first_line.starts_with(&format!("# {title}:")) {
+            return Some(Level::parse(level));
+        }
+    }
+    LEVELS.iter().map(Level::parse).max_by_key(|level| common_prefix_len(&level.commands, story_commands))
 }
 
 /// Describes the first difference between `level` and a story that does not continue it. The story must not be empty.

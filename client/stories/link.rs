@@ -84,7 +84,7 @@ fn needs_escape(byte: u8, following: &[u8]) -> bool {
 /// `builtin_lists`. Returns `None` if the fragment is corrupt.
 pub fn decode_fragment(fragment: &str, builtin_lists: &[&[NamedStory]]) -> Option<String> {
     // Undo the changes that a link may undergo when it is shared: `story%2Elab.3).` becomes `story.lab.3`.
-    let percent_decoded = decode_escapes(fragment.as_bytes(), b'%').unwrap_or_default();
+    let percent_decoded = decode_escapes(fragment.as_bytes(), b'%')?;
     let visible = percent_decoded.replace(INVISIBLE_CHARS, "");
     let cleaned = visible.trim_end_matches(TRAILING_PUNCTUATION);
 

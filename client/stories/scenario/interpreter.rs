@@ -11,8 +11,8 @@
 //! tells it to. The interpreter injects two faults for this purpose:
 //!
 //! - All timers are paused. They are resumed only for the story commands `run` and `timer`.
-//! - Each node *holds* its outgoing messages in a queue, until the story delivers or drops them. This is skipped if the
-//!   next command delivers all messages anyway, or the story ends.
+//! - Each node *holds* its outgoing messages in a queue, until the story delivers or drops them. Holding does not start
+//!   if the next line, apart from comments, delivers all messages anyway, or if the story ends.
 //!
 //! A parsed [`Line`] has the text of the line (`words`), and its [`Instruction`] (`says`).
 
@@ -43,9 +43,13 @@ pub struct Interpreter<'a> {
     story_base: EntryId,
 }
 
+pub struct FinishedStory {
+    /// The highest term in the cluster when the story started.
+    pub term_before_story: Term,
+}
+
 impl Interpreter<'_> {
-    /// Runs the story to its end. Returns the highest term in the cluster before the story.
-    pub fn run_story(story: &RunnableStory, harness: &mut Harness) -> ScenarioResult<Term> {
+    pub fn run_story(story: &RunnableStory, harness: &mut Harness) -> ScenarioResult<FinishedStory> {
         let mut interpreter = Interpreter {
             harness,
             faults: StoryFaults::new(story.size),
@@ -65,7 +69,7 @@ impl Interpreter<'_> {
                 _ => interpreter.run_command(line, later_lines)?,
             }
         }
-        Ok(interpreter.story_base.term)
+        Ok(FinishedStory { term_before_story: interpreter.story_base.term })
     }
 
     // ---- the command `lab` ---------------------------------------------------------------------

@@ -1,10 +1,14 @@
 //! Forces an election that no candidate wins (§5.2), for `client split-vote` and the *Split vote* button of the web UI.
 //!
-//! `split_plan.rs` chooses the candidates, and writes the steps as a *story*, which is a text script that controls a
-//! cluster. This file runs the story, which leaves all timers paused and all messages held back. It then removes these
-//! injected faults. The candidates' timers are resumed first, so that one of them wins the next election.
+//! For example, node 1 leads a cluster of three. Nodes 2 and 3 time out together, and each of these *candidates* votes
+//! for itself. Their messages to the old leader are blocked, so neither gets a second vote. A running follower that is
+//! not a candidate is a *voter*. The voters are spread evenly over the candidates.
 //!
-//! The [`Harness`] injects the faults and collects the nodes' log lines. Its [`Narrator`] prints the progress.
+//! 1. `split_plan.rs` assigns these roles, and writes the steps as a *story*: a text script that controls a cluster.
+//! 2. The [`Interpreter`] runs the story, which leaves all timers paused and all messages held back.
+//! 3. This file removes these faults. The candidates' timers resume first, so that a candidate wins the next election.
+//!
+//! The [`Harness`] injects the faults and collects the nodes' log lines. The [`Narrator`] prints the progress.
 
 use std::time::{Duration, Instant};
 
@@ -70,12 +74,8 @@ pub fn split_vote(
 
     let nodes = ScenarioNodes::attach(options)?;
     let mut harness = Harness::new(nodes, narrator, HEARTBEAT_INTERVAL);
-
-    // A new harness assumes that all nodes are running. Tell it about the stopped ones, so that it does not wait for
-    // them. These are the nodes without a role in the plan.
-    let mut stopped_nodes = harness.running_nodes();
-    stopped_nodes.retain(|&node| !plan.has_role(node));
-    harness.mark_stopped(&stopped_nodes);
+    // Keep the harness from waiting for the stopped nodes.
+    harness.mark_stopped(&plan.stopped_nodes);
 
     match split_and_elect(&plan, &mut harness, options) {
         Ok(outcome) => {
@@ -85,7 +85,7 @@ pub fn split_vote(
         Err(error) => {
             // Keep the cluster working. Ignore a second error, so that it does not hide the first.
             let _ = harness.heal();
-            Err(explain_error(error, &plan, &stopped_nodes, options))
+            Err(explain_error(error, &plan, options))
         }
     }
 }
@@ -93,11 +93,13 @@ pub fn split_vote(
 /// Splits the vote, and lets the cluster elect a leader.
 fn split_and_elect(plan: &SplitPlan, harness: &mut Harness, options: &Options) -> ScenarioResult<SplitVoteOutcome> {
     let story = runnable_story(plan, options.cluster.size());
-    let term_before_story = Interpreter::run_story(&story, harness)?;
-    let split_term = term_before_story + 1;
+    let finished = Interpreter::run_story(&story, harness)?;
+    let split_term = finished.term_before_story + 1;
 
+    // The user's `--timeout` can shorten the harness's fixed timeout, but not extend it.
+    let timeout = options.timeout.min(harness.options.timeout);
     let started_at = Instant::now();
-    let leader = elect_leader(plan, harness, split_term, options.timeout)?;
+    let leader = elect_leader(plan, harness, split_term, timeout)?;
     let seconds_until_leader = started_at.elapsed().as_secs_f64();
 
     Ok(SplitVoteOutcome {
@@ -115,7 +117,9 @@ fn runnable_story(plan: &SplitPlan, cluster_size: u64) -> RunnableStory {
         name: "split-vote".to_string(),
         description: String::new(),
         size: cluster_size,
+        // The story does not require a particular pre-vote setting.
         pre_vote: None,
+        // The old leader need not step down first, because the story blocks the candidates' messages to it.
         keeps_leader: true,
         lines: Story::read(&text).lines,
     }
@@ -154,15 +158,15 @@ fn stop_holding_messages(harness: &Harness, nodes: &[NodeId]) -> ScenarioResult 
     let mut faults_by_node = Vec::new();
     for &node in nodes {
         let peers = harness.options.cluster.others(node).map(|(peer, _)| peer).collect();
-        faults_by_node.push((node, vec![Fault::Held { what: Held::Flow, peers }]));
+        let stop_holding = Fault::Held { what: Held::Flow, peers };
+        faults_by_node.push((node, vec![stop_holding]));
     }
     harness.send_faults(&faults_by_node)
 }
 
-/// Waits for a leader of a later term than `split_term`. Returns `None` after `timeout`, or after the harness's own
-/// timeout if that is shorter.
+/// Waits for a leader of a later term than `split_term`. Returns `None` after `timeout`.
 fn wait_for_winner(harness: &mut Harness, split_term: Term, timeout: Duration) -> ScenarioResult<Option<Leader>> {
-    let deadline = Instant::now() + timeout.min(harness.options.timeout);
+    let deadline = Instant::now() + timeout;
     loop {
         harness.receive(POLL_INTERVAL)?;
         if let Some(winner) = leader_after(harness, split_term) {
@@ -180,9 +184,10 @@ fn leader_after(harness: &Harness, split_term: Term) -> Option<Leader> {
 }
 
 /// Converts the error of a failed attempt to a message for the user.
-fn explain_error(error: ScenarioError, plan: &SplitPlan, stopped_nodes: &[NodeId], options: &Options) -> Failure {
-    // The story cuts off the old leader, so the candidates can win their pre-votes only if the followers alone are a
-    // majority. Otherwise the story's checks are bound to fail, and the user needs advice instead of their error.
+fn explain_error(error: ScenarioError, plan: &SplitPlan, options: &Options) -> Failure {
+    // With *pre-vote* (on by default), a node starts an election only if a majority says that it would vote for it.
+    // The candidates cannot reach the old leader, so the followers alone must be a majority. If they are not, that is
+    // the likely cause of a failed check, and advice helps the user more than the check's message.
     let running_followers = plan.candidates.len() + plan.voters.len();
     let can_win_pre_vote = running_followers >= majority(options.cluster.size() as usize);
 
@@ -190,7 +195,7 @@ fn explain_error(error: ScenarioError, plan: &SplitPlan, stopped_nodes: &[NodeId
         ScenarioError::CannotRun(failure) => failure,
         ScenarioError::CheckFailed(reason) if can_win_pre_vote => Failure::Failed(reason),
         ScenarioError::CheckFailed(_) => {
-            let help = options.runner().start_hint(stopped_nodes);
+            let help = options.runner().start_hint(&plan.stopped_nodes);
             Failure::Failed(format!("split-vote: too few followers are running to win a pre-vote; help: {help}"))
         }
     }

@@ -33,12 +33,14 @@ const PRE_VOTE_COMMENT: &str =
 const VOTE_COMMENT: &str =
     "# The nodes that timed out are now candidates. Next: the RequestVote messages and replies are delivered.";
 
-/// The role of each running node in the split vote.
+/// The role of each node in the split vote.
 pub struct SplitPlan {
     leader: Option<NodeId>,
     pub candidates: Vec<NodeId>,
     /// The followers that vote for one of the candidates.
     pub voters: Vec<NodeId>,
+    /// The nodes that have not reported their status. They take no part.
+    pub stopped_nodes: Vec<NodeId>,
 }
 
 impl SplitPlan {
@@ -54,30 +56,27 @@ impl SplitPlan {
         }
 
         let mut candidates = Vec::new();
-        let mut stopped_candidates = Vec::new();
         let mut voters = Vec::new();
+        let mut stopped_nodes = Vec::new();
+        let is_candidate = |node: &NodeId| requested_candidates.is_empty() || requested_candidates.contains(node);
         let followers = options.cluster.members().map(|(node, _)| node).filter(|&node| Some(node) != leader);
         for node in followers {
             let is_running = statuses_of(&polled).any(|status| status.node == node);
-            let is_candidate = requested_candidates.is_empty() || requested_candidates.contains(&node);
-            if is_candidate && is_running {
+            if !is_running {
+                stopped_nodes.push(node);
+            } else if is_candidate(&node) {
                 candidates.push(node);
-            } else if is_candidate {
-                stopped_candidates.push(node);
-            } else if is_running {
+            } else {
                 voters.push(node);
             }
         }
 
         let needed_candidates = requested_candidates.len().max(MIN_CANDIDATES);
         if candidates.len() < needed_candidates {
+            let stopped_candidates: Vec<NodeId> = stopped_nodes.into_iter().filter(is_candidate).collect();
             return Err(explain_missing_candidates(options, &polled, &stopped_candidates));
         }
-        Ok(SplitPlan { leader, candidates, voters })
-    }
-
-    pub fn has_role(&self, node: NodeId) -> bool {
-        self.leader == Some(node) || self.candidates.contains(&node) || self.voters.contains(&node)
+        Ok(SplitPlan { leader, candidates, voters, stopped_nodes })
     }
 
     /// Returns the voters and the old leader.
