@@ -84,7 +84,7 @@ impl ResponsePage {
     }
 
     pub fn print(&self) -> Result<(), Failure> {
-        let output: String = self.lines().into_iter().map(|line| line + "\n").collect();
+        let output: String = self.items.iter().map(|item| format_item(item) + "\n").collect();
         print(&output)
     }
 
