@@ -7,6 +7,7 @@
 //! client: watch past marks
 //! node:   ok watching node_2 past=1                                                    (the backlog has one line)
 //! node:   11:35:42.569 node_2 t1  LEADER    COMMIT     7@1 "hello" #45sudh             (the backlog)
+//! node:   …
 //! node:   11:35:42.666 node_2 t1  LEADER    HEARTBEAT  sent to node_1, node_3 #47qhfm  (a new line)
 //! ```
 //!
@@ -57,7 +58,8 @@ pub enum FeedItem<L = WatchedLine> {
 pub enum BacklogAs {
     /// One [`FeedItem::Line`] per line, like new output.
     Lines,
-    /// One [`FeedItem::Backlog`] with all lines.
+    /// One [`FeedItem::Backlog`] with all lines. This applies only to the first backlog, and only if no attempt to open
+    /// a connection has failed before it.
     OneItem,
 }
 
@@ -97,13 +99,15 @@ struct Watcher {
 
     /// The node id that the items carry. It starts as the id in the user's address list, which may be wrong.
     node: NodeId,
-    /// An id other than `node` that the previous connection has reported. It replaces `node` if it is reported again.
+    /// An unexpected id that the last connection has reported. Docker may have reassigned the address while the client
+    /// was connecting, so this id replaces `node` only if two connections in a row report it.
     unconfirmed_id: Option<NodeId>,
 
     /// How to send the next backlog. Only the first can be sent as one item.
     backlog_as: BacklogAs,
     /// The most recent line from the node. After a reconnect, only the backlog lines that follow it are new.
     last_line: String,
+    /// A reconnect does not reset this time.
     last_line_at: Instant,
     /// The state that the receiver was last told about, if any. Only changes are sent.
     announced_state: Option<ConnectionState>,
@@ -117,6 +121,10 @@ enum ConnectionState {
 
 /// The reason why streaming from a node has stopped.
 enum StopReason {
+    /// The node has sent nothing for too long. It may have nothing to log, or the network may have failed.
+    Idle,
+    /// The node has reported an unexpected id, which a second connection must confirm.
+    UnconfirmedId,
     Disconnected(NoAnswer),
     ReceiverDropped,
 }
@@ -146,10 +154,10 @@ impl Watcher {
     fn watch<L: From<String>>(&mut self, sender: &SyncSender<FeedItem<L>>) {
         loop {
             let error = match self.stream_lines(sender) {
-                // Nothing has failed, so reconnect without a delay.
-                Ok(()) => continue,
-                Err(StopReason::Disconnected(error)) => error,
-                Err(StopReason::ReceiverDropped) => return,
+                // Reconnect immediately, without telling the receiver.
+                StopReason::Idle | StopReason::UnconfirmedId => continue,
+                StopReason::Disconnected(error) => error,
+                StopReason::ReceiverDropped => return,
             };
 
             if self.announced_state != Some(ConnectionState::Disconnected) {
@@ -163,9 +171,24 @@ impl Watcher {
         }
     }
 
-    /// Connects to the node, and forwards its lines. Returns `Ok` if the caller should reconnect immediately: the
-    /// connection was idle for too long, or has reported an unexpected node id.
-    fn stream_lines<L: From<String>>(&mut self, sender: &SyncSender<FeedItem<L>>) -> Result<(), StopReason> {
+    /// Connects to the node, and forwards its lines until there is a reason to stop.
+    fn stream_lines<L: From<String>>(&mut self, sender: &SyncSender<FeedItem<L>>) -> StopReason {
+        let mut connection = match self.connect_and_forward_backlog(sender) {
+            Ok(connection) => connection,
+            Err(reason) => return reason,
+        };
+
+        loop {
+            if let Err(reason) = self.forward_next_line(&mut connection, sender) {
+                return reason;
+            }
+        }
+    }
+
+    fn connect_and_forward_backlog<L: From<String>>(
+        &mut self,
+        sender: &SyncSender<FeedItem<L>>,
+    ) -> Result<Connection, StopReason> {
         let timeout = next_attempt_timeout(self.last_connect_duration).min(DEFAULT_TIMEOUT);
         let started_at = Instant::now();
         let subscription = self.subscribe(timeout);
@@ -175,11 +198,7 @@ impl Watcher {
         let Answer::Watching { node: reported_id, past: backlog_len } = answer else {
             return Err(StopReason::Disconnected(NoAnswer::from(answer.to_string())));
         };
-        self.update_node_id(reported_id);
-        if self.node != reported_id {
-            // Connect again, to confirm the unexpected id.
-            return Ok(());
-        }
+        self.confirm_node_id(reported_id)?;
 
         let backlog = self.receive_backlog(&mut connection, backlog_len)?;
         self.forward_backlog(backlog, sender)?;
@@ -188,7 +207,7 @@ impl Watcher {
             self.announced_state = Some(ConnectionState::Connected);
             send_item(sender, FeedItem::Connected(self.node))?;
         }
-        self.forward_lines_until_idle(&mut connection, sender)
+        Ok(connection)
     }
 
     /// Connects, and requests the log stream. Returns the connection and the node's answer.
@@ -196,43 +215,47 @@ impl Watcher {
     /// An older node rejects unknown options and closes the connection, so this function retries with fewer options.
     /// Nodes of raft-lab's second release support only `past`, and those of its first release support neither option.
     fn subscribe(&mut self, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
-        let mut request = Request::Watch { past: true, marks: true };
-        let mut fallbacks =
-            [Request::Watch { past: true, marks: false }, Request::Watch { past: false, marks: false }].into_iter();
-        loop {
-            let mut connection = self.connect(timeout)?;
-            let answer = connection.request(&request, timeout)?;
-
+        for request in [Request::Watch { past: true, marks: true }, Request::Watch { past: true, marks: false }] {
+            let (connection, answer) = self.connect_and_request(&request, timeout)?;
             let is_rejected = matches!(answer, Answer::Error { code: ErrorCode::BadRequest, .. });
-            match fallbacks.next() {
-                Some(fallback) if is_rejected => request = fallback,
-                _ => return Ok((connection, answer)),
+            if !is_rejected {
+                return Ok((connection, answer));
             }
         }
+
+        self.connect_and_request(&Request::Watch { past: false, marks: false }, timeout)
     }
 
-    fn connect(&mut self, timeout: Duration) -> Result<Connection, NoAnswer> {
-        let result = Connection::open(&self.address, timeout);
-        if result.is_err() {
-            // The node may not have started yet. Its whole backlog will then be new output, so send it line by line.
-            self.backlog_as = BacklogAs::Lines;
-            self.unconfirmed_id = None;
-        }
-        result.map_err(|error| error.append_address(&self.address))
+    fn connect_and_request(&mut self, request: &Request, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
+        let mut connection = match Connection::open(&self.address, timeout) {
+            Ok(connection) => connection,
+            Err(error) => {
+                // The node may not have started yet. Its whole backlog will then be new output.
+                self.backlog_as = BacklogAs::Lines;
+                // The next report of this id would not be the second in a row.
+                self.unconfirmed_id = None;
+                return Err(error.append_address(&self.address));
+            }
+        };
+
+        let answer = connection.request(request, timeout)?;
+        Ok((connection, answer))
     }
 
-    /// Adopts a new node id only if two connections in a row report it. A single report may mean that Docker has
-    /// reassigned the address while the client was connecting.
-    fn update_node_id(&mut self, reported_id: NodeId) {
+    /// Accepts the id if it is the expected one, or if the previous connection has reported it too.
+    fn confirm_node_id(&mut self, reported_id: NodeId) -> Result<(), StopReason> {
         if reported_id == self.node || Some(reported_id) == self.unconfirmed_id {
             self.node = reported_id;
             self.unconfirmed_id = None;
+            Ok(())
         } else {
             self.unconfirmed_id = Some(reported_id);
+            Err(StopReason::UnconfirmedId)
         }
     }
 
     fn receive_backlog(&self, connection: &mut Connection, line_count: u64) -> Result<Vec<String>, NoAnswer> {
+        // After a slow connection attempt, `request_timeout` can be the longer of the two.
         let timeout = self.idle_timeout.max(connection.request_timeout);
         let mut backlog = Vec::new();
         for _ in 0..line_count {
@@ -267,18 +290,16 @@ impl Watcher {
         Ok(())
     }
 
-    fn forward_lines_until_idle<L: From<String>>(
+    fn forward_next_line<L: From<String>>(
         &mut self,
         connection: &mut Connection,
         sender: &SyncSender<FeedItem<L>>,
     ) -> Result<(), StopReason> {
-        loop {
-            // A node without a majority may log nothing for minutes. To avoid frequent reconnects, extend the idle
-            // timeout to the time since the last line. The waits are then about 10 s, 10 s, 20 s, 40 s, and so on.
-            let timeout = self.idle_timeout.max(self.last_line_at.elapsed());
-            let Some(line) = connection.receive_line(timeout)? else { return Ok(()) };
-            self.forward_line(line.to_string(), sender)?;
-        }
+        // A node without a majority may log nothing for minutes. To avoid frequent reconnects, wait as long as the node
+        // has already been silent. Successive connections then time out after about 10 s, 10 s, 20 s, 40 s, and so on.
+        let timeout = self.idle_timeout.max(self.last_line_at.elapsed());
+        let Some(line) = connection.receive_line(timeout)? else { return Err(StopReason::Idle) };
+        self.forward_line(line.to_string(), sender)
     }
 
     fn forward_line<L: From<String>>(
@@ -385,7 +406,7 @@ mod tests {
         let (sender, items) = sync_channel::<FeedItem>(10);
         // Nothing listens on port 1.
         let mut watcher = Watcher::new(NodeId(1), "127.0.0.1:1", BacklogAs::OneItem, IDLE_TIMEOUT);
-        assert!(matches!(watcher.stream_lines(&sender), Err(StopReason::Disconnected(_))));
+        assert!(matches!(watcher.stream_lines(&sender), StopReason::Disconnected(_)));
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         watcher.address = listener.local_addr().unwrap().to_string();
         thread::spawn(move || watcher.watch(&sender));
