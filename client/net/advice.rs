@@ -53,11 +53,12 @@ impl UnreachableNodes {
         cluster_size - self.stopped.len() >= majority(cluster_size)
     }
 
-    /// Returns instructions for bringing the unreachable nodes back into a cluster in which a node has lost data.
+    /// Returns instructions for bringing the unreachable nodes back into a cluster in which a node has lost data or has
+    /// a conflicting log.
     ///
     /// A missing entry or a conflicting log may come from restoring backups of different ages. The stopped nodes may
-    /// then have the older backups. If started, they could elect one of themselves, and the newest entries would be
-    /// lost (see `client/docs/data.md`). So the hint gets a caveat.
+    /// then have the older backups. Starting them can give the older copies a majority, which elects a leader without
+    /// the newest entries (see `client/docs/data.md`). So the hint gets a caveat.
     pub fn hint_after_data_loss(&self, runner: Runner, statuses: &[&NodeStatus]) -> Option<String> {
         let may_have_restored_backup =
             statuses.iter().any(|status| status.has_missing_entry() || status.has_conflicting_log());
@@ -99,7 +100,7 @@ pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses
 
     let mut sentences = Vec::new();
     if let Some(help) = data_loss_help(options, statuses) {
-        // A node has lost data, so starting the other nodes may not be enough.
+        // A node has lost data or has a conflicting log, so starting the other nodes may not be enough.
         sentences.push(help);
         sentences.extend(unreachable.hint_after_data_loss(runner, statuses));
     } else if !unreachable.timed_out.is_empty() {
@@ -170,7 +171,8 @@ fn stopped_majority_help(runner: Runner, stopped: &[NodeId], cluster_size: usize
 }
 
 /// `client heal` neither starts nodes nor restores lost data. So it can help only if a majority of the nodes is
-/// reachable and has lost nothing. A node with a conflicting log still has its data, so it is not subtracted.
+/// reachable and has lost nothing. A node with a conflicting log is not subtracted, although it accepts no entries from
+/// the current leader.
 fn is_heal_worth_trying(cluster_size: usize, unreachable: &UnreachableNodes, statuses: &[&NodeStatus]) -> bool {
     let unreachable_count = unreachable.stopped.len() + unreachable.timed_out.len();
     let untrusted_count = untrusted_nodes(statuses).len();

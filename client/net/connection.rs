@@ -3,8 +3,8 @@
 //! The protocol is text. Each [`Request`] is one line, and each line of a reply is one [`Answer`]. Every error is a
 //! [`NoAnswer`]: its field `why` is the kind of error, and `words` is the message for the user.
 //!
-//! There are two ways to use a connection. [`Connection::request`] blocks until the reply arrives, and a timeout is an
-//! error. [`Connection::poll`] is for a caller that has other work too: after a timeout, the next call continues.
+//! [`Connection::request`], or `send` and then `receive`, blocks until the reply arrives, and a timeout is an error.
+//! [`Connection::poll`] is for a caller that has other work too: after a timeout, the next call continues.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};

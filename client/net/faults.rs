@@ -10,7 +10,8 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::fault::{CutDirection, Fault};
 
-use crate::net::status::{PolledNode, poll_node};
+use crate::net::connection::Connection;
+use crate::net::status::poll_node;
 use crate::net::thread::start_thread;
 use crate::terminal::options::{Options, parse_integer};
 use crate::terminal::output::Failure;
@@ -49,7 +50,8 @@ pub fn parse_groups(options: &Options, command: &str, words: &[String]) -> Resul
     Ok(groups)
 }
 
-/// Parses the groups of a partition. All nodes that are not listed form one additional group.
+/// Parses the groups of a partition. All nodes that are not listed form one additional group. So in a cluster of three
+/// nodes, `partition 1` means `partition 1 2,3`.
 pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<NodeId>>, Failure> {
     let mut groups = parse_groups(options, "partition", words)?;
 
@@ -64,7 +66,7 @@ pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<No
         groups.push(unlisted);
     }
 
-    if words.is_empty() || groups.len() < 2 {
+    if groups.len() < 2 {
         let message = "partition expects at least two groups, like 1,2 3,4,5; all other nodes form one more group";
         return Err(Failure::Usage(message.to_string()));
     }
@@ -115,10 +117,7 @@ pub fn send_faults(options: &Options, faults_by_node: &[(NodeId, Vec<Fault>)]) -
 
 /// Sends the faults one at a time, and waits for the node to confirm each.
 fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(), NoAnswer> {
-    // `poll_node` requests the node's status. Fail if that request has failed, and otherwise reuse its connection.
-    let PolledNode { status, connection, .. } = poll_node(options, node)?;
-    status?;
-    let Some(mut connection) = connection else { return Err(NoAnswer::from(NoAnswerKind::Closed)) };
+    let mut connection = connect_to_node(options, node)?;
 
     for fault in faults {
         // Use the full request timeout, because the node replies only after its current disk sync has finished.
@@ -130,6 +129,14 @@ fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(
         }
     }
     Ok(())
+}
+
+fn connect_to_node(options: &Options, node: NodeId) -> Result<Connection, NoAnswer> {
+    let polled = poll_node(options, node)?;
+    match polled.status {
+        Ok(_) => polled.connection.ok_or_else(|| NoAnswer::from(NoAnswerKind::Closed)),
+        Err(error) => Err(error),
+    }
 }
 
 /// Removes all link and timer faults from all nodes.

@@ -134,8 +134,8 @@ impl Process {
             Err(error) => return format!("has an unknown exit status: {error}"),
         };
 
-        // A node does not normally exit by itself, so even exit code 0 is a failure. A process that a signal has killed
-        // has no exit code, except on Windows, where it has code 1. So also check that it was not killed earlier.
+        // A node does not normally exit by itself, so even exit code 0 is a failure. A killed process has no exit code,
+        // except on Windows, where `kill` gives code 1. So also check that it was not killed earlier.
         let has_ordinary_exit_code = status.code().is_some_and(|code| code != INJECTED_CRASH_EXIT_CODE);
         if was_running && has_ordinary_exit_code {
             self.state = State::Failed;

@@ -18,9 +18,11 @@ use crate::terminal::output::Failure;
 const CHECK_COMMAND: &str = "docker compose logs | docker exec -i lab client verify -";
 /// The command that saves the log output of a running cluster to a file.
 const SAVE_COMMAND: &str = "docker compose logs | docker compose run --rm -T client columns --raw - > run.log";
-/// The start of the command that runs the client on files in the current directory.
+/// The start of the command that runs the client on files in the current directory. The option `-l` clears a label of
+/// the image, which keeps the command's output out of `docker compose up`.
 const MOUNT_COMMAND: &str = r#"docker run --rm -l com.docker.compose.project -v "${PWD}:/w" -w /w raft-lab client"#;
-/// The advice for a line that has no valid mark, and looks garbled.
+/// The advice that `client verify` and `client columns` print for garbled lines: let `cmd` do the piping or redirection
+/// instead of PowerShell.
 pub const ENCODING_HELP: &str = "help: Windows PowerShell 5 garbles non-ASCII text in pipes and files. If you used it, \
                                  run the command with | or > again inside cmd /c \"...\"";
 
@@ -63,7 +65,8 @@ fn open_file(name: &str) -> Result<File, Failure> {
 fn to_failure(error: Unreadable) -> Failure {
     let message = match error {
         Unreadable::Io(name, error) => format!("cannot read {name}: {error}"),
-        Unreadable::NoLog(name, file_type) => format!("{name} is {file_type}"),
+        // For example: `run.zip is a zip archive: unpack it first (unzip)`.
+        Unreadable::NoLog(name, type_and_advice) => format!("{name} is {type_and_advice}"),
         Unreadable::TooLong => format!("too many lines: the limit is {MAX_LINES}"),
     };
     Failure::Usage(message)
@@ -81,8 +84,8 @@ pub fn no_lines_error(logs: &Logs) -> String {
 
     // `holes` locates missing or damaged lines.
     if let Some(hole) = logs.holes.first() {
-        let location = logs.format_place(hole.place());
-        return format!("no line has the format of a log line; the first is at {location}; {advice}");
+        let first_bad_line = logs.format_place(hole.place());
+        return format!("no line has the format of a log line; the first is at {first_bad_line}; {advice}");
     }
 
     let file_names = logs.files.join(", ");

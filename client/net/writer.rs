@@ -5,8 +5,8 @@
 //! detects a change that was sent twice. The library's [`Changes`] queue decides which requests to send, and [`Writer`]
 //! sends them. `write_errors.rs` formats the errors.
 //!
-//! A session can outlive the command that opened it. If `client append` is interrupted, the user can run it again with
-//! the same input and `--resume`. It then continues in the same session, so nothing is written twice.
+//! A session can outlive the command that opened it. If `client append -` is interrupted, the user can run it again
+//! with the same input and `--resume`. It then continues in the same session, so nothing is written twice.
 
 use std::fmt;
 use std::time::Instant;

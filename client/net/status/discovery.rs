@@ -52,7 +52,8 @@ pub fn discover_cluster(
         // If no host name resolves, Compose is not in use. That does not follow in a container, where the names of
         // stopped nodes also fail to resolve.
         if !is_in_container && polled_nodes.iter().all(has_unresolved_name) {
-            // There is only one attempt, so a user with a slow machine can extend it with `--timeout`.
+            // There is only one attempt, so its timeout grows with `--timeout`. It gets a tenth, so that a frozen node
+            // does not use up the whole timeout.
             let local_timeout = DISCOVERY_TIMEOUT.max(timeout / 10);
             return discover_local(FIRST_LOCAL_PORT, local_timeout);
         }

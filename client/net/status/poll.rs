@@ -23,7 +23,7 @@ use crate::terminal::output::print_stderr;
 const THREAD_GRACE_PERIOD: Duration = Duration::from_millis(200);
 /// A failure before 90% of the timeout is a real error, such as a refused connection. A later one counts as a timeout.
 const EARLY_FAILURE_FRACTION: f32 = 0.9;
-/// Once any node has replied, a poll may use only a tenth of `--timeout`.
+/// Once any node has replied, retries must fit into a tenth of `--timeout`, counted from the first attempt.
 const SHORT_WAIT_DIVISOR: u32 = 10;
 
 /// The result of requesting a node's status.
@@ -36,7 +36,7 @@ pub struct PolledNode {
     pub details: NodeDetails,
     /// The open connection, for further requests. `None` if the node has not replied.
     pub connection: Option<Connection>,
-    /// True unless the node has replied, or the attempt has failed early.
+    /// False once the thread has reported a reply or an early failure. A retry with a longer timeout is then pointless.
     may_need_more_time: bool,
 }
 
@@ -112,7 +112,6 @@ fn poll_with_retries(options: &Options, stop_early: StopEarly) -> Vec<PolledNode
             return polled_nodes;
         }
 
-        // A node has timed out, so this attempt counts with its whole timeout.
         waited += attempt_timeout;
 
         // A retry is useful only if there is time for a longer attempt than the last one.
