@@ -1,7 +1,11 @@
 //! `client demo`: waits for a leader and appends five sample strings.
 //!
-//! It then prints the replicated log, and suggests what to try next. Docker Compose runs this command with `--at-start`
-//! when the cluster starts.
+//! It then prints the replicated log, and suggests what to try next.
+//!
+//! `demo --at-start` is the default command of Docker Compose's service `client`, so it runs in two situations:
+//!
+//! - `docker compose up` runs it without a terminal. It appends the strings, unless an earlier run has done so.
+//! - `docker compose run --rm client` runs it on a terminal. It only prints the client's help.
 
 use std::env;
 use std::io::{self, IsTerminal};
@@ -15,7 +19,7 @@ use raft_lab::text::quote;
 use raft_lab::types::EntryId;
 use raft_lab::wire::client::NodeStatus;
 
-use crate::commands::append::report_output_failure;
+use crate::commands::append::report_early_end;
 use crate::commands::log;
 use crate::net::connection::Connection;
 use crate::net::leader::ClusterConnection;
@@ -45,11 +49,10 @@ const DEFAULT_PAUSE: Duration = Duration::from_secs(1);
 /// The address of the web page's server within the network of Docker Compose.
 const COMPOSE_WEB_ADDRESS: &str = "web:8080";
 
-/// Compose runs `demo --at-start` both for `docker compose up` and for `docker compose run --rm client`. Only the
-/// latter has a terminal, and it should print the help instead of running the demo.
+/// Called by the argument parser, before it looks for the nodes.
 fn choose_action(arguments: &Arguments) -> Action {
     let is_compose_run = arguments.has("--at-start") && io::stdin().is_terminal();
-    if is_compose_run { Action::Help } else { Action::WithStartingCluster(run) }
+    if is_compose_run { Action::Help } else { Action::WaitForCluster(run) }
 }
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
@@ -105,17 +108,20 @@ fn append_samples(writer: &mut Writer, pause: Duration) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Waits until the string is committed. Returns the ID of its log entry, which may be unknown after a retry.
+/// Waits until the string is committed. Returns the ID of its log entry, or `None` if the write was retried and the
+/// cluster no longer remembers the ID from the first attempt.
 fn announce_and_append(writer: &mut Writer, text: &str) -> Result<Option<EntryId>, Failure> {
     print_line(format_args!("append {}", quote(text)))?;
     writer.write(Change::Append(text.into()))
 }
 
-/// Prints the failure and the number of appended strings. Returns the failure that sets the exit code.
-fn report_interruption(failure: Failure, appended_count: usize) -> Failure {
+/// Prints `cause` and the number of appended strings. The returned failure only carries the exit code: 0 if all strings
+/// were appended and `cause` is a closed standard output, and otherwise 1.
+fn report_interruption(cause: Failure, appended_count: usize) -> Failure {
     let total_count = SAMPLE_STRINGS.len();
     let summary = format!("appended: {appended_count} of the {total_count} strings");
-    report_output_failure(failure, &summary, appended_count == total_count)
+    let all_appended = appended_count == total_count;
+    report_early_end(cause, &summary, all_appended)
 }
 
 /// Prints the current leader, the URL of the web page, and suggested next commands.

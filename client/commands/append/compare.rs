@@ -87,8 +87,8 @@ impl StoredData {
     }
 
     fn compare_with_log(&mut self, lines: &[Line]) -> Result<Comparison, Failure> {
-        // If the same text is in the log twice, `find_in_log` may have gone past the entries of these lines, and
-        // dropped them from the buffer. Clear the buffer, so that they are fetched again.
+        // If the input differs, `find_in_log` may have matched an earlier line with a later entry, and dropped the
+        // entries of `lines` from the buffer. Clear the buffer, so that they are fetched again.
         self.buffered_entries.clear();
 
         for (offset, line) in lines.iter().enumerate() {

@@ -22,7 +22,7 @@ use crate::net::writer::{ResumeToken, Writer};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, print_stderr};
 use input::{LineFormat, build_append_change, spawn_input_reader};
-pub use pipeline::report_output_failure;
+pub use pipeline::report_early_end;
 use pipeline::write_pipelined;
 use resume::ResumeChecker;
 
@@ -103,7 +103,8 @@ pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure
     }
     drop(sender);
 
-    write_pipelined(writer, &receiver, None, ProgressLine::hidden())
+    let resume_checker = None;
+    write_pipelined(writer, &receiver, resume_checker, ProgressLine::hidden())
 }
 
 /// Handles `client append -`.

@@ -5,7 +5,7 @@
 //! A change is *pending* from the time it is given to the [`Writer`] until its commit is confirmed. Three things can
 //! end the loop early:
 //!
-//! - A write fails, for example with a timeout. The loop ends at once.
+//! - A write fails, for example with a timeout, or the check of `--resume` does. The loop ends at once.
 //! - An input line is invalid. The loop takes no further input, but still prints the replies to the pending changes.
 //! - Standard output fails, as in `client append - | head -1`. The loop takes no further input, and waits for the
 //!   pending changes. The command then reports on standard error how far it got.
@@ -58,16 +58,16 @@ fn write_until_done(
     resume_checker: &mut Option<ResumeChecker>,
     printer: &mut CommitPrinter,
 ) -> Result<(), Failure> {
-    let mut input_result = Ok(());
+    let mut input_error = None;
     loop {
-        let has_io_error = input_result.is_err() || printer.output_error.is_some();
+        let has_input_or_output_failed = input_error.is_some() || printer.output_error.is_some();
         // Send no new line until the old lines have shown that the input is the same as before.
         let is_checking_old_lines = resume_checker.as_ref().is_some_and(ResumeChecker::has_unchecked_old_lines);
-        if !has_io_error && !is_checking_old_lines {
-            input_result = queue_changes(writer, changes);
+        if !has_input_or_output_failed && !is_checking_old_lines {
+            input_error = queue_changes(writer, changes).err();
         }
         if writer.pending_count() == 0 {
-            return input_result;
+            break;
         }
 
         let mut committed = Vec::new();
@@ -79,6 +79,11 @@ fn write_until_done(
         // Some changes may have been committed even if the wait has failed, so print them first.
         printer.print_committed(committed);
         wait_result?;
+    }
+
+    match input_error {
+        Some(error) => Err(error),
+        None => Ok(()),
     }
 }
 
@@ -148,7 +153,7 @@ fn report_unprinted_changes(
     }
 
     let all_appended = problem.is_none();
-    report_output_failure(output_error, &details, all_appended)
+    report_early_end(output_error, &details, all_appended)
 }
 
 /// Describes the input that is left in `changes`. Returns `None` if the input has ended.
@@ -161,12 +166,11 @@ fn describe_unsent_input(changes: &ChangeReceiver) -> Option<String> {
     }
 }
 
-/// Reports on standard error that a command could not print all replies. `details` describes which strings were
-/// appended.
+/// Reports on standard error that `cause` has ended the command. `details` describes which strings were appended.
 ///
 /// The returned failure only carries the exit code. That is 0 if `cause` is a closed standard output and
 /// `all_appended` is true, because a reader such as `head` may stop early on purpose. Otherwise, it is 1.
-pub fn report_output_failure(cause: Failure, details: &str, all_appended: bool) -> Failure {
+pub fn report_early_end(cause: Failure, details: &str, all_appended: bool) -> Failure {
     let is_output_closed = matches!(cause, Failure::OutputClosed);
     let message = if is_output_closed { "standard output was closed" } else { cause.message() };
     print_stderr(format_args!("client: {message}\n{details}\n"));

@@ -92,7 +92,7 @@ impl ResumeChecker {
 
         match self.stored_data.compare(&answered, self.checked_line_count) {
             Ok(Comparison::Equal) => {}
-            Ok(Comparison::Unknown) => self.warn_once_about_unchecked_lines(),
+            Ok(Comparison::Unknown) => self.warn_once_about_incomparable_lines(),
             Ok(Comparison::Different { offset, stored_description }) => {
                 let line_number = first_line_number + offset as u64;
                 let difference = describe_difference(line_number, &answered[offset].change, &stored_description);
@@ -116,7 +116,7 @@ impl ResumeChecker {
         wait_result
     }
 
-    fn warn_once_about_unchecked_lines(&mut self) {
+    fn warn_once_about_incomparable_lines(&mut self) {
         if self.has_warned {
             return;
         }

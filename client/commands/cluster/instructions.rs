@@ -21,7 +21,7 @@ pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>, log
     }
 
     lines.extend(example_commands(config));
-    lines.push(format!("more commands: log, put, get, status, watch{}", fault_commands(config)));
+    lines.push(format!("more commands: {}", more_commands(config).join(", ")));
     lines.push("commands to type here: stop 1, start 1, help. Ctrl-C stops the cluster".to_string());
 
     match page {
@@ -67,18 +67,18 @@ fn cluster_variable_command(cluster: &Cluster) -> String {
     if cfg!(windows) { format!("$env:CLUSTER = \"{value}\"") } else { format!("export CLUSTER={value}") }
 }
 
-/// Returns the fault injection commands for which the cluster has enough nodes. The text continues the list
-/// `more commands: …`, so it starts with a comma.
-fn fault_commands(config: &ClusterConfig) -> &'static str {
-    if !config.allows_faults {
-        return "";
+/// Returns further client commands to try. Of the fault injection commands, includes only those for which the cluster
+/// has enough nodes.
+fn more_commands(config: &ClusterConfig) -> Vec<&'static str> {
+    let mut commands = vec!["log", "put", "get", "status", "watch"];
+    if config.allows_faults {
+        match config.cluster.size() {
+            1 => commands.push("heal"),
+            2 => commands.extend(["partition 1", "heal"]),
+            _ => commands.extend(["partition 1", "heal", "split-vote"]),
+        }
     }
-
-    match config.cluster.size() {
-        1 => ", heal",
-        2 => ", partition 1, heal",
-        _ => ", partition 1, heal, split-vote",
-    }
+    commands
 }
 
 /// Returns the text for the bottom row of the terminal.

@@ -148,7 +148,8 @@ impl Supervisor {
     /// Handles events until one of these happens:
     ///
     /// - After `quit`, all nodes have exited, or [`QUIT_TIMEOUT`] has passed.
-    /// - Without `quit`, all nodes have exited, and none can be restarted. This is an error.
+    /// - Without `quit`, all nodes have exited, and either all have failed, or the user cannot restart them. This is an
+    ///   error.
     /// - The output cannot be written. This is an error too.
     pub fn run(mut self, events: &Receiver<SupervisorEvent>) -> Result<(), Failure> {
         loop {

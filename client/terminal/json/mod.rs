@@ -70,6 +70,7 @@ impl From<NodeId> for Json {
     }
 }
 
+/// [`Members`] become an object. The next `impl` does not cover this `Vec`, because a pair is not `Into<Json>`.
 impl From<Members> for Json {
     fn from(members: Members) -> Json {
         Json::object(members)

@@ -34,7 +34,7 @@ pub enum Action {
     /// Needs a running cluster.
     WithCluster(Handler),
     /// Needs a cluster that may still be starting, as during `docker compose up`. Discovery waits for the first node.
-    WithStartingCluster(Handler),
+    WaitForCluster(Handler),
     /// Needs no running cluster, so discovery is skipped. `--cluster` is still accepted. The environment variable
     /// `CLUSTER` is ignored, because the user may have set it for other commands.
     Standalone(Handler),
@@ -48,7 +48,8 @@ pub enum Action {
 pub(super) type Handler = fn(&Options, &Arguments) -> Result<(), Failure>;
 
 /// The flags that every command accepts.
-const GLOBAL_FLAGS: [Flag; 3] = [("--cluster", Some("LIST")), ("--timeout", Some("SECONDS")), ("--help", None)];
+pub(super) const GLOBAL_FLAGS: [Flag; 3] =
+    [("--cluster", Some("LIST")), ("--timeout", Some("SECONDS")), ("--help", None)];
 
 /// Returns the global flags, followed by the flags of `commands`.
 pub(super) fn accepted_flags(commands: &[&Command]) -> Vec<Flag> {

@@ -94,7 +94,7 @@ fn build_invocation(
         fixed_action => fixed_action,
     };
     let run = match action {
-        Action::WithCluster(run) | Action::WithStartingCluster(run) | Action::Standalone(run) => run,
+        Action::WithCluster(run) | Action::WaitForCluster(run) | Action::Standalone(run) => run,
         // No `choose_action` returns `Dynamic` again.
         Action::Help | Action::Dynamic(_) => return Ok(Invocation::Print(HelpPage::Overview)),
     };
@@ -157,7 +157,7 @@ fn choose_cluster(
     }
 
     let sized_cluster = cluster_from_env("CLUSTER_SIZE", Cluster::parse_size, read_env_var)?;
-    let wait_for_startup = matches!(action, Action::WithStartingCluster(_));
+    let wait_for_startup = matches!(action, Action::WaitForCluster(_));
     discover(sized_cluster, timeout, wait_for_startup)
 }
 

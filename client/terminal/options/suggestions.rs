@@ -9,7 +9,7 @@ use raft_lab::settings::flags::Flag;
 use raft_lab::text::nearest;
 use raft_lab::types::NodeId;
 
-use super::command::{Command, accepted_flags};
+use super::command::{Command, GLOBAL_FLAGS, accepted_flags};
 use crate::terminal::runner::Runner;
 
 /// Flags of earlier releases that no longer have an effect. They are still accepted, but help texts and error messages
@@ -34,8 +34,12 @@ pub(super) fn unknown_command_message(commands: &[&Command], word: &str, next_wo
     }
 }
 
-/// Users mistakenly try to start or stop a node with the client, as in `client kill 2`. For such input, returns how
-/// to do it with Docker, and in the console of `client cluster`.
+/// Users mistakenly try to start or stop a node with the client. That is the job of the [`Runner`], the tool that has
+/// started the nodes. For `client kill 2`, the hint is:
+///
+/// ```text
+/// run `docker container stop node_2`, or type `stop 2` in the terminal of `client cluster`
+/// ```
 fn start_or_stop_hint(word: &str, next_word: Option<&String>) -> Option<String> {
     let verb = match word {
         "stop" | "kill" => "stop",
@@ -58,8 +62,7 @@ fn parse_node(text: &str) -> Option<NodeId> {
 /// Returns the message for a flag that `command` does not have. `command` is `None` if no command has been read yet.
 pub(super) fn unknown_flag_message(command: Option<&Command>, flag: &str) -> String {
     let Some(command) = command else {
-        let global_flags = accepted_flags(&[]);
-        let suggestion = suggest_flag(flag, global_flags);
+        let suggestion = suggest_flag(flag, GLOBAL_FLAGS.to_vec());
         return format!("unknown option {flag:?} before the command; {suggestion}");
     };
 
@@ -74,11 +77,12 @@ pub(super) fn unknown_flag_message(command: Option<&Command>, flag: &str) -> Str
     message
 }
 
-/// Suggests which of `known_flags` to use instead of `unknown_flag`.
+/// Suggests which of `known_flags` to use instead of `unknown_flag`. A [`Flag`] is a pair of a name and the placeholder
+/// for its value, such as `("--from", Some("INDEX"))`.
 fn suggest_flag(unknown_flag: &str, mut known_flags: Vec<Flag>) -> String {
     known_flags.retain(|(name, _)| !OBSOLETE_FLAGS.contains(name));
 
-    // The user may have typed the placeholder of a flag's value, such as `--index` for `--from INDEX`.
+    // The user may have typed the placeholder instead of the name, such as `--index` for `--from INDEX`.
     let typed_placeholder = unknown_flag.trim_start_matches('-').to_uppercase();
     let mut matching_names = Vec::new();
     for &(name, placeholder) in &known_flags {
@@ -91,16 +95,17 @@ fn suggest_flag(unknown_flag: &str, mut known_flags: Vec<Flag>) -> String {
     }
 
     let known_names = known_flags.iter().map(|(name, _)| *name);
-    format_suggestion(unknown_flag, known_names, "")
+    let no_other_choices = "";
+    format_suggestion(unknown_flag, known_names, no_other_choices)
 }
 
 /// Returns a hint for the unknown `word`. If one of `known_words` is similar, the hint is like "did you mean log?".
-/// Otherwise it lists all of them, like "expected get, put". `list_prefix` can name further choices before that list,
-/// such as "a file, or one of ".
-pub fn format_suggestion<'a>(word: &str, known_words: impl Iterator<Item = &'a str>, list_prefix: &str) -> String {
+/// Otherwise it lists all of them, like "expected get, put". The text `other_choices` goes before that list: with
+/// "a file, or one of ", the hint is "expected a file, or one of get, put".
+pub fn format_suggestion<'a>(word: &str, known_words: impl Iterator<Item = &'a str>, other_choices: &str) -> String {
     let known_words: Vec<&str> = known_words.collect();
     match nearest(word, known_words.iter().copied()) {
         Some(name) => format!("did you mean {name}?"),
-        None => format!("expected {list_prefix}{}", known_words.join(", ")),
+        None => format!("expected {other_choices}{}", known_words.join(", ")),
     }
 }
