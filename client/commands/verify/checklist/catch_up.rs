@@ -39,8 +39,14 @@ enum Progress {
     NeverJoined,
 }
 
-/// Evaluates the checklist item "catch-up": has each restarted node caught up? A node that was stopped early does not
-/// count, and is only mentioned in a remark.
+/// Evaluates the checklist item "catch-up": has each restarted node caught up? A node that was stopped early counts
+/// neither for nor against the item. Examples of the result:
+///
+/// ```text
+/// Seen      node_2 restarted and caught up through entry 7
+/// NotSeen   node_2 restarted, but did not catch up (1 of 3 restarts)
+/// NotSeen   node_3 restarted, but stopped again before catching up
+/// ```
 pub fn find_catch_up(lines: &[LogLine], processes: &[Process]) -> Observation {
     let restarts = find_restarts(lines, processes);
     if restarts.is_empty() {
@@ -62,21 +68,35 @@ pub fn find_catch_up(lines: &[LogLine], processes: &[Process]) -> Observation {
         }
     }
 
-    let stopped_text = format!("{} restarted, but stopped again before catching up", node_names(&stopped_early));
     if stopped_early.len() == restarts.len() {
-        return not_seen(&stopped_text);
-    }
-    let remark = if stopped_early.is_empty() { String::new() } else { format!(". At another time, {stopped_text}") };
-
-    if !failed.is_empty() {
-        let share = format!("{} of {}", failed.len(), pluralize(failed.len() + caught_up.len(), "restart"));
-        return not_seen(&format!("{} restarted, but did not catch up ({share}){remark}", node_names(&failed)));
+        return Observation::NotSeen(describe_stopped_early(&stopped_early));
     }
 
+    let is_seen = failed.is_empty();
+    let mut description = if is_seen { describe_caught_up(&caught_up) } else { describe_failed(&failed, &caught_up) };
+    if !stopped_early.is_empty() {
+        description += &format!(". At another time, {}", describe_stopped_early(&stopped_early));
+    }
+
+    if is_seen {
+        Observation::Seen { description, positions: positions_to_quote }
+    } else {
+        Observation::NotSeen(description)
+    }
+}
+
+fn describe_caught_up(caught_up: &[&Restart]) -> String {
     let target_index = caught_up.iter().map(|restart| restart.target_index).max().unwrap_or(0);
-    let description =
-        format!("{} restarted and caught up through entry {target_index}{remark}", node_names(&caught_up));
-    Observation::Seen { description, positions: positions_to_quote }
+    format!("{} restarted and caught up through entry {target_index}", node_names(caught_up))
+}
+
+fn describe_failed(failed: &[&Restart], caught_up: &[&Restart]) -> String {
+    let total = pluralize(failed.len() + caught_up.len(), "restart");
+    format!("{} restarted, but did not catch up ({} of {total})", node_names(failed), failed.len())
+}
+
+fn describe_stopped_early(stopped_early: &[&Restart]) -> String {
+    format!("{} restarted, but stopped again before catching up", node_names(stopped_early))
 }
 
 /// Lists each node once, like `node_1 and node_3`.
@@ -135,13 +155,17 @@ fn max_commit_before_each_line(lines: &[LogLine]) -> Vec<Index> {
     max_commit_before
 }
 
-/// Returns true for a process that never reached a leader, and then ended with an injected crash.
+/// Returns true for a process that seems to stand in for a stopped node. Its start does not count as a restart.
 ///
-/// `client scenario --live` imitates a stopped node by restarting the node and isolating it from its peers. To end the
-/// imitation, the command crashes the node again. Only the start after that crash counts as a restart.
+/// `client scenario --live` runs a script on the user's cluster. It could not start a stopped node there, so it uses
+/// injected crashes, after which the node restarts itself:
+///
+/// 1. To "stop" a node, it crashes the node, and isolates the new process from its peers. This is the stand-in.
+/// 2. To "restart" the node, it crashes the stand-in. The next process joins the cluster.
 fn imitates_stopped_node(lines: &[LogLine], process: &Process) -> bool {
+    // The kind of fault is not checked: a FAULT line directly before the node's next start is taken as a crash.
     let ends_with_injected_fault = matches!(lines[process.last_position].event.fact, EventKind::Fault { .. });
-    let has_crashed = ends_with_injected_fault && process.restart_position.is_some();
+    let has_crashed = ends_with_injected_fault && process.next_start_position.is_some();
     has_crashed && !process.has_joined_cluster(lines)
 }
 
@@ -161,24 +185,26 @@ fn measure_progress(lines: &[LogLine], process: &Process, target_index: Index) -
     }
 }
 
-/// Returns whether the process was stopped before a leader had been available to it for one election timeout. A
-/// leader sends heartbeats more often than that, so a process that ran for longer should have heard from it.
+/// Returns whether the process was stopped from outside before it had enough time to hear from a leader.
 fn was_stopped_early(lines: &[LogLine], process: &Process) -> bool {
-    let Some(election_timeout) = max_election_timeout(&lines[process.first_position].event) else { return false };
-
-    // A process that ends with an error of its own was not stopped from outside.
-    let last_event = &lines[process.last_position].event;
-    if matches!(last_event.fact, EventKind::Error { .. }) {
+    let Some(election_timeout) = max_election_timeout(&lines[process.first_position].event) else {
+        // Without the timeout, nothing shows that the time was too short.
         return false;
-    }
+    };
 
-    // The process has ended if the node restarted later, or if the log output goes on without it for more than an
-    // election timeout.
-    let Some(end_of_log) = lines.last() else { return false };
-    let final_silence = end_of_log.event.at.saturating_sub(last_event.at);
-    let has_ended = process.restart_position.is_some() || final_silence > election_timeout;
+    let ends_with_own_error = matches!(lines[process.last_position].event.fact, EventKind::Error { .. });
+    let was_stopped = !ends_with_own_error && has_ended(lines, process, election_timeout);
 
-    has_ended && time_with_leader(lines, process) < election_timeout
+    // One election timeout is enough time, because a leader sends heartbeats more often than that.
+    was_stopped && time_with_leader(lines, process) < election_timeout
+}
+
+/// Returns whether the node has started again, or the log output goes on without it for more than `max_silence`.
+fn has_ended(lines: &[LogLine], process: &Process, max_silence: Duration) -> bool {
+    let end_of_process = lines[process.last_position].event.at;
+    let end_of_log = lines[lines.len() - 1].event.at;
+    let final_silence = end_of_log.saturating_sub(end_of_process);
+    process.next_start_position.is_some() || final_silence > max_silence
 }
 
 /// Returns the upper limit of the node's election timeout, if `event` is a START event that shows it.

@@ -1,9 +1,9 @@
 //! Searches the nodes' log output for two items of the checklist of `client verify`: "dead follower" and "dead leader".
 //!
-//! A node that is killed does not log that, so a stop is inferred from the last line of a [`Process`], which is one
-//! execution of a node. A *position* is an index into the merged log lines of all nodes.
+//! A node that is killed from outside does not log that, so a stop is inferred from the last line of a [`Process`],
+//! which is one execution of a node. A *position* is an index into the merged log lines of all nodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raft_lab::types::{NodeId, Role};
 use raft_lab::verify::logs::LogLine;
@@ -18,7 +18,7 @@ pub fn find_dead_follower(lines: &[LogLine], processes: &[Process]) -> Observati
         (0..lines.len()).filter(|&position| lines[position].event.role == Role::Leader).collect();
 
     for process in processes {
-        let Some(restart) = process.restart_position else { continue };
+        let Some(restart) = process.next_start_position else { continue };
 
         // Find the first line of a leader from the restart on, by binary search.
         let count_before_restart = leader_positions.partition_point(|&position| position < restart);
@@ -49,17 +49,19 @@ struct StoppedLeader {
 /// the old leader's stop until the election. This excludes a restart of the whole cluster.
 pub fn find_dead_leader(lines: &[LogLine], processes: &[Process]) -> Observation {
     let stopped_leaders = find_stopped_leaders(lines, processes);
-    // Sorted by node and then by position, so that one lookup finds a node's starts between two positions.
-    let starts: BTreeSet<(NodeId, usize)> =
-        processes.iter().map(|process| (process.node, process.first_position)).collect();
+
+    let mut start_positions_by_node: BTreeMap<NodeId, BTreeSet<usize>> = BTreeMap::new();
+    for process in processes {
+        start_positions_by_node.entry(process.node).or_default().insert(process.first_position);
+    }
 
     for old_leader in &stopped_leaders {
         let Some(election) = old_leader.next_election else { continue };
         let winner = lines[election].event.node;
         let term = lines[election].event.term;
 
-        let mut starts_of_winner = starts.range((winner, old_leader.last_position)..(winner, election));
-        let winner_kept_running = starts_of_winner.next().is_none();
+        let stop_to_election = old_leader.last_position..election;
+        let winner_kept_running = start_positions_by_node[&winner].range(stop_to_election).next().is_none();
         if winner_kept_running {
             let description = format!("{} stopped after the line below, and {winner} won term {term}", old_leader.node);
             return Observation::Seen { description, positions: vec![old_leader.last_position, election] };
@@ -79,7 +81,7 @@ fn find_stopped_leaders(lines: &[LogLine], processes: &[Process]) -> Vec<Stopped
         let next_election = next_elections[process.last_position];
         // Count a leader as stopped only if it restarts, or if another election follows. Otherwise its output may have
         // ended merely because the recording ended.
-        let has_stopped = process.restart_position.is_some() || next_election.is_some();
+        let has_stopped = process.next_start_position.is_some() || next_election.is_some();
 
         if ended_as_leader && has_stopped {
             stopped_leaders.push(StoppedLeader {

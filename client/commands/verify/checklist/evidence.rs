@@ -9,7 +9,8 @@ use raft_lab::verify::logs::LogLine;
 pub enum Observation {
     /// The log output shows the item. `positions` are the indexes of the relevant lines in `Logs::lines`.
     Seen { description: String, positions: Vec<usize> },
-    /// The log output does not show the item, which is not a failure. Contains the reason.
+    /// The log output does not show the item, or shows the opposite, such as a node that did not catch up. Contains
+    /// the reason. The report does not count it as a failure.
     NotSeen(String),
 }
 

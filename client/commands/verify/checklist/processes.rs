@@ -8,7 +8,7 @@
 //! 1  node_2 START
 //! 2  node_1 HEARTBEAT   its last_position
 //! 3  node_2 PEER
-//! 4  node_1 START       its restart_position, and first_position of node_1's second process
+//! 4  node_1 START       its next_start_position, and first_position of node_1's second process
 //! ```
 
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ pub struct Process {
     /// True if the log output contains an earlier process of the same node.
     pub is_restart: bool,
     /// The position of the first line of the node's next process, if there is one.
-    pub restart_position: Option<usize>,
+    pub next_start_position: Option<usize>,
 }
 
 /// Returns the processes of all nodes, in the order of their first lines.
@@ -45,7 +45,7 @@ pub fn find_processes(lines: &[LogLine]) -> Vec<Process> {
                 processes[latest].last_position = position;
                 continue;
             }
-            processes[latest].restart_position = Some(position);
+            processes[latest].next_start_position = Some(position);
         }
 
         let is_restart = latest.is_some();
@@ -55,7 +55,7 @@ pub fn find_processes(lines: &[LogLine]) -> Vec<Process> {
             first_position: position,
             last_position: position,
             is_restart,
-            restart_position: None,
+            next_start_position: None,
         });
     }
     processes
