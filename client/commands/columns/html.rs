@@ -87,7 +87,7 @@ pub fn page_data(table: &Table) -> Json {
         lines: visible_lines,
         notes: header_notes,
         verdict: page_verdict(table.logs),
-        // Show a burst of lines in full. The page then collapses only heartbeats.
+        // Show a burst of lines in full. The page still collapses heartbeats.
         whole: true,
     })
 }

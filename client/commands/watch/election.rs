@@ -4,10 +4,10 @@
 //! The search has three steps, numbered here:
 //!
 //! ```text
-//! node_3 t1 HEARTBEAT received from leader node_2   2. Go back to the last reset of that voter's election timer.
+//! node_3 t1 HEARTBEAT received from leader node_2         2. Go back to the last reset of that voter's election timer.
 //! node_3 t1 PEER      node_2 lost
-//! node_1 t1 STATE     follower -> pre-candidate     3. Go forward to the first line about a new election.
-//! node_3 t2 VOTE      granted to node_1             1. Find the first vote in the highest term.
+//! node_3 t1 VOTE      pre-vote granted to node_1 for t2   3. Go forward to the first line about a new election.
+//! node_3 t2 VOTE      granted to node_1                   1. Find the first vote in the highest term.
 //! ```
 //!
 //! The winner's own lines are not needed. They may be unavailable, because a node loses its recent log lines when it
@@ -16,10 +16,10 @@
 use raft_lab::event::{Event, EventKind};
 use raft_lab::types::{Role, Term};
 
-/// Returns the index of the event that starts the last election, or `events.len()` if there is no election. An election
-/// includes any directly preceding rounds without a winner. The events must be in chronological order.
-pub fn find_last_election_start(events: &[&Event]) -> usize {
-    let Some(vote_index) = find_first_vote_of_highest_term(events) else { return events.len() };
+/// Returns the index of the event that starts the last election, or `None` if no node has voted. An election includes
+/// any directly preceding rounds without a winner. The events must be in chronological order.
+pub fn find_last_election_start(events: &[&Event]) -> Option<usize> {
+    let vote_index = find_first_vote_of_highest_term(events)?;
     let voter = events[vote_index].node;
 
     let last_reset = events[..vote_index].iter().rposition(|event| event.node == voter && resets_timer(event));
@@ -31,7 +31,8 @@ pub fn find_last_election_start(events: &[&Event]) -> usize {
 
     // Late votes from the previous election may follow the reset, so accept only events for a later term.
     let is_about_new_election = |event: &Event| is_election_event(event) && contested_term(event) > term_at_reset;
-    (search_start..vote_index).find(|&index| is_about_new_election(events[index])).unwrap_or(vote_index)
+    let start_before_vote = (search_start..vote_index).find(|&index| is_about_new_election(events[index]));
+    Some(start_before_vote.unwrap_or(vote_index))
 }
 
 fn find_first_vote_of_highest_term(events: &[&Event]) -> Option<usize> {

@@ -65,7 +65,7 @@ impl LiveRows {
 
     /// Processes a log line without showing it. This records the text of any appended entries, which a later TRUNCATE
     /// row may need to show.
-    pub fn skip(&mut self, line: &WatchedLine) {
+    pub fn observe(&mut self, line: &WatchedLine) {
         if let Some(event) = line.event() {
             self.row_builder.observe(event);
         }

@@ -133,12 +133,14 @@ fn start_at_last_election(batch: Vec<FeedItem>, rows: &mut LiveRows) -> Vec<Feed
     order::sort(&mut backlog, WatchedLine::event);
 
     let events: Vec<&Event> = backlog.iter().filter_map(WatchedLine::event).collect();
-    let election_start = election::find_last_election_start(&events);
-    let since_election = backlog.split_off(election_start);
+    let since_election = match election::find_last_election_start(&events) {
+        Some(election_start) => backlog.split_off(election_start),
+        None => Vec::new(),
+    };
 
     // The earlier lines are not shown, but `rows` needs them. For example, it shows the text of a truncated entry.
     for line in &backlog {
-        rows.skip(line);
+        rows.observe(line);
     }
 
     let mut shown_items = Vec::new();

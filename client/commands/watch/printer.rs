@@ -102,10 +102,10 @@ impl Printer {
                 FeedItem::Connected(node) if self.lost_nodes.contains(&node) => {
                     self.lost_nodes.remove(&node);
 
-                    // A START row below "node_N is lost" already shows that the node is back. But a batch's notices
-                    // follow its rows, so that order needs the node to have been lost in an earlier batch.
-                    let is_redundant =
-                        self.shows_short_rows() && lost_before_batch.contains(&node) && has_start_line(lines, node);
+                    // The notice is redundant if the user sees a START row below the notice "node_N is lost". A batch's
+                    // rows are printed before its notices, so the loss must have been reported in an earlier batch.
+                    let is_loss_printed = lost_before_batch.contains(&node);
+                    let is_redundant = is_loss_printed && self.shows_short_rows() && has_start_line(lines, node);
                     if !is_redundant {
                         notices += &format!("-- {node} is back\n");
                     }

@@ -275,7 +275,7 @@ fn last_election_starts_at_its_first_timeout() {
     let election_start = |text: &str| {
         let lines = parse_lines(text);
         let events: Vec<_> = lines.iter().filter_map(WatchedLine::event).collect();
-        lines.get(find_last_election_start(&events)).map(|line| line.text()[..39].to_string())
+        lines.get(find_last_election_start(&events)?).map(|line| line.text()[..39].to_string())
     };
     let timeout_line = Some("23:47:34.955 node_1 t1  PRE-CAND  STATE");
     assert_eq!(election_start(SAMPLE_LOG).as_deref(), timeout_line);
