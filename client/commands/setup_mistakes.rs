@@ -89,11 +89,15 @@ fn describe_disagreement<T: Ord + Display>(values: Vec<(NodeId, T)>) -> Option<S
     Some(groups.join(", "))
 }
 
-/// Returns a line for each running node that other nodes cannot connect to.
+/// For each running node that other nodes cannot connect to (the *target*), those other nodes (the *sources*). For
+/// example, `{node_3: [node_1, node_2]}` means that node_1 and node_2 cannot connect to node_3.
+type MissingConnections = BTreeMap<NodeId, Vec<NodeId>>;
+
+/// Finds the connections that are missing between running nodes.
 ///
 /// A connection is also missing for a moment while a node replaces it. So if one is missing, this function waits, and
 /// asks the node again.
-pub fn describe_missing_connections(nodes: &[PolledNode]) -> String {
+pub fn poll_missing_connections(nodes: &[PolledNode]) -> MissingConnections {
     let settled_nodes = find_settled_nodes(nodes);
     let mut affected_nodes = Vec::new();
     for node in &settled_nodes {
@@ -102,15 +106,18 @@ pub fn describe_missing_connections(nodes: &[PolledNode]) -> String {
         }
     }
     if affected_nodes.is_empty() {
-        return String::new();
+        return MissingConnections::new();
     }
 
     thread::sleep(RECONNECT_TIME);
-    let sources_by_target = recheck_connections(&affected_nodes, &settled_nodes);
+    recheck_connections(&affected_nodes, &settled_nodes)
+}
 
+/// Returns one line per target.
+pub fn describe_missing_connections(missing_connections: &MissingConnections) -> String {
     let mut lines = String::new();
-    for (target, sources) in sources_by_target {
-        let source_list = join_with_and(&sources);
+    for (target, sources) in missing_connections {
+        let source_list = join_with_and(sources);
         lines += &format!(
             "{source_list} cannot connect to {target}, although {target} is running; help: check the firewall, --id \
              and --listen of {target}, and its address in --peers on all nodes\n"
@@ -157,9 +164,8 @@ fn reports_no_connection(status: &NodeStatus, peer: NodeId) -> bool {
 }
 
 /// Asks each of the `sources` for its status again, to see whether it still cannot connect to some of the `targets`.
-/// For example, the result `{node_3: [node_1, node_2]}` means that node_1 and node_2 cannot connect to node_3.
-fn recheck_connections(sources: &[&SettledNode], targets: &[SettledNode]) -> BTreeMap<NodeId, Vec<NodeId>> {
-    let mut sources_by_target: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
+fn recheck_connections(sources: &[&SettledNode], targets: &[SettledNode]) -> MissingConnections {
+    let mut sources_by_target = MissingConnections::new();
     for source in sources {
         let Ok((_, new_status)) = connect_with_status(source.address, PROBE_TIMEOUT) else { continue };
 

@@ -9,7 +9,8 @@
 //!
 //! 1. Too few nodes are running.
 //! 2. A majority may be following a leader. There is no problem, unless that leader is busy.
-//! 3. Enough links work, but nodes have lost data, so their votes or acknowledgements do not count.
+//! 3. Some node reaches a majority, but cannot get its support: nodes have lost data, or those with the newest log are
+//!    cut off.
 //! 4. There is a leader, but it is cut off from the majority.
 //! 5. There is no leader, so an election is needed.
 
@@ -29,7 +30,7 @@ use crate::net::status::NodeDetails;
 /// commit yet" only if the problem can go away by itself.
 ///
 /// `answers` has one element for each node that answered the status request, and `absent` says what is known about the
-/// other nodes. `hint` tells the user how to make more nodes reachable. It is shown only after a loss of data.
+/// other nodes. `hint` tells the user how to make more nodes reachable. It is shown only in case 3 above.
 ///
 /// Nodes and links are assumed to work unless `answers` shows otherwise. A result of `None` therefore does not prove
 /// that the cluster is healthy.
@@ -49,8 +50,8 @@ pub fn find_commit_problem(
     if cluster.may_have_working_leader() {
         return describe_leader_if_busy(&cluster);
     }
-    if is_blocked_by_data_loss(&cluster) {
-        return Some(describe_blocking_data_loss(&cluster, hint));
+    if is_blocked_despite_links(&cluster) {
+        return Some(describe_missing_support(&cluster, hint));
     }
 
     match cluster.leader_of_max_term() {
@@ -94,10 +95,10 @@ fn describe_leader_if_busy(cluster: &ClusterView) -> Option<String> {
     Some(format!("Cannot commit: {leader} is the leader, but it is busy: {reason}."))
 }
 
-/// Returns whether the cluster is stuck although enough links work. The cause must then be lost or conflicting data.
+/// Returns whether the cluster is stuck although some node reaches a majority.
 ///
 /// The caller has already established that no leader has a majority of followers.
-fn is_blocked_by_data_loss(cluster: &ClusterView) -> bool {
+fn is_blocked_despite_links(cluster: &ClusterView) -> bool {
     let well_connected_nodes = cluster.nodes_linked_to_majority();
 
     // The leader reaches a majority, and yet no majority follows it.
@@ -112,7 +113,7 @@ fn is_blocked_by_data_loss(cluster: &ClusterView) -> bool {
     nobody_is_electable && !well_connected_nodes.is_empty()
 }
 
-fn describe_blocking_data_loss(cluster: &ClusterView, hint: Option<&str>) -> String {
+fn describe_missing_support(cluster: &ClusterView, hint: Option<&str>) -> String {
     let data_loss = describe_data_loss(&cluster.statuses);
     let problem = data_loss.as_deref().unwrap_or("the nodes with the newest log are cut off");
     let hint = hint.unwrap_or("Check the connections, and see the lines above");
@@ -158,8 +159,16 @@ fn describe_needed_election(cluster: &ClusterView) -> Option<String> {
 /// votes, counts too, but ranks below a candidate of the same term.
 fn most_advanced_candidate<'a>(cluster: &'a ClusterView, nodes: &[NodeId]) -> Option<&'a NodeStatus> {
     let statuses = nodes.iter().filter_map(|node| cluster.status(*node));
-    let candidates = statuses.filter(|status| matches!(status.role, Role::Candidate | Role::PreCandidate));
-    candidates.max_by_key(|status| (status.term, status.role == Role::Candidate))
+    let mut candidates: Vec<&NodeStatus> =
+        statuses.filter(|status| matches!(status.role, Role::Candidate | Role::PreCandidate)).collect();
+
+    let highest_term = candidates.iter().map(|status| status.term).max()?;
+    candidates.retain(|status| status.term == highest_term);
+
+    if candidates.iter().any(|status| status.role == Role::Candidate) {
+        candidates.retain(|status| status.role == Role::Candidate);
+    }
+    candidates.pop()
 }
 
 #[cfg(test)]

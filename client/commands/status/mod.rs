@@ -117,7 +117,7 @@ fn find_cluster_problem(options: &Options, nodes: &[PolledNode]) -> Option<Strin
     let (first_status, _) = answers.first()?;
 
     let absent = classify_absent_nodes(nodes, first_status.size);
-    let hint = data_loss_hint(options, nodes);
+    let hint = recovery_hint(options, nodes);
     find_commit_problem(&answers, absent, hint.as_deref())
 }
 
@@ -135,8 +135,8 @@ fn classify_absent_nodes(nodes: &[PolledNode], cluster_size: u64) -> AbsentNodes
 }
 
 /// Tells the user how to bring back the unreachable nodes, and how to remove injected faults, if there are any. The
-/// diagnosis shows this hint only if a loss of data blocks the cluster.
-fn data_loss_hint(options: &Options, nodes: &[PolledNode]) -> Option<String> {
+/// diagnosis shows this hint only if some node reaches a majority, and the cluster is still blocked.
+fn recovery_hint(options: &Options, nodes: &[PolledNode]) -> Option<String> {
     let unreachable = UnreachableNodes::new(node_failures(nodes));
     let statuses: Vec<&NodeStatus> = statuses_of(nodes).collect();
     let restart_hint = unreachable.hint_after_data_loss(options.runner(), &statuses);

@@ -8,7 +8,9 @@ use raft_lab::wire::client::{NodeStatus, SLOW_SYNC};
 
 use super::trust::format_trust_warnings;
 use crate::commands::fault::describe_fault;
-use crate::commands::setup_mistakes::{describe_cluster_mismatch, describe_missing_connections};
+use crate::commands::setup_mistakes::{
+    describe_cluster_mismatch, describe_missing_connections, poll_missing_connections,
+};
 use crate::net::status::{PolledNode, find_leader_status, statuses_of};
 use crate::terminal::options::Options;
 
@@ -25,7 +27,8 @@ pub fn collect_notes(options: &Options, nodes: &[PolledNode]) -> String {
     // the network or a loss of data.
     let is_one_cluster = describe_cluster_mismatch(nodes).is_none();
     if is_one_cluster {
-        notes += &describe_missing_connections(nodes);
+        let missing_connections = poll_missing_connections(nodes);
+        notes += &describe_missing_connections(&missing_connections);
         notes += &format_trust_warnings(options, nodes);
     }
 
