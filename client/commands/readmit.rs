@@ -14,7 +14,7 @@ use std::time::Duration;
 use raft_lab::session::endpoints::Target;
 use raft_lab::session::exchange::Exchange;
 use raft_lab::session::question::IdempotentRequest;
-use raft_lab::types::NodeId;
+use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
 
 use crate::net::faults::parse_node;
@@ -80,13 +80,20 @@ enum LeaderLink {
     },
 }
 
+/// The leader's answer to a readmit request.
+enum Decision {
+    /// The leader has committed the readmission as this log entry.
+    Readmitted(EntryId),
+    NoReasonToDistrust,
+}
+
 impl Readmission {
     /// Sends readmit requests until the node is known to be trusted. Returns the message for the user.
     fn repeat_until_trusted(&mut self) -> Result<String, Failure> {
         let node = self.node;
         loop {
-            let answer = self.send_request()?;
-            if let Answer::Appended(entry_id) = answer {
+            let decision = self.send_request()?;
+            if let Decision::Readmitted(entry_id) = decision {
                 return Ok(format!("ok {entry_id} {node} is trusted again, with its new disk"));
             }
 
@@ -105,9 +112,8 @@ impl Readmission {
         }
     }
 
-    /// Sends the readmit request to the leader. Returns `Answer::Appended` if the leader has committed the readmission,
-    /// or the error `NotRefused` if the leader has no reason to distrust the node.
-    fn send_request(&mut self) -> Result<Answer, Failure> {
+    /// Sends the readmit request to the leader.
+    fn send_request(&mut self) -> Result<Decision, Failure> {
         // `connection.run` finds the leader, and resends the request until it gets one of these answers or fails.
         let is_final_answer =
             |answer: &Answer| matches!(answer, Answer::Appended(_) | Answer::Error { code: ErrorCode::NotRefused, .. });
@@ -118,10 +124,12 @@ impl Readmission {
             self.may_be_committed = true;
         }
 
-        match result {
-            // `end` is the last line of a reply, and here its only line.
-            Ok(reply) => Ok(reply.end),
-            Err(failure) => Err(self.explain_failure(failure)),
+        let reply = result.map_err(|failure| self.explain_failure(failure))?;
+        // `end` is the last line of a reply, and here its only line.
+        match reply.end {
+            Answer::Appended(entry_id) => Ok(Decision::Readmitted(entry_id)),
+            // The only other final answer is the error `NotRefused`.
+            _ => Ok(Decision::NoReasonToDistrust),
         }
     }
 

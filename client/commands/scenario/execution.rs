@@ -99,7 +99,7 @@ fn prepare_nodes(
 
 /// Returns how long it takes an isolated leader to step down, or `None` if the harness should not wait for that.
 ///
-/// Most scenarios begin without a leader, so an existing leader has to be deposed. If the harness cannot wait for the
+/// A scenario must begin without a leader, so an existing leader has to be deposed. If the harness cannot wait for the
 /// leader to step down, it restarts the leader instead.
 fn usable_check_quorum_timeout(
     scenario: &RunnableStory,

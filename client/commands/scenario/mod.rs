@@ -78,11 +78,12 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         print_builtin_scenarios()?;
         selectors = ask_for_selectors()?;
     }
-    let scenarios = load_scenarios(&selectors)?;
-    if scenarios.is_empty() {
+    if selectors.is_empty() {
+        // The user has selected nothing, or there is no terminal to ask on.
         return Ok(());
     }
 
+    let scenarios = load_scenarios(&selectors)?;
     let config = ScenarioConfig::from_arguments(options, arguments)?;
     check_before_running(&config, &scenarios)?;
     run_all(&config, &scenarios)
