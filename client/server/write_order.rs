@@ -5,8 +5,8 @@
 //! cannot simply drop A, because TCP does not show whether A's client has gone, or has only finished sending.
 //!
 //! The solution: a write that has been pending for more than 500 ms is *stalled*. If A is stalled when B arrives, B
-//! waits until A has ended. If B arrives sooner, both run concurrently, in no guaranteed order. A write waits only for
-//! older writes, so there can be no deadlock.
+//! waits until A has ended. If B arrives sooner, both run concurrently, in no guaranteed order. As in CockroachDB's
+//! latch manager, a write waits only for older writes, so there can be no deadlock.
 
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
