@@ -1,13 +1,15 @@
 //! Builds the JSON from which the web page draws arrows between log lines, from causes to effects.
 //!
 //! A cause lists *keys* in its JSON member `shows`, and an effect lists keys in its member `needs`. A key is
-//! `[name, first, last]`, with a range of log indexes or of times. The page draws an arrow if the names are equal, and
-//! the effect's `first` is within the cause's range. For example:
+//! `[name, first, last]`, with a range of log indexes or of times. Two keys match if the names are equal, and the
+//! effect's `first` is within the cause's range. For example:
 //!
 //! ```text
 //! the leader of term 1 commits entries 2 to 4     shows ["Commits(1)",2,4]
 //! a client gets the reply for entry 3             needs ["Commits(1)",3,3]
 //! ```
+//!
+//! The page draws at most one arrow for each needed key, and none between two lines of the same node.
 //!
 //! Most names are the `Debug` output of a [`Cause`], a fact about Raft that other lines can depend on.
 
@@ -44,8 +46,8 @@ pub fn cause_members(event: &Event) -> Members {
 fn key_for_cause(event: &Event, cause_ref: CauseRef) -> Json {
     let CauseRef { cause, entries: log_indexes } = cause_ref;
 
-    // `Cause::Denied` stands for both a vote and a pre-vote. Give a pre-vote a key of its own, so that an arrow never
-    // joins the two. The voter logs the event `Denied`, and the candidate logs `Refused`.
+    // `Cause::Denied` stands for both a vote and a pre-vote, but a node denies them for different reasons. So a denied
+    // pre-vote gets a key of its own. The voter logs the event `Denied`, and the candidate logs `Refused`.
     let is_pre_vote = matches!(event.fact, EventKind::Denied { pre: true, .. } | EventKind::Refused { pre: true, .. });
     if is_pre_vote && matches!(cause, Cause::Denied { .. }) {
         return key_without_range(("pre-vote", cause));

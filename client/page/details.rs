@@ -76,9 +76,17 @@ pub fn notice_json(text: &str) -> Json {
         | Notice::SkippedOldRetry { id, ref entry } => {
             let is_retry = matches!(notice, Notice::SkippedRetry { .. } | Notice::SkippedOldRetry { .. });
             // The index of the entry that a retry duplicates, if the node still knows it.
-            let first = if let Notice::SkippedRetry { first, .. } = notice { Some(first.index) } else { None };
+            let original_index = match notice {
+                Notice::SkippedRetry { first: original, .. } => Some(original.index),
+                _ => None,
+            };
             members! {
-                type: "skipped", id: id, words: Json::string(entry), retry: is_retry, first: first, why: remaining_text
+                type: "skipped",
+                id: id,
+                words: Json::string(entry),
+                retry: is_retry,
+                first: original_index,
+                why: remaining_text,
             }
         }
 

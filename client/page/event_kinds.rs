@@ -40,7 +40,7 @@ pub fn kind_members(kind: &EventKind) -> Members {
             from: *old_term,
             why: Json::string(why),
             reason: reason_json(why),
-            // The time that was left on the election timer, if a request for a vote raised the term.
+            // The time that was left on a follower's election timer, if a request for a vote raised its term.
             timerLeft: why.timer_left().map(millis),
         },
 
@@ -79,7 +79,8 @@ pub fn kind_members(kind: &EventKind) -> Members {
         EventKind::Compacted { last, .. } => members! { kind: "made", last: *last },
         EventKind::Installed { last, from: leader, .. } => members! { kind: "installed", last: *last, source: *leader },
 
-        // The connection to a peer has changed. `down` is true if no process listens at the peer's address.
+        // The connection to a peer has changed. `down` is true if the connection was refused, or if the peer's name
+        // does not resolve (`unresolved`).
         EventKind::Peer { peer, state, why, .. } => members! {
             kind: "peer",
             peer: *peer,

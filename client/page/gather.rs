@@ -61,7 +61,8 @@ fn fill_tape(mut batches: Batches<String>, node_count: u64, tape: &Tape) {
 /// 3. one note for each node whose connection has changed, with the latest change.
 ///
 /// Step 1 is for a node that has restarted. The page must see it stop before it sees the START line of the new process.
-/// The price is that the note also precedes any lines of the old process in this batch.
+/// On the tape, the note also precedes any lines of the old process in this batch. The page moves those lines above the
+/// note, because they are older than its timestamp, `lost_at`.
 fn append_batch(batch: &[FeedItem<String>], tape: &Tape) {
     let mut lines = Vec::new();
     let mut latest_changes = BTreeMap::new();
@@ -92,20 +93,17 @@ fn append_batch(batch: &[FeedItem<String>], tape: &Tape) {
 /// Appends one note per node: first the new connections, and then the lost ones in the order in which they were lost.
 /// The notes follow all lines of the batch, so `push_note` stamps them with the current time instead of `lost_at`.
 fn append_connection_notes(changes_by_node: BTreeMap<NodeId, ConnectionChange>, tape: &Tape) {
-    let mut changes: Vec<(NodeId, ConnectionChange)> = changes_by_node.into_iter().collect();
-    // `None` sorts before any `Some`.
-    changes.sort_by_key(|(_, change)| match change {
-        ConnectionChange::Connected => None,
-        ConnectionChange::Disconnected { lost_at, .. } => Some(*lost_at),
-    });
-
-    for (node, change) in changes {
+    let mut lost_connections = Vec::new();
+    for (node, change) in changes_by_node {
         match change {
             ConnectionChange::Connected => tape.push_note(|now| note::node_connected(now, node)),
-            ConnectionChange::Disconnected { error, .. } => {
-                tape.push_note(|now| note::node_disconnected(now, node, error));
-            }
+            ConnectionChange::Disconnected { error, lost_at } => lost_connections.push((node, error, lost_at)),
         }
+    }
+
+    lost_connections.sort_by_key(|&(_, _, lost_at)| lost_at);
+    for (node, error, _) in lost_connections {
+        tape.push_note(|now| note::node_disconnected(now, node, error));
     }
 }
 
