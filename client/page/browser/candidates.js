@@ -83,9 +83,9 @@
     const role = isPreCandidate(candidate)
       ? `${name} is a pre-candidate: it asks whether it could win term ${candidate.term + 1}.`
       : `${name} is a candidate in term ${candidate.term}.`;
-    if (candidate.votes >= majority(state)) return `${role} It has counted ${voteCount(candidate)}, a majority.`;
+    if (candidate.votes >= majority(state)) return `${role} It has counted ${formatVotes(candidate)}, a majority.`;
 
-    const progress = `It has ${voteCount(candidate)} and needs ${majority(state)}.`;
+    const progress = `It has ${formatVotes(candidate)} and needs ${majority(state)}.`;
     return join(role, progress, describeMissingReplies(state, candidate));
   }
 
@@ -93,7 +93,7 @@
    * Returns a phrase such as `1 vote` or `2 pre-votes`. A candidate always has its own vote.
    * @param {Node} candidate
    */
-  function voteCount(candidate) {
+  function formatVotes(candidate) {
     const noun = isPreCandidate(candidate) ? 'pre-vote' : 'vote';
     return candidate.votes > 1 ? `${candidate.votes} ${noun}s` : `1 ${noun}`;
   }
@@ -127,8 +127,8 @@
   // --- Several candidates
 
   /**
-   * Returns true if several candidates compete for the newest term, and nobody has won it yet. Returns false for a
-   * student's program.
+   * Returns true if `newestRivals` has several candidates, none of them has counted a majority, and the current leader,
+   * if any, is of an earlier term. Returns false for a student's program.
    * @param {State} state
    */
   function hasOpenContest(state) {
@@ -171,8 +171,8 @@
    */
   function listVoteCounts(rivals) {
     const groups = [];
-    for (const count of new Set(rivals.map(voteCount))) {
-      const members = rivals.filter((node) => voteCount(node) === count);
+    for (const count of new Set(rivals.map(formatVotes))) {
+      const members = rivals.filter((node) => formatVotes(node) === count);
       const predicate = members.length > 1 ? `have ${count} each` : `has ${count}`;
       groups.push(`${listNodes(members)} ${predicate}`);
     }
@@ -180,7 +180,7 @@
   }
 
   /**
-   * Returns true if a majority has voted in this term, but so that no candidate can get a majority any more.
+   * Returns true if a majority has voted in this term, and yet no candidate can get a majority any more.
    * @param {State} state
    * @param {number} term
    */
@@ -213,7 +213,7 @@
     if (supporterIds.includes(voter.id)) return true;
     if (deniedOrUnreachedIds.includes(voter.id)) return false;
 
-    // In a simulation, the page knows the messages. The voter can still vote only if the request is on its way.
+    // If the messages are known, the voter can still vote only if the request is on its way.
     if (state.messages) {
       const link = { from: state.nodes[candidateId - 1], to: voter };
       return Boolean(findInFlight(state, link, VOTE.request, term));
@@ -225,8 +225,8 @@
   }
 
   const candidates = {
-    currentDenials, describeCandidate, describeContest, hasOpenContest, isCampaigning, isPreCandidate, isSplitVote,
-    newestCandidates, voteCount,
+    currentDenials, describeCandidate, describeContest, formatVotes, hasOpenContest, isCampaigning, isPreCandidate,
+    isSplitVote, newestCandidates,
   };
   Object.assign(Page, { candidates });
 })();

@@ -58,8 +58,8 @@
    * Returns true if the node counts as down only because its host name does not resolve. It may still be running.
    * @param {Node} node
    */
-  function isUnreachable({ up: isUp, downLine: reportOfStop }) {
-    return !isUp && Boolean(reportOfStop?.unresolved);
+  function isUnreachable(node) {
+    return !node.up && Boolean(node.downLine?.unresolved);
   }
 
   /**
@@ -177,9 +177,7 @@
     const fault = linkFault(state, from.id, to.id);
     if (!fault) return '';
     if (fault.kind === 'loss') return 'link drops messages';
-
-    const { hold: holdsMessagesTo } = from;
-    return holdsMessagesTo[to.id] ? 'messages held' : 'link delayed';
+    return from.hold[to.id] ? 'messages held' : 'link delayed';
   }
 
   const cluster = {

@@ -6,7 +6,7 @@
 // An entry is `{i, t, w}`: its index, its term and its text. Its *holders* are the nodes that have it. If it was
 // overwritten, or the state machine skipped it instead of applying it, the state has a record of that: its *fate*.
 //
-// The page knows only what the nodes' log lines show (fold.js), and its sentences never claim more. It may not know:
+// The page knows only what the nodes' log lines show (fold.js), and should not claim more. It may not know:
 // - a node's log, if no line has shown it yet, or the connection to the running node is lost (`isLogKnown`);
 // - whether an entry is committed, if the web server has skipped lines of a busy run (`isCommitStatusKnown`);
 // - an entry's text, if no line has shown it. The text is then ''.
@@ -51,8 +51,7 @@
 
     const skipped = fate?.skipped;
     if (skipped?.retry) {
-      const { first: originalIndex } = skipped;
-      const original = originalIndex ? `entry ${originalIndex}` : 'an earlier entry';
+      const original = skipped.first ? `entry ${skipped.first}` : 'an earlier entry';
       return `${name} is a client's retry of ${original}: it is in the log twice, but applied only once.`;
     }
     if (skipped?.why) return `${name} is committed, but has no effect: ${skipped.why}.`;
@@ -70,7 +69,7 @@
   }
 
   /**
-   * Explains an entry whose index and term the lines show as committed. The first two cases violate Raft's safety.
+   * Explains an entry whose index and term the lines show as committed.
    * @param {State} state
    * @param {Entry} entry
    * @param {Node[]} holders
@@ -86,13 +85,15 @@
     const hasHolderCommitted = holders.some(({ commit: commitIndex }) => commitIndex >= index);
     if (leaderCount > 1 && !hasHolderCommitted) return `${name} is not known to be committed, and is ${whereabouts}`;
 
+    // This need not be a bug: a stale leader's late message can overwrite the entry on a node that has not yet heard of
+    // the term in which it was committed.
     if (fate?.wasCommitted) return `${name} was committed, and then ${whoOverwrote(fate)} on node_${fate.line.node}.`;
     return `${name} was committed, and is ${whereabouts}`;
   }
 
   /**
    * Says why the leader has not committed an entry that it has:
-   * 1. The entry is from an earlier term, so no number of copies commits it (Figure 8 of the paper).
+   * 1. The entry is from an earlier term, so counting its copies does not commit it (Figure 8 of the paper).
    * 2. It is on a majority, but the leader may not know that yet.
    * 3. It is on too few nodes.
    * @param {State} state
@@ -147,21 +148,17 @@
   }
 
   /**
-   * Explains an entry for which the lines show no commit, and that no observed leader has:
-   * 1. It was overwritten, and is in no log any more, or is surely uncommitted.
-   * 2. It is in no log any more, and the page has not seen why.
-   * 3. The leader of a later term lacks it.
-   * 4. Otherwise the page only says which nodes have it.
+   * Explains an entry for which the lines show no commit, and that is not on the `observedLeader`, if there is one.
    * @param {State} state
    * @param {Entry} entry
    * @param {Node[]} holders
    */
   function explainUncommittedElsewhere(state, entry, holders) {
     const fate = findFate(state, entry);
-    const isInNoLog = holders.length === 0;
-    const countsAsUncommitted = isInNoLog || isSurelyUncommitted(state, entry, holders);
+    const isInNoKnownLog = holders.length === 0;
+    const countsAsUncommitted = isInNoKnownLog || isSurelyUncommitted(state, entry, holders);
     if (fate && countsAsUncommitted) return explainOverwritten(state, nameEntry(entry), fate, holders);
-    if (isInNoLog) return `${nameEntry(entry)} is no longer in any log.`;
+    if (isInNoKnownLog) return `${nameEntry(entry)} is no longer in any log.`;
 
     const { t: entryTerm } = entry;
     const status = describeAsUncommitted(state, entry, holders);
@@ -178,8 +175,8 @@
   /**
    * Explains an uncommitted entry that a leader has overwritten on at least one node:
    * 1. It remains on other nodes.
-   * 2. It is in no known log, but may come back.
-   * 3. It is gone for good. Only then does the page say "never committed".
+   * 2. It is in no known log, but the page cannot rule out that it comes back and is committed.
+   * 3. It cannot be committed any more. Only then does the page say "never committed".
    * @param {State} state
    * @param {string} name
    * @param {Fate} fate has the index, term and text of the entry too, so it can stand for the entry
@@ -191,7 +188,7 @@
     const overwrite = `${whoOverwrote(fate)} on node_${overwritingLine.node}`;
     if (holders.length > 0) return `${status} ${overwrite}, but it remains on ${listNodes(holders)}.`;
 
-    // A message in flight can bring the entry back, until a later term has committed a log without it.
+    // Until a later term has committed a log without the entry, a message in flight may still lead to its commit.
     const { committed: commitIndexByTerm } = state;
     const hasLaterTermCommitted = Object.keys(commitIndexByTerm).some((term) => Number(term) > entryTerm);
     const mayReturn = !hasLaterTermCommitted || possibleHolders(state, holders).length > 0;
@@ -204,7 +201,7 @@
   }
 
   /**
-   * Says what has become of the client's string in an entry that is gone for good, or returns ''.
+   * Says what has become of the client's string in an entry that cannot be committed any more, or returns ''.
    * @param {State} state
    * @param {Entry} entry
    */
@@ -280,8 +277,8 @@
   }
 
   /**
-   * Says why this node has not got an entry, such as 'down' or 'link cut'. The entry should come from the leader, or
-   * else from any running holder. Returns '' if there is no single known reason.
+   * Says why this node has not got an entry, such as 'down' or 'link cut'. It examines the link from the leader if
+   * that has the entry, and else those from all running holders. Returns '' if there is no single known reason.
    * @param {State} state
    * @param {Node} node
    * @param {Node[]} holders

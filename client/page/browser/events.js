@@ -90,7 +90,7 @@
   function eventKindOf(tape, line, state) {
     const stoppedId = stoppedNodeId(line);
     if (stoppedId) {
-      // Several lines report the same crash. Only the first one counts, and only while the node is still down.
+      // Several lines may report the same crash. Only the first one counts, and only while the node is still down.
       const { up: isUp, downLine: firstReport } = state.nodes[stoppedId - 1];
       return !isUp && line === firstReport ? 'crash' : null;
     }
@@ -98,13 +98,15 @@
     // `state.student`: the nodes run a student's program. See the end of this file.
     if (!state.student && isRejection(line)) return 'rejection';
 
-    // After a change of the leader, a client sends its string again. The election is to stay the last event.
+    // After a change of the leader, a client may send its string again. The election is to stay the last event, and
+    // entries.js can mention the retry when it explains the first try.
     if (isClientRetry(line, state)) return null;
 
     if (appendsOrCommitsString(line)) return 'string';
     if (state.student && carriesStudentString(line)) return 'string';
     if (isElected(line)) return 'election';
     if (line.kind === 'voteSelf' && !isTermAlreadyLed(tape, line)) return 'candidates';
+    // Other denials belong to an election.
     if (line.kind === 'denied' && citesActiveLeader(line)) return 'denial';
     if (line.kind === 'truncate') return 'truncate';
     if (line.kind === 'start') return 'start';
@@ -250,7 +252,8 @@
   // So it follows a client's string by its text.
 
   /**
-   * Returns true if the client sends a string in this line, the leader passes it on, or a node answers such a call.
+   * Returns true if the client sends a string or gets the reply, the leader passes a string on, or a node answers a
+   * call with one.
    * @param {Line} line
    */
   function carriesStudentString({ kind, words: string }) {

@@ -3,8 +3,8 @@
 //   node_3 stopped.   node_1 is the leader of term 1.
 //   (the opening)     (the reason)
 //
-// The *opening* says what has happened: the last event (events.js), such as a crash or an election, or else the log
-// line that the reader has chosen. The *reason* explains the state of the cluster after it (why.js).
+// The *opening* says what has happened: the log line that the reader has chosen, or else the last event (events.js),
+// such as a crash or an election. The *reason* explains the state of the cluster after it (why.js).
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { cluster, lineKinds, phrases, sentences, why } = Page;
@@ -32,9 +32,10 @@
    * 2. The chosen line is of a candidate, and the reason describes that candidate: only the reason. A line in which the
    *    candidate denies its own vote to another node is an exception, because the reason does not cover it.
    *      "node_1 is a candidate in term 2. It has 1 vote and needs 2. …"
-   * 3. The cluster is *blocked*, so that it cannot commit: the opening, if any, and what blocks the cluster.
+   * 3. The cluster is *blocked*, which means that why.js has a blocking reason, even if that is only an entry under
+   *    way: the opening, if any, and that reason.
    *      "node_2 stopped. node_3 is also down. Only 1 of 3 nodes is up. …"
-   * 4. The cluster works, as far as the page knows: the opening, and perhaps a remark (see `remarkOnWorkingCluster`).
+   * 4. Otherwise: the opening, and perhaps a remark (see `chooseRemark`).
    * @param {State} state
    * @param {RunEvent | null} event the last event
    * @param {Line | null} chosenLine
@@ -48,7 +49,7 @@
     if (isLineOfCandidate && chosenLine.kind !== 'denied') return join(...blockingReason.sentences);
 
     const opening = chooseOpening(state, event, chosenLine, Boolean(blockingReason));
-    const reason = blockingReason ?? remarkOnWorkingCluster(state, event, chosenLine, opening);
+    const reason = blockingReason ?? chooseRemark(state, event, chosenLine, opening);
     return opening ? combine(state, opening, reason) : join(...reason.sentences);
   }
 
@@ -88,8 +89,8 @@
   /**
    * Returns the first of these that applies:
    * 1. a side note on something unusual, such as a denied vote or an overwritten entry;
-   * 2. the status, "node_1 is the leader of term 1.", if there is no opening, or if the opening is a crash, a fault or
-   *    a start, which leaves the reader wondering who leads now;
+   * 2. the status, "node_1 is the leader of term 1.", if there is no opening; or if no line is chosen and the last
+   *    event is a crash, a fault or a start, which leaves the reader wondering who leads now;
    * 3. no sentence.
    * @param {State} state
    * @param {RunEvent | null} event
@@ -97,7 +98,7 @@
    * @param {Opening | null} opening
    * @returns {Reason}
    */
-  function remarkOnWorkingCluster(state, event, chosenLine, opening) {
+  function chooseRemark(state, event, chosenLine, opening) {
     const sideNote = why.sideNote(state);
     if (sideNote) return sideNote;
 

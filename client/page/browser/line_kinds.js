@@ -1,5 +1,6 @@
-// Classifies the parsed log lines for the scripts that explain them. client/page/event_kinds.rs defines the kinds, and
-// the fields of each. An example, in which node_1 delays its messages to node_2:
+// Classifies the parsed log lines for the scripts that explain them. client/page/event_kinds.rs defines the kinds of
+// a node's lines, and the fields of each. note.rs and play.rs add the server's own kinds. An example, in which node_1
+// delays its messages to node_2:
 //
 //   { kind: 'fault', node: 1, term: 3, role: 'LEADER', does: 'delay', peers: [2], by: '500ms' }
 (() => {
@@ -29,7 +30,7 @@
   }
 
   /**
-   * Returns true if the line injects or removes a fault of a link. A `heal` that only resumes timers has `keepsLinks`.
+   * Returns true if the line injects or removes a fault of a link. A `heal` with no link to heal has `keepsLinks`.
    * @param {Line} line
    */
   function isNetworkFault({ kind, does: faultType, keepsLinks }) {

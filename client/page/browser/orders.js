@@ -87,7 +87,7 @@
         return false;
       }
 
-      // Show the output of the order. If there is none, at least replace the progress text.
+      // Show the order's summary, or else its output. Without output, at least replace the progress text.
       if (reply.output || progressText) this.say(reply.summary || reply.output || '');
       return true;
     }

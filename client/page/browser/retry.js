@@ -1,6 +1,6 @@
 // If the page's script or style sheet does not load, this shows a notice and requests the file again. The web server
-// puts this file into the markup, so it needs no request of its own. After a change, update `RETRY_HASH` in
-// client/page/browser.rs.
+// puts this file into the markup, so it needs no request of its own. The Content-Security-Policy allows this inline
+// script by its hash: after a change, update `RETRY_HASH` in client/page/browser.rs, or the browser will not run it.
 (() => {
   const NOTICE = 'The page has not loaded completely. It tries again.';
   // The pause between two checks doubles up to a limit, so that a slow download can finish.
@@ -21,6 +21,7 @@
     const downloads = [];
     if (!hasStyle) downloads.push(requestStyle());
     if (!hasScript) downloads.push(requestScript());
+    // Clear the notice as soon as the files arrive. Check again in any case, because a download may fail or hang.
     Promise.all(downloads).then(() => showNotice(''));
 
     const nextPauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS);

@@ -51,7 +51,7 @@
     const action = actionOf(line);
     if (action) return `${listIds(nodeIds)} ${action}.`;
 
-    // If the nodes run a student's program, the other lines get the short label that the table of lines shows.
+    // If the nodes run a student's program, the other lines get the short label that the ladder (ladder.js) shows.
     return state.student ? `node_${line.node}: ${meaning.short(line)}.` : '';
   }
 
@@ -102,12 +102,7 @@
   }
 
   /**
-   * Summarises all links in one sentence. It says the first of these that is true:
-   * 1. All links are cut.
-   * 2. Some nodes are cut off from all others, and no further link is cut.
-   * 3. One link is cut, or several are.
-   * 4. A link has a milder fault.
-   * 5. All links work.
+   * Summarises all links in one sentence. A cut takes precedence over the other faults.
    * @param {State} state
    */
   function describeNetwork(state) {
@@ -193,33 +188,33 @@
       case 'fault': return isPause(line) ? `was paused for ${lasted(line.by)}` : '';
 
       // Elections
-      case 'state': return changedRole(line);
-      case 'term': return changedTerm(line);
+      case 'state': return describeRoleChange(line);
+      case 'term': return describeTermChange(line);
       case 'askedAgain': return 'retried the pre-vote';
       case 'voteSelf': return `started an election in term ${term}, voted for itself, and sent RequestVote`;
       case 'granted': return line.pre ? `would vote for ${peer}` : `voted for ${peer}`;
-      case 'denied': return deniedVote(line);
-      case 'received': return countedVotes(line);
+      case 'denied': return describeDenial(line);
+      case 'received': return describeVoteCount(line);
       case 'refused': return `received a denial from ${peer}`;
 
       // Replication
       case 'beatSent': return 'sent a heartbeat';
       case 'beatHeard': return `received a heartbeat from ${peer}`;
-      case 'append': return appendedEntry(line);
-      case 'replicated': return countedReplicas(line);
-      case 'commit': return committedEntry(line);
-      case 'truncate': return deletedEntries(line);
+      case 'append': return describeAppend(line);
+      case 'replicated': return describeReplicaCount(line);
+      case 'commit': return describeCommit(line);
+      case 'truncate': return describeTruncation(line);
 
       // Only nodes that run a student's program have these lines. `words` is the client's string, or ''.
       case 'passes': return line.words ? `sent ${shorten(line.words)} to the others` : '';
-      case 'took': return answeredCall(line);
+      case 'took': return describeAnswer(line);
 
       default: return '';
     }
   }
 
   /** @param {Line} line */
-  function changedRole(line) {
+  function describeRoleChange(line) {
     switch (line.role) {
       case 'FOLLOWER': return `stepped down: ${formatReason(line)}`;
       case 'PRE-CAND': return 'timed out, and asked whether the others would vote (pre-vote)';
@@ -230,28 +225,28 @@
   }
 
   /** @param {Line} line */
-  function changedTerm(line) {
+  function describeTermChange(line) {
     const action = `moved to term ${line.term}`;
     if (!reportsTimeLeft(line)) return action;
     return `${action}, ${formatTimeLeft(line)} before its own election timeout`;
   }
 
   /** @param {Line} line */
-  function deniedVote(line) {
+  function describeDenial(line) {
     // Such as "denied node_1's pre-vote request". Not every line says `why`.
     const action = `denied ${meaning.request(line.peer, line)}`;
     return line.why ? `${action}: ${formatReason(line)}` : action;
   }
 
   /** @param {Line} line */
-  function countedVotes({ votes, size: clusterSize, pre: isPreVote }) {
+  function describeVoteCount({ votes, size: clusterSize, pre: isPreVote }) {
     const noun = isPreVote ? 'pre-votes' : 'votes';
     const action = `counted ${votes} of ${clusterSize} ${noun}`;
     return votes > clusterSize / 2 ? `${action}: a majority` : action;
   }
 
   /** @param {Line} line */
-  function appendedEntry(line) {
+  function describeAppend(line) {
     // A follower's line has the id of the leader in `source`.
     if (line.source) return `appended ${nameLastEntry(line)} from the leader`;
 
@@ -261,16 +256,16 @@
   }
 
   /** @param {Line} line */
-  function countedReplicas({ copies, size: clusterSize, last: { i: index, t: entryTerm }, term: leaderTerm }) {
+  function describeReplicaCount({ copies, size: clusterSize, last: { i: index, t: entryTerm }, term: leaderTerm }) {
     const action = `counted ${copies} of ${clusterSize} replicas of entry ${index}`;
 
-    // A majority commits only an entry of the leader's own term (§5.4.2).
+    // A majority of replicas commits an entry only if it is of the leader's own term (§5.4.2).
     if (entryTerm !== leaderTerm) return `${action}, which is from term ${entryTerm}`;
     return copies > clusterSize / 2 ? `${action}: a majority` : action;
   }
 
   /** @param {Line} line */
-  function committedEntry(line) {
+  function describeCommit(line) {
     const entry = nameLastEntry(line);
     return line.role === 'LEADER' ? `committed ${entry}` : `learned that ${entry} is committed`;
   }
@@ -286,7 +281,7 @@
   }
 
   /** @param {Line} line */
-  function deletedEntries({ first: { i: firstIndex }, words: strings }) {
+  function describeTruncation({ first: { i: firstIndex }, words: strings }) {
     const quote = strings ? ` (${shorten(strings)})` : '';
     return `deleted its entries from index ${firstIndex} on${quote}: they conflict with the leader's log`;
   }
@@ -295,7 +290,7 @@
    * A student's node has answered a call that brought it a string, from another node or from a client.
    * @param {Line} line
    */
-  function answeredCall({ words: string, peer: callingNodeId, yes: isAccepted }) {
+  function describeAnswer({ words: string, peer: callingNodeId, yes: isAccepted }) {
     if (!string) return '';
     if (!callingNodeId) return isAccepted ? 'replied True to the client' : 'replied False to the client';
     return isAccepted ? `accepted ${shorten(string)}` : `rejected ${shorten(string)}`;

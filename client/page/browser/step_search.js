@@ -1,5 +1,6 @@
 // Helps to search the log lines for the *steps* of an event: the few lines that explain it (steps.js). These functions
-// serve all kinds of events. A *disturbance* is a crash, a start or an injected fault. In a line, `at` is its time.
+// serve all kinds of events. A *disturbance* is a crash, a start, a pause, or a link's fault or its removal. In a line,
+// `at` is its time.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { lineKinds, sentences, stateBefore } = Page;
@@ -12,7 +13,7 @@
 
   // Lines within this many milliseconds belong together: the faults of one partition, for example.
   const TOGETHER_MS = 500;
-  // If the other nodes react to a line, they do so within this many milliseconds.
+  // How many milliseconds after a line are searched for the reactions of the other nodes.
   const REACTION_MS = 2000;
   // The most disturbances that one search returns.
   const MAX_DISTURBANCES = 6;

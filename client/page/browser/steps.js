@@ -24,7 +24,7 @@
 
   // How many lines before and after an event are searched.
   const SEARCH_RANGE = 20000;
-  // The fault lines of one partition are at most this many positions apart.
+  // How many lines before the last fault line of a partition are searched for the first one.
   const MAX_PARTITION_LINES = 100;
 
   /**
@@ -172,7 +172,7 @@
     const status = why.status(state);
     if (!status) return findings.length > 0 ? findings : [crash];
 
-    // `why.blocker` says what keeps the cluster from committing, or is ''.
+    // `why.blocker` says what a commit is waiting for, or is ''.
     const outcome = why.blocker(state) || `${status} The running nodes are still a majority.`;
     return [...findings, { line: lastLine, words: outcome }];
   }
@@ -187,7 +187,7 @@
     const nextStart = ownLines.find((line) => line.kind === 'start');
     const linesUntilRestart = nextStart ? ownLines.slice(0, ownLines.indexOf(nextStart)) : ownLines;
 
-    // The node catches up right after the first heartbeat that it receives.
+    // Show how far the node has caught up shortly after its first heartbeat.
     const heartbeat = linesUntilRestart.find((line) => line.kind === 'beatHeard');
     if (!heartbeat) return [start];
 

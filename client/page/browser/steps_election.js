@@ -147,7 +147,7 @@
   function failedElectionSteps(tape, lines, term) {
     const votes = voteLines(lines, term);
 
-    // Each candidate denies its vote to all others. One denial shows why.
+    // The candidates of one term deny each other their votes. One denial is enough to show why.
     const firstDenial = votes.find((line) => line.kind === 'denied');
     const shownVotes = votes.filter((line) => line.kind !== 'denied' || line === firstDenial);
 

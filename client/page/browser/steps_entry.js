@@ -30,8 +30,8 @@
   // --- A client's string
 
   /**
-   * Follows a client's string from the request to the reply. If it is not committed, the last step shows that its
-   * leader has deleted it, or else says what it waits for.
+   * Follows a client's string from the request to the reply. If it is not committed, the last step shows that the
+   * former leader has deleted it, or else says what it waits for.
    * @param {Surroundings} surroundings
    * @returns {Finding[]}
    */
@@ -93,8 +93,8 @@
     const appends = firstOfEachNode(linesOfEntry.filter((line) => line.kind === 'append'));
     const commits = firstOfEachNode(linesOfEntry.filter((line) => line.kind === 'commit'));
 
-    // The first commit is that of a leader, possibly of a later term. A leader counts only replicas of its own term's
-    // entries, so the deciding count may be that of a later entry (§5.4.2).
+    // The first commit is normally that of a leader, possibly of a later term. Only a majority for an entry of the
+    // leader's own term commits, so the deciding count may be that of a later entry (§5.4.2).
     const { i: index, t: entryTerm } = appended.last;
     const { node: leaderId, term: leaderTerm } = commits[0] ?? { node: appended.node, term: entryTerm };
     const majorityCount = laterLines

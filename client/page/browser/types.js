@@ -17,7 +17,7 @@
 
 /**
  * A parsed log line: see client/page/line.rs. Every line has the members up to `role`. Which of the others exist
- * depends on `kind`: see client/page/event_kinds.rs.
+ * depends on `kind`: see event_kinds.rs, note.rs and play.rs in client/page.
  * @typedef {object} Line
  * @property {string} kind such as 'append' or 'denied'
  * @property {number} n its number on the tape

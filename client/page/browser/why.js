@@ -3,8 +3,9 @@
 //
 //   Only 1 of 3 nodes is up. node_1 is still the leader, but a commit needs 2 nodes.
 //
-// If the cluster cannot commit, there is a *blocking reason*. If it can, there may be a *side note* on something
-// unusual. tests/nodes/page/why.js checks the sentences against the nodes.
+// A *blocking reason* says what a commit is waiting for, if the page can tell, or that a term has several leaders.
+// Without one, there may be a *side note* on something unusual. tests/nodes/page/why.js checks the sentences against
+// the nodes.
 //
 // The *state* is what the log lines show of the cluster (fold.js). A node is *observed* if the page is receiving its
 // lines. If `state.student` is set, the nodes run a student's program, of which the page sees less, and so says less.
@@ -12,8 +13,8 @@
   const { Page } = /** @type {any} */ (window);
   const { candidates, cluster, entries, fold, lineKinds, phrases, sentences, whyNode } = Page;
   const {
-    currentDenials, describeCandidate, describeContest, hasOpenContest, isPreCandidate, isSplitVote, newestCandidates,
-    voteCount,
+    currentDenials, describeCandidate, describeContest, formatVotes, hasOpenContest, isPreCandidate, isSplitVote,
+    newestCandidates,
   } = candidates;
   const { currentLeader, isObserved, isUnreachable, majority, reachableFrom } = cluster;
   // `newestLeader` is the running leader with the highest term. It is the `currentLeader` too, unless too many nodes
@@ -42,12 +43,12 @@
   }
 
   /**
-   * Says what keeps the cluster from committing, or else who the leader is. Returns '' if neither is known.
+   * Gives the blocking reason, or else says who the leader is. Returns '' if neither is known.
    * @param {State} state
    */
   function status(state) {
-    const obstacle = describeBlockage(state);
-    if (obstacle) return obstacle;
+    const blockage = describeBlockage(state);
+    if (blockage) return blockage;
 
     const leader = newestLeader(state);
     return leader ? `node_${leader.id} is the leader of term ${leader.term}.` : '';
@@ -64,11 +65,11 @@
   }
 
   /**
-   * Says why the cluster commits nothing now. The first case that applies decides:
+   * The first case that applies decides:
    * 1. A bug has given the newest term several leaders.
    * 2. Fewer than a majority of the nodes are up.
    * 3. A running node is not observed: null, because the page cannot tell.
-   * 4. There is a leader: what keeps it from committing, or null if nothing does.
+   * 4. There is a leader: what it waits for, even if that is only an entry under way; or null.
    * 5. There is no leader.
    * @param {State} state
    * @returns {Reason | null}
@@ -129,7 +130,7 @@
    * @param {Node} candidate
    */
   function describeMissingVotes(state, candidate) {
-    return `node_${candidate.id} has ${voteCount(candidate)} and needs ${majority(state)}.`;
+    return `node_${candidate.id} has ${formatVotes(candidate)} and needs ${majority(state)}.`;
   }
 
   /**
@@ -162,11 +163,6 @@
   // --- A majority is up, but there is no leader
 
   /**
-   * The first case that applies decides:
-   * 1. Links are cut, so that no node can win.
-   * 2. The nodes run a student's program: only who has requested votes.
-   * 3. An election is under way.
-   * 4. No node has started an election yet.
    * @param {State} state
    * @returns {Reason}
    */
@@ -206,7 +202,7 @@
     /** @type {Line[]} */
     let denials = contenders.flatMap(currentDenials);
     if (isContested) {
-      // Several candidates deny each other their votes, because each has already voted. The standings cover that.
+      // Candidates of one term deny each other their votes, because each has voted. The standings cover that.
       denials = denials.filter((denial) => denial.reason?.type !== 'voted');
     }
     if (denials.length > 0) return explainDenial(state, denials[0]);
@@ -256,8 +252,8 @@
    * @param {State} state
    */
   function describeWaitForElection(state) {
-    // In addition to the paper's rules, a node whose disk has lost a committed entry waits until it has got it back.
-    // `missing` names that entry, such as `2@1`.
+    // In addition to the paper's rules, a node whose disk has lost a committed entry starts no election until the entry
+    // is recovered, or known to be lost for good. `missing` names that entry, such as `2@1`.
     const lackingNodes = upNodes(state).filter((node) => node.missing);
     if (lackingNodes.length > 0) {
       const loss = lackingNodes.length > 1
@@ -269,16 +265,16 @@
     return describePausedTimers(state) || 'A follower may start an election when its election timeout expires.';
   }
 
-  // --- The cluster works
+  // --- There is no blocking reason
 
   /**
    * Returns the first of these that exists, or null:
-   * 1. a pre-candidate that is cut off from the leader, and was denied a pre-vote;
+   * 1. the only pre-candidate that is cut off from the leader, if it was denied a pre-vote because of that leader;
    * 2. any other denied vote;
    * 3. a leader that has stepped down;
    * 4. a *stranded* entry: a client's string from an earlier term that is uncommitted, and that the leader lacks;
    * 5. an entry that was recently overwritten, or skipped by the state machine;
-   * 6. pre-candidates that are cut off from the leader, without a denial to report;
+   * 6. pre-candidates that are cut off from the leader, in any other case;
    * 7. a node that challenges the leader.
    * @param {State} state
    * @returns {Reason | null}
@@ -337,7 +333,7 @@
 
   /**
    * Describes a pre-candidate, or a candidate in a later term than the leader's; or returns null. Other candidates are
-   * not worth a sentence: they learn of the leader from its next heartbeat.
+   * not worth a sentence: they become followers as soon as a heartbeat of the leader reaches them.
    * @param {State} state
    */
   function explainChallenger(state) {

@@ -93,7 +93,7 @@
     const entry = entries.mainUncommittedEntry(state, leader);
     if (entry) {
       const explanation = entries.explain(state, entry);
-      // A no-op is the first entry of a new leader, so introduce that leader.
+      // A no-op is usually the first entry of a new leader, so introduce that leader.
       if (entry.w === 'no-op') return { sentences: [`${role}.`, explanation], namesLeader: true };
       return { sentences: [explanation], namesLeader: false };
     }
@@ -136,13 +136,6 @@
   }
 
   /**
-   * Says the first of these that applies:
-   * 1. The follower has denied a candidate its vote.
-   * 2. Its disk has lost a committed entry (`missing`, such as `2@1`).
-   * 3. Its log lags behind the leader's.
-   * 4. Its commitIndex lags behind.
-   * 5. It gets no heartbeats.
-   * 6. Nothing is special, so there is room to explain its election timer.
    * @param {State} state
    * @param {Node} node
    */
@@ -202,7 +195,7 @@
   }
 
   /**
-   * Says that the follower has an entry of which it does not know yet that it is committed.
+   * Says that the follower has a committed entry, but has not learned of the commit.
    * @param {State} state
    * @param {Node} node
    */
@@ -231,7 +224,7 @@
   }
 
   /**
-   * Explains the election timer, which the page draws as an arc around the node.
+   * Says that the node's timers are paused, or else explains its election timer, which is drawn as an arc around it.
    * @param {Node} node
    */
   function describeTimer({ id, timerOff, low: shortestMs, high: longestMs }) {

@@ -28,7 +28,7 @@
    * @property {Line | undefined} logDenial a line in which a voter with a more up-to-date log denied it the vote
    */
 
-  // The lines of one election are at most this many positions apart.
+  // How many lines before or after a line of an election are searched for its other lines.
   const MAX_ELECTION_LINES = 1000;
 
   /**
@@ -64,12 +64,7 @@
   }
 
   /**
-   * Says why this node has won and no other, with the first of these that applies:
-   * 1. Another node's log was too old: "node_1 also timed out, but its log was less up-to-date than a voter's."
-   * 2. The previous election failed: "In term 1, node_1 and node_3 had split the vote."
-   * 3. Another node was faster, and lost for an unknown reason: "node_1 timed out earlier, but did not win."
-   * 4. The winner was the only candidate: see `whyOnlyCandidate`.
-   * Otherwise returns ''.
+   * Says why this node has won and no other, or returns '' if the lines do not tell.
    * @param {Tape} tape
    * @param {Line} elected the line in which the winner becomes the leader
    * @param {Line[]} electionLines the lines of its term
@@ -92,7 +87,7 @@
     const earlierRivals = rivals.filter((rival) => timedOutEarlier(rival, winner));
     if (earlierRivals.length > 0) return `${listNodes(earlierRivals)} timed out earlier, but did not win.`;
 
-    // Each candidate logs that it votes for itself.
+    // Each candidate logs that it votes for itself. With several, the timers do not tell why this one has won.
     const candidateCount = electionLines.filter((line) => line.kind === 'voteSelf').length;
     return candidateCount === 1 ? whyOnlyCandidate(tape, state, winner, electionLines) : '';
   }
@@ -136,11 +131,7 @@
   }
 
   /**
-   * Says why the winner was the only candidate of its term, with the first of these that applies:
-   * 1. Its timeout was forced: "A fault fired node_2's election timer."
-   * 2. It missed the heartbeats of a running leader: "node_2 timed out while node_1 was still the leader of term 1."
-   * 3. It won a fair race: "node_2's random election timeout expired first; node_3 had 40 ms left."
-   * Otherwise returns ''.
+   * Says why the winner was the only candidate of its term, or returns '' if the lines do not tell.
    * @param {Tape} tape
    * @param {State} state just before the winner becomes the leader
    * @param {Node} winner
@@ -170,9 +161,9 @@
     // The page observes a node if it is receiving the node's lines. Of other nodes it knows too little.
     if (!isObserved(node)) return false;
 
-    // In addition to the paper's rules, a node whose disk has lost a committed entry waits until it has got it back.
-    const { missing: lostCommittedEntry, timerOff: areTimersStopped } = node;
-    return !lostCommittedEntry && !areTimersStopped && !isPaused(state, node);
+    // In addition to the paper's rules, a node whose disk has lost a committed entry (`missing`) starts no election
+    // until the entry is recovered, or known to be lost for good.
+    return !node.missing && !node.timerOff && !isPaused(state, node);
   }
 
   /**
