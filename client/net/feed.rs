@@ -99,8 +99,8 @@ struct Watcher {
 
     /// The node id that the items carry. It starts as the id in the user's address list, which may be wrong.
     node: NodeId,
-    /// An unexpected id that the last connection has reported. Docker may have reassigned the address while the client
-    /// was connecting, so this id replaces `node` only if two connections in a row report it.
+    /// The unexpected id that was last reported. Docker may have reassigned the address while the client was
+    /// connecting, so this id replaces `node` only if the next report repeats it.
     unconfirmed_id: Option<NodeId>,
 
     /// How to send the next backlog. Only the first can be sent as one item.

@@ -31,7 +31,7 @@
 //!   the nodes apply only the first. [`changes`] explains what happens if the session has expired, or the cluster was
 //!   restored from a backup.
 //!
-//! # Options of the command-line client
+//! # Command-line options
 //!
 //! - `--stale` reads a node's own copy of the data. It moves to another node if one is not ready, busy or silent, and
 //!   skips a node whose log conflicts with the leader's.
