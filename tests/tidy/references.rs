@@ -1,0 +1,191 @@
+//! Checks that what comments, messages and the manual refer to exists: files, functions, pages and headings. A *page*
+//! is a Markdown file.
+
+use std::fs;
+
+use crate::fail_if_any;
+use crate::project::{read, read_files, root};
+use crate::rust_source::text_before;
+
+/// Checks only the names of Rust files. The pages are searched as well as comments.
+#[test]
+fn files_mentioned_in_comments_exist() {
+    let sources = read_files(&["README.md", "src", "client", "tests"], &[".rs", ".md", ".js"]);
+    // A comment may leave out the leading directories.
+    let exists = |name: &str| sources.keys().any(|path| path == name || path.ends_with(&format!("/{name}")));
+
+    let mut errors = Vec::new();
+    for (path, text) in &sources {
+        let prose_lines = text.lines().filter(|line| path.ends_with(".md") || line.trim_start().starts_with("//"));
+        for name in prose_lines.flat_map(rust_file_names) {
+            if !exists(name) {
+                errors.push(format!("{path}: {name}"));
+            }
+        }
+    }
+
+    fail_if_any(errors, "These files were renamed or deleted. Update the references.");
+}
+
+fn rust_file_names(line: &str) -> impl Iterator<Item = &str> {
+    let is_path_char = |c: char| c.is_ascii_alphanumeric() || "_/.-".contains(c);
+    line.split(move |c| !is_path_char(c))
+        .map(|name| name.trim_start_matches("../").trim_start_matches("./"))
+        .filter(|name| name.ends_with(".rs") && *name != ".rs")
+}
+
+/// A doc comment that traces an operation from function to function. Each step names a file in backticks, followed by
+/// functions of that file.
+struct CodeTour {
+    doc_file: &'static str,
+    heading: &'static str,
+    /// What the file paths in the tour leave out.
+    path_prefix: &'static str,
+}
+
+const CODE_TOURS: [CodeTour; 2] = [
+    CodeTour { doc_file: "src/raft/mod.rs", heading: "//! # The life of an append", path_prefix: "src/" },
+    CodeTour { doc_file: "client/server/mod.rs", heading: "//! # The life of a line", path_prefix: "" },
+];
+
+#[test]
+fn functions_mentioned_in_code_tours_exist() {
+    let mut errors = Vec::new();
+    for CodeTour { doc_file, heading, path_prefix } in CODE_TOURS {
+        let text = read(doc_file);
+        let after_heading = text.lines().skip_while(|line| !line.contains(heading)).skip(1);
+        let tour: String = after_heading.take_while(|line| line.starts_with("//!")).collect();
+
+        let mut file = String::new();
+        let mut function_count = 0;
+        // Every second piece is between backticks.
+        for name in tour.split('`').skip(1).step_by(2) {
+            if name.ends_with(".rs") || name.ends_with(".js") {
+                file = format!("{path_prefix}{name}");
+            } else if name.chars().all(|c| c.is_ascii_alphabetic() || c == '_') {
+                function_count += 1;
+                if !read(&file).lines().any(|line| defines_function(line, name)) {
+                    errors.push(format!("{doc_file}: {file} has no function {name}"));
+                }
+            }
+        }
+        assert!(function_count >= 20, "{doc_file}: only {function_count} functions found; has the heading changed?");
+    }
+
+    fail_if_any(errors, "A code tour names a function that was renamed or moved. Update the tour.");
+}
+
+fn defines_function(line: &str, name: &str) -> bool {
+    let is_rust_function = line.contains(&format!("fn {name}(")) || line.contains(&format!("fn {name}<"));
+    let is_js_function = line.contains(&format!("function {name}("));
+    // A JavaScript method has no keyword: `async name(arguments) {`.
+    let from_name = line.trim_start().trim_start_matches("async ");
+    let is_js_method = from_name.starts_with(&format!("{name}(")) && line.contains(") {");
+
+    is_rust_function || is_js_function || is_js_method
+}
+
+/// Each relative link must point to an existing file and, if it has a fragment, to a heading in that file.
+#[test]
+fn markdown_links_are_valid() {
+    let mut errors = Vec::new();
+    for (path, text) in read_files(&["README.md", "src", "client", "tests"], &[".md"]) {
+        // A link has the form `[text](target)`.
+        let targets = text.split("](").skip(1).map(|rest| text_before(rest, ")"));
+        for target in targets {
+            let is_relative = !target.contains("://");
+            if is_relative && !link_target_exists(target, &path) {
+                errors.push(format!("{path}: {target}"));
+            }
+        }
+    }
+
+    fail_if_any(errors, "The target file or heading does not exist. Fix the link.");
+}
+
+/// `target` is `FILE`, `FILE#ANCHOR` or `#ANCHOR`, relative to the page with the link.
+fn link_target_exists(target: &str, page_path: &str) -> bool {
+    let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+    let mut full_path = root().join(page_path);
+    if !file.is_empty() {
+        full_path.set_file_name(file);
+    }
+    if anchor.is_empty() {
+        return full_path.exists();
+    }
+
+    let Ok(text) = fs::read_to_string(full_path) else { return false };
+    text.lines().any(|line| line.starts_with('#') && anchor_of(line) == anchor)
+}
+
+/// Returns the anchor that GitHub generates for a Markdown heading: `## In a container` has `in-a-container`.
+fn anchor_of(heading_line: &str) -> String {
+    let heading = heading_line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+    heading.chars().filter(|c| c.is_alphanumeric() || "-_".contains(*c)).collect()
+}
+
+/// Messages and comments refer to a page by its path, and to a section as `"Size" in client/docs/log.md`.
+#[test]
+fn pages_and_sections_named_in_code_exist() {
+    let mut errors = Vec::new();
+    let mut section_count = 0;
+    for (path, text) in read_files(&["src", "client", "docker-compose.yml"], &[".rs", ".js", ".yml", "Dockerfile"]) {
+        // A reference may span lines. So join the lines of comments and strings, without their escapes and backticks.
+        let text = text.replace(['\\', '`'], "");
+        let words: Vec<&str> = text.split_whitespace().filter(|word| !["//", "///", "//!"].contains(word)).collect();
+
+        for (index, word) in words.iter().enumerate() {
+            let Some(page) = page_path_at_start_of(word) else { continue };
+            let section = section_at_end_of(&words[..index]);
+            if section.is_some() {
+                section_count += 1;
+            }
+            if !page_exists(&page, section.as_deref()) {
+                errors.push(format!("{path}: {page} {}", section.unwrap_or_default()));
+            }
+        }
+    }
+
+    assert!(section_count >= 7, "only {section_count} sections found: the scanner is broken");
+    fail_if_any(errors, "Keep the page or heading, because the messages of released versions may name it, too.");
+}
+
+/// Returns `client/docs/log.md` for a word such as `client/docs/log.md).`.
+fn page_path_at_start_of(word: &str) -> Option<String> {
+    if !["client/", "src/", "tests/"].iter().any(|dir| word.starts_with(dir)) {
+        return None;
+    }
+
+    let (stem, _) = word.split_once(".md")?;
+    Some(format!("{stem}.md"))
+}
+
+/// Returns `A missing entry` if the words end with `"A missing entry" in`.
+fn section_at_end_of(words: &[&str]) -> Option<String> {
+    const MAX_WORDS: usize = 20;
+    let last_words = words[words.len().saturating_sub(MAX_WORDS)..].join(" ");
+    let before_closing_quote = last_words.strip_suffix("\" in")?;
+    before_closing_quote.rsplit('"').next().map(str::to_owned)
+}
+
+/// If `section` is given, the page must also have that heading.
+fn page_exists(page_path: &str, section: Option<&str>) -> bool {
+    let Ok(text) = fs::read_to_string(root().join(page_path)) else { return false };
+    let Some(section) = section else { return true };
+    text.lines().any(|line| line.trim_start_matches('#').strip_prefix(' ') == Some(section))
+}
+
+/// Messages of released versions send the reader to these places, and remain in saved log output.
+#[test]
+fn pages_and_sections_named_by_releases_exist() {
+    for (page, text) in [
+        ("data", "# A missing entry\n"),
+        ("data", "# Copies of a running cluster\n"),
+        ("data", "# Files that change while a node runs\n"),
+        ("exam", "# In a container\n"),
+        ("play", "# Write a story\n"),
+        ("verify", "# How to save the log output\n"),
+    ] {
+        assert!(read(&format!("client/docs/{page}.md")).contains(text), "keep {text:?} in client/docs/{page}.md");
+    }
+}

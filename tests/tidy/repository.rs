@@ -1,0 +1,68 @@
+//! Checks the top level of the repository, its dependencies, the length of its files and the names of its threads.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use crate::fail_if_any;
+use crate::project::{read, read_files, root};
+
+/// Every Rust file must have fewer lines than this.
+const MAX_LINES: usize = 800;
+
+/// Hidden files and directories are allowed too.
+const ALLOWED_AT_TOP_LEVEL: &[&str] =
+    &["Cargo.toml", "Cargo.lock", "src", "client", "tests", "docker-compose.yml", "Dockerfile", "README.md"];
+
+/// Counts the `[[package]]` sections of `Cargo.lock`. Cargo updates that file before the test runs, so it is current.
+#[test]
+fn project_has_no_dependencies() {
+    let packages = read("Cargo.lock").matches("[[").count();
+    assert_eq!(packages, 1, "Cargo.lock lists a dependency, but the project and its tests may use only std");
+    assert!(!root().join("build.rs").exists(), "build scripts are not allowed: `cargo build` must only compile");
+}
+
+#[test]
+#[ignore = "needs git and a checkout"]
+fn top_level_has_only_expected_files() {
+    // Only tracked files count, because a student may keep other files here.
+    let output = Command::new("git").arg("ls-files").current_dir(root()).output().expect("this test needs git");
+    let tracked_paths = String::from_utf8_lossy(&output.stdout);
+    let names: BTreeSet<&str> = tracked_paths.lines().filter_map(|path| path.split('/').next()).collect();
+    assert!(names.contains("Cargo.toml"), "this test needs a git checkout");
+
+    let unexpected = names.into_iter().filter(|name| !name.starts_with('.') && !ALLOWED_AT_TOP_LEVEL.contains(name));
+    fail_if_any(
+        unexpected.map(str::to_owned).collect(),
+        "These files do not belong at the top level. Put code under src, client or tests, and notes in README.md or in \
+         code comments.",
+    );
+}
+
+#[test]
+fn files_are_short() {
+    let mut errors = Vec::new();
+    for (path, text) in read_files(&["src", "client", "tests"], &[".rs"]) {
+        let line_count = text.lines().count();
+        if line_count >= MAX_LINES {
+            errors.push(format!("{path}: {line_count} lines"));
+        }
+    }
+
+    fail_if_any(errors, "These files are too long. Split each into files with a single responsibility.");
+}
+
+/// Checks that each `thread::Builder` sets a name. That covers all threads, because Clippy rejects other ways to start
+/// one (see `.clippy.toml`).
+#[test]
+fn every_thread_has_a_name() {
+    let mut errors = Vec::new();
+    for (path, text) in read_files(&["src", "client"], &[".rs"]) {
+        for after_builder in text.split("Builder::new()").skip(1) {
+            if !after_builder.trim_start().starts_with(".name(") {
+                errors.push(path.clone());
+            }
+        }
+    }
+
+    fail_if_any(errors, "Name the thread, so that `top -H` identifies it.");
+}

@@ -1,0 +1,204 @@
+//! Checks that the commands in the manual and in messages work for every user who pastes them into a terminal.
+
+use crate::fail_if_any;
+use crate::project::read_files;
+
+/// A piece of text counts as a command if one of its words is in `PROGRAMS`, or starts with one of `LOCAL_URLS`.
+const PROGRAMS: &[&str] = &["docker", "docker-compose", "cargo", "client", "curl", "printf"];
+const LOCAL_URLS: &[&str] = &["localhost:", "127.0.0.1:1234"];
+
+/// A command with such syntax needs one of `SHELL_NAMES` in the text above it.
+const SHELL_SPECIFIC_SYNTAX: &[&str] =
+    &[" < ", "$(", "'{\"", "printf ", "; do ", " && ", "$env:", "foreach ", "Invoke-"];
+const SHELL_NAMES: &[&str] = &["bash", "zsh", "PowerShell", "Linux"];
+
+/// The commands must work in bash, zsh and PowerShell. For example, an interactive zsh treats a trailing `# comment` as
+/// arguments, and an unquoted `?` as a wildcard. zsh is the default shell of macOS.
+#[test]
+fn commands_can_be_pasted_into_every_shell() {
+    let roots = ["README.md", "docker-compose.yml", "Dockerfile", "src", "client", "tests/README.md"];
+    let mut files = read_files(&roots, &[".md", ".yml", "Dockerfile", ".rs", ".js", ".html"]);
+    files.retain(|path, _| !path.ends_with("tests.rs"));
+
+    let mut errors = Vec::new();
+    let mut command_count = 0;
+    for (path, text) in files {
+        let mut context = Context::default();
+        for (line_index, line) in text.lines().enumerate() {
+            context.advance_to(line);
+            let commands = commands_in(line, &path, &context);
+            command_count += commands.len();
+
+            let mut problems: Vec<&str> = commands.iter().flat_map(|command| problems_of(command, &context)).collect();
+            if line.contains("$PWD:") {
+                problems.push("PowerShell needs ${PWD}:");
+            }
+            for problem in problems {
+                errors.push(format!("{path}:{}: {problem}: {}", line_index + 1, line.trim()));
+            }
+        }
+    }
+
+    assert!(command_count > 200, "only {command_count} commands found: the scanner is broken");
+    fail_if_any(
+        errors,
+        "A command must work unchanged in bash, zsh and PowerShell, or the text above it must name its shell.",
+    );
+}
+
+/// What a reader sees above the current line. A *block* is a paragraph, a table or a Markdown code block.
+#[derive(Default)]
+struct Context<'a> {
+    /// The last line of the preceding block, and the current block up to and including the current line.
+    text: String,
+    /// The line that `text` will start with if the current block ends here.
+    last_line: &'a str,
+    in_code_block: bool,
+}
+
+impl<'a> Context<'a> {
+    fn advance_to(&mut self, line: &'a str) {
+        if line.starts_with("```") {
+            self.in_code_block = !self.in_code_block;
+        }
+
+        let ends_block = line.trim().is_empty() || line == "```";
+        if !ends_block {
+            self.text.push('\n');
+            self.text.push_str(line);
+            self.last_line = line;
+            return;
+        }
+
+        self.text = self.last_line.to_owned();
+        // The last line of a code block does not introduce the paragraph below it.
+        if !line.is_empty() {
+            self.last_line = "";
+        }
+    }
+}
+
+/// Splits a line at backticks, and in source code also at double quotes. Returns the pieces that are commands. A line
+/// of a code block is a single piece.
+fn commands_in(line: &str, path: &str, context: &Context) -> Vec<String> {
+    // An escaped quote must not split the line, so a character that no file contains stands in for it.
+    const ESCAPED_QUOTE: &str = "\u{1}";
+    let line = line.replace("\\\"", ESCAPED_QUOTE);
+
+    let without_comment_sign = line.trim_start_matches([' ', '#']);
+    let pieces: Vec<&str> = if context.in_code_block {
+        vec![&line]
+    } else if path.ends_with(".md") {
+        without_comment_sign.split('`').collect()
+    } else {
+        without_comment_sign.split(['`', '"']).collect()
+    };
+
+    pieces.into_iter().filter(|piece| is_command(piece)).map(|piece| piece.replace(ESCAPED_QUOTE, "\"")).collect()
+}
+
+fn is_command(text: &str) -> bool {
+    text.split(' ').any(|word| PROGRAMS.contains(&word) || LOCAL_URLS.iter().any(|url| word.starts_with(url)))
+}
+
+/// Returns the reasons why the command would fail in some shell.
+fn problems_of(command: &str, context: &Context) -> Vec<&'static str> {
+    let unquoted = strip_quoted_text(command);
+    let mut problems = Vec::new();
+
+    // Log lines end with a checksum such as `#18gjek`, so a `#` before a digit does not start a comment.
+    let has_trailing_comment = unquoted.split(" #").skip(1).any(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
+    let follows_comment_line = context.in_code_block && context.text.contains("\n#");
+    if has_trailing_comment || follows_comment_line {
+        problems.push("a comment in a command");
+    }
+
+    if unquoted.starts_with("$ ") {
+        problems.push("a prompt before a command");
+    }
+
+    // The `?` of a URL's query is followed by a name. The one at the end of a question is not.
+    if unquoted.split('?').skip(1).any(|rest| rest.starts_with(char::is_alphanumeric)) {
+        problems.push("a ? outside quotes");
+    }
+
+    let needs_shell = sets_variable(command) || SHELL_SPECIFIC_SYNTAX.iter().any(|syntax| command.contains(syntax));
+    let is_shell_named = SHELL_NAMES.iter().any(|name| context.text.contains(name));
+    if needs_shell && !is_shell_named {
+        problems.push("shell-specific syntax without the shell's name above it");
+    }
+
+    problems
+}
+
+/// Returns true for a command such as `HTTP_PORTS=9080-9082 docker compose up`.
+fn sets_variable(command: &str) -> bool {
+    let words: Vec<&str> = command.split(' ').collect();
+    words.windows(2).any(|pair| is_assignment(pair[0]) && PROGRAMS.contains(&pair[1]))
+}
+
+fn is_assignment(word: &str) -> bool {
+    let Some((name, _)) = word.split_once('=') else { return false };
+    !name.is_empty() && name.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_')
+}
+
+/// Removes the quoted parts of a command.
+fn strip_quoted_text(command: &str) -> String {
+    let mut unquoted = String::new();
+    let mut open_quote = None;
+    let mut previous = ' ';
+
+    for c in command.chars() {
+        // A `'` after a letter or digit is an apostrophe.
+        let can_open_quote = c == '"' || (c == '\'' && !previous.is_alphanumeric());
+        match open_quote {
+            Some(quote) if quote == c => open_quote = None,
+            Some(_) => {}
+            None if can_open_quote => open_quote = Some(c),
+            None => unquoted.push(c),
+        }
+        previous = c;
+    }
+    unquoted
+}
+
+/// Each text that no Docker command may contain, with the reason.
+const AVOIDED_DOCKER_ARGUMENTS: &[(&str, &str)] = &[
+    (" --wait", "Compose 1 prints its usage instead, and exits with 0"),
+    ("_default", "the name of the network depends on the name of the directory"),
+    ("docker rm ", "a container of that name may belong to another project"),
+    ("logs --no-color", "it leaves the nodes' colours; pipe the output into the client"),
+];
+
+/// The common start of the commands that run the image on the user's files, which they mount as `/w`.
+const DOCKER_RUN_WITH_MOUNT: &str = "docker run --rm -l com.docker.compose.project -v \"${PWD}:/w\" -w /w ";
+
+#[test]
+fn docker_commands_work_in_every_installation() {
+    let mut errors = Vec::new();
+    let mut mount_count = 0;
+    for (path, text) in read_files(&["README.md", "src", "client"], &[".md", ".rs"]) {
+        for piece in text.split(['`', '\n']) {
+            let Some(start) = piece.find("docker ") else { continue };
+            let command = &piece[start..];
+
+            for (argument, reason) in AVOIDED_DOCKER_ARGUMENTS {
+                if command.contains(argument) {
+                    errors.push(format!("{path}: {command}: {reason}"));
+                }
+            }
+
+            let runs_client_with_mount = command.contains(":/w\" ") && command.contains(" raft-lab client");
+            let runs_shell = command.contains(" raft-lab sh ");
+            if runs_client_with_mount || runs_shell {
+                mount_count += 1;
+                if !command.starts_with(DOCKER_RUN_WITH_MOUNT) {
+                    errors.push(format!("{path}: {command}: start with {DOCKER_RUN_WITH_MOUNT}"));
+                }
+            }
+        }
+    }
+
+    assert!(mount_count >= 5, "only {mount_count} commands found: the scanner is broken");
+    fail_if_any(errors, "This command fails or does harm for some users, or differs from the others.");
+}
