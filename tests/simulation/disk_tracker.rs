@@ -14,9 +14,12 @@ use crate::types::{DiskId, Entry, Index, NodeId, Persistent, SnapshotMeta, Term}
 use super::checker::{CheckResult, fail};
 use super::disk::SimDisk;
 
+/// The term in which a node's first disk counts as admitted. It is lower than the term of any election.
+const FROM_THE_START: Term = 0;
+
 #[derive(Default)]
 pub struct DiskTracker {
-    /// Every disk that was ever trusted, with the term of its first readmission, or 0 for an initial disk. A vote cast
+    /// Every disk that was ever trusted, with the term of its first readmission, or [`FROM_THE_START`]. A vote cast
     /// with the disk counts only in a later term.
     admitted_in_term: BTreeMap<DiskId, Term>,
     /// The trusted disk of each node, according to the committed log.
@@ -28,14 +31,14 @@ pub struct DiskTracker {
     /// node that has the entry. The readmission is committed without the node, which puts all earlier entries on a
     /// majority of the other disks.
     removed_disks: BTreeMap<DiskId, Persistent>,
-    /// The candidate that each voter has voted for, by term, voter and disk. Includes a candidate's vote for itself.
-    votes: BTreeMap<(Term, NodeId, DiskId), NodeId>,
+    /// The votes of each term: the candidate, by voter and voter's disk. Includes a candidate's vote for itself.
+    votes: BTreeMap<Term, BTreeMap<(NodeId, DiskId), NodeId>>,
 }
 
 impl DiskTracker {
     pub fn register_initial_disks(&mut self, disks: &[SimDisk]) {
         for (disk, node) in disks.iter().zip((1..).map(NodeId)) {
-            self.admitted_in_term.insert(disk.id, 0);
+            self.admitted_in_term.insert(disk.id, FROM_THE_START);
             self.trusted_disks.insert(node, disk.id);
         }
     }
@@ -52,22 +55,24 @@ impl DiskTracker {
 
     /// Returns the indexes of the nodes whose current disk is not trusted.
     pub fn untrusted_nodes(&self, disks: &[SimDisk]) -> Vec<usize> {
-        let is_trusted = |i: &usize| self.trusted_disks.get(&NodeId(*i as u64 + 1)) == Some(&disks[*i].id);
-        (0..disks.len()).filter(|i| !is_trusted(i)).collect()
+        let is_trusted = |i: usize| self.trusted_disks.get(&NodeId(i as u64 + 1)) == Some(&disks[i].id);
+        (0..disks.len()).filter(|&i| !is_trusted(i)).collect()
     }
 
     /// Returns true if the disk was inserted or removed after the start of the run.
     pub fn was_inserted_or_removed(&self, disk: DiskId) -> bool {
-        self.admitted_in_term.get(&disk) != Some(&0) || self.removed_disks.contains_key(&disk)
+        self.admitted_in_term.get(&disk) != Some(&FROM_THE_START) || self.removed_disks.contains_key(&disk)
     }
 
     /// Returns true if a vote from this disk counts in `term`.
-    pub fn vote_counts(&self, disk: DiskId, term: Term) -> bool {
+    pub fn is_vote_valid(&self, disk: DiskId, term: Term) -> bool {
         self.admitted_in_term.get(&disk).is_some_and(|admission_term| *admission_term < term)
     }
 
+    /// Records a vote, and checks that the node has not voted for another candidate with this disk in this term.
     pub fn record_vote(&mut self, node: NodeId, disk: DiskId, term: Term, candidate: NodeId) -> CheckResult {
-        let first_vote = *self.votes.entry((term, node, disk)).or_insert(candidate);
+        let term_votes = self.votes.entry(term).or_default();
+        let first_vote = *term_votes.entry((node, disk)).or_insert(candidate);
         if first_vote != candidate {
             return fail("one vote", format!("{node} votes for {first_vote} and for {candidate} in t{term}"));
         }
@@ -76,23 +81,32 @@ impl DiskTracker {
 
     /// Returns the number of valid votes that the candidate has from other nodes.
     pub fn votes_for(&self, candidate: NodeId, term: Term) -> usize {
-        let min_disk = DiskId(0);
-        let term_votes = self.votes.range((term, NodeId(0), min_disk)..(term + 1, NodeId(0), min_disk));
-        let valid_votes = term_votes.filter(|((_, voter, disk), vote)| {
-            **vote == candidate && *voter != candidate && self.vote_counts(*disk, term)
-        });
-        valid_votes.map(|((_, voter, _), _)| *voter).collect::<BTreeSet<_>>().len()
+        let Some(term_votes) = self.votes.get(&term) else { return 0 };
+
+        // A node that has voted with two disks counts once.
+        let mut voters = BTreeSet::new();
+        for (&(voter, disk), &voted_for) in term_votes {
+            if voted_for == candidate && voter != candidate && self.is_vote_valid(disk, term) {
+                voters.insert(voter);
+            }
+        }
+        voters.len()
     }
 
     /// Returns the number of trusted disks that have the entry, or had it when they were removed.
     pub fn count_copies(&self, entry: &Entry, disks: &[SimDisk]) -> usize {
         let has_entry = |log: &Persistent| log.entry(entry.id.index) == Some(entry);
-        let has_copy = |(disk, node): &(&SimDisk, NodeId)| {
-            let trusted_disk = self.trusted_disks.get(node);
-            (trusted_disk == Some(&disk.id) && has_entry(&disk.durable))
-                || trusted_disk.and_then(|id| self.removed_disks.get(id)).is_some_and(has_entry)
-        };
-        disks.iter().zip((1..).map(NodeId)).filter(has_copy).count()
+
+        let mut count = 0;
+        for (current_disk, node) in disks.iter().zip((1..).map(NodeId)) {
+            let Some(trusted_id) = self.trusted_disks.get(&node) else { continue };
+            let is_on_current_disk = current_disk.id == *trusted_id && has_entry(&current_disk.durable);
+            let is_on_removed_disk = self.removed_disks.get(trusted_id).is_some_and(has_entry);
+            if is_on_current_disk || is_on_removed_disk {
+                count += 1;
+            }
+        }
+        count
     }
 }
 
@@ -110,26 +124,37 @@ pub struct SnapshotChecker {
 impl SnapshotChecker {
     pub fn check(&mut self, node: NodeId, meta: SnapshotMeta, committed_log: &[Entry]) -> CheckResult {
         let index = meta.last.index;
-        if committed_log.get(index as usize - 1).is_none_or(|entry| entry.id != meta.last) {
+        let is_committed = committed_log.get(index as usize - 1).is_some_and(|entry| entry.id == meta.last);
+        if !is_committed {
             return fail("snapshots", format!("{node} has a snapshot through {}, which is not committed", meta.last));
         }
+
         if !self.expected.contains_key(&index) {
-            if self.store.last_applied() > index {
-                (self.store, self.checksum) = (Store::new(), 0);
-            }
-            for entry in &committed_log[self.store.last_applied() as usize..index as usize] {
-                self.store.apply(entry);
-                self.checksum = chain_entry(self.checksum, entry);
-            }
-            match snapshot::write(&self.store, meta.last, self.checksum, &mut std::io::sink()) {
-                Ok(expected) => self.expected.insert(index, expected),
+            self.replay_up_to(index, committed_log);
+            let expected = match snapshot::write(&self.store, meta.last, self.checksum, &mut std::io::sink()) {
+                Ok(expected) => expected,
                 Err(error) => return fail("snapshots", format!("cannot encode the expected snapshot: {error}")),
             };
+            self.expected.insert(index, expected);
         }
+
         let expected = self.expected[&index];
         if expected != meta {
             return fail("snapshots", format!("{node} has {meta:?}, but the committed log gives {expected:?}"));
         }
         Ok(())
+    }
+
+    /// Brings `store` and `checksum` to their state at `index`. Starts over if they are already past it.
+    fn replay_up_to(&mut self, index: Index, committed_log: &[Entry]) {
+        if self.store.last_applied() > index {
+            self.store = Store::new();
+            self.checksum = 0;
+        }
+
+        for entry in &committed_log[self.store.last_applied() as usize..index as usize] {
+            self.store.apply(entry);
+            self.checksum = chain_entry(self.checksum, entry);
+        }
     }
 }

@@ -13,6 +13,7 @@
 
 use super::checker::{CheckResult, fail};
 use super::disk::SimDisk;
+use super::node::SimNode;
 use super::profile::{ELECTION_TIMEOUT, Fault, Micros, pick};
 use super::world::{NodeTask, SimEvent, World};
 
@@ -25,67 +26,66 @@ impl World {
         self.profile.disable_faults();
         self.workload.stopped = true;
         while self.remove_one_foreign_disk() {}
-        let trusted = self.trusted_nodes();
-        // Choose a random majority: shuffle the trusted nodes, and keep as many as needed.
-        let mut majority = trusted.clone();
-        for i in (1..majority.len()).rev() {
-            majority.swap(i, self.rng.below(i as u64 + 1) as usize);
-        }
-        majority.truncate(self.checker.majority());
-        self.note(format!("the faults stop; running nodes: {:?}", majority.iter().map(|i| i + 1).collect::<Vec<_>>()));
+
+        let majority = self.random_trusted_majority();
+        let node_numbers: Vec<usize> = majority.iter().map(|i| i + 1).collect();
+        self.note(format!("the faults stop; running nodes: {node_numbers:?}"));
         // Skip the first phase if the majority may depend on the other nodes. That is the case if a disk is untrusted,
         // or if a member has lost a committed entry that no other member has.
         if self.are_all_disks_trusted_by(&majority) && self.can_repair_each_other(&majority) {
             self.check_progress(&majority)?;
         }
+
         self.note("all nodes are up".to_owned());
         let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
         self.check_progress(&all_nodes)?;
         for node in &self.nodes {
             self.checker.check_store(node.id, node.store())?;
         }
+
         if self.profile.pre_vote {
             self.check_progress_with_cut_links()?;
         }
+
         self.workload.reads.check_histories()?;
         self.checker.finish()
+    }
+
+    /// Returns the indexes of random nodes with trusted disks, up to a majority of the cluster.
+    fn random_trusted_majority(&mut self) -> Vec<usize> {
+        let untrusted = self.checker.disk_tracker.untrusted_nodes(&self.disks);
+        let mut trusted: Vec<usize> = (0..self.nodes.len()).filter(|i| !untrusted.contains(i)).collect();
+
+        // Shuffle the trusted nodes, and keep as many as needed.
+        for i in (1..trusted.len()).rev() {
+            let other = self.rng.below(i as u64 + 1) as usize;
+            trusted.swap(i, other);
+        }
+        trusted.truncate(self.checker.majority());
+        trusted
     }
 
     /// Returns true if no node is waiting for readmission, and each of `running_nodes` trusts the current disks of all
     /// nodes.
     fn are_all_disks_trusted_by(&self, running_nodes: &[usize]) -> bool {
-        let disks = || running_nodes.iter().map(|i| &self.disks[*i]);
-        let is_no_disk_lost = self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty();
-        is_no_disk_lost && disks().any(SimDisk::has_cluster_id) && disks().all(|disk| disk.trusts_disk_ids(&self.disks))
+        let running_disks = || running_nodes.iter().map(|i| &self.disks[*i]);
+        !self.is_any_disk_untrusted()
+            && running_disks().any(SimDisk::has_cluster_id)
+            && running_disks().all(|disk| disk.trusts_disk_ids(&self.disks))
     }
 
-    fn trusted_nodes(&self) -> Vec<usize> {
-        let untrusted = self.checker.disk_tracker.untrusted_nodes(&self.disks);
-        (0..self.nodes.len()).filter(|i| !untrusted.contains(i)).collect()
+    fn is_any_disk_untrusted(&self) -> bool {
+        !self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty()
     }
 
     /// Starts `running_nodes`, stops all other nodes, and waits until [`World::has_converged`] returns true.
     fn check_progress(&mut self, running_nodes: &[usize]) -> CheckResult {
-        let is_whole_cluster = running_nodes.len() == self.nodes.len();
-        for i in 0..self.nodes.len() {
-            let node = &mut self.nodes[i];
-            node.must_stay_down = !is_whole_cluster && !running_nodes.contains(&i);
-            node.paused_until = 0;
-            node.slow_disk_until = 0;
-            if let Some(replica) = node.replica_mut() {
-                replica.raft.set_window(self.profile.window);
-            }
-            if node.must_stay_down && node.is_up() {
-                self.crash(i, "stopped for the liveness check");
-            } else if node.is_up() {
-                self.schedule_task(0, i, NodeTask::Wake);
-            } else {
-                self.schedule(0, SimEvent::StartNode { node: i });
-            }
-        }
+        self.run_only(running_nodes);
         self.network.heal();
         self.refresh_connections();
         self.workload.queue_final_requests(&mut self.rng);
+
+        let is_whole_cluster = running_nodes.len() == self.nodes.len();
         let deadline = self.now + PROGRESS_TIMEOUT;
         while !self.has_converged(running_nodes) {
             if self.now > deadline {
@@ -94,54 +94,80 @@ impl World {
                 if !is_whole_cluster && !self.are_all_disks_trusted_by(running_nodes) {
                     return Ok(());
                 }
-                let details = format!(
-                    "no progress after {} s without faults: {}",
-                    PROGRESS_TIMEOUT / 1_000_000,
-                    self.describe_nodes(running_nodes)
-                );
-                return fail("progress", details);
+
+                let seconds = PROGRESS_TIMEOUT / 1_000_000;
+                let nodes = self.describe_nodes(running_nodes);
+                return fail("progress", format!("no progress after {seconds} s without faults: {nodes}"));
             }
             self.step()?;
         }
         Ok(())
     }
 
+    /// Starts or wakes `running_nodes`, and keeps all other nodes down. Ends all pauses and disk slowdowns.
+    fn run_only(&mut self, running_nodes: &[usize]) {
+        for i in 0..self.nodes.len() {
+            let node = &mut self.nodes[i];
+            node.must_stay_down = !running_nodes.contains(&i);
+            node.paused_until = 0;
+            node.slow_disk_until = 0;
+            if let Some(replica) = node.replica_mut() {
+                replica.raft.set_window(self.profile.window);
+            }
+
+            if node.must_stay_down && node.is_up() {
+                self.crash(i, "stopped for the liveness check");
+            } else if node.is_up() {
+                self.schedule_task(0, i, NodeTask::Wake);
+            } else {
+                self.schedule(0, SimEvent::StartNode { node: i });
+            }
+        }
+    }
+
     /// Cuts some links permanently, and sometimes gives one node a foreign disk. Then checks that the clients still get
     /// replies, unless the cuts make progress impossible.
     fn check_progress_with_cut_links(&mut self) -> CheckResult {
-        if pick(&mut self.rng, &[true, false, false]) {
+        let uses_foreign_disk = pick(&mut self.rng, &[true, false, false]);
+        if uses_foreign_disk {
             self.toggle_foreign_disk();
         }
         let own_cluster_nodes: Vec<usize> = (0..self.nodes.len()).filter(|i| !self.disks[*i].is_foreign).collect();
-        let own_cluster_nodes = &own_cluster_nodes[..];
-        let faults =
-            [Fault::CutOneWay, Fault::CutTwoWay, Fault::Ring, Fault::Bridge, Fault::IsolateLeader, Fault::Partition];
-        for _ in 0..=self.rng.below(4) {
-            let fault = pick(&mut self.rng, &faults);
-            self.cut_links(fault);
-        }
-        self.note(format!("these links are cut permanently: {}", self.network.describe_cuts()));
-        self.refresh_connections();
+
+        self.cut_random_links();
         self.workload.queue_final_requests(&mut self.rng);
+        if !self.is_progress_possible(&own_cluster_nodes) {
+            return Ok(());
+        }
+
         let deadline = self.now + PROGRESS_TIMEOUT;
-        let expects_progress = self.is_progress_possible(own_cluster_nodes);
-        while expects_progress && !self.workload.all_answered() {
-            if self.now > deadline && !self.is_progress_possible(own_cluster_nodes) {
-                break;
-            }
+        while !self.workload.all_answered() {
             if self.now > deadline {
-                return fail(
-                    "progress in part",
-                    format!(
-                        "no progress with the links {} cut: {}",
-                        self.network.describe_cuts(),
-                        self.describe_nodes(own_cluster_nodes)
-                    ),
-                );
+                // The logs may have changed since the cut, and with them the possible votes.
+                if !self.is_progress_possible(&own_cluster_nodes) {
+                    return Ok(());
+                }
+
+                let cuts = self.network.describe_cuts();
+                let nodes = self.describe_nodes(&own_cluster_nodes);
+                return fail("progress in part", format!("no progress with the links {cuts} cut: {nodes}"));
             }
             self.step()?;
         }
         Ok(())
+    }
+
+    fn cut_random_links(&mut self) {
+        let faults =
+            [Fault::CutOneWay, Fault::CutTwoWay, Fault::Ring, Fault::Bridge, Fault::IsolateLeader, Fault::Partition];
+        let fault_count = 1 + self.rng.below(4);
+        for _ in 0..fault_count {
+            let fault = pick(&mut self.rng, &faults);
+            self.cut_links(fault);
+        }
+
+        self.note(format!("these links are cut permanently: {}", self.network.describe_cuts()));
+        self.refresh_connections();
     }
 
     /// Returns true if some node can exchange messages with a majority that could vote for it.
@@ -150,13 +176,19 @@ impl World {
     /// majority has a newer log. The voter refuses its vote, so Raft cannot elect any leader. The Omni-Paxos paper
     /// calls this the quorum-loss scenario.
     fn is_progress_possible(&self, own_cluster_nodes: &[usize]) -> bool {
-        let last_entry = |i: usize| self.nodes[i].raft().map(|raft| raft.log().last());
-        let could_vote_for = |voter: usize, candidate: usize| {
-            let (a, b) = (self.nodes[voter].id, self.nodes[candidate].id);
-            !self.network.is_cut(a, b) && !self.network.is_cut(b, a) && last_entry(voter) <= last_entry(candidate)
-        };
-        let vote_count = |i: &usize| own_cluster_nodes.iter().filter(|voter| could_vote_for(**voter, *i)).count();
-        own_cluster_nodes.iter().any(|i| vote_count(i) >= self.checker.majority())
+        own_cluster_nodes.iter().any(|&candidate| {
+            let voters = own_cluster_nodes.iter().filter(|&&voter| self.could_vote_for(voter, candidate));
+            voters.count() >= self.checker.majority()
+        })
+    }
+
+    /// Returns true if the two nodes can reach each other, and the candidate's log is at least as up-to-date.
+    fn could_vote_for(&self, voter: usize, candidate: usize) -> bool {
+        let voter = &self.nodes[voter];
+        let candidate = &self.nodes[candidate];
+        let is_cut = self.network.is_cut(voter.id, candidate.id) || self.network.is_cut(candidate.id, voter.id);
+        let last_entry = |node: &SimNode| node.raft().map(|raft| raft.log().last());
+        !is_cut && last_entry(voter) <= last_entry(candidate)
     }
 
     /// Returns true if there is a leader, no client is waiting, and all `running_nodes` have applied all committed
@@ -167,9 +199,10 @@ impl World {
             let node = &self.nodes[*i];
             node.is_up() && node.applied == commit_index && node.store().last_applied() == commit_index
         };
-        let is_trust_restored =
-            running_nodes.len() < self.nodes.len() || self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty();
-        is_trust_restored
+        let is_whole_cluster = running_nodes.len() == self.nodes.len();
+        let awaits_readmission = is_whole_cluster && self.is_any_disk_untrusted();
+
+        !awaits_readmission
             && self.workload.all_answered()
             && running_nodes.iter().all(is_caught_up)
             && self.leader().is_some()
@@ -177,16 +210,22 @@ impl World {
 
     fn describe_nodes(&self, running_nodes: &[usize]) -> String {
         let mut parts = vec![format!("{} entries are committed", self.checker.committed_log.len())];
-        parts.extend(running_nodes.iter().map(|i| match self.nodes[*i].raft() {
-            Some(raft) => {
-                let (id, role, term, last) = (self.nodes[*i].id, raft.role(), raft.current_term(), raft.log().last());
-                format!("{id} t{term} {role}, log through {last}, committed through {}", raft.commit_index())
-            }
-            None => format!("{} is down", self.nodes[*i].id),
-        }));
+        parts.extend(running_nodes.iter().map(|i| describe_node(&self.nodes[*i])));
         if !self.workload.all_answered() {
             parts.push("a client is waiting".to_owned());
         }
         parts.join("; ")
     }
+}
+
+fn describe_node(node: &SimNode) -> String {
+    let Some(raft) = node.raft() else { return format!("{} is down", node.id) };
+    format!(
+        "{} t{} {}, log through {}, committed through {}",
+        node.id,
+        raft.current_term(),
+        raft.role(),
+        raft.log().last(),
+        raft.commit_index()
+    )
 }

@@ -51,6 +51,7 @@ pub struct PendingRead {
     pub from: Index,
     /// The value of [`ReadChecker::min_index`] when the read was invoked.
     min_index: Index,
+    /// A time of `ReadChecker::clock`.
     invoked_at: u64,
 }
 
@@ -64,9 +65,10 @@ pub enum ReadResult {
 
 impl PendingRead {
     pub fn request(&self) -> Request {
-        match &*self.key == LOG_KEY {
-            true => Request::Log { from: self.from, local: false },
-            false => Request::Get { key: self.key.clone(), from: 1, local: false },
+        if &*self.key == LOG_KEY {
+            Request::Log { from: self.from, local: false }
+        } else {
+            Request::Get { key: self.key.clone(), from: 1, local: false }
         }
     }
 }
@@ -74,7 +76,8 @@ impl PendingRead {
 impl ReadResult {
     /// Parses a complete reply. A reply with further pages is an error, because simulated lists always fit on one page.
     pub fn parse(reply: &[Answer]) -> Result<ReadResult, Failure> {
-        let (mut entries, mut values) = (Vec::new(), List::new());
+        let mut entries = Vec::new();
+        let mut values = List::new();
         for answer in reply {
             match answer {
                 Answer::Entry { id, text } => entries.push((*id, text.clone())),
@@ -89,6 +92,15 @@ impl ReadResult {
         }
         fail("one answer", format!("unexpected reply to a read: {reply:?}"))
     }
+
+    /// Returns the log index of the newest write that the result shows, or 0 if it shows none.
+    fn last_change_index(&self) -> Index {
+        match self {
+            ReadResult::Log(strings) => strings.last().map_or(0, |(id, _)| id.index),
+            ReadResult::List(Some((changed, _))) => changed.index,
+            ReadResult::List(None) => 0,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -99,10 +111,11 @@ pub struct ReadChecker {
     last_seen_log_key_index: Index,
     /// A logical clock that ticks at each invocation and reply.
     clock: u64,
+    /// The operations on each key except the log key.
     histories: BTreeMap<Arc<str>, Vec<Operation>>,
-    /// Maps the unique number of each write to its key and its position in `histories`. The value is `None` for a write
-    /// to the log key.
-    writes: HashMap<u64, Option<(Arc<str>, usize)>>,
+    /// Maps the unique number of each write to its key and its position in that key's history. Writes to the log key
+    /// are left out.
+    write_positions: HashMap<u64, (Arc<str>, usize)>,
     /// The number of operations so far in each key slot. `choose_key` derives the slot's current key from this count.
     operation_counts: [u64; KEY_SLOTS as usize],
 }
@@ -118,67 +131,72 @@ impl ReadChecker {
         let slot = rng.below(KEY_SLOTS);
         let count = &mut self.operation_counts[slot as usize];
         *count += 1;
-        format!("key {}", *count / OPERATIONS_PER_KEY * KEY_SLOTS + slot).into()
+
+        // With three slots, slot 0 holds the keys 0, 3, 6 and so on, and slot 1 holds the keys 1, 4, 7.
+        let generation = *count / OPERATIONS_PER_KEY;
+        format!("key {}", generation * KEY_SLOTS + slot).into()
     }
 
     /// Records the invocation of a write.
     pub fn begin_write(&mut self, write_number: u64, command: &Command) {
         let invoked_at = self.tick();
-        let Some(write) = as_key_write(command) else {
-            self.writes.insert(write_number, None);
-            return;
-        };
+        let Some(write) = as_key_write(command) else { return };
+
         let action = match write.kind {
             WriteKind::Put => Action::Put(write.values.clone()),
             WriteKind::Append => Action::Append(write.values.clone()),
         };
         let history = self.histories.entry(write.key.clone()).or_default();
-        self.writes.insert(write_number, Some((write.key.clone(), history.len())));
+        self.write_positions.insert(write_number, (write.key.clone(), history.len()));
         history.push(Operation { invoked_at, returned_at: None, action });
     }
 
-    /// Records that a write was acknowledged as entry `id`.
+    /// Records that a write was acknowledged as entry `id`. If that happens twice, the first time counts.
     pub fn complete_write(&mut self, write_number: u64, id: EntryId) {
         let now = self.tick();
         self.min_index = self.min_index.max(id.index);
-        match self.writes.get(&write_number) {
-            Some(Some((key, position))) => {
-                let operation = self.histories.get_mut(key).and_then(|history| history.get_mut(*position));
-                operation.into_iter().for_each(|operation| operation.returned_at = operation.returned_at.or(Some(now)));
-            }
-            _ => self.last_seen_log_key_index = self.last_seen_log_key_index.max(id.index),
+
+        let Some((key, position)) = self.write_positions.get(&write_number) else {
+            // This is a write to the log key.
+            self.last_seen_log_key_index = self.last_seen_log_key_index.max(id.index);
+            return;
+        };
+        if let Some(history) = self.histories.get_mut(key) {
+            history[*position].returned_at.get_or_insert(now);
         }
     }
 
     /// Chooses a key to read, and records the invocation.
     pub fn begin_read(&mut self, rng: &mut Random) -> PendingRead {
         let key = if rng.below(3) == 0 { LOG_KEY.into() } else { self.choose_key(rng) };
-        PendingRead { key, from: self.last_seen_log_key_index, min_index: self.min_index, invoked_at: self.tick() }
+        let invoked_at = self.tick();
+        PendingRead { key, from: self.last_seen_log_key_index, min_index: self.min_index, invoked_at }
     }
 
     /// Records and checks the result of a read.
     pub fn complete_read(&mut self, read: PendingRead, result: ReadResult, checker: &Checker) -> CheckResult {
         let returned_at = self.tick();
-        let last_change_index = match &result {
+        match &result {
             ReadResult::Log(strings) => {
                 // A client has already seen a string at index `read.from`, so the result must start with that string.
-                if read.from > 0 && strings.first().is_none_or(|(id, _)| id.index != read.from) {
+                let starts_at_from = strings.first().is_some_and(|(id, _)| id.index == read.from);
+                if read.from > 0 && !starts_at_from {
                     let details = format!("a read of the log from index {} returns {strings:?}", read.from);
                     return fail("linearizable", details);
                 }
-                let last_index = strings.last().map_or(0, |(id, _)| id.index);
-                self.last_seen_log_key_index = self.last_seen_log_key_index.max(last_index);
-                last_index
+                self.last_seen_log_key_index = self.last_seen_log_key_index.max(result.last_change_index());
             }
             ReadResult::List(list) => {
                 let action = Action::Read(list.as_ref().map(|(_, values)| values.clone()));
                 let history = self.histories.entry(read.key.clone()).or_default();
                 history.push(Operation { invoked_at: read.invoked_at, returned_at: Some(returned_at), action });
-                list.as_ref().map_or(0, |(changed, _)| changed.index)
             }
-        };
-        let prefix = checker.check_read(&read.key, read.from, read.min_index.max(last_change_index), &result)?;
-        self.min_index = self.min_index.max(prefix);
+        }
+
+        // The shortest possible prefix meets conditions 1 and 2, and includes the write that the read has returned.
+        let prefix_end = read.min_index.max(result.last_change_index());
+        checker.check_read(&read, prefix_end, &result)?;
+        self.min_index = self.min_index.max(prefix_end);
         Ok(())
     }
 
@@ -188,10 +206,8 @@ impl ReadChecker {
             match history::check(history) {
                 Verdict::Linearizable => {}
                 Verdict::NotLinearizable => {
-                    return fail(
-                        "linearizable history",
-                        format!("the history of {key:?} is not linearizable: {history:?}"),
-                    );
+                    let details = format!("the history of {key:?} is not linearizable: {history:?}");
+                    return fail("linearizable history", details);
                 }
                 Verdict::Undecided => {
                     return fail("history too long", format!("{} operations on {key:?}", history.len()));
@@ -221,6 +237,7 @@ impl KeyVersions {
     pub fn record_write(&mut self, entry: &Entry) {
         let Some(write) = as_key_write(&entry.command) else { return };
         let versions = self.keys.entry(write.key.clone()).or_default();
+
         let mut list = match (write.kind, versions.last()) {
             (WriteKind::Append, Some((_, list))) => list.clone(),
             _ => List::new(),
@@ -233,8 +250,10 @@ impl KeyVersions {
     /// as in [`ReadResult::List`].
     pub fn has_value_at(&self, key: &str, last_index: Index, list: Option<&(EntryId, List)>) -> bool {
         let versions = self.keys.get(key).map_or(&[][..], Vec::as_slice);
-        let position = versions.partition_point(|(index, _)| *index <= last_index);
-        match (position.checked_sub(1).map(|position| &versions[position]), list) {
+        let applied_count = versions.partition_point(|(index, _)| *index <= last_index);
+        let current_version = versions[..applied_count].last();
+
+        match (current_version, list) {
             (None, None) => true,
             (Some((index, values)), Some((changed, list))) => *index == changed.index && values == list,
             _ => false,
