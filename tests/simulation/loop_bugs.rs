@@ -2,6 +2,8 @@
 //!
 //! The simulation records the I/O operations of each iteration of a node's main loop, and performs them afterwards.
 //! These bugs edit the recorded operations in between, so the production loop needs no test hooks.
+//!
+//! An iteration consists of *steps* of the Raft algorithm. `Operation::EndOfStep` separates their operations.
 
 use super::bugs::Mutant;
 use super::io::{Operation, SimIo};
@@ -15,24 +17,30 @@ use crate::types::{Record, Role};
 /// Runs one iteration of the loop with `bug` injected. Bugs that corrupt Raft's state are delegated to `planted.rs`.
 pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskError> {
     let Replica { raft, io, store, .. } = &mut process.replica;
-    let inputs = io.inbox.iter().filter_map(|item| if let Incoming::Input(input) = item { Some(input) } else { None });
-    let corrupt_state_after_iteration = raft.inject_bug(bug, inputs.collect());
-    let old_store = (bug == Mutant::InstallNotLoaded).then(|| store.clone());
+    let inputs = io.inbox.iter().filter_map(|item| match item {
+        Incoming::Input(input) => Some(input),
+        _ => None,
+    });
+    let before = raft.corrupt_before_iteration(bug, inputs.collect());
+    let old_store = if bug == Mutant::InstallNotLoaded { Some(store.clone()) } else { None };
 
     let result = process.run_once();
 
     let Replica { raft, io, store, .. } = &mut process.replica;
-    corrupt_state_after_iteration(raft);
+    raft.corrupt_after_iteration(bug, before);
+
     let mut operations = Vec::from(std::mem::take(&mut io.operations));
     for step in operations.split_mut(|operation| matches!(operation, Operation::EndOfStep)) {
-        reorder_or_skip(bug, step, raft.role());
+        reorder_operations(bug, step);
+        skip_operations(bug, step, raft.role());
     }
+
     for operation in &mut operations {
         match (bug, operation) {
             (Mutant::AckOwnLastIndex, Operation::Send(_, Message { body: Body::Matched { index, .. }, .. }, _)) => {
                 *index = raft.log().last().index;
             }
-            // For this bug, `reorder_or_skip` removes the leader's sync. Perform it late instead, when the next sync
+            // For this bug, `skip_operations` removes the leader's sync. Perform it late instead, when the next sync
             // starts. `SyncStatus(Some(_))` marks the start of a sync.
             (Mutant::UnsyncedSelfAck, operation @ Operation::SyncStatus(Some(_))) => *operation = Operation::Sync,
             (Mutant::RotationDropsEntries, Operation::Rotate(opening_records)) => {
@@ -43,28 +51,32 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
             _ => {}
         }
     }
+
     io.operations = operations.into();
     result
 }
 
-/// Reorders or disables operations as `bug` requires. `step` holds the operations of one step of the Raft algorithm.
-fn reorder_or_skip(bug: Mutant, step: &mut [Operation], role: Role) {
-    let has_batch_of = |is_kind: fn(&Record) -> bool| {
-        step.iter().any(|operation| matches!(operation, Operation::Write(records, _) if records.iter().all(is_kind)))
+/// Moves the operations that `bug` performs too early to the front of the step, before the sync.
+fn reorder_operations(bug: Mutant, step: &mut [Operation]) {
+    let is_early = |operation: &Operation| match bug {
+        Mutant::SpeaksBeforeSync => matches!(operation, Operation::Send(..)),
+        Mutant::CommittedBeforeSync => matches!(operation, Operation::SaveCommit(_)),
+        _ => false,
     };
-    let writes_vote = has_batch_of(|record| matches!(record, Record::Vote { .. }));
-    let leader_writes_entries = role == Role::Leader && has_batch_of(|record| matches!(record, Record::Entry(_)));
-    // Move the affected operations to the front, before the sync. The sort is stable, so the others keep their order.
-    step.sort_by_key(|operation| match (bug, operation) {
-        (Mutant::SpeaksBeforeSync, Operation::Send(..)) | (Mutant::CommittedBeforeSync, Operation::SaveCommit(_)) => 0,
-        _ => 1,
-    });
+    // `false` sorts first. The sort is stable, so the other operations keep their order.
+    step.sort_by_key(|operation| !is_early(operation));
+}
+
+/// Disables the operations of the step that `bug` leaves out.
+fn skip_operations(bug: Mutant, step: &mut [Operation], role: Role) {
+    let writes_vote = has_write_of_only(step, |record| matches!(record, Record::Vote { .. }));
+    let writes_entries = has_write_of_only(step, |record| matches!(record, Record::Entry(_)));
+
     for operation in step {
         let is_skipped = match (bug, &operation) {
-            (Mutant::VoteNotWritten, Operation::Write(..)) | (Mutant::DoubleVoteRestart, Operation::Sync) => {
-                writes_vote
-            }
-            (Mutant::UnsyncedSelfAck, Operation::Sync) => leader_writes_entries,
+            (Mutant::VoteNotWritten, Operation::Write(..)) => writes_vote,
+            (Mutant::DoubleVoteRestart, Operation::Sync) => writes_vote,
+            (Mutant::UnsyncedSelfAck, Operation::Sync) => role == Role::Leader && writes_entries,
             (Mutant::CommittedNotWritten, Operation::SaveCommit(_)) => true,
             _ => false,
         };
@@ -73,4 +85,9 @@ fn reorder_or_skip(bug: Mutant, step: &mut [Operation], role: Role) {
             *operation = Operation::Wait(0);
         }
     }
+}
+
+/// Returns true if the step has a write whose records all satisfy `is_kind`.
+fn has_write_of_only(step: &[Operation], is_kind: fn(&Record) -> bool) -> bool {
+    step.iter().any(|operation| matches!(operation, Operation::Write(records, _) if records.iter().all(is_kind)))
 }
