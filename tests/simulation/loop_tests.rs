@@ -1,6 +1,10 @@
 //! Tests the timing of the raft loop (a node's main loop) in simulated clusters without random faults.
+//!
+//! A *sync* forces written data to the disk, and blocks the loop until it is done. With *group commit*, a leader that
+//! has many clients delays appends briefly, so that one write and one sync serve a whole *batch* of them. Times are
+//! simulated microseconds, and a pair of times is a minimum and a maximum.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::profile::{ELECTION_TIMEOUT, MS, Micros, Profile, between};
 use super::trace::Trace;
@@ -14,6 +18,7 @@ use crate::text::random::Random;
 /// The minimum and maximum duration of a slow disk sync. Two slow syncs exceed the minimum election timeout of 60 ms.
 /// Simulated timers are 100 times shorter than the defaults, so this range represents 3.1–3.5 s.
 const SLOW_SYNC: (Micros, Micros) = (31 * MS, 35 * MS);
+const GROUP_COMMIT_MICROS: Micros = GROUP_COMMIT_DELAY.as_micros() as Micros;
 
 /// Returns an idle cluster of three nodes, and the index of its leader.
 fn idle_cluster(seed: u64) -> (World, usize) {
@@ -28,11 +33,15 @@ fn idle_cluster(seed: u64) -> (World, usize) {
         faults: vec![],
         ..base
     };
-    let mut world = World::with_profile(rng, profile, None, true, Trace::unbounded());
+
+    let white_box = true;
+    let mut world = World::with_profile(rng, profile, None, white_box, Trace::unbounded());
     world.workload.stopped = true;
     // This client sends no requests. `run_for` only uses its wake-up event as a timer.
     world.add_production_client();
-    run_for(&mut world, 5 * ELECTION_TIMEOUT.1);
+
+    let (_, max_election_timeout) = ELECTION_TIMEOUT;
+    run_for(&mut world, 5 * max_election_timeout);
     let leader = world.leader().expect("no leader was elected");
     (world, leader)
 }
@@ -48,7 +57,8 @@ fn run_for(world: &mut World, duration: Micros) {
 
 /// Sends an append request to `node`, and then runs the cluster for `duration`.
 fn append_and_run_for(world: &mut World, node: usize, duration: Micros) {
-    world.inject_request(node, Change::Append(format!("at {}", world.now).into()).request(None));
+    let append = Change::Append(format!("at {}", world.now).into());
+    world.inject_request(node, append.request(None));
     run_for(world, duration);
 }
 
@@ -57,6 +67,7 @@ fn slow_syncs_do_not_depose_leader() {
     for seed in 0..4 {
         let (mut world, leader) = idle_cluster(seed);
         world.profile.sync_time = SLOW_SYNC;
+
         for _ in 0..200 {
             let pause = between(&mut world.rng, (MS, 60 * MS));
             append_and_run_for(&mut world, leader, pause);
@@ -69,9 +80,15 @@ fn slow_syncs_do_not_depose_leader() {
 fn busy_leader_steps_down_if_it_receives_nothing() {
     let (mut world, leader) = idle_cluster(0);
     world.profile.sync_time = SLOW_SYNC;
+
     // Cut only the links towards the leader. The followers still receive its messages, so they start no election.
-    world.nodes.iter().for_each(|node| world.network.cut(node.id, world.nodes[leader].id));
-    let deadline = world.now + ELECTION_TIMEOUT.0 + SLOW_SYNC.1;
+    for node in &world.nodes {
+        world.network.cut(node.id, world.nodes[leader].id);
+    }
+
+    let (min_election_timeout, _) = ELECTION_TIMEOUT;
+    let (_, max_sync_time) = SLOW_SYNC;
+    let deadline = world.now + min_election_timeout + max_sync_time;
     while world.now < deadline {
         append_and_run_for(&mut world, leader, MS);
     }
@@ -80,30 +97,35 @@ fn busy_leader_steps_down_if_it_receives_nothing() {
 
 #[test]
 fn appends_that_arrive_during_a_group_commit_share_one_step() {
-    let group_commit_delay = GROUP_COMMIT_DELAY.as_micros() as Micros;
-    // Cuts off the leader so that it cannot commit, and sends it seven appends at intervals of 30% of the group commit
-    // delay. Returns the size of each batch that the leader writes. `extra_clients` is added to the leader's count of
-    // clients.
-    let batch_sizes = |extra_clients| {
-        let (mut world, leader) = idle_cluster(0);
-        world.nodes[leader].replica_mut().unwrap().io.extra_clients = extra_clients;
-        append_and_run_for(&mut world, leader, 10 * group_commit_delay);
-        world.network.cut_links_except(|_, _| false);
-        world.trace = Trace::unbounded();
-        (0..7).for_each(|_| append_and_run_for(&mut world, leader, group_commit_delay * 3 / 10));
-        run_for(&mut world, group_commit_delay);
-        let appends = world.trace.events().filter_map(|event| match &event.fact {
-            EventKind::Append { span, .. } => Some((event.at, span.count())),
-            _ => None,
-        });
-        let appends: Vec<_> = appends.collect();
-        // The events of one batch share a timestamp, so group them by timestamp and add up their entry counts.
-        appends.chunk_by(|a, b| a.0 == b.0).map(|batch| batch.iter().map(|append| append.1).sum()).collect::<Vec<u64>>()
-    };
     // With few clients, the leader does not use group commit.
     assert_eq!(batch_sizes(0), [1; 7]);
     // With many clients, only the first append is written at once. Each later batch collects appends for one delay.
     assert_eq!(batch_sizes(GROUP_COMMIT_THRESHOLD), [1, 4, 2]);
+}
+
+/// Cuts off the leader so that it cannot commit, and sends it seven appends at intervals of 30% of the group commit
+/// delay. Returns the size of each batch that the leader writes. `extra_clients` is added to the leader's count of
+/// clients.
+fn batch_sizes(extra_clients: usize) -> Vec<u64> {
+    let (mut world, leader) = idle_cluster(0);
+    world.nodes[leader].replica_mut().unwrap().io.extra_clients = extra_clients;
+    append_and_run_for(&mut world, leader, 10 * GROUP_COMMIT_MICROS);
+
+    world.network.cut_links_except(|_, _| false);
+    world.trace = Trace::unbounded();
+    for _ in 0..7 {
+        append_and_run_for(&mut world, leader, GROUP_COMMIT_MICROS * 3 / 10);
+    }
+    run_for(&mut world, GROUP_COMMIT_MICROS);
+
+    // The events of one batch share a timestamp, so group them by timestamp and add up their entry counts.
+    let mut sizes_by_time = BTreeMap::new();
+    for event in world.trace.events() {
+        if let EventKind::Append { span, .. } = &event.fact {
+            *sizes_by_time.entry(event.at).or_default() += span.count();
+        }
+    }
+    sizes_by_time.into_values().collect()
 }
 
 #[test]
@@ -112,26 +134,35 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
     let follower = (leader + 1) % 3;
     world.nodes[follower].slow_disk_until = Micros::MAX;
     append_and_run_for(&mut world, leader, MS);
+
+    // Send one append to the follower, and keep it busy with entries from the leader.
     world.trace = Trace::unbounded();
     append_and_run_for(&mut world, follower, MS);
-    (0..100).for_each(|_| append_and_run_for(&mut world, leader, 10 * MS));
+    for _ in 0..100 {
+        append_and_run_for(&mut world, leader, 10 * MS);
+    }
 
     let events: Vec<_> = world.trace.events().filter(|event| event.node == world.nodes[follower].id).collect();
     let redirect_position = events
         .iter()
         .position(|event| event.to_string().contains("redirected"))
         .expect("the follower logged no redirect");
-    let appends = events[..redirect_position].iter().filter(|event| matches!(event.fact, EventKind::Append { .. }));
+
     // Count the syncs before the redirect. The events of one sync share a timestamp, so distinct timestamps count
     // syncs.
-    assert_eq!(appends.map(|event| event.at).collect::<BTreeSet<_>>().len(), 2);
+    let appends = events[..redirect_position].iter().filter(|event| matches!(event.fact, EventKind::Append { .. }));
+    let sync_times: BTreeSet<_> = appends.map(|event| event.at).collect();
+    assert_eq!(sync_times.len(), 2);
 }
 
 #[test]
 fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
     let (mut world, leader) = idle_cluster(0);
     let current_snapshot = |world: &World| world.disks[leader].snapshot().map(|file| (file.number, file.meta));
-    (world.profile.snapshot_time, world.profile.eager_snapshots) = ((0, 0), true);
+
+    // Let the leader take a snapshot.
+    world.profile.snapshot_time = (0, 0);
+    world.profile.eager_snapshots = true;
     append_and_run_for(&mut world, leader, 50 * MS);
     world.profile.eager_snapshots = false;
     let (file_number, meta) = current_snapshot(&world).expect("the leader took no snapshot");
@@ -147,6 +178,8 @@ fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
         "too many new log files: each snapshot attempt adds one, so the retries must back off"
     );
     assert_eq!(current_snapshot(&world), Some((file_number, meta)));
+
+    // The disk has room again.
     world.profile.snapshot_failure_rate = 0;
     run_for(&mut world, 1000 * MS);
     assert!(

@@ -4,6 +4,13 @@
 //! retries, writes without a session, and reads. They append to the log and write to other keys. Every written string
 //! is unique. The clients record only what a user could observe: requests, replies and their times. `reads.rs` explains
 //! how this history is checked.
+//!
+//! A *session* lets a client retry safely. The client gives each write a sequence number, and the store (the replicated
+//! state machine) applies each number only once. A write is *invoked* when the client creates it, and is *pending*
+//! until it is acknowledged or abandoned. In between, it may be sent many times, each time as a request with a new
+//! token.
+//!
+//! The simulator calls [`Workload::wake`] to let a client send requests, and [`Workload::on_reply`] for each reply.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,10 +20,12 @@ use crate::types::{ClientId, Command, EntryId, Index, KeyWrite, LOG_KEY, Session
 use crate::wire::client::{Answer, ErrorCode, Request};
 
 use super::checker::{CheckResult, Checker, fail};
-use super::history::List;
 use super::network::random_delay;
 use super::profile::{Micros, Profile, chance_per_mille, pick};
 use super::reads::{PendingRead, ReadChecker, ReadResult};
+
+/// The chance, per mille, that a client without pending writes starts a new session when it wakes.
+const NEW_SESSION_RATE: u64 = 20;
 
 /// A request that a client has sent to the node with index `node`. The token matches the reply to the request.
 pub struct OutgoingRequest {
@@ -62,12 +71,47 @@ struct Client {
     last_arrival_at: Micros,
 }
 
+impl Client {
+    /// With a session, resending is safe because the store applies each sequence number only once. Without a session,
+    /// it is safe only if the client's single pending write has just been refused.
+    fn mark_writes_for_resending(&mut self) {
+        for write in &mut self.pending_writes {
+            write.needs_sending = true;
+        }
+    }
+}
+
 enum RequestKind {
     /// Contains the write's `number`.
     Write(u64),
     Read(PendingRead),
     /// An operator's request that the cluster accept a node again after the node has lost its disk.
     Readmit,
+}
+
+/// The requests that have no reply yet.
+#[derive(Default)]
+struct OutstandingRequests {
+    /// The client index and the kind of each request.
+    by_token: BTreeMap<Token, (usize, RequestKind)>,
+    last_token: Token,
+}
+
+impl OutstandingRequests {
+    fn register(&mut self, client_index: usize, kind: RequestKind) -> Token {
+        self.last_token += 1;
+        self.by_token.insert(self.last_token, (client_index, kind));
+        self.last_token
+    }
+}
+
+/// The state of the read that the liveness check requests. The first client retries it until a read succeeds.
+#[derive(Default, PartialEq)]
+enum FinalRead {
+    #[default]
+    NotPending,
+    NeedsSending,
+    SentAt(Micros),
 }
 
 #[derive(Default)]
@@ -77,12 +121,8 @@ pub struct Workload {
     pipeline_depth: usize,
     /// If true, the clients start no new operations.
     pub stopped: bool,
-    /// When the final read was last sent. The final read must succeed before the run ends. The value is `Some(0)` while
-    /// the read waits to be sent or resent, and `None` if no final read is pending.
-    final_read_sent_at: Option<Micros>,
-    /// The client index and the kind of each request that has no reply yet.
-    outstanding_requests: BTreeMap<Token, (usize, RequestKind)>,
-    next_token: Token,
+    final_read: FinalRead,
+    outstanding: OutstandingRequests,
     write_count: u64,
     /// The entry of each acknowledged write, by write number.
     acknowledged: BTreeMap<u64, EntryId>,
@@ -102,7 +142,6 @@ impl Workload {
             clients: (0..=profile.session_clients).map(new_client).collect(),
             node_count: profile.size as usize,
             pipeline_depth: profile.pipeline_depth,
-            next_token: 1,
             ..Workload::default()
         }
     }
@@ -110,10 +149,13 @@ impl Workload {
     /// Returns the workload for a cluster that was restored from backups. The write numbers continue, so the strings
     /// stay unique. No client uses a session, because a session id contains a log index that a backup may lack.
     pub fn after_restore(&self, profile: &Profile) -> Workload {
-        let (write_count, next_token) = (self.write_count, self.next_token);
-        let mut workload =
-            Workload { write_count, next_token, acked_after_restore: Some(Vec::new()), ..Workload::new(profile) };
-        workload.clients.iter_mut().for_each(|client| client.is_sessionless = true);
+        let mut workload = Workload::new(profile);
+        workload.write_count = self.write_count;
+        workload.outstanding.last_token = self.outstanding.last_token;
+        workload.acked_after_restore = Some(Vec::new());
+        for client in &mut workload.clients {
+            client.is_sessionless = true;
+        }
         workload
     }
 
@@ -123,24 +165,28 @@ impl Workload {
 
     /// Returns true if no write and no final read is outstanding.
     pub fn all_answered(&self) -> bool {
-        self.final_read_sent_at.is_none() && self.clients.iter().all(|client| client.pending_writes.is_empty())
+        self.final_read == FinalRead::NotPending && self.clients.iter().all(|client| client.pending_writes.is_empty())
     }
 
     /// Makes the first client send one more write and one more read, even if the workload has stopped.
     pub fn queue_final_requests(&mut self, rng: &mut Random) {
-        let session = self.clients[0].session.get_or_insert(ClientId { born: 0, nonce: 0 });
-        let session = Session { client: *session, seq: self.clients[0].next_seq };
-        self.clients[0].next_seq += 1;
+        let client = &mut self.clients[0];
+        let client_id = *client.session.get_or_insert(ClientId { born: 0, nonce: 0 });
+        let session = Session { client: client_id, seq: client.next_seq };
+        client.next_seq += 1;
+
         self.invoke_write(0, Some(session), rng);
-        self.final_read_sent_at = Some(0);
+        self.final_read = FinalRead::NeedsSending;
     }
 
     fn invoke_write(&mut self, client_index: usize, session: Option<Session>, rng: &mut Random) {
         let write = self.new_write(&client_index.to_string(), session, rng);
-        if self.clients[client_index].pending_writes.is_empty() {
-            self.clients[client_index].waiting_since = self.now;
+
+        let client = &mut self.clients[client_index];
+        if client.pending_writes.is_empty() {
+            client.waiting_since = self.now;
         }
-        self.clients[client_index].pending_writes.push_back(write);
+        client.pending_writes.push_back(write);
     }
 
     /// Creates a random write, and records its invocation. Each written string starts with `text_prefix`.
@@ -156,7 +202,9 @@ impl Workload {
     fn random_command(&mut self, text: String, session: Option<Session>, rng: &mut Random) -> Command {
         let second_text: Arc<str> = format!("{text} too").into();
         let text: Arc<str> = text.into();
-        let (kind, key, values): (_, Arc<str>, List) = match rng.below(20) {
+
+        // A little over half of the writes append to the log. The others write to a random key.
+        let (kind, key, values) = match rng.below(20) {
             0..10 => return Command::Append { session, text },
             10 => (WriteKind::Append, LOG_KEY.into(), vec![text, second_text]),
             11 => (WriteKind::Put, self.reads.choose_key(rng), Vec::new()),
@@ -178,48 +226,74 @@ impl Workload {
         rng: &mut Random,
     ) -> Vec<OutgoingRequest> {
         self.now = now;
-        let node_count = self.node_count as u64;
-        let client = &mut self.clients[client_index];
-        // Apply the timeout only if the oldest write is in flight. A refused write is resent anyway, and the refusal
-        // may have named the leader. A timeout would then replace that leader with a random node.
-        let is_waiting = client.pending_writes.front().is_some_and(|write| !write.needs_sending);
-        if is_waiting && now > client.waiting_since + profile.client_timeout {
-            client.waiting_since = now;
-            client.target_node = rng.below(node_count) as usize;
-            if client.is_sessionless {
-                client.pending_writes.clear();
-            }
-            client.pending_writes.iter_mut().for_each(|write| write.needs_sending = true);
-        }
+        self.handle_write_timeout(client_index, profile, rng);
         if !self.stopped {
             self.invoke_new_writes(client_index, last_applied, rng);
         }
-        let mut requests = self.send_pending_writes(client_index, now, profile, rng);
-        let is_final_read_due =
-            client_index == 0 && self.final_read_sent_at.is_some_and(|sent_at| now > sent_at + profile.client_timeout);
-        // Record the new send time. If the previous attempt timed out, retry at a random node.
-        if is_final_read_due && self.final_read_sent_at.replace(now) > Some(0) {
-            self.clients[client_index].target_node = rng.below(node_count) as usize;
+        let mut requests = self.send_pending_writes(client_index, profile, rng);
+
+        let is_final_read_due = client_index == 0 && self.is_final_read_due(profile);
+        if is_final_read_due {
+            if let FinalRead::SentAt(_) = self.final_read {
+                // The previous attempt has timed out, so retry at a random node.
+                self.clients[client_index].target_node = rng.below(self.node_count as u64) as usize;
+            }
+            self.final_read = FinalRead::SentAt(now);
         }
-        if is_final_read_due || (!self.stopped && chance_per_mille(rng, profile.read_rate)) {
-            requests.extend(self.start_read(client_index, profile, rng));
+
+        let should_read = is_final_read_due || (!self.stopped && chance_per_mille(rng, profile.read_rate));
+        if should_read && let Some(request) = self.start_read(client_index, profile, rng) {
+            requests.push(request);
         }
         requests
     }
 
+    /// If the client has waited too long, it switches to a random node, and resends or abandons its pending writes.
+    fn handle_write_timeout(&mut self, client_index: usize, profile: &Profile, rng: &mut Random) {
+        let client = &mut self.clients[client_index];
+        // Apply the timeout only if the oldest write is in flight. A refused write is resent anyway, and the refusal
+        // may have named the leader. A timeout would then replace that leader with a random node.
+        let is_waiting = client.pending_writes.front().is_some_and(|write| !write.needs_sending);
+        if !is_waiting || self.now <= client.waiting_since + profile.client_timeout {
+            return;
+        }
+
+        client.waiting_since = self.now;
+        client.target_node = rng.below(self.node_count as u64) as usize;
+        if client.is_sessionless {
+            client.pending_writes.clear();
+        } else {
+            client.mark_writes_for_resending();
+        }
+    }
+
+    fn is_final_read_due(&self, profile: &Profile) -> bool {
+        match self.final_read {
+            FinalRead::NotPending => false,
+            // No final read is sent during the first timeout of a run.
+            FinalRead::NeedsSending => self.now > profile.client_timeout,
+            FinalRead::SentAt(sent_at) => self.now > sent_at + profile.client_timeout,
+        }
+    }
+
     fn invoke_new_writes(&mut self, client_index: usize, last_applied: Index, rng: &mut Random) {
         let client = &mut self.clients[client_index];
+        let is_idle = client.pending_writes.is_empty();
         if client.is_sessionless {
-            if client.pending_writes.is_empty() {
+            if is_idle {
                 self.invoke_write(client_index, None, rng);
             }
             return;
         }
-        if client.session.is_none() || (client.pending_writes.is_empty() && chance_per_mille(rng, 20)) {
+
+        let starts_session = client.session.is_none() || (is_idle && chance_per_mille(rng, NEW_SESSION_RATE));
+        if starts_session {
             client.session = Some(ClientId { born: last_applied, nonce: rng.next_u64() });
             client.next_seq = 1;
         }
-        for _ in 0..=rng.below(self.pipeline_depth as u64) {
+
+        let max_new_writes = 1 + rng.below(self.pipeline_depth as u64);
+        for _ in 0..max_new_writes {
             let client = &mut self.clients[client_index];
             // Limit the client to `pipeline_depth` sequence numbers, starting at its oldest pending write. The store
             // caches only a session's most recent results, and a retry must still find its result there.
@@ -234,10 +308,10 @@ impl Workload {
         }
     }
 
+    /// Sends the writes that need sending. Returns the requests that the network does not lose.
     fn send_pending_writes(
         &mut self,
         client_index: usize,
-        now: Micros,
         profile: &Profile,
         rng: &mut Random,
     ) -> Vec<OutgoingRequest> {
@@ -245,18 +319,15 @@ impl Workload {
         let mut requests = Vec::new();
         for write in client.pending_writes.iter_mut().filter(|write| write.needs_sending) {
             write.needs_sending = false;
-            let token = self.next_token;
-            self.next_token += 1;
-            self.outstanding_requests.insert(token, (client_index, RequestKind::Write(write.number)));
-            client.last_arrival_at = client.last_arrival_at.max(now + random_delay(profile, rng));
-            if !chance_per_mille(rng, profile.loss_rate) {
-                let (network_delay, node) = (client.last_arrival_at - now, client.target_node);
-                requests.extend(Request::for_command(write.command.clone()).map(|request| OutgoingRequest {
-                    network_delay,
-                    node,
-                    token,
-                    request,
-                }));
+            let token = self.outstanding.register(client_index, RequestKind::Write(write.number));
+
+            let arrival_at = self.now + random_delay(profile, rng);
+            client.last_arrival_at = client.last_arrival_at.max(arrival_at);
+            let network_delay = client.last_arrival_at - self.now;
+
+            let is_lost = chance_per_mille(rng, profile.loss_rate);
+            if !is_lost && let Some(request) = Request::for_command(write.command.clone()) {
+                requests.push(OutgoingRequest { network_delay, node: client.target_node, token, request });
             }
         }
         requests
@@ -267,48 +338,39 @@ impl Workload {
     fn start_read(&mut self, client_index: usize, profile: &Profile, rng: &mut Random) -> Option<OutgoingRequest> {
         let read = self.reads.begin_read(rng);
         let request = read.request();
-        let token = self.next_token;
-        self.next_token += 1;
-        self.outstanding_requests.insert(token, (client_index, RequestKind::Read(read)));
-        let any_node = rng.below(self.node_count as u64) as usize;
-        let node = pick(rng, &[self.clients[client_index].target_node, any_node]);
-        let outgoing = OutgoingRequest { network_delay: random_delay(profile, rng), node, token, request };
-        (!chance_per_mille(rng, profile.loss_rate)).then_some(outgoing)
+        let token = self.outstanding.register(client_index, RequestKind::Read(read));
+
+        let random_node = rng.below(self.node_count as u64) as usize;
+        let node = pick(rng, &[self.clients[client_index].target_node, random_node]);
+        let network_delay = random_delay(profile, rng);
+        let is_lost = chance_per_mille(rng, profile.loss_rate);
+        if is_lost { None } else { Some(OutgoingRequest { network_delay, node, token, request }) }
     }
 
     /// Registers an operator's request to readmit a node that has lost its disk, and returns the request's token.
     pub fn new_readmit_token(&mut self) -> Token {
-        let token = self.next_token;
-        self.next_token += 1;
-        self.outstanding_requests.insert(token, (0, RequestKind::Readmit));
-        token
+        self.outstanding.register(0, RequestKind::Readmit)
     }
 
     pub fn on_reply(&mut self, token: Token, reply_lines: Vec<Answer>, checker: &Checker) -> CheckResult {
-        let Some((client_index, kind)) = self.outstanding_requests.remove(&token) else {
+        let Some((client_index, kind)) = self.outstanding.by_token.remove(&token) else {
             return fail("one answer", format!("second reply to request {token}: {reply_lines:?}"));
         };
+
         match (kind, &reply_lines[..]) {
             (RequestKind::Write(number), [refusal]) if is_refusal(refusal) => {
-                self.on_refusal(client_index, number, refusal);
+                self.on_write_refused(client_index, number, refusal);
                 Ok(())
             }
-            (RequestKind::Write(number), [answer]) => self.on_result(client_index, number, answer, checker),
+            (RequestKind::Write(number), [answer]) => self.on_write_result(client_index, number, answer, checker),
             (RequestKind::Read(_), [refusal]) if is_refusal(refusal) => {
-                let client = &mut self.clients[client_index];
-                self.final_read_sent_at = self.final_read_sent_at.map(|_| 0);
-                match refusal {
-                    // Keep the target node while writes are pending. Only the replies to those writes may change it.
-                    _ if !client.pending_writes.is_empty() => {}
-                    Answer::Redirect { leader, .. } => client.target_node = leader.0 as usize - 1,
-                    _ => client.target_node = (client.target_node + 1) % self.node_count,
-                }
+                self.on_read_refused(client_index, refusal);
                 Ok(())
             }
             // Skip the check of reads after a restore, because the checker has no history of the restored cluster.
             (RequestKind::Read(_), _) if self.acked_after_restore.is_some() => Ok(()),
             (RequestKind::Read(read), _) => {
-                self.final_read_sent_at = None;
+                self.final_read = FinalRead::NotPending;
                 self.reads.complete_read(read, ReadResult::parse(&reply_lines)?, checker)
             }
             (RequestKind::Readmit, [answer]) if is_refusal(answer) || matches!(answer, Answer::Appended(_)) => Ok(()),
@@ -316,13 +378,13 @@ impl Workload {
         }
     }
 
-    /// Handles a reply to a write that comes from the store, which is the replicated state machine.
-    fn on_result(&mut self, client_index: usize, number: u64, answer: &Answer, checker: &Checker) -> CheckResult {
+    /// Handles a reply to a write that comes from the store.
+    fn on_write_result(&mut self, client_index: usize, number: u64, answer: &Answer, checker: &Checker) -> CheckResult {
         match answer {
             Answer::Appended(id) => self.on_acknowledgement(client_index, number, *id, checker),
             // An earlier write of the session has not been applied, so resend all pending writes in order.
             Answer::Error { code: ErrorCode::SessionGap { .. }, .. } => {
-                self.retry_pending_writes(client_index, None);
+                self.clients[client_index].mark_writes_for_resending();
                 Ok(())
             }
             // Ignore a late duplicate of an acknowledged write. The store no longer caches its result.
@@ -333,37 +395,41 @@ impl Workload {
         }
     }
 
-    fn on_refusal(&mut self, client_index: usize, number: u64, refusal: &Answer) {
-        let node_count = self.node_count;
+    fn on_write_refused(&mut self, client_index: usize, number: u64, refusal: &Answer) {
         let client = &mut self.clients[client_index];
-        if client.is_sessionless
-            && matches!(refusal, Answer::Unknown { .. } | Answer::Error { code: ErrorCode::Unconfirmed, .. })
-        {
+        let Some(position) = client.pending_writes.iter().position(|write| write.number == number) else { return };
+
+        let is_outcome_unknown =
+            matches!(refusal, Answer::Unknown { .. } | Answer::Error { code: ErrorCode::Unconfirmed, .. });
+        if client.is_sessionless && is_outcome_unknown {
             // Abandon the write. It may still be committed, and without a session a retry could apply it twice.
-            client.pending_writes.retain(|write| write.number != number);
+            client.pending_writes.remove(position);
             return;
         }
-        let target_node = match refusal {
-            Answer::Redirect { leader, .. } => leader.0 as usize - 1,
+
+        if let Answer::Redirect { leader, .. } = refusal {
+            client.target_node = leader.0 as usize - 1;
+        } else if position == 0 {
             // Move to the next node only when the oldest pending write is refused. Otherwise several writes that were
             // refused together would each advance the target.
-            _ if client.pending_writes.front().is_some_and(|write| write.number == number) => {
-                (client.target_node + 1) % node_count
-            }
-            _ => client.target_node,
-        };
-        if client.pending_writes.iter().any(|write| write.number == number) {
-            self.retry_pending_writes(client_index, Some(target_node));
+            client.target_node = (client.target_node + 1) % self.node_count;
         }
+        client.mark_writes_for_resending();
     }
 
-    /// Marks all pending writes for resending, and optionally changes the target node. With a session, resending is
-    /// safe because the store applies each sequence number only once. Without a session, it is safe because the
-    /// client's only pending write has just been refused.
-    fn retry_pending_writes(&mut self, client_index: usize, target_node: Option<usize>) {
+    fn on_read_refused(&mut self, client_index: usize, refusal: &Answer) {
+        if self.final_read != FinalRead::NotPending {
+            self.final_read = FinalRead::NeedsSending;
+        }
+
+        // Keep the target node while writes are pending. Only the replies to those writes may change it.
         let client = &mut self.clients[client_index];
-        client.target_node = target_node.unwrap_or(client.target_node);
-        client.pending_writes.iter_mut().for_each(|write| write.needs_sending = true);
+        if client.pending_writes.is_empty() {
+            client.target_node = match refusal {
+                Answer::Redirect { leader, .. } => leader.0 as usize - 1,
+                _ => (client.target_node + 1) % self.node_count,
+            };
+        }
     }
 
     fn on_acknowledgement(&mut self, client_index: usize, number: u64, id: EntryId, checker: &Checker) -> CheckResult {
@@ -372,6 +438,7 @@ impl Workload {
             return fail("acknowledged", format!("write {number} is acknowledged as {first_id}, and then as {id}"));
         }
         self.reads.complete_write(number, id);
+
         let client = &mut self.clients[client_index];
         // The write is not in the queue if the client has abandoned it, or if this reply is a duplicate.
         let Some(position) = client.pending_writes.iter().position(|write| write.number == number) else {
@@ -381,6 +448,7 @@ impl Workload {
         if position == 0 {
             client.waiting_since = self.now;
         }
+
         self.complete_write(write, id, checker)
     }
 
@@ -391,6 +459,7 @@ impl Workload {
             acked.push((id, write.command));
             return Ok(());
         }
+
         checker.check_acknowledged_write(id, &write.command)?;
         if id.index <= write.highest_observed_index {
             let details = format!(
