@@ -4,10 +4,15 @@
 //! The nodes implement a course assignment: a simplified Raft in Python, whose log entries are strings. They run either
 //! in real time or in virtual time. In virtual time, a script of commands controls them. This script is called a
 //! *story*.
+//!
+//! A *call* is one XML-RPC request to a node, with its response. It is *custom* if it differs from the assignment's
+//! code template. A *poll* is a call of `is_leader()`. XML-RPC reports a failed call as a *fault* response, which is
+//! unrelated to the *injected faults*, such as a pause or a cut link.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::net::TcpStream;
+use std::ops::RangeFrom;
 use std::time::Duration;
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
@@ -95,8 +100,10 @@ pub struct LineRef {
     pub text: String,
 }
 
+/// The record of one run. `rules.rs` searches it for violations.
 #[derive(Default)]
 pub struct History {
+    // The nodes.
     pub nodes: BTreeMap<NodeId, NodeState>,
     /// The time of each node's most recent start.
     pub started_at: BTreeMap<NodeId, f64>,
@@ -106,10 +113,18 @@ pub struct History {
     pub thread_died_at: BTreeMap<NodeId, f64>,
     /// The exceptions that the nodes have printed, with their times. Recorded only in virtual time.
     pub exceptions: Vec<(f64, NodeId, PrintedException)>,
+
+    // The calls and other events.
+    /// The calls, sorted by start time. A long run in real time discards the oldest ones.
+    pub calls: Vec<RecordedCall>,
+    /// The total size of the calls between nodes since old calls were last discarded.
+    pub call_bytes: usize,
     /// The events with their times, in order. [`PageWriter`](super::page_writer::PageWriter) drains them.
     pub events: Vec<(f64, RunEvent)>,
     /// The time of the last node start, node stop or injected fault. For a pause, this is the end of the pause.
     pub last_disruption_at: f64,
+
+    // The state of the network.
     /// The active link faults, keyed by sender and receiver.
     pub link_faults: BTreeMap<(NodeId, NodeId), LinkFault>,
     /// The time at which two nodes were last made to start an election simultaneously, to force a split vote.
@@ -122,9 +137,9 @@ pub struct History {
     /// The control connection to each node's process, with the port number at the process's end. Writing a byte to the
     /// connection terminates the process. The connection closes when the process exits.
     pub control_connections: BTreeMap<NodeId, (u16, TcpStream)>,
-    pub calls: Vec<RecordedCall>,
-    /// The total size of the calls between nodes since old calls were last discarded.
-    pub call_bytes: usize,
+    pub is_shut_down: bool,
+
+    // Observations that help to explain why the nodes do not work.
     /// The times at which a node tried to resolve the name of an unreachable node.
     pub failed_lookup_times: Vec<f64>,
     /// The latest attempt of a node to reach a host that is not a node, with its time. Recorded only in virtual time.
@@ -135,7 +150,6 @@ pub struct History {
     pub unrecorded_traffic_warning: Option<String>,
     /// The imported modules that are not in Python's standard library.
     pub external_imports: BTreeSet<String>,
-    pub is_shut_down: bool,
 }
 
 impl History {
@@ -145,18 +159,57 @@ impl History {
         self.calls.get_mut(index)
     }
 
+    /// Returns the calls between two different nodes that started in the time range.
+    pub fn peer_calls(&self, time_range: RangeFrom<f64>) -> impl Iterator<Item = &RecordedCall> + Clone {
+        let first = self.calls.partition_point(|call| call.at < time_range.start);
+        self.calls[first..].iter().filter(|call| matches!(call.from, Caller::Node(from) if from != call.to))
+    }
+
+    /// Returns the calls since the node's last start, or `None` if some of them have been discarded.
+    pub fn calls_since_start(&self, node: NodeId) -> Option<impl Iterator<Item = &RecordedCall> + Clone> {
+        let started_at = *self.started_at.get(&node)?;
+        // Calls are numbered from 0, so a higher number in first place shows that older calls have been discarded.
+        if let Some(oldest) = self.calls.first()
+            && oldest.number > 0
+            && oldest.at >= started_at
+        {
+            return None;
+        }
+        Some(self.calls.iter().filter(move |call| call.at >= started_at))
+    }
+
+    /// Returns true if a call in the time range contains `text`, or is a custom heartbeat, which may encode it.
+    pub fn may_have_sent(&self, time_range: RangeFrom<f64>, text: &str) -> bool {
+        self.peer_calls(time_range).any(|call| call.contains_text(text) || (call.is_heartbeat() && call.is_custom()))
+    }
+
+    /// Returns a custom call that may contain `text` in encoded form. Returns `None` if there is no custom call in the
+    /// time range, or if any call in it contains `text` literally.
+    pub fn find_opaque_call(&self, time_range: RangeFrom<f64>, text: &str) -> Option<&RecordedCall> {
+        let custom_call = self.peer_calls(time_range.clone()).find(|call| call.is_custom())?;
+        if self.peer_calls(time_range).any(|call| call.contains_text(text)) {
+            return None;
+        }
+        Some(custom_call)
+    }
+
     /// Returns the latest `is_leader()` call that the node has answered. Returns `None` if the reply has expired, or if
     /// the node is no longer listening.
     pub fn latest_leader_poll(&self, node: NodeId, now: f64) -> Option<&RecordedCall> {
         let started_at = *self.started_at.get(&node)?;
+        let Some(NodeState::Serving(_)) = self.nodes.get(&node) else { return None };
+
         // A reply expires relative to the end of its call. Search three times as far back, to include slow calls.
-        let recent_calls =
-            self.calls.iter().rev().take_while(|call| call.at > started_at.max(now - 3.0 * IS_LEADER_TTL));
-        let mut recent_polls = recent_calls.filter(|call| call.to == node && call.is_leader_poll());
-        let latest_poll =
-            recent_polls.find(|call| call.ended_at.is_some_and(|ended_at| ended_at > now - IS_LEADER_TTL))?;
-        let is_serving = matches!(self.nodes.get(&node), Some(NodeState::Serving(_)));
-        (is_serving && matches!(latest_poll.response, Some(MethodResponse::Value(_)))).then_some(latest_poll)
+        let search_from = started_at.max(now - 3.0 * IS_LEADER_TTL);
+        let recent_calls = self.calls.iter().rev().take_while(|call| call.at > search_from);
+        let is_fresh = |call: &RecordedCall| call.ended_at.is_some_and(|ended_at| ended_at > now - IS_LEADER_TTL);
+        let mut polls = recent_calls.filter(|call| call.to == node && call.is_leader_poll());
+        let latest_poll = polls.find(|call| is_fresh(call))?;
+
+        match latest_poll.response {
+            Some(MethodResponse::Value(_)) => Some(latest_poll),
+            Some(MethodResponse::Fault(_)) | None => None,
+        }
     }
 
     /// Returns the nodes whose latest reply to `is_leader()` is true and has not expired.
@@ -172,12 +225,16 @@ impl History {
 
     /// Records a node start, a node stop or an injected fault.
     pub fn record_disruption(&mut self, at: f64, event: RunEvent) {
-        let duration = if let RunEvent::Fault(_, Fault::Pause { lasts }) = &event { lasts.as_secs_f64() } else { 0.0 };
-        self.last_disruption_at = self.last_disruption_at.max(at + duration);
+        let ends_at = match &event {
+            RunEvent::Fault(_, Fault::Pause { lasts }) => at + lasts.as_secs_f64(),
+            _ => at,
+        };
+        self.last_disruption_at = self.last_disruption_at.max(ends_at);
         self.events.push((at, event));
     }
 
-    /// Records a printed exception. Of a chain, only the last one is kept, because the node has handled the others.
+    /// Records a printed exception. If Python has chained it to the previous one, it replaces that one, which the
+    /// node has handled.
     pub fn record_exception(&mut self, node: NodeId, at: f64, exception: PrintedException) {
         if exception.is_chained
             && let Some(handled) = self.exceptions.iter().rposition(|(_, source, _)| *source == node)
@@ -192,12 +249,15 @@ impl History {
     }
 
     pub fn record_stop(&mut self, node: NodeId, at: f64) {
-        if !matches!(self.nodes.insert(node, NodeState::Stopped), None | Some(NodeState::Stopped)) {
+        let previous_state = self.nodes.insert(node, NodeState::Stopped);
+        let was_running = !matches!(previous_state, None | Some(NodeState::Stopped));
+        if was_running {
             self.record_disruption(at, RunEvent::Stopped(node));
         }
     }
 }
 
+// The request.
 impl RecordedCall {
     /// Returns the calling node. For a vote request from the examiner, returns the candidate.
     pub fn calling_node(&self) -> Option<NodeId> {
@@ -208,51 +268,8 @@ impl RecordedCall {
         }
     }
 
-    /// Returns true if the response is truthy in Python. A student's `if node.request_vote(…):` treats any truthy
-    /// response as a granted vote.
-    pub fn returned_truthy(&self) -> bool {
-        matches!(&self.response, Some(MethodResponse::Value(value)) if value.is_true())
-    }
-
-    /// Returns true if the method returned any value other than False.
-    pub fn is_accepted(&self) -> bool {
-        matches!(&self.response, Some(MethodResponse::Value(value)) if *value != Value::Bool(false))
-    }
-
-    /// Returns true if the method returned None. Python's XML-RPC server reports None as a fault, unless it was created
-    /// with `allow_none=True`.
-    pub fn returned_none(&self) -> bool {
-        matches!(&self.response, Some(MethodResponse::Fault(reason)) if reason.contains("cannot marshal None"))
-    }
-
-    /// If the response is an XML-RPC fault, returns a description of the error for the student.
-    pub fn exception_message(&self) -> Option<String> {
-        let Some(MethodResponse::Fault(reason)) = &self.response else { return None };
-        let (method, to) = (&self.request.method, self.to);
-        Some(match self.exception_summary() {
-            Some(exception) => format!("{method}() of {to} raises {exception}"),
-            None if self.returned_none() => format!("{method}() of {to} returns nothing: it must return True or False"),
-            // Python's server sends this fault if the node has not registered the method.
-            None if reason.contains("is not supported") => match self.from {
-                Caller::Node(from) => format!("{from} calls {method}(), which {to} does not have"),
-                _ => format!("{to} does not have {method}()"),
-            },
-            None => format!("{method}() of {to} raises an exception"),
-        })
-    }
-
-    /// Returns the exception that the student's code has raised, such as `KeyError (line 45, in heartbeat)`.
-    pub fn exception_summary(&self) -> Option<String> {
-        let location = self.exception_location.as_ref()?;
-        Some(format!("{} ({location})", self.response_text().split(": ").next()?))
-    }
-
     pub fn is_leader_poll(&self) -> bool {
         self.request.method == "is_leader"
-    }
-
-    pub fn confirms_leadership(&self) -> bool {
-        self.is_leader_poll() && self.returned_truthy()
     }
 
     pub fn is_vote_request(&self) -> bool {
@@ -278,13 +295,15 @@ impl RecordedCall {
     /// Returns true if the method, the parameters or the return type differ from the assignment's code template. The
     /// autograder cannot generate a reply to a custom call, and cannot reliably find a log entry in its parameters.
     pub fn is_custom(&self) -> bool {
-        let is_standard = match self.request.method.as_str() {
+        let is_standard_request = match self.request.method.as_str() {
             "request_vote" => self.request.params.len() == 2,
             "heartbeat" => matches!(self.request.params[..], [Value::Text(_) | Value::Nil]),
-            method => method == "is_leader",
+            "is_leader" => true,
+            _ => false,
         };
-        !is_standard
-            || matches!(self.response, Some(MethodResponse::Value(Value::List(_) | Value::Struct(_) | Value::Other(_))))
+        let has_custom_response =
+            matches!(self.response, Some(MethodResponse::Value(Value::List(_) | Value::Struct(_) | Value::Other(_))));
+        !is_standard_request || has_custom_response
     }
 
     /// Describes the signature that the assignment specifies for this call.
@@ -314,6 +333,82 @@ impl RecordedCall {
         self.request.params.iter().any(|value| contains_match(value, predicate))
     }
 
+    /// Returns the string to append, if this is a call to `leader_receive_log()`.
+    pub fn appended_text(&self) -> Option<&str> {
+        if self.request.method != "leader_receive_log" {
+            return None;
+        }
+        let [Value::Text(text)] = &self.request.params[..] else { return None };
+        Some(text)
+    }
+}
+
+// The response.
+impl RecordedCall {
+    /// Returns true if the response is truthy in Python. A student's `if node.request_vote(…):` treats any truthy
+    /// response as a granted vote.
+    pub fn returned_truthy(&self) -> bool {
+        matches!(&self.response, Some(MethodResponse::Value(value)) if value.is_true())
+    }
+
+    /// Returns true if the method returned False or 0.
+    pub fn returned_false(&self) -> bool {
+        matches!(self.response, Some(MethodResponse::Value(Value::Bool(false) | Value::Int(0))))
+    }
+
+    /// Returns true if the method returned any value other than False.
+    pub fn is_accepted(&self) -> bool {
+        matches!(&self.response, Some(MethodResponse::Value(value)) if *value != Value::Bool(false))
+    }
+
+    /// Returns true if the method returned None. Python's XML-RPC server reports None as a fault, unless it was created
+    /// with `allow_none=True`.
+    pub fn returned_none(&self) -> bool {
+        matches!(&self.response, Some(MethodResponse::Fault(reason)) if reason.contains("cannot marshal None"))
+    }
+
+    pub fn confirms_leadership(&self) -> bool {
+        self.is_leader_poll() && self.returned_truthy()
+    }
+
+    pub fn ended_before(&self, time: f64) -> bool {
+        self.ended_at.is_some_and(|ended_at| ended_at < time)
+    }
+
+    /// If the response is an XML-RPC fault, returns a description of the error for the student.
+    pub fn exception_message(&self) -> Option<String> {
+        let Some(MethodResponse::Fault(reason)) = &self.response else { return None };
+        let method = &self.request.method;
+        let callee = self.to;
+        // Python's server sends this fault if the node has not registered the method.
+        let is_method_missing = reason.contains("is not supported");
+
+        let message = if let Some(exception) = self.exception_summary() {
+            format!("{method}() of {callee} raises {exception}")
+        } else if self.returned_none() {
+            format!("{method}() of {callee} returns nothing: it must return True or False")
+        } else if is_method_missing {
+            match self.from {
+                Caller::Node(caller) => format!("{caller} calls {method}(), which {callee} does not have"),
+                _ => format!("{callee} does not have {method}()"),
+            }
+        } else {
+            format!("{method}() of {callee} raises an exception")
+        };
+        Some(message)
+    }
+
+    /// Returns the exception that the student's code has raised, such as `KeyError (line 45, in heartbeat)`.
+    pub fn exception_summary(&self) -> Option<String> {
+        let location = self.exception_location.as_ref()?;
+        let response = self.response_text();
+        let class = response.split(": ").next()?;
+        Some(format!("{class} ({location})"))
+    }
+}
+
+// Texts for reports and for the web page.
+impl RecordedCall {
     pub fn request_text(&self) -> String {
         cut(&self.request.to_string(), MAX_SHOWN_CHARS)
     }
@@ -322,14 +417,9 @@ impl RecordedCall {
         let text = match &self.response {
             Some(MethodResponse::Value(value)) => value.to_string(),
             Some(MethodResponse::Fault(_)) if self.returned_none() => "None, which XML-RPC cannot send".to_string(),
-            // Python's server formats an exception as `<class 'ValueError'>:MESSAGE`.
-            Some(MethodResponse::Fault(reason)) => {
-                let reason = reason.lines().last().unwrap_or_default();
-                let class_and_message = reason.strip_prefix("<class '").and_then(|reason| reason.split_once("'>:"));
-                let (name, reason) = class_and_message.unwrap_or(("exception", reason));
-                format!("{name}: {}", plain(reason))
-            }
-            None => if self.ended_at.is_some() { "no answer" } else { "no answer yet" }.to_string(),
+            Some(MethodResponse::Fault(reason)) => format_fault(reason),
+            None if self.ended_at.is_some() => "no answer".to_string(),
+            None => "no answer yet".to_string(),
         };
         cut(&text, MAX_SHOWN_CHARS)
     }
@@ -353,12 +443,14 @@ impl RecordedCall {
             self.response_line()
         }
     }
+}
 
-    /// Returns the string to append, if this is a call to `leader_receive_log()`.
-    pub fn appended_text(&self) -> Option<&str> {
-        let [Value::Text(appended_text)] = &self.request.params[..] else { return None };
-        (self.request.method == "leader_receive_log").then_some(appended_text)
-    }
+/// Converts a fault of Python's server, such as `<class 'ValueError'>:MESSAGE`, to `ValueError: MESSAGE`.
+fn format_fault(reason: &str) -> String {
+    let last_line = reason.lines().last().unwrap_or_default();
+    let class_and_message = last_line.strip_prefix("<class '").and_then(|rest| rest.split_once("'>:"));
+    let (class, message) = class_and_message.unwrap_or(("exception", last_line));
+    format!("{class}: {}", plain(message))
 }
 
 /// Formats the call as `node_1 → node_2  request_vote(5, 1) = True`.

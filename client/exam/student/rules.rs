@@ -2,10 +2,16 @@
 //! if the recorded calls leave no doubt. Times are in seconds since the start of the run.
 //!
 //! The rules come from a course assignment: a simplified Raft in Python, whose log entries are strings. A call is
-//! *custom* if it differs from the assignment's code template.
+//! *custom* if it differs from the assignment's code template. The template's calls are:
+//!
+//! - `request_vote(TERM, CANDIDATE)`, from a candidate to another node.
+//! - `heartbeat(ENTRY)`, from the leader to a follower. It also replicates the entries.
+//! - `leader_receive_log(ENTRY)`, from the client to the leader. This call is an *append*.
+//! - `is_leader()`, with which the nodes are polled.
+//!
+//! Each `check_…` method looks for one kind of violation, except for those that combine them for a whole run.
 
 use std::collections::BTreeSet;
-use std::ops::RangeFrom;
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::text::plain;
@@ -80,312 +86,408 @@ impl RecordedCall {
     }
 }
 
-/// Returns true if the string has only ASCII letters, digits and single spaces between words. Only simple strings can
-/// be searched for in calls, because a node may strip or escape other characters before it forwards a string.
-fn is_simple_string(text: &str) -> bool {
-    text.split(' ').all(|word| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric()))
+impl Violation {
+    /// Builds a violation by `node`. `calls` are the evidence, each with its remark. The page highlights them in the
+    /// column of `node`.
+    fn new(node: NodeId, rule: &'static str, message: String, calls: &[(&RecordedCall, &'static str)]) -> Violation {
+        let mut evidence = Vec::new();
+        for (call, remark) in calls {
+            let mut line = call.evidence_line(remark);
+            line.page_line = Some(call.line_in_lane(node));
+            // For a client call, the evidence is the reply, so use the time of the reply.
+            if call.from == Caller::Client {
+                line.at = call.ended_at.unwrap_or(call.at);
+            }
+            evidence.push(line);
+        }
+        Violation { rule, message, evidence }
+    }
 }
 
-/// Returns the term and the candidate if the call matches the assignment's `request_vote(TERM, CANDIDATE)`.
-fn parse_vote_request(call: &RecordedCall) -> Option<(i64, NodeId)> {
+// Whole runs.
+impl History {
+    /// Returns the violations of a run in real time.
+    pub fn check_real_time_run(&self, now: f64) -> Vec<Violation> {
+        let mut violations = self.check_nodes();
+        violations.extend(self.check_latest_append(now));
+        violations
+    }
+
+    /// Returns the violations of a run in virtual time. No time limits apply, because a script decides when each
+    /// message arrives.
+    pub fn check_virtual_time_run(&self) -> Vec<Violation> {
+        let mut violations = Vec::new();
+        for &node in self.started_at.keys() {
+            violations.extend(self.check_localhost_only(node));
+        }
+        violations.extend(self.check_nodes());
+
+        let client_calls = self.calls.iter().rev().filter(|call| call.from == Caller::Client);
+        for client_call in client_calls.take(MAX_CHECKED_CLIENT_CALLS) {
+            violations.extend(self.check_virtual_time_append(client_call));
+        }
+        violations
+    }
+
+    fn check_nodes(&self) -> Vec<Violation> {
+        let mut violations = Vec::new();
+        for &node in self.started_at.keys() {
+            violations.extend(self.check_double_vote(node));
+            violations.extend(self.check_minority_leader(node));
+            violations.extend(self.check_exceptions(node));
+        }
+        violations
+    }
+}
+
+/// A call that matches the assignment's `request_vote(TERM, CANDIDATE)`.
+struct VoteRequest<'a> {
+    call: &'a RecordedCall,
+    term: i64,
+    candidate: NodeId,
+}
+
+fn parse_vote_request(call: &RecordedCall) -> Option<VoteRequest<'_>> {
+    if !call.is_vote_request() {
+        return None;
+    }
     let [Value::Int(term), Value::Int(candidate)] = call.request.params[..] else { return None };
     let candidate = NodeId(u64::try_from(candidate).ok()?);
-    let is_boolean = match call.response {
+
+    // Require the second parameter to be the caller's own ID. This excludes nodes that swap the two parameters, whose
+    // terms would be misread. The autograder is exempt, because it requests votes on behalf of other nodes.
+    if call.from != Caller::Node(candidate) && call.from != Caller::Examiner {
+        return None;
+    }
+
+    // The reply, if there is one, must be a boolean.
+    let is_valid_reply = match call.response {
         None | Some(MethodResponse::Value(Value::Bool(_) | Value::Int(0 | 1))) => true,
         // If the autograder sent the request, accept any integer as a boolean. As in Python, only 0 means false.
         Some(MethodResponse::Value(Value::Int(_))) => call.from == Caller::Examiner,
         _ => false,
     };
-    // Require the second parameter to be the caller's own ID. This excludes nodes that swap the two parameters, whose
-    // terms would be misread. The autograder is exempt, because it requests votes on behalf of other nodes.
-    let is_from_candidate = call.from == Caller::Examiner || call.from == Caller::Node(candidate);
-    (call.is_vote_request() && is_boolean && is_from_candidate).then_some((term, candidate))
-}
-
-impl Violation {
-    /// Builds a violation by `node`. `evidence` yields calls with their remarks. The page highlights the calls in the
-    /// column of `node`.
-    fn new<'a, P>(node: NodeId, rule: &'static str, message: String, evidence: P) -> Violation
-    where
-        P: IntoIterator<Item = (&'a RecordedCall, &'static str)>,
-    {
-        let to_evidence_line = |(call, remark): (&RecordedCall, _)| {
-            // For a client call, the evidence is the reply, so use the time of the reply.
-            let at = call.ended_at.filter(|_| call.from == Caller::Client).unwrap_or(call.at);
-            EvidenceLine { at, page_line: Some(call.line_in_lane(node)), ..call.evidence_line(remark) }
-        };
-        Violation { rule, message, evidence: evidence.into_iter().map(to_evidence_line).collect() }
+    if !is_valid_reply {
+        return None;
     }
+    Some(VoteRequest { call, term, candidate })
 }
 
+// Elections.
 impl History {
-    /// Returns the calls since the node's last start, or `None` if some of them have been discarded.
-    fn calls_since_start(&self, node: NodeId) -> Option<impl Iterator<Item = &RecordedCall> + Clone> {
-        let started_at = *self.started_at.get(&node)?;
-        let is_complete = self.calls.first().is_none_or(|call| call.number == 0 || call.at < started_at);
-        is_complete.then(|| self.calls.iter().filter(move |call| call.at >= started_at))
-    }
-
     /// Detects a node that votes for two candidates in one term. A candidate counts as having voted for itself.
     pub fn check_double_vote(&self, node: NodeId) -> Option<Violation> {
-        let calls = self.calls_since_start(node)?;
-        let is_from_node = |call: &&RecordedCall| call.from == Caller::Node(node);
-        let granted = calls.clone().filter(|call| call.to == node && !is_from_node(call) && call.returned_truthy());
-        let votes = granted.filter_map(|call| Some((call, parse_vote_request(call)?)));
-        let votes: Vec<_> = votes.filter(|(_, (_, candidate))| *candidate != node).collect();
-        for (index, (second_vote, (term, candidate))) in votes.iter().enumerate() {
-            let first_vote = votes[..index]
-                .iter()
-                .find(|(_, (other_term, other_candidate))| other_term == term && other_candidate != candidate);
-            if let Some((first_vote, _)) = first_vote {
-                // If a heartbeat arrived between the two votes, it probably cleared the stored vote. Give a hint about
-                // that.
-                let calls_between = self.peer_calls(first_vote.at..).take_while(|call| call.at < second_vote.at);
-                let heartbeat =
-                    calls_between.filter(|call| call.to == node).find(|call| call.request.method == "heartbeat");
-                let rule = if heartbeat.is_some() { RULE_KEEP_VOTE } else { RULE_ONE_VOTE };
-                let evidence =
-                    [(*first_vote, "the first vote")].into_iter().chain(heartbeat.map(|heartbeat| (heartbeat, "")));
-                let evidence = evidence.chain([(*second_vote, "the second request must get False")]);
-                return Some(Violation::new(node, rule, format!("{node} votes twice in term {term}"), evidence));
+        let requests: Vec<VoteRequest> = self.calls_since_start(node)?.filter_map(parse_vote_request).collect();
+        let votes_for_others = requests
+            .iter()
+            .filter(|request| request.call.to == node && request.candidate != node && request.call.returned_truthy());
+
+        let mut earlier_votes: Vec<&VoteRequest> = Vec::new();
+        for vote in votes_for_others {
+            let conflicting_vote =
+                earlier_votes.iter().find(|earlier| earlier.term == vote.term && earlier.candidate != vote.candidate);
+            if let Some(first_vote) = conflicting_vote {
+                return Some(self.double_vote_violation(node, first_vote, vote));
             }
-            let own_requests =
-                calls.clone().filter(|call| is_from_node(call) && parse_vote_request(call) == Some((*term, node)));
-            // A request to another node implies that the candidate has voted for itself. But some candidates cast their
-            // own vote by calling their own `request_vote()`, possibly after calling the other nodes. That call counts
-            // only if it returned True before `second_vote`.
-            let implies_self_vote = |call: &RecordedCall| match call.to == node {
-                true => call.returned_truthy() && call.ended_at < Some(second_vote.at),
-                false => call.ended_at.is_some(),
-            };
-            if let Some(own_request) = own_requests.clone().find(|call| call.at < second_vote.at)
-                && own_requests.clone().all(implies_self_vote)
-            {
-                let evidence =
-                    [(own_request, "as a candidate, it has voted for itself"), (*second_vote, "this must be False")];
-                let message = format!("{node} is a candidate in term {term}, but votes for another node");
-                return Some(Violation::new(node, RULE_SELF_VOTE, message, evidence));
+            if let Some(violation) = check_vote_of_candidate(node, vote, &requests) {
+                return Some(violation);
             }
+            earlier_votes.push(vote);
         }
         None
+    }
+
+    fn double_vote_violation(&self, node: NodeId, first: &VoteRequest, second: &VoteRequest) -> Violation {
+        let mut rule = RULE_ONE_VOTE;
+        let mut evidence = vec![(first.call, "the first vote")];
+
+        // If a heartbeat arrived between the two votes, it probably cleared the stored vote. Give a hint about that.
+        let mut calls_between = self.peer_calls(first.call.at..).take_while(|call| call.at < second.call.at);
+        if let Some(heartbeat) = calls_between.find(|call| call.to == node && call.request.method == "heartbeat") {
+            rule = RULE_KEEP_VOTE;
+            evidence.push((heartbeat, ""));
+        }
+
+        evidence.push((second.call, "the second request must get False"));
+        Violation::new(node, rule, format!("{node} votes twice in term {}", second.term), &evidence)
     }
 
     /// Detects a node that becomes the leader without a majority: it has never received a vote, and both other nodes
     /// refused its last request.
     pub fn check_minority_leader(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
-        let is_sent_to_peer = |call: &&RecordedCall| call.from == Caller::Node(node) && call.to != node;
-        let confirms_leadership = |call: &RecordedCall| call.to == node && call.confirms_leadership();
+        let is_sent_to_peer = |call: &RecordedCall| call.from == Caller::Node(node) && call.to != node;
+
         // Find the first call that shows the node acting as the leader.
-        let leadership_call = calls
-            .clone()
-            .find(|call| confirms_leadership(call) || (is_sent_to_peer(call) && call.request.method == "heartbeat"))?;
-        // For `is_leader()`, use the time of the reply. The node may have won an election while the call was pending.
-        let leader_since =
-            if confirms_leadership(leadership_call) { leadership_call.ended_at? } else { leadership_call.at };
-        let requests = calls.filter(is_sent_to_peer).filter(|call| call.is_vote_request() && call.at < leader_since);
-        let last_request = &requests.clone().last()?.request;
-        let last_requests: Vec<_> = requests.clone().filter(|call| call.request == *last_request).collect();
-        let is_refused = |call: &&RecordedCall| {
-            let is_refusal = matches!(call.response, Some(MethodResponse::Value(Value::Bool(false) | Value::Int(0))));
-            is_refusal && call.ended_at < Some(leader_since)
+        let is_own_heartbeat = |call: &RecordedCall| is_sent_to_peer(call) && call.request.method == "heartbeat";
+        let is_true_poll = |call: &RecordedCall| call.to == node && call.confirms_leadership();
+        let leadership_call = calls.clone().find(|call| is_own_heartbeat(call) || is_true_poll(call))?;
+        let (leader_since, remark) = if is_own_heartbeat(leadership_call) {
+            (leadership_call.at, "only a leader does this")
+        } else {
+            // For `is_leader()`, use the time of the reply. The node may have won while the call was pending.
+            (leadership_call.ended_at?, "this must be False")
         };
-        let asked_both_peers = last_requests.iter().any(|call| call.to != last_requests[0].to);
-        if !asked_both_peers
-            || !last_requests.iter().all(is_refused)
-            || requests.clone().any(RecordedCall::returned_truthy)
-        {
+
+        // It is no violation if another node has granted any earlier request.
+        let requests: Vec<_> =
+            calls.filter(|call| is_sent_to_peer(call) && call.is_vote_request() && call.at < leader_since).collect();
+        if requests.iter().any(|call| call.returned_truthy()) {
             return None;
         }
-        let remark = if leadership_call.to == node { "this must be False" } else { "only a leader does this" };
-        let evidence = last_requests.into_iter().map(|call| (call, "refused")).chain([(leadership_call, remark)]);
-        Some(Violation::new(node, RULE_MAJORITY, format!("{node} leads, though both others refused"), evidence))
+
+        // Both other nodes must have refused in the last election. The requests of an election have equal parameters.
+        let last_call = *requests.last()?;
+        let last_election: Vec<_> = requests.into_iter().filter(|call| call.request == last_call.request).collect();
+        let asked_both_peers = last_election.iter().any(|call| call.to != last_call.to);
+        let all_refused = last_election.iter().all(|call| call.returned_false() && call.ended_before(leader_since));
+        if !asked_both_peers || !all_refused {
+            return None;
+        }
+
+        let mut evidence: Vec<_> = last_election.into_iter().map(|call| (call, "refused")).collect();
+        evidence.push((leadership_call, remark));
+        Some(Violation::new(node, RULE_MAJORITY, format!("{node} leads, though both others refused"), &evidence))
+    }
+}
+
+/// Detects that `node` had already voted for itself when it granted `vote` to another node in the same term.
+fn check_vote_of_candidate(node: NodeId, vote: &VoteRequest, requests: &[VoteRequest]) -> Option<Violation> {
+    let own_requests: Vec<&RecordedCall> = requests
+        .iter()
+        .filter(|request| request.call.from == Caller::Node(node) && request.term == vote.term)
+        .map(|request| request.call)
+        .collect();
+    let earlier_request = own_requests.iter().find(|call| call.at < vote.call.at)?;
+
+    // A request to another node implies that the candidate has voted for itself. But some candidates cast their own
+    // vote by calling their own `request_vote()`, possibly after calling the other nodes. That call counts only if it
+    // returned True before `vote`.
+    for call in &own_requests {
+        let implies_self_vote = if call.to == node {
+            call.returned_truthy() && call.ended_before(vote.call.at)
+        } else {
+            call.ended_at.is_some()
+        };
+        if !implies_self_vote {
+            return None;
+        }
     }
 
-    /// Detects a call to the node that failed with an exception since the node's last start.
-    fn check_exceptions(&self, node: NodeId) -> Option<Violation> {
-        let since = *self.started_at.get(&node)?;
-        let mut calls = self.calls.iter().filter(|call| call.to == node && call.at >= since);
-        let (call, message) = calls.find_map(|call| Some((call, call.exception_message()?)))?;
-        Some(Violation::new(node, RULE_RETURN_VALUE, message, [(call, "")]))
-    }
+    let evidence = [(*earlier_request, "as a candidate, it has voted for itself"), (vote.call, "this must be False")];
+    let message = format!("{node} is a candidate in term {}, but votes for another node", vote.term);
+    Some(Violation::new(node, RULE_SELF_VOTE, message, &evidence))
+}
 
-    /// Detects that several nodes are running, but have made no calls for [`MAX_SILENCE`] seconds. Returns `None` if
-    /// they may be communicating in a way that is not recorded.
-    pub fn check_inactivity(&self, now: f64) -> Option<Violation> {
-        let since = now - MAX_SILENCE;
-        let running_count = self.nodes.values().filter(|node| !matches!(node, NodeState::Stopped)).count();
-        let is_all_traffic_recorded = self.unrecorded_traffic_warning.is_none() && self.wrong_port_warning.is_none();
-        let is_undisrupted =
-            self.last_disruption_at < since && self.failed_lookup_times.last().is_none_or(|at| *at < since);
-        let is_silent =
-            running_count > 1 && is_all_traffic_recorded && is_undisrupted && self.peer_calls(since..).next().is_none();
-        let message = format!("{running_count} nodes are running, but none has called another for {MAX_SILENCE} s");
-        is_silent.then(|| Violation { rule: RULE_ELECTION_TIMEOUT, message, evidence: Vec::new() })
-    }
-
-    /// Returns a custom call that may contain `text` in encoded form. Returns `None` if there is no custom call in the
-    /// time range, or if any call in it contains `text` literally.
-    pub fn find_opaque_call(&self, time_range: RangeFrom<f64>, text: &str) -> Option<&RecordedCall> {
-        let custom_call = self.peer_calls(time_range.clone()).find(|call| call.is_custom())?;
-        (!self.peer_calls(time_range).any(|call| call.contains_text(text))).then_some(custom_call)
-    }
-
-    /// Returns true if a call in the time range contains `text`, or is a custom heartbeat, which may encode it.
-    pub fn may_have_sent(&self, time_range: RangeFrom<f64>, text: &str) -> bool {
-        self.peer_calls(time_range).any(|call| call.contains_text(text) || (call.is_heartbeat() && call.is_custom()))
-    }
-
-    /// Returns the calls between two different nodes that started in the time range.
-    pub fn peer_calls(&self, time_range: RangeFrom<f64>) -> impl Iterator<Item = &RecordedCall> + Clone {
-        // The calls are sorted by start time.
-        let first = self.calls.partition_point(|call| call.at < time_range.start);
-        self.calls[first..].iter().filter(|call| matches!(call.from, Caller::Node(from) if from != call.to))
-    }
-
+// Replication.
+impl History {
     /// Detects that the client got True for a string that no follower accepted.
-    pub fn check_unreplicated_ack(&self, client_call: &RecordedCall) -> Option<Violation> {
-        let text = client_call.appended_text().filter(|_| client_call.returned_truthy())?;
-        let calls_with_string: Vec<_> =
-            self.peer_calls(client_call.at..).filter(|call| call.contains_text(text)).collect();
-        if calls_with_string.iter().any(|call| call.is_accepted() || call.ended_at.is_none()) {
+    pub fn check_unreplicated_ack(&self, append: &RecordedCall) -> Option<Violation> {
+        let text = append.appended_text()?;
+        if !append.returned_truthy() {
             return None;
         }
-        let is_leader_or_stopped =
-            |(node, state): (&NodeId, &NodeState)| *node == client_call.to || matches!(state, NodeState::Stopped);
-        let (rule, reason) = match calls_with_string.is_empty() {
-            true if self.nodes.iter().all(is_leader_or_stopped) => {
-                (RULE_COMMIT_NEEDS_FOLLOWER, "both followers are stopped")
-            }
-            true => (RULE_REPLICATE, "no follower accepted the string"),
-            false => (RULE_ACK_AFTER_COMMIT, "no follower accepted the string"),
+
+        // A pending call may still be accepted.
+        let deliveries: Vec<_> = self.peer_calls(append.at..).filter(|call| call.contains_text(text)).collect();
+        if deliveries.iter().any(|call| call.is_accepted() || call.ended_at.is_none()) {
+            return None;
+        }
+
+        let leader = append.to;
+        let are_followers_stopped =
+            self.nodes.iter().all(|(node, state)| *node == leader || matches!(state, NodeState::Stopped));
+        let (rule, reason) = if !deliveries.is_empty() {
+            (RULE_ACK_AFTER_COMMIT, "no follower accepted the string")
+        } else if are_followers_stopped {
+            (RULE_COMMIT_NEEDS_FOLLOWER, "both followers are stopped")
+        } else {
+            (RULE_REPLICATE, "no follower accepted the string")
         };
-        let evidence = calls_with_string
-            .into_iter()
-            .take(4)
-            .map(|call| (call, ""))
-            .chain([(client_call, "this must not be True")]);
-        Some(Violation::new(client_call.to, rule, format!("the client gets True, although {reason}"), evidence))
+
+        let mut evidence: Vec<_> = deliveries.into_iter().take(4).map(|call| (call, "")).collect();
+        evidence.push((append, "this must not be True"));
+        Some(Violation::new(leader, rule, format!("the client gets True, although {reason}"), &evidence))
     }
 
-    /// Detects a node that listens only on localhost, where other containers could not reach it.
-    pub fn check_localhost_only(&self, node: NodeId) -> Option<Violation> {
-        let is_localhost_only = matches!(self.nodes.get(&node), Some(NodeState::LocalhostOnly));
-        let message = format!("{node} listens only on localhost, so other containers cannot reach it");
-        is_localhost_only.then(|| Violation { rule: RULE_SERVE_ON_PORT, message, evidence: Vec::new() })
+    /// Checks the replication of one string in virtual time.
+    fn check_virtual_time_append(&self, append: &RecordedCall) -> Option<Violation> {
+        let text = append.appended_text()?;
+        if !self.can_track_string(append, text) {
+            return None;
+        }
+        if let Some(violation) = self.check_unreplicated_ack(append) {
+            return Some(violation);
+        }
+
+        // Check the followers only if there has been no node start, node stop or injected fault since the append.
+        if self.last_disruption_at >= append.at {
+            return None;
+        }
+        let mut followers = self.started_at.keys().filter(|node| **node != append.to);
+        // With an infinite `now`, the check does not wait for messages in flight.
+        followers.find_map(|node| self.check_missed_delivery(append, *node, f64::INFINITY))
     }
 
-    /// Returns the violations of a run in real time.
-    pub fn check_real_time_run(&self, now: f64) -> Vec<Violation> {
-        self.check_nodes().chain(self.check_latest_append(now)).collect()
-    }
-
-    fn check_nodes(&self) -> impl Iterator<Item = Violation> {
-        let nodes = self.started_at.keys();
-        nodes
-            .flat_map(|node| {
-                [self.check_double_vote(*node), self.check_minority_leader(*node), self.check_exceptions(*node)]
-            })
-            .flatten()
-    }
-
-    /// Returns the violations of a run in virtual time. No time limits apply, because a script decides when each
-    /// message arrives.
-    pub fn check_virtual_time_run(&self) -> Vec<Violation> {
-        let client_calls =
-            self.calls.iter().rev().filter(|call| call.from == Caller::Client).take(MAX_CHECKED_CLIENT_CALLS);
-        let has_trackable_string =
-            |call: &&RecordedCall| call.appended_text().is_some_and(|text| self.can_track_string(call, text));
-        let check_all_followers = |append: &RecordedCall| {
-            // Check the followers only if there has been no node start, node stop or injected fault since the append.
-            let followers =
-                self.started_at.keys().filter(|node| **node != append.to && self.last_disruption_at < append.at);
-            followers.copied().find_map(|node| self.check_missed_delivery(append, node, f64::INFINITY))
-        };
-        let string_violations = client_calls
-            .filter(has_trackable_string)
-            .filter_map(|call| self.check_unreplicated_ack(call).or_else(|| check_all_followers(call)));
-        let localhost_violations = self.started_at.keys().filter_map(|node| self.check_localhost_only(*node));
-        localhost_violations.chain(self.check_nodes()).chain(string_violations).collect()
-    }
-
-    /// Returns true if `text` would be visible in the recorded calls when the leader forwards it.
-    fn can_track_string(&self, client_call: &RecordedCall, text: &str) -> bool {
-        is_simple_string(text)
-            && self.unrecorded_traffic_warning.is_none()
-            && self.find_opaque_call(client_call.at.., text).is_none()
-    }
-
-    /// Checks the replication of the client's latest string. The check runs only if the [`MAX_HEARTBEAT_INTERVAL`]
-    /// seconds before the append were quiet: no other pending append, node start, node stop or injected fault.
+    /// Checks the replication of the client's latest string in real time.
     fn check_latest_append(&self, now: f64) -> Option<Violation> {
-        let mut appends =
-            self.calls.iter().rev().filter(|call| call.from == Caller::Client && call.appended_text().is_some());
-        let append = appends.next()?;
-        let (text, quiet_since) = (append.appended_text()?, append.at - MAX_HEARTBEAT_INTERVAL);
-        let previous_ended_at = appends.clone().next().map_or(Some(0.0), |previous| previous.ended_at)?;
-        if previous_ended_at >= quiet_since || self.last_disruption_at >= quiet_since || !self.link_faults.is_empty() {
+        let appends: Vec<_> =
+            self.calls.iter().filter(|call| call.from == Caller::Client && call.appended_text().is_some()).collect();
+        let (append, earlier_appends) = appends.split_last()?;
+        let text = append.appended_text()?;
+
+        // Require a quiet period before the append: no other pending append, node start, node stop or injected fault.
+        let quiet_since = append.at - MAX_HEARTBEAT_INTERVAL;
+        let overlaps_previous = earlier_appends.last().is_some_and(|previous| !previous.ended_before(quiet_since));
+        if overlaps_previous || self.last_disruption_at >= quiet_since || !self.link_faults.is_empty() {
             return None;
         }
+
         // Skip the check if the string may still be in flight. Also skip it if the client has appended the same string
         // before, because the calls for the two appends would be indistinguishable.
-        let is_repeated = appends.any(|call| call.contains_text(text));
-        if now <= append.ended_at? + DELIVERY_MARGIN || is_repeated || !self.can_track_string(append, text) {
+        let may_be_in_flight = now <= append.ended_at? + DELIVERY_MARGIN;
+        let is_repeated = earlier_appends.iter().any(|call| call.contains_text(text));
+        if may_be_in_flight || is_repeated || !self.can_track_string(append, text) {
             return None;
         }
+
         // Only the nodes that accepted a heartbeat shortly before the append are expected to receive the string.
-        let leader = Caller::Node(append.to);
-        let heartbeats = self.peer_calls(quiet_since - MAX_HEARTBEAT_INTERVAL..).take_while(|call| call.at < append.at);
-        let heartbeats = heartbeats.filter(|call| call.from == leader && call.is_heartbeat() && call.is_accepted());
-        let followers: BTreeSet<NodeId> = heartbeats.map(|call| call.to).collect();
+        let followers: BTreeSet<NodeId> = self
+            .peer_calls(quiet_since - MAX_HEARTBEAT_INTERVAL..)
+            .take_while(|call| call.at < append.at)
+            .filter(|call| call.from == Caller::Node(append.to) && call.is_heartbeat() && call.is_accepted())
+            .map(|call| call.to)
+            .collect();
         if followers.is_empty() {
             return None;
         }
-        self.check_unreplicated_ack(append)
-            .or_else(|| followers.into_iter().find_map(|node| self.check_missed_delivery(append, node, now)))
+
+        if let Some(violation) = self.check_unreplicated_ack(append) {
+            return Some(violation);
+        }
+        followers.into_iter().find_map(|node| self.check_missed_delivery(append, node, now))
     }
 
     /// Detects that `node` missed a committed string. This is the case if no call has carried the string to `node`,
     /// although the leader has sent it at least two heartbeats since the client got True.
     fn check_missed_delivery(&self, append: &RecordedCall, node: NodeId, now: f64) -> Option<Violation> {
-        let text = append.appended_text().filter(|_| append.returned_truthy())?;
-        let calls = self.peer_calls(append.at..).filter(|call| call.to == node);
-        let heartbeats: Vec<_> =
-            calls.clone().filter(|call| call.is_heartbeat() && Some(call.at) > append.ended_at).collect();
-        let [first, second, ..] = heartbeats[..] else { return None };
-        let all_accepted = heartbeats.iter().all(|call| call.from == Caller::Node(append.to) && call.is_accepted());
-        if calls.clone().any(|call| call.contains_text(text)) || !all_accepted || now < second.at + DELIVERY_MARGIN {
+        let text = append.appended_text()?;
+        let calls_to_node = self.peer_calls(append.at..).filter(|call| call.to == node);
+        if !append.returned_truthy() || calls_to_node.clone().any(|call| call.contains_text(text)) {
             return None;
         }
+
+        let heartbeats: Vec<_> =
+            calls_to_node.filter(|call| call.is_heartbeat() && append.ended_before(call.at)).collect();
+        let [first, second, ..] = heartbeats[..] else { return None };
+        let leader = Caller::Node(append.to);
+        let follows_leader = heartbeats.iter().all(|call| call.from == leader && call.is_accepted());
+        let may_be_in_flight = now < second.at + DELIVERY_MARGIN;
+        if !follows_leader || may_be_in_flight {
+            return None;
+        }
+
         let evidence = [(append, "the leader reports a commit"), (first, "without it"), (second, "without it")];
         let message = format!("the client gets True for \"{text}\", but {node} never receives it");
-        Some(Violation::new(node, RULE_REPLICATE, message, evidence))
+        Some(Violation::new(node, RULE_REPLICATE, message, &evidence))
+    }
+
+    /// Returns true if `text` would be visible in the recorded calls when the leader forwards it.
+    fn can_track_string(&self, append: &RecordedCall, text: &str) -> bool {
+        is_simple_string(text)
+            && self.unrecorded_traffic_warning.is_none()
+            && self.find_opaque_call(append.at.., text).is_none()
+    }
+}
+
+/// Returns true if the string has only ASCII letters, digits and single spaces between words. Only simple strings can
+/// be searched for in calls, because a node may strip or escape other characters before it forwards a string.
+fn is_simple_string(text: &str) -> bool {
+    text.split(' ').all(|word| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric()))
+}
+
+// Nodes that do not work at all, and warnings.
+impl History {
+    /// Detects a node that listens only on localhost, where other containers could not reach it.
+    pub fn check_localhost_only(&self, node: NodeId) -> Option<Violation> {
+        let Some(NodeState::LocalhostOnly) = self.nodes.get(&node) else { return None };
+        let message = format!("{node} listens only on localhost, so other containers cannot reach it");
+        Some(Violation { rule: RULE_SERVE_ON_PORT, message, evidence: Vec::new() })
+    }
+
+    /// Detects a call to the node that failed with an exception since the node's last start.
+    fn check_exceptions(&self, node: NodeId) -> Option<Violation> {
+        let since = *self.started_at.get(&node)?;
+        for call in self.calls.iter().filter(|call| call.to == node && call.at >= since) {
+            if let Some(message) = call.exception_message() {
+                return Some(Violation::new(node, RULE_RETURN_VALUE, message, &[(call, "")]));
+            }
+        }
+        None
+    }
+
+    /// Detects that several nodes are running, but have made no calls for [`MAX_SILENCE`] seconds.
+    pub fn check_inactivity(&self, now: f64) -> Option<Violation> {
+        // The nodes may be communicating in a way that is not recorded.
+        if self.unrecorded_traffic_warning.is_some() || self.wrong_port_warning.is_some() {
+            return None;
+        }
+
+        let since = now - MAX_SILENCE;
+        let has_called = self.peer_calls(since..).next().is_some();
+        let has_tried_to_call = self.failed_lookup_times.last().is_some_and(|at| *at >= since);
+        if has_called || has_tried_to_call || self.last_disruption_at >= since {
+            return None;
+        }
+
+        let running_count = self.nodes.values().filter(|node| !matches!(node, NodeState::Stopped)).count();
+        if running_count < 2 {
+            return None;
+        }
+        let message = format!("{running_count} nodes are running, but none has called another for {MAX_SILENCE} s");
+        Some(Violation { rule: RULE_ELECTION_TIMEOUT, message, evidence: Vec::new() })
     }
 
     /// Returns the warnings for the web page, joined by semicolons. They explain why the nodes may not work, or why
     /// they cannot be checked.
     pub fn warnings(&self) -> String {
-        let died_since_start =
-            |(node, at): &(&NodeId, &f64)| self.started_at.get(node).is_some_and(|started| started < at);
-        let dead_thread = self.thread_died_at.iter().find(died_since_start);
-        let dead_thread_warning = dead_thread.map(|(node, _)| format!("a thread of {node} died from an exception"));
-        let custom_call = self.peer_calls(0.0..).find(|call| call.is_custom() && call.ended_at.is_some());
-        let custom_call = custom_call
-            .map(|call| format!("its nodes use their own calls, like {call} ({})", call.expected_signature()));
-        let skipped_checks_warning = self
-            .unrecorded_traffic_warning
-            .clone()
-            .or(custom_call)
-            .map(|reason| format!("{reason}: some checks are not possible"));
-        let warnings = [dead_thread_warning, skipped_checks_warning, self.forbidden_imports_warning()];
-        warnings.into_iter().flatten().collect::<Vec<_>>().join("; ")
+        let mut warnings = Vec::new();
+        if let Some(node) = self.node_with_dead_thread() {
+            warnings.push(format!("a thread of {node} died from an exception"));
+        }
+        if let Some(reason) = self.reason_for_skipped_checks() {
+            warnings.push(format!("{reason}: some checks are not possible"));
+        }
+        warnings.extend(self.forbidden_imports_warning());
+        warnings.join("; ")
+    }
+
+    /// Returns a node in which a thread has died since the node's last start.
+    fn node_with_dead_thread(&self) -> Option<NodeId> {
+        for (node, died_at) in &self.thread_died_at {
+            if self.started_at.get(node).is_some_and(|started_at| started_at < died_at) {
+                return Some(*node);
+            }
+        }
+        None
+    }
+
+    fn reason_for_skipped_checks(&self) -> Option<String> {
+        if let Some(warning) = &self.unrecorded_traffic_warning {
+            return Some(warning.clone());
+        }
+        let call = self.peer_calls(0.0..).find(|call| call.is_custom() && call.ended_at.is_some())?;
+        Some(format!("its nodes use their own calls, like {call} ({})", call.expected_signature()))
     }
 
     /// Returns a warning if the student's file imports third-party packages. The assignment forbids them, but the
     /// import succeeds if they are installed on this machine.
     pub fn forbidden_imports_warning(&self) -> Option<String> {
         let names = self.external_imports.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-        (!names.is_empty()).then(|| format!("it imports {names}: {STDLIB_ONLY_HINT}"))
+        if names.is_empty() {
+            return None;
+        }
+        Some(format!("it imports {names}: {STDLIB_ONLY_HINT}"))
     }
 }
 
