@@ -1,4 +1,15 @@
-//! Tests `rules.rs`, which detects rule violations by a student's nodes. Each test case is a scripted history of calls.
+//! Tests `rules.rs`, which detects rule violations by a student's nodes. Each test case is a *script* that describes a
+//! run. All nodes start at second 0. Each line has one of these forms:
+//!
+//! - `TIME FROM>TO METHOD ARGUMENTS = RESPONSE`: a call.
+//! - `TIME start NODE`: the node restarts.
+//! - `TIME pause NODE SECONDS`: the node is paused.
+//!
+//! For example, `7 3>2 request_vote 1 3 = True` means that at second 7, node_2 grants node_3 its vote in term 1. The
+//! arguments of `request_vote` are the term and the candidate.
+//!
+//! A call takes 0.1 s, unless TIME has the form `START-END`. FROM is a node, `client` or `exam`. RESPONSE is `-` for no
+//! response, or `Fault` for an exception. In a quoted string, `_` stands for a space.
 
 use std::time::Duration;
 
@@ -8,76 +19,88 @@ use raft_lab::wire::fault::Fault;
 use super::*;
 use crate::exam::student::history::RunEvent;
 
-/// Returns the violation messages for a scripted run. All nodes start at second 0. Each line has one of these forms:
-/// - `TIME FROM>TO METHOD ARGUMENTS = RESPONSE`: a call.
-/// - `TIME start NODE`: the node restarts.
-/// - `TIME pause NODE SECONDS`: the node is paused.
-///
-/// A call takes 0.1 s, unless TIME has the form `START-END`. RESPONSE is `-` for no response, or `Fault` for an
-/// exception. In a quoted string, `_` stands for a space. The arguments of `request_vote` are the term and the
-/// candidate.
+/// Returns the messages of the violations in a scripted run.
 fn find_violations(script: &str) -> Vec<String> {
+    let script = format!("0 start 1\n0 start 2\n0 start 3\n{script}");
     let mut history = History::default();
-    let parse_node = |word: &str| NodeId(word.parse().unwrap_or_else(|_| panic!("invalid node ID: {word}")));
-    let parse_value = |word: &str| match word {
-        "True" | "False" => Value::Bool(word == "True"),
-        _ => word.parse().map_or_else(|_| Value::Text(word.trim_matches('\'').replace('_', " ")), Value::Int),
-    };
-    let start_lines = ["0 start 1", "0 start 2", "0 start 3"];
-    let mut now = 0.0;
-    for line in start_lines.into_iter().chain(script.lines().map(str::trim).filter(|line| !line.is_empty())) {
-        let words: Vec<&str> = line.split(' ').collect();
-        let (time, end_time) = words[0].split_once('-').unwrap_or((words[0], ""));
-        now = time.parse().unwrap_or_else(|_| panic!("invalid time in line: {line}"));
-        let ended_at = Some(end_time.parse().unwrap_or(now + 0.1));
-        if let [_, "start", node] = words[..] {
-            history.started_at.insert(parse_node(node), now);
-            // The port number does not matter.
-            history.nodes.insert(parse_node(node), NodeState::Serving(1));
-            history.record_disruption(now, RunEvent::Started(parse_node(node)));
-            continue;
-        }
-        if let [_, "pause", node, lasts] = words[..] {
-            let lasts = Duration::from_secs(lasts.parse().unwrap());
-            history.record_disruption(now, RunEvent::Fault(parse_node(node), Fault::Pause { lasts }));
-            continue;
-        }
-        let ([from, to], equals_index) =
-            ([0, 1].map(|n| words[1].split('>').nth(n).unwrap_or_default()), words.len() - 2);
-        let call = MethodCall {
-            method: words[2].to_string(),
-            params: words[3..equals_index].iter().map(|word| parse_value(word)).collect(),
-        };
-        let from = match from {
-            "client" => Caller::Client,
-            "exam" => Caller::Examiner,
-            _ => Caller::Node(parse_node(from)),
-        };
-        let response = match words[equals_index + 1] {
-            "-" => None,
-            "Fault" => Some(MethodResponse::Fault("<class 'TypeError'>:why".to_string())),
-            word => Some(MethodResponse::Value(parse_value(word))),
-        };
-        let number = history.calls.len();
-        history.calls.push(RecordedCall {
-            exception_location: None,
-            number,
-            at: now,
-            from,
-            to: parse_node(to),
-            request: call,
-            ended_at,
-            response,
-        });
+    let mut last_line_at = 0.0;
+    for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
+        last_line_at = record_line(&mut history, line);
     }
+
     // Check 2 s after the last line, when no message can still be in flight.
-    now += 2.0;
-    history
-        .check_real_time_run(now)
-        .into_iter()
-        .chain(history.check_inactivity(now))
-        .map(|violation| violation.message)
-        .collect()
+    let now = last_line_at + 2.0;
+    let mut violations = history.check_real_time_run(now);
+    violations.extend(history.check_inactivity(now));
+    violations.into_iter().map(|violation| violation.message).collect()
+}
+
+/// Adds one line of a script to the history. Returns the line's start time.
+fn record_line(history: &mut History, line: &str) -> f64 {
+    let words: Vec<&str> = line.split(' ').collect();
+    let (start_time, end_time) = words[0].split_once('-').unwrap_or((words[0], ""));
+    let at: f64 = start_time.parse().unwrap_or_else(|_| panic!("invalid time in line: {line}"));
+
+    match words[1..] {
+        ["start", node] => {
+            let node = parse_node(node);
+            history.started_at.insert(node, at);
+            // The port number does not matter.
+            history.nodes.insert(node, NodeState::Serving(1));
+            history.record_disruption(at, RunEvent::Started(node));
+        }
+        ["pause", node, seconds] => {
+            let lasts = Duration::from_secs(seconds.parse().unwrap());
+            history.record_disruption(at, RunEvent::Fault(parse_node(node), Fault::Pause { lasts }));
+        }
+        [link, method, ref arguments @ .., "=", response] => {
+            let (from, to) = link.split_once('>').unwrap();
+            let params = arguments.iter().map(|word| parse_value(word)).collect();
+            history.calls.push(RecordedCall {
+                number: history.calls.len(),
+                at,
+                from: parse_caller(from),
+                to: parse_node(to),
+                request: MethodCall { method: method.to_string(), params },
+                ended_at: Some(end_time.parse().unwrap_or(at + 0.1)),
+                response: parse_response(response),
+                exception_location: None,
+            });
+        }
+        _ => panic!("invalid line: {line}"),
+    }
+    at
+}
+
+fn parse_node(word: &str) -> NodeId {
+    NodeId(word.parse().unwrap_or_else(|_| panic!("invalid node ID: {word}")))
+}
+
+fn parse_caller(word: &str) -> Caller {
+    match word {
+        "client" => Caller::Client,
+        "exam" => Caller::Examiner,
+        _ => Caller::Node(parse_node(word)),
+    }
+}
+
+fn parse_response(word: &str) -> Option<MethodResponse> {
+    match word {
+        "-" => None,
+        "Fault" => Some(MethodResponse::Fault("<class 'TypeError'>:why".to_string())),
+        _ => Some(MethodResponse::Value(parse_value(word))),
+    }
+}
+
+fn parse_value(word: &str) -> Value {
+    if let Ok(number) = word.parse() {
+        return Value::Int(number);
+    }
+    match word {
+        "True" => Value::Bool(true),
+        "False" => Value::Bool(false),
+        _ => Value::Text(word.trim_matches('\'').replace('_', " ")),
+    }
 }
 
 /// node_1 wins an election, and sends its first heartbeats.
@@ -88,7 +111,7 @@ const ELECTION_WON: &str = "7 1>2 request_vote 1 1 = True
 
 #[test]
 fn detects_violations() {
-    for (script, message) in [
+    let cases = [
         ("7 1>2 request_vote 1 1 = True\n7.1 3>2 request_vote 1 3 = True", "node_2 votes twice in term 1"),
         ("8 1>2 heartbeat 1 '' = Fault", "heartbeat() of node_2 raises an exception"),
         ("8 client>3 is_leader = Fault", "is_leader() of node_3 raises an exception"),
@@ -127,7 +150,9 @@ fn detects_violations() {
             ),
             "the client gets True for \"SET 5\", but node_3 never receives it",
         ),
-    ] {
+    ];
+
+    for (script, message) in cases {
         assert_eq!(find_violations(script), [message], "{script}");
     }
 }
@@ -135,7 +160,7 @@ fn detects_violations() {
 #[test]
 fn accepts_correct_runs() {
     let after_append = |rest: &str| format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = True\n{rest}");
-    for script in [
+    let scripts = [
         ELECTION_WON.to_string(),
         // The exception does not count, because node_2 has restarted since. The silence after the restart is shorter
         // than the limit of 25 s.
@@ -169,19 +194,26 @@ fn accepts_correct_runs() {
         after_append("14 1>2 heartbeat 'SET_5' = True\n16 1>3 heartbeat '' = True"),
         // node_3 was paused during the append, so replication is not checked.
         format!(
-            "{ELECTION_WON}9 pause 3 8\n15 client>1 leader_receive_log 'SET_5' = True\n15 1>2 heartbeat 'SET_5' = True"
-        ) + "\n18 1>3 heartbeat '' = True\n20 1>3 heartbeat '' = True",
+            "{ELECTION_WON}9 pause 3 8\n15 client>1 leader_receive_log 'SET_5' = True\n15 1>2 heartbeat 'SET_5' = True
+            18 1>3 heartbeat '' = True\n20 1>3 heartbeat '' = True"
+        ),
         // The leader strips trailing spaces.
-        after_append("").replace("'SET_5'", "'SET_5_'")
-            + "14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = True",
+        format!(
+            "{ELECTION_WON}14 client>1 leader_receive_log 'SET_5_' = True
+            14 1>2 heartbeat 'SET_5' = True\n14 1>3 heartbeat 'SET_5' = True"
+        ),
         // The leader forwards the string with its own method and encoding. `U0VUIDU=` is "SET 5" in Base64.
         after_append("14 1>2 append 'U0VUIDU=' = True\n14 1>3 append 'U0VUIDU=' = True"),
         // The followers may already have the string from an earlier append.
-        format!("{ELECTION_WON}9 client>1 leader_receive_log 'SET_5' = True\n9 1>2 heartbeat 'SET_5' = True")
-            + "\n9 1>3 heartbeat 'SET_5' = True\n15 client>1 leader_receive_log 'SET_5' = True",
+        format!(
+            "{ELECTION_WON}9 client>1 leader_receive_log 'SET_5' = True\n9 1>2 heartbeat 'SET_5' = True
+            9 1>3 heartbeat 'SET_5' = True\n15 client>1 leader_receive_log 'SET_5' = True"
+        ),
         // The leader returns False to the client.
         format!("{ELECTION_WON}14 client>1 leader_receive_log 'SET_5' = False"),
-    ] {
-        assert_eq!(find_violations(&script), [""; 0], "{script}");
+    ];
+
+    for script in scripts {
+        assert_eq!(find_violations(&script), Vec::<String>::new(), "{script}");
     }
 }
