@@ -1,4 +1,7 @@
 //! Lists the checks of the exam (the autograder for students' Python nodes), and maps their results to grades.
+//!
+//! A check runs the student's file in a [`World`], which holds three nodes and their network in virtual time. The check
+//! passes, fails, or is *inconclusive*: it could not test its subject, for example because no leader was elected.
 
 use std::fmt;
 
@@ -19,6 +22,7 @@ pub enum CheckGroup {
 }
 
 pub struct Check {
+    /// The name in the report, and in the flag `--only`.
     pub name: &'static str,
     pub group: CheckGroup,
     pub run: fn(&mut World) -> CheckResult,

@@ -4,12 +4,14 @@
 //! files for the entries (see `student/held/memory.py`). The search cannot tell the log from any other variable or file
 //! that contains the text, except for files that Python's `logging` writes.
 //!
-//! The check records its steps as a script that reproduces a failure. A *claim* is an assertion in that script, such as
-//! `see leader 1`.
+//! A node in which the search finds an entry is a *holder* of that entry.
+//!
+//! The check controls the nodes through a [`Trial`], which records each step in a script that reproduces a failure. A
+//! *claim* is an assertion in that script, such as `see leader 1`.
 
 use raft_lab::types::NodeId;
 
-use super::result::{CheckError, CheckResult};
+use super::result::{CheckError, CheckResult, evidence_lines};
 use super::three_nodes::start_with_leader;
 use super::trial::Trial;
 use crate::exam::student::ALL_NODES;
@@ -30,54 +32,58 @@ const RULE_NO_OVERWRITE: &str = "All running nodes keep the same log. A follower
 const RULE_LEADER_STORES: &str = "All running nodes keep the same log. That includes the leader.
   Which line adds a committed string to the leader's own log? Can the next string replace it before that?";
 
+/// An entry that one node stores and another node lacks.
+struct MissingEntry<'a> {
+    /// The client's call that appended the entry.
+    append: &'a RecordedCall,
+    holder: NodeId,
+    non_holder: NodeId,
+    non_holder_has_second_entry: bool,
+}
+
 /// Appends two entries back to back, and checks that all three nodes store both.
 pub fn check_same_log(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
     trial.wait_between_heartbeats()?;
     trial.record_claim(&format!("see leader {}", leader.0))?;
-    let mut calls = Vec::new();
-    for text in TEST_ENTRIES {
-        // Let a round of empty heartbeats end, because `mid-round` tests a string that arrives during one.
-        trial.wait_until(1.0, |Trial { world, .. }| {
-            world.in_flight.iter().all(|message| world.history.calls[message.call].contains_text(TEST_ENTRIES[0]))
-        })?;
-        let call = trial.append_with_retries(leader, text)?;
-        if !call.returned_truthy() {
-            return trial.inconclusive_with_problem(&format!("the client does not get True for \"{text}\""));
-        }
-        trial.record_claim(&format!("see client: append \"{text}\" ok"))?;
-        calls.push(call);
-    }
-    let mut holders_by_entry = wait_and_find_holders(&mut trial)?;
+    let appends = append_test_entries(&mut trial, leader)?;
+
     // If a node lacks an entry, wait again. A correct leader may send only one entry per heartbeat, to one follower at
     // a time.
+    let mut holders_by_entry = wait_and_find_holders(&mut trial)?;
     if holders_by_entry.iter().any(|holders| holders.len() < ALL_NODES.len()) {
         holders_by_entry = wait_and_find_holders(&mut trial)?;
     }
-    let [first_holders, second_holders] = holders_by_entry;
-    // The search cannot find entries in a log that is encoded, for example compressed. It may still find the second
-    // entry there, left over in a variable. To avoid a false failure, compare only with a node on which the first entry
-    // was found too, which shows that its log is plain text.
-    let find_plain_text_holder = |holders: &[NodeId]| holders.iter().copied().find(|node| first_holders.contains(node));
-    for (call, holders) in calls.iter().zip([&first_holders, &second_holders]) {
-        if let (Some(holder), Some(non_holder)) =
-            (find_plain_text_holder(holders), ALL_NODES.into_iter().find(|node| !holders.contains(node)))
-        {
-            return fail_logs_differ(
-                &mut trial,
-                &calls,
-                call,
-                [holder, non_holder],
-                second_holders.contains(&non_holder),
-            );
-        }
+
+    if let Some(missing) = find_missing_entry(&appends, &holders_by_entry) {
+        return fail_for_missing_entry(&mut trial, &appends, missing);
     }
-    match [first_holders.is_empty(), second_holders.is_empty()].iter().position(|is_empty| *is_empty) {
-        Some(index) => {
-            trial.inconclusive(format!("no node has the text \"{}\", in memory or in a file", TEST_ENTRIES[index]))
-        }
-        None => Ok("all three nodes store two strings that are sent in quick succession".to_string()),
+    if let Some(index) = holders_by_entry.iter().position(Vec::is_empty) {
+        return trial.inconclusive(format!("no node has the text \"{}\", in memory or in a file", TEST_ENTRIES[index]));
     }
+    Ok("all three nodes store two strings that are sent in quick succession".to_string())
+}
+
+/// Appends each of [`TEST_ENTRIES`], and returns the client's calls.
+fn append_test_entries(trial: &mut Trial, leader: NodeId) -> Result<Vec<RecordedCall>, CheckError> {
+    let mut appends = Vec::new();
+    for text in TEST_ENTRIES {
+        // Let a round of empty heartbeats end. The check `mid-round` tests a string that arrives during one.
+        trial.wait_until(1.0, |trial| is_only_first_entry_in_flight(trial.world))?;
+
+        let append = trial.append_with_retries(leader, text)?;
+        if !append.returned_truthy() {
+            return trial.inconclusive_with_problem(&format!("the client does not get True for \"{text}\""));
+        }
+        trial.record_claim(&format!("see client: append \"{text}\" ok"))?;
+        appends.push(append);
+    }
+    Ok(appends)
+}
+
+/// Also returns true if no message is in flight.
+fn is_only_first_entry_in_flight(world: &World) -> bool {
+    world.in_flight.iter().all(|message| world.history.calls[message.call].contains_text(TEST_ENTRIES[0]))
 }
 
 /// Waits for a few heartbeats. Then returns, for each of [`TEST_ENTRIES`], the nodes that store it.
@@ -86,42 +92,67 @@ fn wait_and_find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckErr
     if let Some(node) = trial.exited_node() {
         return trial.inconclusive_with_problem(&format!("{node} is down"));
     }
+
     let mut holders_by_entry = [Vec::new(), Vec::new()];
     for node in ALL_NODES {
-        for (text, holders) in TEST_ENTRIES.into_iter().zip(&mut holders_by_entry) {
-            holders.extend(trial.world.has_string(node, text)?.then_some(node));
+        for (index, text) in TEST_ENTRIES.into_iter().enumerate() {
+            if trial.world.has_string(node, text)? {
+                holders_by_entry[index].push(node);
+            }
         }
     }
     Ok(holders_by_entry)
 }
 
-/// Returns the failure for an entry that `holder` stores and `non_holder` lacks. `missing_entry_call` is the one of
-/// `client_calls` that appended the entry.
-fn fail_logs_differ(
-    trial: &mut Trial,
-    client_calls: &[RecordedCall],
-    missing_entry_call: &RecordedCall,
-    [holder, non_holder]: [NodeId; 2],
-    non_holder_has_second_entry: bool,
-) -> CheckResult {
-    let (text, since) = (missing_entry_call.appended_text().unwrap_or_default(), client_calls[0].at);
+/// Returns the first entry that one node stores and another node lacks.
+///
+/// The search cannot find entries in a log that is encoded, for example compressed. It may still find the second entry
+/// on such a node, left over in a variable. To avoid a false failure, a holder counts only if it holds the first entry
+/// too, which shows that its log is plain text.
+fn find_missing_entry<'a>(
+    appends: &'a [RecordedCall],
+    holders_by_entry: &[Vec<NodeId>; 2],
+) -> Option<MissingEntry<'a>> {
+    let [first_entry_holders, second_entry_holders] = holders_by_entry;
+    for (append, holders) in appends.iter().zip(holders_by_entry) {
+        let Some(&holder) = holders.iter().find(|node| first_entry_holders.contains(node)) else { continue };
+        let Some(non_holder) = ALL_NODES.into_iter().find(|node| !holders.contains(node)) else { continue };
+
+        let non_holder_has_second_entry = second_entry_holders.contains(&non_holder);
+        return Some(MissingEntry { append, holder, non_holder, non_holder_has_second_entry });
+    }
+    None
+}
+
+/// Fails the check with the rule that best explains why the entry is missing.
+fn fail_for_missing_entry(trial: &mut Trial, appends: &[RecordedCall], missing: MissingEntry) -> CheckResult {
+    let MissingEntry { append, holder, non_holder, non_holder_has_second_entry } = missing;
+    let text = append.appended_text().unwrap_or_default();
+    let leader = append.to;
+    let since = appends[0].at;
     trial.inconclusive_if_entry_encoded(since, text)?;
-    let first_call_delivering = |text: &str| {
-        trial.calls_since(since, |call| call.to == non_holder && call.contains_text(text)).first().copied()
+
+    let rule = if non_holder == leader {
+        RULE_LEADER_STORES
+    } else if trial.deliveries_since(since, non_holder, text).is_empty() {
+        RULE_SEND_EACH_ENTRY
+    } else if non_holder_has_second_entry {
+        RULE_NO_OVERWRITE
+    } else {
+        RULE_FOLLOWER_STORES
     };
-    let rule = match first_call_delivering(text) {
-        _ if non_holder == missing_entry_call.to => RULE_LEADER_STORES,
-        None => RULE_SEND_EACH_ENTRY,
-        Some(_) if non_holder_has_second_entry => RULE_NO_OVERWRITE,
-        Some(_) => RULE_FOLLOWER_STORES,
-    };
-    let calls = client_calls.iter().chain(TEST_ENTRIES.into_iter().filter_map(first_call_delivering));
-    let memory_line = |text, remark| EvidenceLine { at: trial.now(), text, remark, page_line: None };
-    let memory_lines = [
-        memory_line(format!("{holder} has \"{text}\""), ""),
-        memory_line(format!("{non_holder} does not have it"), "neither in memory nor in a file"),
-    ];
-    let evidence = calls.map(|call| call.evidence_line("")).chain(memory_lines).collect();
+
+    // Show the appends, the first call that brought each entry to `non_holder`, and the result of the search.
+    let mut evidence = evidence_lines(appends, "");
+    for entry in TEST_ENTRIES {
+        if let Some(delivery) = trial.deliveries_since(since, non_holder, entry).first() {
+            evidence.push(delivery.evidence_line(""));
+        }
+    }
+    let search_line = |text, remark| EvidenceLine { at: trial.now(), text, remark, page_line: None };
+    evidence.push(search_line(format!("{holder} has \"{text}\""), ""));
+    evidence.push(search_line(format!("{non_holder} does not have it"), "neither in memory nor in a file"));
+
     let message = format!("the client gets True for \"{text}\"; {holder} keeps it, but {non_holder} does not");
     let claims = format!("see {}: has \"{text}\"\nsee {}: has \"{text}\"", holder.0, non_holder.0);
     trial.fail_with_problem(rule, message, evidence, &claims)

@@ -6,7 +6,9 @@
 //! - `play 2 votes` replaces node_2 with a stub that grants its vote.
 //! - `see leader` asserts that there is a leader. An assertion in a script is called a *claim*.
 //!
-//! The last argument of [`Trial::fail`] holds the claims to add to the end of the script.
+//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. The last
+//! argument of [`Trial::fail`] holds the claims to add to the end of the script. The methods named `…_with_problem`
+//! also report the first step of the protocol that is missing or broken.
 
 use raft_lab::types::NodeId;
 
@@ -16,19 +18,18 @@ use super::startup::start_serving_nodes;
 use super::trial::{LEADER_WAIT_SECS, TEST_ENTRY, Trial};
 use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, unless_custom_vote_reply, wait_for_election};
 use crate::exam::student::history::RecordedCall;
-use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
 
 const STUB_NODES: [NodeId; 2] = [NodeId(2), NodeId(3)];
-const PEERS_GRANT_VOTES: [&str; 2] = ["play 2 votes", "play 3 votes"];
 /// The number of elections that the node loses before it is allowed to win.
 const ELECTIONS_TO_LOSE: usize = 3;
 /// In [`RoundPhase::BeforeFirstHeartbeat`], the time between the append and the next round of heartbeats.
 const SECS_BEFORE_ROUND: f64 = 0.03;
-/// The maximum number of `timer` commands that [`advance_to_phase`] executes to make the leader send a heartbeat.
+/// The maximum number of `timer` commands that [`run_until_heartbeat_in_flight`] executes.
 const MAX_TIMER_COMMANDS: usize = 5;
 /// The number of times that [`append_until_sent`] offers the entry.
 const MAX_APPENDS: usize = 3;
+/// The reason for an inconclusive result.
 const NO_STRING_SENT: &str = "the check needs a leader that sends strings";
 
 // The rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
@@ -50,6 +51,8 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
         if let Some(violation) = trial.world.history.check_minority_leader(STUDENT_NODE) {
             return trial.fail_with_violation(violation);
         }
+
+        // An error means that the run was aborted. Keep it for later, because the next step may still find a failure.
         let since = trial.now();
         match wait_for_election(&mut trial, since) {
             Ok(Some(_)) => {}
@@ -72,111 +75,113 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
 
 /// Lets node_2 grant its vote from now on, and checks that the node becomes the leader.
 fn check_win_with_two_votes(mut trial: Trial) -> CheckResult {
-    trial.execute(PEERS_GRANT_VOTES[0])?;
+    trial.execute("play 2 votes")?;
     let since = trial.now();
+
     // Wait for node_2's vote only. With that vote and its own, the node has a majority and need not ask node_3.
     let is_granted = |call: &RecordedCall| call.is_vote_request() && call.returned_truthy();
     let has_vote = trial.wait_during_election(|trial| !trial.calls_since(since, is_granted).is_empty())?;
-    // Allow time for the node to become the leader, because some students' nodes count their votes only after a delay.
-    if !(has_vote && trial.wait_until(LEADER_WAIT_SECS, |trial| trial.leaders() == [STUDENT_NODE])?) {
-        let message = format!("node_2 would vote for node_1, which does not lead in {:.0} s", trial.now() - since);
-        let leader_line = trial.latest_leader_poll(STUDENT_NODE).map(|call| call.evidence_line("this must be True"));
-        let vote_lines = evidence_lines(trial.calls_since(since, is_granted), "two votes including its own");
-        let evidence = vote_lines.into_iter().chain(leader_line).collect();
-        let failure = trial.fail_with_problem(RULE_BECOME_LEADER, message, evidence, "see leader");
-        return unless_custom_vote_reply(&mut trial, failure);
-    }
-    Ok("a candidate wins with two of three votes, but not with one".to_string())
-}
-
-/// Starts the student's node and waits until it is the leader. Both stubs vote for it and accept its heartbeats.
-fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
-    let mut trial = start_serving_nodes(world, &PEERS_GRANT_VOTES)?;
-    let heartbeat_count =
-        |trial: &Trial| trial.calls_since(0.0, |call| call.is_heartbeat() && call.ended_at.is_some()).len();
-    if !trial.wait_during_election(|trial| trial.leaders() == [STUDENT_NODE] && heartbeat_count(trial) >= 2)? {
-        let result = trial.inconclusive_with_problem("the check needs a leader that sends heartbeats");
-        return unless_custom_vote_reply(&mut trial, result);
-    }
-    match trial.calls_since(0.0, RecordedCall::is_heartbeat)[0] {
-        heartbeat if heartbeat.is_custom() => heartbeat.inconclusive_as_custom_call(),
-        _ => Ok(trial),
-    }
-}
-
-/// Appends [`TEST_ENTRY`]. Retries if the leader neither sends it nor returns True, because the assignment allows a
-/// temporary False. A leader that ignores each entry makes the check inconclusive: it never returns a wrong True, but
-/// only because it never returns True.
-fn append_until_sent(trial: &mut Trial) -> Result<RecordedCall, CheckError> {
-    for _ in 0..MAX_APPENDS {
-        trial.wait_between_heartbeats()?;
-        let client_call = trial.append(STUDENT_NODE, TEST_ENTRY)?;
-        if client_call.returned_truthy()
-            || trial.wait_until(trial.max_heartbeat_interval(), |trial| trial.has_sent(TEST_ENTRY))?
-        {
-            return Ok(client_call);
+    if has_vote {
+        // Allow time for the node to become the leader, because some students' nodes count their votes after a delay.
+        let is_leader = trial.wait_until(LEADER_WAIT_SECS, |trial| trial.leaders() == [STUDENT_NODE])?;
+        if is_leader {
+            return Ok("a candidate wins with two of three votes, but not with one".to_string());
         }
     }
-    trial.inconclusive_with_problem(NO_STRING_SENT)
+
+    let mut evidence = evidence_lines(trial.calls_since(since, is_granted), "two votes including its own");
+    if let Some(poll) = trial.latest_leader_poll(STUDENT_NODE) {
+        evidence.push(poll.evidence_line("this must be True"));
+    }
+    let message = format!("node_2 would vote for node_1, which does not lead in {:.0} s", trial.now() - since);
+    let failure = trial.fail_with_problem(RULE_BECOME_LEADER, message, evidence, "see leader");
+    unless_custom_vote_reply(&mut trial, failure)
 }
 
 /// Checks that the leader does not return True for an append if both followers reject the entry or are stopped.
 pub fn check_no_ack_without_replication(world: &mut World) -> CheckResult {
-    // Run both scenarios. Report a failure in either one, even if the other is inconclusive.
-    match (check_with_rejecting_followers(world), check_with_stopped_followers(world)) {
-        (Err(failure @ CheckError::Fail(_)), _) | (_, Err(failure @ CheckError::Fail(_))) => Err(failure),
-        (rejecting_result, stopped_result) => match (rejecting_result?, stopped_result?.exception_summary()) {
-            (true, _) => Ok("an append is not confirmed if both followers refuse it or are stopped".to_string()),
-            (false, None) => Ok("an append is not confirmed if both followers are stopped".to_string()),
-            // An exception does not show that the leader looks at the followers' answers.
-            (false, Some(exception)) => {
-                inconclusive(format!("without followers, leader_receive_log() raises {exception}"))
-            }
-        },
+    let with_rejections = check_with_rejecting_followers(world);
+    let with_stops = check_with_stopped_followers(world);
+
+    // Report a failure in either scenario, even if the other is inconclusive.
+    if let Err(failure @ CheckError::Fail(_)) = with_rejections {
+        return Err(failure);
     }
+    if let Err(failure @ CheckError::Fail(_)) = with_stops {
+        return Err(failure);
+    }
+
+    let rejections = with_rejections?;
+    let append_without_followers = with_stops?;
+
+    if let Rejections::Respected = rejections {
+        return Ok("an append is not confirmed if both followers refuse it or are stopped".to_string());
+    }
+    // An exception does not show that the leader looks at the followers' answers.
+    if let Some(exception) = append_without_followers.exception_summary() {
+        return inconclusive(format!("without followers, leader_receive_log() raises {exception}"));
+    }
+    Ok("an append is not confirmed if both followers are stopped".to_string())
 }
 
-/// Returns false if the run proves nothing: the leader raises an exception, or ignores the rejections and may do so.
-fn check_with_rejecting_followers(world: &mut World) -> Result<bool, CheckError> {
+/// What a run has shown about a leader whose followers reject an entry, if that run has not failed.
+enum Rejections {
+    /// The leader has not confirmed the entry.
+    Respected,
+    /// The run proves nothing. For example, the leader raises an exception, or it is allowed to ignore rejections.
+    Untested,
+}
+
+fn check_with_rejecting_followers(world: &mut World) -> Result<Rejections, CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.wait_between_heartbeats()?;
+
     // Replace both followers with `full` stubs, which reject every entry.
     trial.execute("play 2 full")?;
     trial.execute("play 3 full")?;
     let client_call = append_until_sent(&mut trial)?;
     // Let the heartbeats in flight complete, because `check_unreplicated_ack` ignores an entry with a pending call.
     trial.sleep(1.0)?;
-    let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) else {
-        return Ok(!client_call.returned_truthy() && client_call.exception_location.is_none());
-    };
-    trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
-    // If the student's own `heartbeat()` never returns False, the leader need not handle a rejection.
-    match !trial.has_sent(TEST_ENTRY) || trial.rejects_heartbeat(STUDENT_NODE)? {
-        true => trial.fail_with_violation(violation),
-        false => Ok(false),
+
+    if let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) {
+        trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
+        // If the student's own `heartbeat()` never returns False, the leader need not handle a rejection.
+        let may_ignore_rejections = trial.has_sent(TEST_ENTRY) && !trial.rejects_heartbeat(STUDENT_NODE)?;
+        if may_ignore_rejections {
+            return Ok(Rejections::Untested);
+        }
+        return trial.fail_with_violation(violation);
     }
+
+    if client_call.returned_truthy() || client_call.exception_location.is_some() {
+        return Ok(Rejections::Untested);
+    }
+    Ok(Rejections::Respected)
 }
 
-/// Returns the client's first call.
+/// Stops both followers, and appends up to two entries. Returns the client's first call.
 fn check_with_stopped_followers(world: &mut World) -> Result<RecordedCall, CheckError> {
     let mut trial = start_as_leader(world)?;
     trial.wait_between_heartbeats()?;
     trial.execute("crash 2 3")?;
-    let append = |trial: &mut Trial, text| {
-        let client_call = trial.append(STUDENT_NODE, text)?;
-        match trial.world.history.check_unreplicated_ack(&client_call) {
-            Some(violation) => trial.fail_with_violation(violation),
-            None => Ok(client_call),
-        }
-    };
-    // Append immediately, which catches a leader that relies on the answers to its last heartbeat. Append once more
-    // after the leader has had time to detect that its heartbeats fail.
-    let first_call = append(&mut trial, TEST_ENTRY)?;
+
+    // Append immediately, which catches a leader that relies on the answers to its last heartbeat.
+    let first_call = append_and_expect_no_ack(&mut trial, TEST_ENTRY)?;
+
+    // Append once more after the leader has had time to detect that its heartbeats fail.
     trial.wait_for_replication()?;
     if first_call.ended_at.is_some() && trial.leaders() == [STUDENT_NODE] {
-        append(&mut trial, "ADD 1")?;
+        append_and_expect_no_ack(&mut trial, "ADD 1")?;
     }
     Ok(first_call)
+}
+
+fn append_and_expect_no_ack(trial: &mut Trial, text: &str) -> Result<RecordedCall, CheckError> {
+    let client_call = trial.append(STUDENT_NODE, text)?;
+    match trial.world.history.check_unreplicated_ack(&client_call) {
+        Some(violation) => trial.fail_with_violation(violation),
+        None => Ok(client_call),
+    }
 }
 
 /// Checks that the leader returns True for an append while one follower is stopped.
@@ -184,6 +189,7 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
     let mut trial = start_as_leader(world)?;
     trial.record_claim("see leader 1")?;
     trial.wait_between_heartbeats()?;
+
     trial.execute("crash 3")?;
     trial.wait_for_replication()?;
     trial.wait_between_heartbeats()?;
@@ -191,21 +197,24 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
         let message = "node_3 is stopped, and node_1 does not stay the leader";
         return trial.fail_with_problem(RULE_ONE_FOLLOWER_SUFFICES, message, Vec::new(), "see leader");
     }
+
     let client_call = trial.append_with_retries(STUDENT_NODE, TEST_ENTRY)?;
     if !client_call.returned_truthy() {
-        let reply_line = client_call.evidence_line("two of three nodes run: this must be True");
-        let reply_line = EvidenceLine { at: client_call.ended_at.unwrap_or(client_call.at), ..reply_line };
-        let evidence =
-            [evidence_lines(trial.calls_since(0.0, |call| call.contains_text(TEST_ENTRY)), ""), vec![reply_line]]
-                .concat();
-        let (message, claim) =
-            ("node_3 is stopped, and the client does not get True", "see client: append \"SET 5\" ok");
+        let mut evidence = evidence_lines(trial.calls_since(0.0, |call| call.contains_text(TEST_ENTRY)), "");
+        let mut reply_line = client_call.evidence_line("two of three nodes run: this must be True");
+        reply_line.at = client_call.ended_at.unwrap_or(client_call.at);
+        evidence.push(reply_line);
+
+        let message = "node_3 is stopped, and the client does not get True";
+        let claim = "see client: append \"SET 5\" ok";
         return trial.fail_with_problem(RULE_ONE_FOLLOWER_SUFFICES, message, evidence, claim);
     }
-    match trial.wait_until(trial.replication_secs(), |trial| trial.has_sent(TEST_ENTRY))? {
-        true => Ok("an append is confirmed while one follower is stopped".to_string()),
-        false => trial.inconclusive_with_problem(NO_STRING_SENT),
+
+    let is_sent = trial.wait_until(trial.replication_secs(), |trial| trial.has_sent(TEST_ENTRY))?;
+    if !is_sent {
+        return trial.inconclusive_with_problem(NO_STRING_SENT);
     }
+    Ok("an append is confirmed while one follower is stopped".to_string())
 }
 
 /// The moment at which the client appends an entry, relative to a round of heartbeats. A round has two heartbeats, one
@@ -225,37 +234,19 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
         (RoundPhase::BetweenHeartbeats, "ADD 2"),
         (RoundPhase::AfterSecondHeartbeat, "ADD 3"),
     ];
+
     for (phase, text) in appends {
         trial.wait_for_replication()?;
-        let Some(leader_poll) = trial.latest_leader_poll(STUDENT_NODE) else {
-            return trial.inconclusive_with_problem("node_1 no longer answers is_leader()");
-        };
-        if !leader_poll.returned_truthy() {
-            return trial.inconclusive_with_problem("is_leader() of node_1 no longer returns True");
-        }
+        expect_still_leader(&trial)?;
 
         let since = trial.now();
-        if !advance_to_phase(&mut trial, phase)? {
-            return trial.inconclusive_with_problem("the check needs a leader that keeps sending heartbeats");
-        }
+        advance_to_phase(&mut trial, phase)?;
         let client_call = trial.append(STUDENT_NODE, text)?;
-        let lacks_entry = |trial: &Trial, node: &NodeId| {
-            trial.calls_since(since, |call| call.to == *node && call.contains_text(text)).is_empty()
-        };
-        let timeout = trial.replication_secs();
-        if !client_call.returned_truthy()
-            || trial.wait_until(timeout, |trial| !STUB_NODES.iter().any(|node| lacks_entry(trial, node)))?
-        {
-            continue;
+        if client_call.returned_truthy() {
+            expect_delivery_to_both(&mut trial, since, text, &client_call)?;
         }
-        trial.inconclusive_if_entry_encoded(since, text)?;
-        let node_without_entry = STUB_NODES.into_iter().find(|node| lacks_entry(&trial, node)).unwrap_or(STUDENT_NODE);
-        let round_lines = evidence_lines(trial.calls_since(since, |_| true), "");
-        let evidence = [round_lines, vec![client_call.evidence_line("the exam chose this moment")]].concat();
-        let message = format!("the client gets True for \"{text}\", but {node_without_entry} does not receive it");
-        let claims = format!("see client: append \"{text}\" ok\nsee {}: \"{text}\"", node_without_entry.0);
-        return trial.fail_with_problem(RULE_SEND_TO_ALL_FOLLOWERS, message, evidence, &claims);
     }
+
     // A leader may refuse strings during a round, but must take them at other times.
     if !appends.iter().any(|(_, text)| trial.has_sent(text)) {
         append_until_sent(&mut trial)?;
@@ -263,31 +254,113 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
     Ok("if an append arrives midway through a heartbeat round and is confirmed, both followers have it".to_string())
 }
 
-/// Advances time to `phase` of the next heartbeat round. Returns false if the leader sends no heartbeat.
-fn advance_to_phase(trial: &mut Trial, phase: RoundPhase) -> Result<bool, CheckError> {
-    trial.record_claim("see leader 1")?;
-    if let RoundPhase::BeforeFirstHeartbeat = phase {
-        let interval = trial.longest_heartbeat_gap().unwrap_or_else(|| trial.max_heartbeat_interval());
-        let last_heartbeat_at = trial.calls_since(0.0, RecordedCall::is_heartbeat).last().map_or(0.0, |call| call.at);
-        let remaining = last_heartbeat_at + interval - trial.now() - SECS_BEFORE_ROUND;
-        trial.sleep(remaining.max(0.0))?;
-        return Ok(true);
+/// Makes the check inconclusive if the node is no longer the leader.
+fn expect_still_leader(trial: &Trial) -> Result<(), CheckError> {
+    let Some(leader_poll) = trial.latest_leader_poll(STUDENT_NODE) else {
+        return trial.inconclusive_with_problem("node_1 no longer answers is_leader()");
+    };
+    if !leader_poll.returned_truthy() {
+        return trial.inconclusive_with_problem("is_leader() of node_1 no longer returns True");
     }
-    // Repeat `timer 1` until a heartbeat is in flight. The command advances node_1's clock until its next call. That
-    // call may fail without sending a message, so one attempt is not always enough.
-    for _ in 0..MAX_TIMER_COMMANDS {
-        let has_pending_message = |node: &NodeId| trial.world.in_flight.iter().any(|message| message.to == *node);
-        match STUB_NODES.into_iter().find(has_pending_message) {
-            None => trial.execute("timer 1")?,
-            Some(follower) if let RoundPhase::AfterSecondHeartbeat = phase => {
-                // Deliver the first heartbeat and its reply. A leader that calls its followers sequentially sends the
-                // second heartbeat only then.
-                trial.execute(&format!("deliver 1->{}", follower.0))?;
-                trial.execute(&format!("deliver {}->1", follower.0))?;
-                return Ok(true);
-            }
-            Some(_) => return Ok(true),
+    Ok(())
+}
+
+/// Advances time to `phase` of the next heartbeat round.
+fn advance_to_phase(trial: &mut Trial, phase: RoundPhase) -> Result<(), CheckError> {
+    trial.record_claim("see leader 1")?;
+
+    match phase {
+        RoundPhase::BeforeFirstHeartbeat => {
+            let interval = trial.longest_heartbeat_gap().unwrap_or_else(|| trial.max_heartbeat_interval());
+            let heartbeats = trial.calls_since(0.0, RecordedCall::is_heartbeat);
+            let last_heartbeat_at = heartbeats.last().map_or(0.0, |call| call.at);
+            let secs_until_round = last_heartbeat_at + interval - trial.now();
+            trial.sleep((secs_until_round - SECS_BEFORE_ROUND).max(0.0))?;
+        }
+        RoundPhase::BetweenHeartbeats => {
+            run_until_heartbeat_in_flight(trial)?;
+        }
+        RoundPhase::AfterSecondHeartbeat => {
+            // Deliver the first heartbeat and its reply. A leader that calls its followers sequentially sends the
+            // second heartbeat only then.
+            let follower = run_until_heartbeat_in_flight(trial)?;
+            trial.execute(&format!("deliver 1->{}", follower.0))?;
+            trial.execute(&format!("deliver {}->1", follower.0))?;
         }
     }
-    Ok(false)
+    Ok(())
+}
+
+/// Repeats the command `timer 1` until a heartbeat is in flight, and returns its receiver. The command advances
+/// node_1's clock until its next call. That call may fail without sending a message, so one attempt may not be enough.
+fn run_until_heartbeat_in_flight(trial: &mut Trial) -> Result<NodeId, CheckError> {
+    for _ in 0..MAX_TIMER_COMMANDS {
+        for follower in STUB_NODES {
+            if trial.world.in_flight.iter().any(|message| message.to == follower) {
+                return Ok(follower);
+            }
+        }
+        trial.execute("timer 1")?;
+    }
+    trial.inconclusive_with_problem("the check needs a leader that keeps sending heartbeats")
+}
+
+/// Checks that both followers receive `text`, which the leader has confirmed in `client_call`.
+fn expect_delivery_to_both(
+    trial: &mut Trial,
+    since: f64,
+    text: &str,
+    client_call: &RecordedCall,
+) -> Result<(), CheckError> {
+    let follower_without_entry =
+        |trial: &Trial| STUB_NODES.into_iter().find(|node| trial.deliveries_since(since, *node, text).is_empty());
+    trial.wait_until(trial.replication_secs(), |trial| follower_without_entry(trial).is_none())?;
+    let Some(follower) = follower_without_entry(trial) else { return Ok(()) };
+    trial.inconclusive_if_entry_encoded(since, text)?;
+
+    let mut evidence = evidence_lines(trial.world.history.peer_calls(since..), "");
+    evidence.push(client_call.evidence_line("the exam chose this moment"));
+    let message = format!("the client gets True for \"{text}\", but {follower} does not receive it");
+    let claims = format!("see client: append \"{text}\" ok\nsee {}: \"{text}\"", follower.0);
+    trial.fail_with_problem(RULE_SEND_TO_ALL_FOLLOWERS, message, evidence, &claims)
+}
+
+/// Starts the student's node and waits until it is the leader. Both stubs vote for it and accept its heartbeats.
+fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
+    let mut trial = start_serving_nodes(world, &["play 2 votes", "play 3 votes"])?;
+
+    let is_completed_heartbeat = |call: &RecordedCall| call.is_heartbeat() && call.ended_at.is_some();
+    let is_working_leader = trial.wait_during_election(|trial| {
+        trial.leaders() == [STUDENT_NODE] && trial.calls_since(0.0, is_completed_heartbeat).len() >= 2
+    })?;
+    if !is_working_leader {
+        let result = trial.inconclusive_with_problem("the check needs a leader that sends heartbeats");
+        return unless_custom_vote_reply(&mut trial, result);
+    }
+
+    // The stubs cannot answer a heartbeat that differs from the assignment's.
+    let first_heartbeat = trial.calls_since(0.0, RecordedCall::is_heartbeat)[0];
+    if first_heartbeat.is_custom() {
+        return first_heartbeat.inconclusive_as_custom_call();
+    }
+    Ok(trial)
+}
+
+/// Appends [`TEST_ENTRY`]. Retries if the leader neither sends it nor returns True, because the assignment allows a
+/// temporary False. A leader that ignores each entry makes the check inconclusive: it never returns a wrong True, but
+/// only because it never returns True.
+fn append_until_sent(trial: &mut Trial) -> Result<RecordedCall, CheckError> {
+    for _ in 0..MAX_APPENDS {
+        trial.wait_between_heartbeats()?;
+        let client_call = trial.append(STUDENT_NODE, TEST_ENTRY)?;
+        if client_call.returned_truthy() {
+            return Ok(client_call);
+        }
+
+        let is_sent = trial.wait_until(trial.max_heartbeat_interval(), |trial| trial.has_sent(TEST_ENTRY))?;
+        if is_sent {
+            return Ok(client_call);
+        }
+    }
+    trial.inconclusive_with_problem(NO_STRING_SENT)
 }

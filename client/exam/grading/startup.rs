@@ -1,12 +1,15 @@
 //! Checks that a student's nodes start, and diagnoses common reasons why they do not.
 //!
-//! A failure includes a script that reproduces it. In a script, `lab 3` starts three nodes, and `see leader` asserts
-//! that there is a leader.
+//! A node is *serving* once it answers `is_leader()`, which the exam calls on each node periodically.
+//!
+//! A check controls the nodes through a [`Trial`]. A failure includes a script that reproduces it. In a script, `lab 3`
+//! starts three nodes, and `see leader` asserts that there is a leader.
 
 use std::fs;
 use std::path::Path;
 
 use raft_lab::text::plain;
+use raft_lab::types::NodeId;
 
 use super::directory::obstacle;
 use super::problem::Problem;
@@ -17,17 +20,18 @@ use crate::exam::student::rules::{RULE_SERVE_ON_PORT, STDLIB_ONLY_HINT};
 use crate::exam::student::world::World;
 
 /// The time that a node may take to start serving, in seconds on its own virtual clock.
-const STARTUP_TIMEOUT: f64 = 15.0;
+const STARTUP_TIMEOUT_SECS: f64 = 15.0;
+
 // Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
 const RULE_ONE_FILE: &str = "The node is one Python file.
   Is it in an archive, or does its name not end with .py?";
-
 const RULE_ACCEPT_CONNECTIONS: &str =
     "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
   Which thread calls serve_forever()? Is it started, and does a loop or a sleep come before that call?";
 
 /// Checks that each node starts and replies to `is_leader()`.
 pub fn check_nodes_start(world: &mut World) -> CheckResult {
+    // An archive or an unreadable file cannot be tested.
     if let Some(reason) = obstacle(&world.file) {
         return inconclusive(reason);
     }
@@ -35,15 +39,19 @@ pub fn check_nodes_start(world: &mut World) -> CheckResult {
     if world.file.is_dir() {
         return fail(RULE_ONE_FILE, "the folder holds no Python file".to_string(), Vec::new(), Vec::new());
     }
-    let hint = diagnose_startup(world, "");
-    match (Trial::start(world, &[]).and_then(|mut trial| wait_until_serving(&mut trial)), hint) {
-        // Prefer the hint to an inconclusive result. For example, a program for a different assignment may use a
-        // feature that the simulator does not support. The hint then names the real problem.
-        (Err(CheckError::Inconclusive(..)), Some(message)) => {
-            fail(RULE_SERVE_ON_PORT, message, Vec::new(), vec!["lab 3".to_string()])
-        }
-        (result, _) => result,
+
+    let diagnosis = diagnose_startup(world, None);
+    let result = Trial::start(world, &[]).and_then(|mut trial| wait_until_serving(&mut trial));
+
+    // Prefer the diagnosis to an inconclusive result. For example, a program for a different assignment may use a
+    // feature that the simulator does not support. The diagnosis then names the real problem.
+    if let Err(CheckError::Inconclusive(..)) = result
+        && let Some(diagnosis) = diagnosis
+    {
+        return fail(RULE_SERVE_ON_PORT, diagnosis, Vec::new(), vec!["lab 3".to_string()]);
     }
+    result?;
+    Ok("each node answers is_leader()".to_string())
 }
 
 /// Starts three nodes and executes `setup_commands`, such as `crash 3`. Then waits until all running nodes answer
@@ -54,54 +62,87 @@ pub fn start_serving_nodes<'a>(world: &'a mut World, setup_commands: &[&str]) ->
     Ok(trial)
 }
 
-/// Waits until all running nodes answer `is_leader()`.
-pub fn wait_until_serving(trial: &mut Trial) -> CheckResult {
-    let unresponsive_node =
-        |trial: &Trial| trial.active_nodes().into_iter().find(|node| trial.latest_leader_poll(*node).is_none());
-    trial.wait_until(STARTUP_TIMEOUT, |trial| unresponsive_node(trial).is_none() || trial.exited_node().is_some())?;
-    let localhost_violation =
-        trial.active_nodes().into_iter().find_map(|node| trial.world.history.check_localhost_only(node));
-    if let Some(violation) = localhost_violation {
-        return trial.fail_with_violation(violation);
+/// Waits until all running nodes answer `is_leader()`. Fails if a node does not, or listens only on localhost.
+pub fn wait_until_serving(trial: &mut Trial) -> Result<(), CheckError> {
+    trial.wait_until(STARTUP_TIMEOUT_SECS, |trial| {
+        unresponsive_node(trial).is_none() || trial.exited_node().is_some()
+    })?;
+
+    for node in trial.active_nodes() {
+        if let Some(violation) = trial.world.history.check_localhost_only(node) {
+            return trial.fail_with_violation(violation);
+        }
     }
-    let Some(node) = trial.exited_node().or_else(|| unresponsive_node(trial)) else {
-        return Ok("each node answers is_leader()".to_string());
-    };
-    let accepts_connections = trial.world.node(node).has_accepted_connection;
-    let history = &trial.world.history;
-    let last_request = history.calls.iter().rev().find(|call| call.to == node && call.from == Caller::Examiner);
-    let (rule, problem) = match history.nodes.get(&node) {
-        None | Some(NodeState::Stopped) => (RULE_SERVE_ON_PORT, "exits unexpectedly"),
-        Some(NodeState::Starting) if let Some(port) = trial.world.any_tcp_port(node) => {
-            return inconclusive(format!("{node} listens on port {port}; the assignment requires 1234"));
-        }
-        Some(NodeState::Starting) => (RULE_SERVE_ON_PORT, "does not answer is_leader(): port 1234 is not open"),
-        _ if !accepts_connections => {
-            (RULE_ACCEPT_CONNECTIONS, "does not answer is_leader(): port 1234 is open, but accepts no connection")
-        }
-        _ if let Some(Problem { rule, text, evidence, .. }) = last_request.and_then(Problem::of_call) => {
-            let hint = diagnose_startup(trial.world, "").map_or(String::new(), |hint| format!(": {hint}"));
-            return trial.fail(rule, text + &hint, evidence, "see leader");
-        }
-        _ => (RULE_SERVE_ON_PORT, "does not answer is_leader()"),
-    };
-    let exception = trial.find_last_exception(|source| source == node).map(|(_, _, exception)| plain(&exception.text));
-    let hint = diagnose_startup(trial.world, exception.as_deref().unwrap_or_default());
-    // Show the node's last output line only if the node has exited, because the line may then explain why.
-    let last_line = trial.last_printed_line(node).filter(|_| trial.exited_node().is_some());
-    let evidence =
-        last_request.map(|call| call.evidence_line("")).into_iter().chain(last_line).filter(|_| exception.is_none());
-    let message = format!("{node} {problem}{}", hint.map_or(String::new(), |hint| format!(": {hint}")));
-    trial.fail(rule, message, evidence.collect(), "see leader")
+
+    match trial.exited_node().or_else(|| unresponsive_node(trial)) {
+        Some(node) => explain_why_not_serving(trial, node),
+        None => Ok(()),
+    }
 }
 
-/// Returns a hint about why the file does not run, based on its source code and on `exception`. `exception` has the
-/// form `SyntaxError …`, or is empty if the node raised none.
-fn diagnose_startup(world: &World, exception: &str) -> Option<String> {
+fn unresponsive_node(trial: &Trial) -> Option<NodeId> {
+    trial.active_nodes().into_iter().find(|node| trial.latest_leader_poll(*node).is_none())
+}
+
+/// Returns an error that names the first step that `node` has not completed: keep running, open port 1234, accept a
+/// connection, answer the call.
+fn explain_why_not_serving(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
+    let accepts_connections = trial.world.node(node).has_accepted_connection;
+    let history = &trial.world.history;
+    let last_call = history.calls.iter().rfind(|call| call.to == node && call.from == Caller::Examiner);
+
+    let (rule, symptom) = match history.nodes.get(&node) {
+        None | Some(NodeState::Stopped) => (RULE_SERVE_ON_PORT, "exits unexpectedly"),
+        Some(NodeState::Starting) => {
+            if let Some(port) = trial.world.any_tcp_port(node) {
+                return inconclusive(format!("{node} listens on port {port}; the assignment requires 1234"));
+            }
+            (RULE_SERVE_ON_PORT, "does not answer is_leader(): port 1234 is not open")
+        }
+        Some(_) if !accepts_connections => {
+            (RULE_ACCEPT_CONNECTIONS, "does not answer is_leader(): port 1234 is open, but accepts no connection")
+        }
+        Some(_) => {
+            // The call may have reached the node, and raised an exception there.
+            if let Some(problem) = last_call.and_then(Problem::of_call) {
+                let message = with_diagnosis(problem.text, trial.world, None);
+                return trial.fail(problem.rule, message, problem.evidence, "see leader");
+            }
+            (RULE_SERVE_ON_PORT, "does not answer is_leader()")
+        }
+    };
+
+    // If the node has printed an exception, leave the evidence to `Trial::fail`, which shows exceptions.
+    let exception = trial.find_last_exception(|source| source == node).map(|(_, _, exception)| plain(&exception.text));
+    let mut evidence = Vec::new();
+    if exception.is_none() {
+        evidence.extend(last_call.map(|call| call.evidence_line("")));
+        // If the node has exited, its last output line may explain why.
+        if trial.exited_node().is_some() {
+            evidence.extend(trial.last_printed_line(node));
+        }
+    }
+
+    let message = with_diagnosis(format!("{node} {symptom}"), trial.world, exception.as_deref());
+    trial.fail(rule, message, evidence, "see leader")
+}
+
+fn with_diagnosis(message: String, world: &World, exception: Option<&str>) -> String {
+    match diagnose_startup(world, exception) {
+        Some(diagnosis) => format!("{message}: {diagnosis}"),
+        None => message,
+    }
+}
+
+/// Returns a likely reason why the file does not run, based on its source code and on the exception that the node has
+/// raised, such as `SyntaxError …`.
+fn diagnose_startup(world: &World, exception: Option<&str>) -> Option<String> {
+    let exception = exception.unwrap_or_default();
     let source = fs::read(&world.file).ok()?;
     let source = String::from_utf8_lossy(&source);
     let required_methods = ["is_leader", "request_vote", "heartbeat", "leader_receive_log"];
     let syntax_errors = ["SyntaxError", "IndentationError", "TabError"];
+
     if source.trim_start().starts_with('{') && source.contains("\"cells\"") {
         Some("the file is a notebook. Export it as a Python script".to_string())
     } else if syntax_errors.iter().any(|error| exception.starts_with(error)) {

@@ -7,7 +7,11 @@
 //! - `play 2 votes` replaces node_2 with a stub that grants its vote. With `play 2 refuses`, the stub denies it.
 //! - `see …` asserts that something happens, and `never …` that it does not. Such an assertion is called a *claim*.
 //!
-//! The last argument of [`Trial::fail`] holds the claims to add to the end of the story.
+//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. The last
+//! argument of [`Trial::fail`] holds the claims to add to the end of the story. The methods named `…_with_problem` also
+//! report the first step of the protocol that is missing or broken.
+//!
+//! A parameter named `situation` starts the failure message. It is empty, or a clause such as "node_1 is back, and ".
 
 use std::ops::Range;
 
@@ -27,6 +31,14 @@ use crate::exam::student::world::World;
 /// The timing that the assignment specifies, widened to allow for the duration of calls.
 const EXPECTED_ELECTION_TIMEOUT: Range<f64> = 5.5..11.0;
 const EXPECTED_HEARTBEAT_INTERVAL: Range<f64> = 1.5..5.5;
+/// After a split vote, the time allowed for electing a leader is [`Trial::leader_wait_secs`] multiplied by this factor.
+const SPLIT_VOTE_WAIT_FACTOR: f64 = 2.5;
+/// The elections are considered over once the same node has led for this many seconds without any vote request.
+const STABLE_LEADER_SECS: f64 = 10.0;
+/// The maximum number of steps in [`run_until_candidate`]. Each step advances the node's clock or delivers a message.
+const MAX_CANDIDATE_STEPS: usize = 10;
+/// The number of heartbeats that a leader must send after its election to count as still working.
+const MIN_HEARTBEATS: usize = 3;
 
 // Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
 const RULE_ELECT: &str = "Three nodes elect one leader. A node that gets no heartbeat for 6 to 10 s starts an election.
@@ -44,140 +56,48 @@ const RULE_SPLIT_VOTE: &str =
 const RULE_NO_LEADER_WHEN_ALONE: &str = "One of three is not a majority.
   Does a candidate compare its votes with all three nodes, or only with those that answer?";
 
-/// Waits until there is exactly one leader, or fails with `rule`. `situation` starts the failure message. It is empty,
-/// or a clause such as "node_1 is back, and ".
-fn expect_leader(trial: &mut Trial, rule: &'static str, situation: &str) -> Result<NodeId, CheckError> {
-    if let Some(leader) = trial.wait_for_leader()? {
-        return Ok(leader);
-    }
-    let message = format!("{situation}{}", describe_leaders(trial));
-    trial.fail_with_problem(rule, message, election_evidence(trial), "see leader")
-}
-
-/// Describes the state after [`Trial::wait_for_leader`] has timed out.
-fn describe_leaders(trial: &Trial) -> String {
-    let state = match trial.leaders().len() {
-        0 => "no node leads",
-        2 => "two nodes lead",
-        _ => "all three nodes lead",
-    };
-    format!("after {:.0} s {state}", trial.leader_wait_secs())
-}
-
-/// Checks that `leader` is still the only leader.
-fn expect_same_leader(trial: &mut Trial, leader: NodeId, situation: &str) -> Result<(), CheckError> {
-    let current_leader = expect_leader(trial, RULE_STABLE_LEADER, situation)?;
-    if current_leader != leader {
-        let (message, claim) = (
-            format!("{situation}the leader changes from {leader} to {current_leader}"),
-            claim_forbidding_last_election(trial),
-        );
-        return trial.fail_with_problem(RULE_STABLE_LEADER, message, election_evidence(trial), &claim);
-    }
-    trial.record_claim(&format!("see leader {}", leader.0))
-}
-
-/// Returns evidence lines for the last four vote requests, and for each node's reply to `is_leader()`.
-fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
-    let vote_requests = trial.calls_since(0.0, RecordedCall::is_vote_request);
-    let leader_poll_lines =
-        ALL_NODES.into_iter().filter_map(|node| Some(trial.latest_leader_poll(node)?.evidence_line("")));
-    evidence_lines(vote_requests[vote_requests.len().saturating_sub(4)..].iter().copied(), "")
-        .into_iter()
-        .chain(leader_poll_lines)
-        .collect()
-}
-
-/// Starts the nodes, executes `setup_commands`, and waits for a leader. If none is elected, the result is inconclusive,
-/// because [`check_typical_run`] reports that failure.
-pub fn start_with_leader<'a>(world: &'a mut World, setup_commands: &[&str]) -> Result<(Trial<'a>, NodeId), CheckError> {
-    let mut trial = start_serving_nodes(world, setup_commands)?;
-    let Some(leader) = trial.wait_for_leader()? else {
-        return trial.inconclusive_with_problem(&describe_leaders(&trial));
-    };
-    trial.sleep(1.0)?;
-    Ok((trial, leader))
-}
-
-/// Appends `text`. Checks that the leader returns True, and that every running follower receives the entry. If a
-/// follower does not, the failure cites `rule`. `situation` starts the failure message.
-fn expect_append(
-    trial: &mut Trial,
-    leader: NodeId,
-    text: &str,
-    situation: &str,
-    rule: &'static str,
-) -> Result<(), CheckError> {
-    trial.wait_between_heartbeats()?;
-    expect_same_leader(trial, leader, situation)?;
-    let (since, followers) = (trial.now(), trial.other_nodes(leader));
-    let client_call = trial.append_with_retries(leader, text)?;
-    let ok_claim = format!("see client: append \"{text}\" ok");
-    if !client_call.returned_truthy() {
-        let mut evidence = evidence_lines(trial.calls_since(since, |call| call.contains_text(text)), "");
-        evidence.push(client_call.evidence_line("its last answer"));
-        let message = format!("{situation}the client does not get True for \"{text}\"");
-        let result_rule = if followers.len() == 1 { RULE_ONE_FOLLOWER_SUFFICES } else { RULE_APPEND_RESULT };
-        return trial.fail_with_problem(result_rule, message, evidence, &ok_claim);
-    }
-    let is_delivery = |call: &RecordedCall, node: NodeId| call.to == node && call.contains_text(text);
-    let find_node_without_entry = |trial: &Trial| {
-        let accepted_calls = trial.calls_since(since, RecordedCall::is_accepted);
-        followers.iter().copied().find(|node| !accepted_calls.iter().any(|call| is_delivery(call, *node)))
-    };
-    trial.wait_until(trial.replication_secs(), |trial| find_node_without_entry(trial).is_none())?;
-    let Some(node) = find_node_without_entry(trial) else { return Ok(()) };
-    trial.inconclusive_if_entry_encoded(since, text)?;
-    let (verb, calls, claim) = match trial.calls_since(since, |call| is_delivery(call, node)) {
-        deliveries if deliveries.is_empty() => {
-            let heartbeats = trial.calls_since(since, |call| call.is_heartbeat() && call.to == node);
-            ("receive", evidence_lines(heartbeats, "without it"), format!("see {}: \"{text}\"", node.0))
-        }
-        deliveries => {
-            let claim = format!("see {}: {} = True", node.0, deliveries[0].request_text());
-            ("accept", evidence_lines(deliveries, "this must be True"), claim)
-        }
-    };
-    let evidence = [vec![client_call.evidence_line("the leader reports a commit")], calls].concat();
-    let message = format!("{situation}the client gets True for \"{text}\", but {node} does not {verb} it");
-    trial.fail_with_problem(rule, message, evidence, &format!("{ok_claim}\n{claim}"))
-}
-
 /// Checks that the nodes elect one leader, and that two entries reach both followers.
 pub fn check_typical_run(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &[])?;
     let leader = expect_leader(&mut trial, RULE_ELECT, "")?;
     let elapsed = trial.now();
+
     trial.sleep(1.0)?;
     expect_append(&mut trial, leader, "SET 5", "", RULE_REPLICATE)?;
     trial.sleep(5.0)?;
     expect_append(&mut trial, leader, "ADD 1", "", RULE_REPLICATE)?;
     expect_leader(&mut trial, RULE_ONE_LEADER, "")?;
-    let remarks = remarks(&trial);
+
+    let remarks = format_remarks(&trial);
     Ok(format!("{leader} is elected after {elapsed:.1} s{remarks}; \"SET 5\" and \"ADD 1\" reach both followers"))
 }
 
 /// Describes what does not fail the check, but is worth knowing: timing that differs from the assignment's, and
 /// exceptions. Returns an empty string if there is nothing.
-fn remarks(trial: &Trial) -> String {
-    let timeout = trial.observed_election_timeout().filter(|seconds| !EXPECTED_ELECTION_TIMEOUT.contains(seconds));
-    let timeout =
-        timeout.map(|seconds| format!("first election timeout {seconds:.1} s, but the assignment says 6 to 10 s"));
-    let gap = trial
-        .heartbeat_gaps()
-        .into_iter()
-        .max_by(f64::total_cmp)
-        .filter(|gap| !EXPECTED_HEARTBEAT_INTERVAL.contains(gap));
-    let gap = gap.map(|gap| format!("heartbeats {gap:.1} s apart, but the assignment says 2 s"));
-    let exception = trial.world.history.calls.iter().find(|call| call.exception_location.is_some());
-    let fatal_exception = trial.world.history.exceptions.iter().find(|(_, _, exception)| exception.ends_thread);
-    let remarks = [
-        timeout,
-        gap,
-        exception.and_then(RecordedCall::exception_message),
-        fatal_exception.map(|(_, node, exception)| format!("{} ends a thread of {node}", exception.summary())),
-    ];
-    let remarks: Vec<String> = remarks.into_iter().flatten().collect();
+fn format_remarks(trial: &Trial) -> String {
+    let mut remarks = Vec::new();
+
+    if let Some(timeout) = trial.observed_election_timeout()
+        && !EXPECTED_ELECTION_TIMEOUT.contains(&timeout)
+    {
+        remarks.push(format!("first election timeout {timeout:.1} s, but the assignment says 6 to 10 s"));
+    }
+    if let Some(gap) = trial.heartbeat_gaps().into_iter().max_by(f64::total_cmp)
+        && !EXPECTED_HEARTBEAT_INTERVAL.contains(&gap)
+    {
+        remarks.push(format!("heartbeats {gap:.1} s apart, but the assignment says 2 s"));
+    }
+
+    let history = &trial.world.history;
+    if let Some(call) = history.calls.iter().find(|call| call.exception_location.is_some())
+        && let Some(message) = call.exception_message()
+    {
+        remarks.push(message);
+    }
+    if let Some((_, node, exception)) = history.exceptions.iter().find(|(_, _, exception)| exception.ends_thread) {
+        remarks.push(format!("{} ends a thread of {node}", exception.summary()));
+    }
+
     if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join("; ")) }
 }
 
@@ -188,12 +108,14 @@ pub fn check_follower_crash(world: &mut World) -> CheckResult {
     trial.wait_for_replication()?;
     trial.wait_between_heartbeats()?;
     expect_same_leader(&mut trial, leader, "")?;
+
     trial.execute(&format!("crash {}", follower.0))?;
     trial.sleep(8.0)?;
     let situation = format!("{follower}, a follower, is stopped, and ");
     expect_append(&mut trial, leader, "ADD 2", &situation, RULE_REPLICATE)?;
     trial.sleep(5.0)?;
     expect_append(&mut trial, leader, "ADD 3", &situation, RULE_REPLICATE)?;
+
     expect_rejoin(&mut trial, follower)?;
     Ok(format!("{leader} continues without {follower}, which rejoins after its restart"))
 }
@@ -204,14 +126,18 @@ pub fn check_leader_crash(world: &mut World) -> CheckResult {
     trial.wait_for_replication()?;
     trial.wait_between_heartbeats()?;
     expect_same_leader(&mut trial, old_leader, "")?;
+
     trial.execute(&format!("crash {}", old_leader.0))?;
     let crashed_at = trial.now();
     let situation = format!("{old_leader}, the leader, is stopped, and ");
     let new_leader = expect_leader(&mut trial, RULE_ONE_VOTER_SUFFICES, &situation)?;
     let elapsed = trial.now() - crashed_at;
+
     trial.sleep(1.0)?;
     expect_append(&mut trial, new_leader, "SET 7", &situation, RULE_REPLICATE)?;
-    let role = if expect_rejoin(&mut trial, old_leader)? == old_leader { "the leader" } else { "a follower" };
+
+    let final_leader = expect_rejoin(&mut trial, old_leader)?;
+    let role = if final_leader == old_leader { "the leader" } else { "a follower" };
     Ok(format!("{new_leader} is elected {elapsed:.1} s after {old_leader} stops; {old_leader} rejoins as {role}"))
 }
 
@@ -222,17 +148,11 @@ fn expect_rejoin(trial: &mut Trial, node: NodeId) -> Result<NodeId, CheckError> 
     trial.execute(&format!("restart {}", node.0))?;
     let situation = format!("{node} is back, and ");
     wait_until_serving(trial).map_err(|error| error.into_inconclusive(&situation))?;
+
     let leader = expect_leader(trial, RULE_ONE_LEADER, &situation)?;
     expect_append(trial, leader, "ADD 4", &situation, RULE_REJOIN)?;
     Ok(leader)
 }
-
-/// After a split vote, the time allowed for electing a leader is [`Trial::leader_wait_secs`] multiplied by this factor.
-const SPLIT_VOTE_WAIT_FACTOR: f64 = 2.5;
-/// The elections are considered over once the same node has led for this many seconds without any vote request.
-const STABLE_LEADER_SECS: f64 = 10.0;
-/// The maximum number of steps in [`run_until_candidate`]. Each step advances the node's clock or delivers a message.
-const MAX_CANDIDATE_STEPS: usize = 10;
 
 /// Checks that a leader emerges after node_1 and node_3 become candidates in the same term. node_2 is a stub that
 /// denies all votes.
@@ -241,62 +161,27 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
     for node in [NodeId(1), NodeId(3)] {
         run_until_candidate(&mut trial, node)?;
     }
-    let first_election_term = |node: NodeId| {
-        let vote = trial
-            .calls_since(0.0, |call| call.is_vote_request() && call.calling_node() == Some(node))
-            .first()
-            .copied()?;
-        Some(vote.request.params.first()?.to_string())
-    };
-    let (Some(term), Some(other_term)) = (first_election_term(NodeId(1)), first_election_term(NodeId(3))) else {
-        return trial.inconclusive_with_problem("cannot make two nodes start an election at the same time");
-    };
-    if term != other_term {
-        return trial.inconclusive(format!(
-            "two nodes start an election at the same time, but in different terms, {term} and {other_term}"
-        ));
-    }
-    let (started_at, mut stable_since, mut leaders) = (trial.now(), trial.now(), Vec::new());
-    while trial.now() - stable_since < STABLE_LEADER_SECS {
-        let current_leaders = trial.leaders();
-        if current_leaders.len() != 1
-            || current_leaders != leaders
-            || !trial.calls_since(trial.now() - 1.0, RecordedCall::is_vote_request).is_empty()
-        {
-            (stable_since, leaders) = (trial.now(), current_leaders);
-        }
-        if trial.now() - started_at > SPLIT_VOTE_WAIT_FACTOR * trial.leader_wait_secs() {
-            let state = ["no node leads", "there is no stable leader", "both lead"][trial.leaders().len().min(2)];
-            let message = format!(
-                "two nodes start an election at the same time, and after {:.0} s {state}",
-                trial.now() - started_at
-            );
-            let evidence = election_evidence(&trial);
-            let (rule, claim) = match trial.leaders().len() {
-                1 => (RULE_STABLE_LEADER, claim_forbidding_last_election(&trial)),
-                _ => (RULE_SPLIT_VOTE, "see leader".to_string()),
-            };
-            let failure = trial.fail_with_problem(rule, message, evidence, &claim);
-            return unless_custom_vote_reply(&mut trial, failure);
-        }
-        trial.sleep(0.2)?;
-    }
+    let term = expect_same_term(&trial)?;
+
+    let (leader, stable_since) = expect_stable_leader(&mut trial)?;
+
     // The elections also stop if the other node's timer is dead, so require a heartbeat that keeps it from firing.
-    let leader = leaders[0];
-    let is_from_leader = |call: &RecordedCall| call.calling_node() == Some(leader);
-    let is_heartbeat = |call: &RecordedCall| call.is_heartbeat() && is_from_leader(call);
-    if !trial.wait_during_election(|trial| !trial.calls_since(stable_since, is_heartbeat).is_empty())? {
+    let is_leader_heartbeat = |call: &RecordedCall| call.is_heartbeat() && call.calling_node() == Some(leader);
+    let sends_heartbeat =
+        trial.wait_during_election(|trial| !trial.calls_since(stable_since, is_leader_heartbeat).is_empty())?;
+    if !sends_heartbeat {
         return trial.inconclusive_with_problem(&format!("the elections stop, but {leader} then sends no heartbeat"));
     }
-    let last_request = trial.calls_since(0.0, |call| call.is_vote_request() && is_from_leader(call)).pop();
-    let last_term = last_request.and_then(|call| call.request.params.first()).map_or(term.clone(), Value::to_string);
-    Ok(format!("two nodes are candidates in term {term}; {leader} wins term {last_term}"))
+
+    let last_request = trial.vote_requests_from(leader).pop();
+    let winning_term = last_request.and_then(term_text).unwrap_or_else(|| term.clone());
+    Ok(format!("two nodes are candidates in term {term}; {leader} wins term {winning_term}"))
 }
 
 /// Advances the node's clock until it requests a vote. Delivers all other messages, but leaves vote requests in flight.
 fn run_until_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     for _ in 0..MAX_CANDIDATE_STEPS {
-        if !trial.calls_since(0.0, |call| call.is_vote_request() && call.calling_node() == Some(node)).is_empty() {
+        if !trial.vote_requests_from(node).is_empty() {
             break;
         }
         match trial.world.first_non_vote_message() {
@@ -307,33 +192,60 @@ fn run_until_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError
     Ok(())
 }
 
-/// Returns a claim that the most recent vote request is never sent. A check adds it to the story after an unwanted
-/// election, so that the replay fails at that election.
-fn claim_forbidding_last_election(trial: &Trial) -> String {
-    let last_request = trial
-        .calls_since(0.0, RecordedCall::is_vote_request)
-        .last()
-        .and_then(|call| Some((call.calling_node()?, call.request_text())));
-    last_request.map_or("see leader".to_string(), |(node, request)| format!("never {}: {request}", node.0))
-}
-
-/// A stopped node's host name does not resolve, so a failed lookup shows that a node has tried to call one.
-fn has_called_stopped_node(trial: &Trial) -> bool {
-    !trial.world.history.failed_lookup_times.is_empty()
-}
-
-/// Returns the time of the first call to a stopped node. Without such a call, the check is inconclusive.
-fn first_failed_call_at(trial: &Trial) -> Result<f64, CheckError> {
-    match trial.world.history.failed_lookup_times.first() {
-        Some(at) => Ok(*at),
-        None => {
-            trial.inconclusive_with_problem(&format!("it calls no stopped node in {:.0} s", trial.leader_wait_secs()))
-        }
+/// Returns the term of the first election of node_1 and node_3. If they differ, the check is inconclusive.
+fn expect_same_term(trial: &Trial) -> Result<String, CheckError> {
+    let first_term = |node| term_text(trial.vote_requests_from(node).first()?);
+    let (Some(term), Some(other_term)) = (first_term(NodeId(1)), first_term(NodeId(3))) else {
+        return trial.inconclusive_with_problem("cannot make two nodes start an election at the same time");
+    };
+    if term != other_term {
+        return trial.inconclusive(format!(
+            "two nodes start an election at the same time, but in different terms, {term} and {other_term}"
+        ));
     }
+    Ok(term)
 }
 
-/// The number of heartbeats that a leader must send after its election to count as still working.
-const MIN_HEARTBEATS: usize = 3;
+/// Returns the first parameter of a vote request as text, because a student's term may have any type.
+fn term_text(vote_request: &RecordedCall) -> Option<String> {
+    vote_request.request.params.first().map(Value::to_string)
+}
+
+/// Waits until one node has led for [`STABLE_LEADER_SECS`] without any vote request. Returns that node, and the time at
+/// which this period began.
+fn expect_stable_leader(trial: &mut Trial) -> Result<(NodeId, f64), CheckError> {
+    let started_at = trial.now();
+    let mut stable_since = started_at;
+    let mut previous_leaders = Vec::new();
+
+    while trial.now() - stable_since < STABLE_LEADER_SECS {
+        let leaders = trial.leaders();
+        let has_same_leader = leaders.len() == 1 && leaders == previous_leaders;
+        let has_recent_election = !trial.calls_since(trial.now() - 1.0, RecordedCall::is_vote_request).is_empty();
+        if !has_same_leader || has_recent_election {
+            stable_since = trial.now();
+        }
+        previous_leaders = leaders;
+
+        let elapsed = trial.now() - started_at;
+        if elapsed > SPLIT_VOTE_WAIT_FACTOR * trial.leader_wait_secs() {
+            return fail_for_unresolved_split_vote(trial, elapsed);
+        }
+        trial.sleep(0.2)?;
+    }
+    Ok((previous_leaders[0], stable_since))
+}
+
+fn fail_for_unresolved_split_vote<T>(trial: &mut Trial, elapsed: f64) -> Result<T, CheckError> {
+    let (state, rule, claim) = match trial.leaders().len() {
+        0 => ("no node leads", RULE_SPLIT_VOTE, "see leader".to_string()),
+        1 => ("there is no stable leader", RULE_STABLE_LEADER, claim_forbidding_last_election(trial)),
+        _ => ("both lead", RULE_SPLIT_VOTE, "see leader".to_string()),
+    };
+    let message = format!("two nodes start an election at the same time, and after {elapsed:.0} s {state}");
+    let failure = trial.fail_with_problem(rule, message, election_evidence(trial), &claim);
+    unless_custom_vote_reply(trial, failure)
+}
 
 /// Checks that a node keeps working after calls to stopped nodes.
 ///
@@ -350,7 +262,7 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
 fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<(), CheckError> {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
     trial.wait_during_election(has_called_stopped_node)?;
-    let first_contact_at = first_failed_call_at(&trial)?;
+    let first_contact_at = expect_call_to_stopped_node(&trial)?;
     trial.sleep(3.0)?;
 
     trial.execute(&format!("play {} votes", voter.0))?;
@@ -378,24 +290,30 @@ fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<()
 /// Stops node_3. Checks that the leader keeps sending heartbeats to the remaining follower.
 fn expect_heartbeats_with_one_follower(world: &mut World) -> Result<(), CheckError> {
     let (mut trial, _) = start_with_leader(world, &["crash 3"])?;
-    // Count the heartbeats since the last vote request. Require several, because a faulty leader may send one to the
-    // running follower before the call to the stopped node kills its thread.
-    let heartbeat_count = |trial: &Trial| {
-        let calls = trial.calls_since(0.0, |_| true);
-        calls
-            .rsplit(|call| call.is_vote_request())
-            .next()
-            .map_or(0, |recent_calls| recent_calls.iter().filter(|call| call.is_heartbeat()).count())
-    };
-    if !trial.wait_during_election(|trial| heartbeat_count(trial) >= MIN_HEARTBEATS)? {
-        let (evidence, claim) = (
-            evidence_lines(trial.calls_since(0.0, RecordedCall::is_heartbeat), ""),
-            claim_forbidding_last_election(&trial),
-        );
-        let message = format!("node_3 is stopped, and no leader sends {MIN_HEARTBEATS} heartbeats in a row");
-        return trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, &claim);
+
+    // Require several heartbeats, because a faulty leader may send one to the running follower before the call to the
+    // stopped node kills its thread.
+    let keeps_sending = trial.wait_during_election(|trial| heartbeats_since_last_election(trial) >= MIN_HEARTBEATS)?;
+    if keeps_sending {
+        return Ok(());
     }
-    Ok(())
+
+    let evidence = evidence_lines(trial.calls_since(0.0, RecordedCall::is_heartbeat), "");
+    let claim = claim_forbidding_last_election(&trial);
+    let message = format!("node_3 is stopped, and no leader sends {MIN_HEARTBEATS} heartbeats in a row");
+    trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, &claim)
+}
+
+fn heartbeats_since_last_election(trial: &Trial) -> usize {
+    let mut count = 0;
+    for call in trial.world.history.peer_calls(0.0..) {
+        if call.is_vote_request() {
+            count = 0;
+        } else if call.is_heartbeat() {
+            count += 1;
+        }
+    }
+    count
 }
 
 /// Checks that a node does not become the leader while both others are stopped. This check is not graded, because the
@@ -404,11 +322,149 @@ pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
     let has_leader = |trial: &Trial| !trial.leaders().is_empty();
     trial.wait_during_election(|trial| has_leader(trial) || has_called_stopped_node(trial))?;
-    // Allow two more elections, because a faulty node may add up its own votes.
-    if has_leader(&trial) || (has_called_stopped_node(&trial) && trial.wait_until(20.0, has_leader)?) {
+    if has_called_stopped_node(&trial) {
+        // Allow two more elections, because a faulty node may add up its own votes.
+        trial.wait_until(20.0, has_leader)?;
+    }
+
+    if has_leader(&trial) {
         let message = "both others are stopped, and node_1 makes itself the leader";
         return trial.fail(RULE_NO_LEADER_WHEN_ALONE, message, Vec::new(), "never 1: leads");
     }
-    first_failed_call_at(&trial)?;
+
+    expect_call_to_stopped_node(&trial)?;
     Ok("a node does not become leader while both others are stopped".to_string())
+}
+
+/// A stopped node's host name does not resolve, so a failed lookup shows that a node has tried to call one.
+fn has_called_stopped_node(trial: &Trial) -> bool {
+    !trial.world.history.failed_lookup_times.is_empty()
+}
+
+/// Returns the time of the first call to a stopped node. Without such a call, the check is inconclusive.
+fn expect_call_to_stopped_node(trial: &Trial) -> Result<f64, CheckError> {
+    let Some(&first_call_at) = trial.world.history.failed_lookup_times.first() else {
+        let reason = format!("it calls no stopped node in {:.0} s", trial.leader_wait_secs());
+        return trial.inconclusive_with_problem(&reason);
+    };
+    Ok(first_call_at)
+}
+
+// The steps that several checks share.
+
+/// Starts the nodes, executes `setup_commands`, and waits for a leader. If none is elected, the result is inconclusive,
+/// because [`check_typical_run`] reports that failure.
+pub fn start_with_leader<'a>(world: &'a mut World, setup_commands: &[&str]) -> Result<(Trial<'a>, NodeId), CheckError> {
+    let mut trial = start_serving_nodes(world, setup_commands)?;
+    let Some(leader) = trial.wait_for_leader()? else {
+        return trial.inconclusive_with_problem(&describe_leaders(&trial));
+    };
+    trial.sleep(1.0)?;
+    Ok((trial, leader))
+}
+
+/// Waits until there is exactly one leader, or fails with `rule`.
+fn expect_leader(trial: &mut Trial, rule: &'static str, situation: &str) -> Result<NodeId, CheckError> {
+    if let Some(leader) = trial.wait_for_leader()? {
+        return Ok(leader);
+    }
+    let message = format!("{situation}{}", describe_leaders(trial));
+    trial.fail_with_problem(rule, message, election_evidence(trial), "see leader")
+}
+
+/// Checks that `leader` is still the only leader.
+fn expect_same_leader(trial: &mut Trial, leader: NodeId, situation: &str) -> Result<(), CheckError> {
+    let current_leader = expect_leader(trial, RULE_STABLE_LEADER, situation)?;
+    if current_leader != leader {
+        let message = format!("{situation}the leader changes from {leader} to {current_leader}");
+        let claim = claim_forbidding_last_election(trial);
+        return trial.fail_with_problem(RULE_STABLE_LEADER, message, election_evidence(trial), &claim);
+    }
+    trial.record_claim(&format!("see leader {}", leader.0))
+}
+
+/// Appends `text`. Checks that the leader returns True, and that every running follower receives the entry. If a
+/// follower does not, the failure cites `rule`.
+fn expect_append(
+    trial: &mut Trial,
+    leader: NodeId,
+    text: &str,
+    situation: &str,
+    rule: &'static str,
+) -> Result<(), CheckError> {
+    trial.wait_between_heartbeats()?;
+    expect_same_leader(trial, leader, situation)?;
+
+    // The leader must confirm the entry.
+    let since = trial.now();
+    let followers = trial.other_nodes(leader);
+    let client_call = trial.append_with_retries(leader, text)?;
+    let ok_claim = format!("see client: append \"{text}\" ok");
+    if !client_call.returned_truthy() {
+        let mut evidence = evidence_lines(trial.calls_since(since, |call| call.contains_text(text)), "");
+        evidence.push(client_call.evidence_line("its last answer"));
+        let message = format!("{situation}the client does not get True for \"{text}\"");
+        let result_rule = if followers.len() == 1 { RULE_ONE_FOLLOWER_SUFFICES } else { RULE_APPEND_RESULT };
+        return trial.fail_with_problem(result_rule, message, evidence, &ok_claim);
+    }
+
+    // Each follower must accept it.
+    let follower_without_entry =
+        |trial: &Trial| followers.iter().copied().find(|node| !has_accepted_entry(trial, since, *node, text));
+    trial.wait_until(trial.replication_secs(), |trial| follower_without_entry(trial).is_none())?;
+    let Some(follower) = follower_without_entry(trial) else { return Ok(()) };
+    trial.inconclusive_if_entry_encoded(since, text)?;
+
+    // The follower has either received the entry without accepting it, or not received it at all.
+    let mut evidence = vec![client_call.evidence_line("the leader reports a commit")];
+    let deliveries = trial.deliveries_since(since, follower, text);
+    let (verb, failing_claim) = if let Some(delivery) = deliveries.first().copied() {
+        evidence.extend(evidence_lines(deliveries, "this must be True"));
+        ("accept", format!("see {}: {} = True", follower.0, delivery.request_text()))
+    } else {
+        let heartbeats = trial.calls_since(since, |call| call.is_heartbeat() && call.to == follower);
+        evidence.extend(evidence_lines(heartbeats, "without it"));
+        ("receive", format!("see {}: \"{text}\"", follower.0))
+    };
+    let message = format!("{situation}the client gets True for \"{text}\", but {follower} does not {verb} it");
+    trial.fail_with_problem(rule, message, evidence, &format!("{ok_claim}\n{failing_claim}"))
+}
+
+fn has_accepted_entry(trial: &Trial, since: f64, follower: NodeId, text: &str) -> bool {
+    trial.deliveries_since(since, follower, text).into_iter().any(RecordedCall::is_accepted)
+}
+
+/// Describes the state after [`Trial::wait_for_leader`] has timed out.
+fn describe_leaders(trial: &Trial) -> String {
+    let state = match trial.leaders().len() {
+        0 => "no node leads",
+        2 => "two nodes lead",
+        _ => "all three nodes lead",
+    };
+    format!("after {:.0} s {state}", trial.leader_wait_secs())
+}
+
+/// Returns evidence lines for the last four vote requests, and for each node's reply to `is_leader()`.
+fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
+    let vote_requests = trial.calls_since(0.0, RecordedCall::is_vote_request);
+    let skipped = vote_requests.len().saturating_sub(4);
+    let mut evidence = evidence_lines(vote_requests.into_iter().skip(skipped), "");
+
+    for node in ALL_NODES {
+        if let Some(poll) = trial.latest_leader_poll(node) {
+            evidence.push(poll.evidence_line(""));
+        }
+    }
+    evidence
+}
+
+/// Returns a claim that the most recent vote request is never sent. A check adds it to the story after an unwanted
+/// election, so that the replay fails at that election.
+fn claim_forbidding_last_election(trial: &Trial) -> String {
+    if let Some(request) = trial.calls_since(0.0, RecordedCall::is_vote_request).last()
+        && let Some(candidate) = request.calling_node()
+    {
+        return format!("never {}: {}", candidate.0, request.request_text());
+    }
+    "see leader".to_string()
 }

@@ -6,7 +6,9 @@
 //! - `see 1: …` asserts that node_1 handles a given call, and `never 1: …` that it does not. Such an assertion is
 //!   called a *claim*.
 //!
-//! The last argument of [`Trial::fail`] holds the claims to add to the end of the script.
+//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. For example,
+//! the exam cannot judge a *custom* call, which differs from the assignment's `request_vote(TERM, CANDIDATE)`. The last
+//! argument of [`Trial::fail`] holds the claims to add to the end of the script.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
@@ -16,6 +18,7 @@ use super::result::{CheckError, CheckResult};
 use super::startup::start_serving_nodes;
 use super::trial::{LEADER_WAIT_SECS, Trial};
 use crate::exam::student::history::RecordedCall;
+use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
 
 /// The node that runs the student's file when the other two nodes are stubs.
@@ -23,6 +26,10 @@ pub const STUDENT_NODE: NodeId = NodeId(1);
 pub const PEERS_REFUSE_VOTES: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
 /// The number of heartbeats that [`check_after_election`] waits for before it requests votes: two per follower.
 const HEARTBEATS_TO_AWAIT: usize = 4;
+/// The term of the first vote that a check requests. The texts in [`check_old_term_denied`] spell it out.
+const FIRST_TERM: i64 = 5;
+/// An arbitrary high term, for [`unless_custom_vote_reply`].
+const HIGH_TERM: i64 = 99;
 
 // Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
 const RULE_VOTE_IN_NEW_TERM: &str = "A vote is valid for one term. In a newer term the node can vote again.
@@ -30,85 +37,18 @@ const RULE_VOTE_IN_NEW_TERM: &str = "A vote is valid for one term. In a newer te
 const RULE_REJECT_OLD_TERM: &str = "A vote for an older term is refused.
   Does request_vote() compare the terms?";
 
-/// Requests a vote from the student's node. If the reply has an unexpected type, such as a string or a list, the check
-/// is inconclusive.
-fn request_vote(trial: &mut Trial, term: i64, candidate: u64) -> Result<RecordedCall, CheckError> {
-    let call = trial.request_vote(STUDENT_NODE, term, candidate)?;
-    match &call.response {
-        None | Some(MethodResponse::Value(Value::Nil | Value::Bool(_) | Value::Int(_)) | MethodResponse::Fault(_)) => {
-            Ok(call)
-        }
-        _ => call.inconclusive_as_custom_call(),
-    }
-}
-
-/// Makes the check inconclusive if the call has neither granted nor denied the vote. None counts as a denial, because a
-/// candidate treats it as one.
-fn expect_answer(trial: &Trial, call: &RecordedCall) -> Result<(), CheckError> {
-    match call.exception_message() {
-        Some(message) if !call.returned_none() => trial.inconclusive(message),
-        _ if call.response.is_none() => trial.inconclusive(format!("{} gets no answer", call.request_text())),
-        _ => Ok(()),
-    }
-}
-
-/// Starts the student's node, and immediately requests its vote for node_2 in term 5. Returns the trial and that call.
-/// The check is inconclusive if the node denies the vote.
-fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckError> {
-    let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
-    let first_vote = request_vote(&mut trial, 5, 2)?;
-    if first_vote.returned_truthy() {
-        return Ok((trial, first_vote));
-    }
-    let denial = || format!("it grants no first vote: {} = {}", first_vote.request_text(), first_vote.response_text());
-    trial.inconclusive(first_vote.exception_message().unwrap_or_else(denial))
-}
-
-/// Returns `result`, unless the nodes vote in their own way, which the stubs cannot imitate. To find out, sends a vote
-/// request. That changes the node's state, so the check must end here.
-pub fn unless_custom_vote_reply<T>(trial: &mut Trial, result: Result<T, CheckError>) -> Result<T, CheckError> {
-    if trial.exited_node().is_none() {
-        // 99 is an arbitrary high term.
-        request_vote(trial, 99, 2)?;
-        // Some nodes send their vote later, in a separate call.
-        trial.sleep(1.0)?;
-        trial.inconclusive_if_custom_protocol()?;
-    }
-    result
-}
-
-/// Makes the check inconclusive if the term is not the first parameter of the node's own vote requests. The checks call
-/// `request_vote(TERM, CANDIDATE)`, so a node that expects another order would misread their requests.
-fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
-    let own_id = Value::Int(STUDENT_NODE.0 as i64);
-    trial.without_recording(|trial| {
-        // An abort during this wait must not discard a failure that the caller has already observed.
-        let Ok(Some(request)) = wait_for_election(trial, 0.0) else { return Ok(()) };
-        match &request.request.params[..] {
-            // The order looks swapped only if the node's ID is the first parameter and not also the last.
-            [first_param @ Value::Int(_), .., last_param] if *first_param != own_id || *last_param == own_id => Ok(()),
-            _ => request.inconclusive_as_custom_call(),
-        }
-    })
-}
-
-fn expect_no_double_vote(trial: &mut Trial) -> Result<(), CheckError> {
-    let Some(violation) = trial.world.history.check_double_vote(STUDENT_NODE) else { return Ok(()) };
-    inconclusive_if_term_not_first(trial)?;
-    trial.fail_with_violation(violation)
-}
-
 /// Checks that a node votes at most once per term: before, during and after an election.
 pub fn check_one_vote_per_term(world: &mut World) -> CheckResult {
     let mut trial = check_before_election(world)?;
 
+    // An error means that the run was aborted. It is reported last, because `check_after_election` starts new nodes,
+    // and can still find a failure.
     let since = trial.now();
     let election = wait_for_election(&mut trial, since);
     if let Ok(Some(own_request)) = &election {
         check_during_election(&mut trial, own_request)?;
     }
 
-    // This part starts new nodes, so it can find a failure even if the run above was aborted.
     check_after_election(world)?;
 
     match election? {
@@ -119,25 +59,42 @@ pub fn check_one_vote_per_term(world: &mut World) -> CheckResult {
 
 /// Checks that a follower grants one vote in each new term. Returns the trial, whose node is still running.
 fn check_before_election(world: &mut World) -> Result<Trial<'_>, CheckError> {
+    // Two candidates ask in the same term.
     let (mut trial, first_vote) = start_as_voter(world)?;
-    let second_vote = request_vote(&mut trial, 5, 3)?;
+    let second_vote = request_vote(&mut trial, FIRST_TERM, NodeId(3))?;
     expect_no_double_vote(&mut trial)?;
-    for term in [6, 7] {
-        let new_term_vote = request_vote(&mut trial, term, 3)?;
+
+    // In each later term, the node must be free to vote again.
+    for term in [FIRST_TERM + 1, FIRST_TERM + 2] {
+        let new_term_vote = request_vote(&mut trial, term, NodeId(3))?;
         if !new_term_vote.returned_truthy() {
             inconclusive_if_term_not_first(&mut trial)?;
-            let remark = "nobody else asks in this term: this must be True";
-            let evidence =
-                vec![first_vote.evidence_line(""), second_vote.evidence_line(""), new_term_vote.evidence_line(remark)];
-            let claim = format!("see 1: {} = True", new_term_vote.request_text());
-            let message = format!("{STUDENT_NODE} does not vote in term {term}");
-            let result = trial.fail(RULE_VOTE_IN_NEW_TERM, message, evidence, &claim);
-            let problem = Problem::of_call(&new_term_vote).filter(|_| !new_term_vote.returned_none());
-            return result.map_err(|error| error.with_problem(problem));
+            let earlier_votes = vec![first_vote.evidence_line(""), second_vote.evidence_line("")];
+            return fail_for_denied_vote(&mut trial, term, &new_term_vote, earlier_votes);
         }
     }
+
     expect_answer(&trial, &second_vote)?;
     Ok(trial)
+}
+
+/// Fails the check because the node has not granted `vote`, the only request in `term`. Adds that call to `evidence`.
+fn fail_for_denied_vote<T>(
+    trial: &mut Trial,
+    term: i64,
+    vote: &RecordedCall,
+    mut evidence: Vec<EvidenceLine>,
+) -> Result<T, CheckError> {
+    evidence.push(vote.evidence_line("nobody else asks in this term: this must be True"));
+    let claim = format!("see 1: {} = True", vote.request_text());
+    let message = format!("{STUDENT_NODE} does not vote in term {term}");
+    let failure = trial.fail(RULE_VOTE_IN_NEW_TERM, message, evidence, &claim);
+
+    // Python's None is an ordinary denial. But if the call has raised an exception, the report cites the exception.
+    if vote.returned_none() {
+        return failure;
+    }
+    failure.map_err(|error| error.with_problem(Problem::of_call(vote)))
 }
 
 /// Checks that the candidate that has sent `own_request` does not vote for another node in the same term. It cannot win
@@ -150,7 +107,7 @@ fn check_during_election(trial: &mut Trial, own_request: &RecordedCall) -> Resul
 
     // Give the candidate time to finish counting its votes.
     trial.sleep(1.0)?;
-    let rival_vote = request_vote(trial, *term, 2)?;
+    let rival_vote = request_vote(trial, *term, NodeId(2))?;
     expect_no_double_vote(trial)?;
     expect_answer(trial, &rival_vote)
 }
@@ -159,18 +116,19 @@ fn check_during_election(trial: &mut Trial, own_request: &RecordedCall) -> Resul
 /// the leader's term, and checks that no node votes twice.
 fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_serving_nodes(world, &[])?;
+
     // Pass if no leader is elected or a node exits, because other checks report those failures.
     let Some(leader) = trial.wait_for_leader()? else { return Ok(()) };
     let since = trial.now();
     trial.wait_until(LEADER_WAIT_SECS, |trial| {
         trial.calls_since(since, RecordedCall::is_heartbeat).len() >= HEARTBEATS_TO_AWAIT
     })?;
-    let request = trial.calls_since(0.0, |call| call.is_vote_request() && call.calling_node() == Some(leader)).pop();
-    let (Some(&Value::Int(term @ 0..)), &[follower_a, follower_b], None) =
-        (request.and_then(|call| call.request.params.first()), &trial.other_nodes(leader)[..], trial.exited_node())
-    else {
+    if trial.exited_node().is_some() {
         return Ok(());
-    };
+    }
+
+    let Some(term) = latest_election_term(&trial, leader) else { return Ok(()) };
+    let [follower_a, follower_b] = trial.other_nodes(leader)[..] else { return Ok(()) };
     for (voter, candidate) in [(follower_a, follower_b), (follower_b, follower_a), (leader, follower_a)] {
         trial.request_vote(voter, term, candidate.0)?;
         if let Some(violation) = trial.world.history.check_double_vote(voter) {
@@ -178,6 +136,83 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
         }
     }
     Ok(())
+}
+
+/// Returns the term in the latest vote request of `candidate`, or `None` if that request shows no valid term.
+fn latest_election_term(trial: &Trial, candidate: NodeId) -> Option<i64> {
+    let latest = trial.vote_requests_from(candidate).pop()?;
+    match latest.request.params.first() {
+        Some(&Value::Int(term)) if term >= 0 => Some(term),
+        _ => None,
+    }
+}
+
+/// Checks that the node denies a vote for an older term. This check is not graded, because the assignment's code
+/// template does not require the behaviour.
+pub fn check_old_term_denied(world: &mut World) -> CheckResult {
+    let (mut trial, first_vote) = start_as_voter(world)?;
+    trial.record_claim("see 1: request_vote(5, 2) = True")?;
+
+    let old_term = 3;
+    let old_term_vote = request_vote(&mut trial, old_term, NodeId(3))?;
+    if old_term_vote.returned_truthy() {
+        inconclusive_if_term_not_first(&mut trial)?;
+        let evidence = vec![first_vote.evidence_line(""), old_term_vote.evidence_line("an older term")];
+        let message = format!("{STUDENT_NODE} votes in term 3 after term 5");
+        return trial.fail(RULE_REJECT_OLD_TERM, message, evidence, "never 1: request_vote(3, 3) = True");
+    }
+
+    expect_answer(&trial, &old_term_vote)?;
+    Ok("a node refuses a vote request from an older term".to_string())
+}
+
+/// Starts the student's node, and immediately requests its vote for node_2 in [`FIRST_TERM`]. Returns the trial and
+/// that call. The check is inconclusive if the node denies the vote.
+fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckError> {
+    let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
+    let first_vote = request_vote(&mut trial, FIRST_TERM, NodeId(2))?;
+    if first_vote.returned_truthy() {
+        return Ok((trial, first_vote));
+    }
+
+    if let Some(message) = first_vote.exception_message() {
+        return trial.inconclusive(message);
+    }
+    let reason = format!("it grants no first vote: {} = {}", first_vote.request_text(), first_vote.response_text());
+    trial.inconclusive(reason)
+}
+
+/// Requests a vote from the student's node. If the reply has an unexpected type, such as a string or a list, the check
+/// is inconclusive.
+fn request_vote(trial: &mut Trial, term: i64, candidate: NodeId) -> Result<RecordedCall, CheckError> {
+    let call = trial.request_vote(STUDENT_NODE, term, candidate.0)?;
+    if let Some(MethodResponse::Value(value)) = &call.response
+        && !matches!(value, Value::Nil | Value::Bool(_) | Value::Int(_))
+    {
+        return call.inconclusive_as_custom_call();
+    }
+    Ok(call)
+}
+
+/// Makes the check inconclusive if the call has neither granted nor denied the vote. Python's None counts as a denial,
+/// because a candidate treats it as one.
+fn expect_answer(trial: &Trial, call: &RecordedCall) -> Result<(), CheckError> {
+    if call.returned_none() {
+        return Ok(());
+    }
+    if let Some(message) = call.exception_message() {
+        return trial.inconclusive(message);
+    }
+    if call.response.is_none() {
+        return trial.inconclusive(format!("{} gets no answer", call.request_text()));
+    }
+    Ok(())
+}
+
+fn expect_no_double_vote(trial: &mut Trial) -> Result<(), CheckError> {
+    let Some(violation) = trial.world.history.check_double_vote(STUDENT_NODE) else { return Ok(()) };
+    inconclusive_if_term_not_first(trial)?;
+    trial.fail_with_violation(violation)
 }
 
 /// Waits until the stubs have answered two vote requests that started at or after `since`. Returns the first request,
@@ -193,18 +228,37 @@ pub fn wait_for_election(trial: &mut Trial, since: f64) -> Result<Option<Recorde
     Ok(Some(trial.calls_since(since, is_completed_request)[0].clone()))
 }
 
-/// Checks that the node denies a vote for an older term. This check is not graded, because the assignment's code
-/// template does not require the behaviour.
-pub fn check_old_term_denied(world: &mut World) -> CheckResult {
-    let (mut trial, first_vote) = start_as_voter(world)?;
-    trial.record_claim("see 1: request_vote(5, 2) = True")?;
-    let old_term_vote = request_vote(&mut trial, 3, 3)?;
-    if old_term_vote.returned_truthy() {
-        inconclusive_if_term_not_first(&mut trial)?;
-        let evidence = vec![first_vote.evidence_line(""), old_term_vote.evidence_line("an older term")];
-        let message = format!("{STUDENT_NODE} votes in term 3 after term 5");
-        return trial.fail(RULE_REJECT_OLD_TERM, message, evidence, "never 1: request_vote(3, 3) = True");
+/// Makes the check inconclusive if the term is not the first parameter of the node's own vote requests. The checks call
+/// `request_vote(TERM, CANDIDATE)`, so a node that expects another order would misread their requests.
+fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
+    trial.without_recording(|trial| {
+        // Ignore an error during this wait. It must not discard a failure that the caller has already observed.
+        let Ok(Some(own_request)) = wait_for_election(trial, 0.0) else { return Ok(()) };
+        if !may_start_with_term(&own_request.request.params) {
+            return own_request.inconclusive_as_custom_call();
+        }
+        Ok(())
+    })
+}
+
+/// Returns true if `params`, from a vote request of the student's node, could be `TERM, …, CANDIDATE`.
+fn may_start_with_term(params: &[Value]) -> bool {
+    let [first @ Value::Int(_), .., last] = params else { return false };
+
+    // In term 1, the term equals the node's ID. So the ID in first place proves nothing if it is also in last place.
+    let own_id = Value::Int(STUDENT_NODE.0 as i64);
+    let looks_swapped = *first == own_id && *last != own_id;
+    !looks_swapped
+}
+
+/// Returns `result`, unless the nodes vote in their own way, which the stubs cannot imitate. To find out, sends a vote
+/// request. That changes the node's state, so the check must end here.
+pub fn unless_custom_vote_reply<T>(trial: &mut Trial, result: Result<T, CheckError>) -> Result<T, CheckError> {
+    if trial.exited_node().is_none() {
+        request_vote(trial, HIGH_TERM, NodeId(2))?;
+        // Some nodes send their vote later, in a separate call.
+        trial.sleep(1.0)?;
+        trial.inconclusive_if_custom_protocol()?;
     }
-    expect_answer(&trial, &old_term_vote)?;
-    Ok("a node refuses a vote request from an older term".to_string())
+    result
 }
