@@ -2,6 +2,7 @@
 //! request_vote(1, 2) = True`. A `see` claim requires a match, and a `never` claim forbids one.
 //!
 //! Most claims are matched against the *trace*, which has one line for each call, response and printed line so far.
+//! A line looks like `00:00:07.100 node_1 request_vote(1, 1)`. Its *source* is the node that it names.
 
 use std::sync::Arc;
 
@@ -33,28 +34,26 @@ enum Pattern {
     CurrentLeader(Option<NodeId>),
     /// The node currently stores this string, in memory or in a file.
     Stores(String),
-    /// The client has asked to append this string, which includes its quotes. The flag is true if the expected reply is
-    /// `ok`, and false if it is `unknown`.
-    ClientAppend(String, bool),
+    /// The client has asked to append this string, which includes its quotes. `expects_ok` is true if the expected
+    /// reply is `ok`, and false if it is `unknown`.
+    ClientAppend { string: String, expects_ok: bool },
 }
 
 const SYNTAX_HINT: &str = "write `leads`, a call like `request_vote(1, 2) = True`, quoted text, or `has \"SET 5\"`";
 
 impl ReadClaim for StudentClaim {
     fn read(never: bool, text: &str, members: Members, _: Option<&[Arc<str>]>) -> Result<StudentClaim, String> {
-        if let ["leader", node @ ..] = &text.split_whitespace().collect::<Vec<_>>()[..] {
-            return match (never, node) {
-                (true, _) => {
-                    Err("`leader` checks only the current state: write `see leader` or `never 1: leads`".to_string())
-                }
-                (_, []) => Ok(StudentClaim { never, sources: None, pattern: Pattern::CurrentLeader(None) }),
-                _ => Ok(StudentClaim {
-                    never,
-                    sources: None,
-                    pattern: Pattern::CurrentLeader(Some(members.one_node(node)?)),
-                }),
-            };
+        let words: Vec<&str> = text.split_whitespace().collect();
+        if let ["leader", node_words @ ..] = words.as_slice() {
+            if never {
+                return Err(
+                    "`leader` checks only the current state: write `see leader` or `never 1: leads`".to_string()
+                );
+            }
+            let expected_leader = if node_words.is_empty() { None } else { Some(members.one_node(node_words)?) };
+            return Ok(StudentClaim { never, sources: None, pattern: Pattern::CurrentLeader(expected_leader) });
         }
+
         // A claim may start with node names and a colon, as in `2 3: leads`. If the text before the first colon names
         // no nodes, the colon belongs to a call or a string, and the whole text is the pattern.
         let (before_colon, after_colon) = text.split_once(':').unwrap_or(("", text));
@@ -68,6 +67,7 @@ impl ReadClaim for StudentClaim {
             }
             _ => (None, parse_pattern(text)?),
         };
+
         if matches!(pattern, Pattern::Stores(_)) && (never || sources.is_none()) {
             return Err(
                 "`has` checks only the current state of given nodes: write `see 2 3: has \"SET 5\"`".to_string()
@@ -83,32 +83,48 @@ fn parse_pattern(text: &str) -> Result<Pattern, String> {
     if text == "leads" {
         return Ok(Pattern::HasLed);
     }
+
     if let Some(quoted) = text.strip_prefix("has ") {
-        let string = unquote(quoted.trim()).ok().filter(|string| !string.is_empty());
-        let error = || "expected a string in quotation marks: has \"SET 5\"".to_string();
-        return string.map(|string| Pattern::Stores(string.into_owned())).ok_or_else(error);
+        return match unquote(quoted.trim()) {
+            Ok(string) if !string.is_empty() => Ok(Pattern::Stores(string.into_owned())),
+            _ => Err("expected a string in quotation marks: has \"SET 5\"".to_string()),
+        };
     }
-    let quoted_text = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(|text| !text.is_empty());
-    if let Some(quoted_text) = quoted_text {
-        return Ok(Pattern::Text(quoted_text.replace("\\\"", "\"")));
+
+    if let Some(rest) = text.strip_prefix('"')
+        && let Some(inside_quotes) = rest.strip_suffix('"')
+        && !inside_quotes.is_empty()
+    {
+        return Ok(Pattern::Text(inside_quotes.replace("\\\"", "\"")));
     }
-    let (name, rest) = text.split_once('(').unwrap_or((text, ""));
+
+    if is_call(text) {
+        return Ok(Pattern::Call(normalize_call(text)));
+    }
+
+    match text.split_whitespace().next() {
+        Some(word) => Err(format!("{word} is not allowed in a claim about Python nodes: {SYNTAX_HINT}")),
+        None => Err(format!("expected a claim: {SYNTAX_HINT}")),
+    }
+}
+
+/// Returns true if the text has the form `name(arguments)` or `name(arguments) = response`.
+fn is_call(text: &str) -> bool {
+    let Some((name, rest)) = text.split_once('(') else { return false };
+    let Some((_, after_call)) = rest.rsplit_once(')') else { return false };
+    let after_call = after_call.trim();
+
     let is_name = !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_.".contains(c));
-    let reply = rest.rsplit_once(')').map(|(_, reply)| reply.trim());
-    match (reply, text.split_whitespace().next()) {
-        (Some(reply), _) if is_name && (reply.is_empty() || reply.starts_with('=')) => {
-            Ok(Pattern::Call(normalize_call(text)))
-        }
-        (_, Some(word)) => Err(format!("{word} is not allowed in a claim about Python nodes: {SYNTAX_HINT}")),
-        (_, None) => Err(format!("expected a claim: {SYNTAX_HINT}")),
-    }
+    is_name && (after_call.is_empty() || after_call.starts_with('='))
 }
 
 /// Parses a pattern such as `append "SET 5" ok`.
 fn parse_append(text: &str) -> Result<Pattern, String> {
     let (request, reply) = text.trim().rsplit_once(' ').unwrap_or((text, ""));
     match (request.strip_prefix("append "), reply) {
-        (Some(string), "ok" | "unknown") => Ok(Pattern::ClientAppend(string.trim().to_string(), reply == "ok")),
+        (Some(string), "ok" | "unknown") => {
+            Ok(Pattern::ClientAppend { string: string.trim().to_string(), expects_ok: reply == "ok" })
+        }
         _ => {
             Err("with Python nodes, the reply is `ok` or `unknown`: write `see client: append \"SET 5\" ok`"
                 .to_string())
@@ -119,19 +135,26 @@ fn parse_append(text: &str) -> Result<Pattern, String> {
 /// Normalises a call for comparison: converts single quotes to double quotes, and removes whitespace outside strings.
 fn normalize_call(text: &str) -> String {
     let mut string_tracker = Strings::default();
-    let text = text.replace('\'', "\"");
-    text.chars().filter(|c| string_tracker.step(*c) || !c.is_whitespace()).collect()
+    let mut normalized = String::new();
+    for c in text.replace('\'', "\"").chars() {
+        let is_in_string = string_tracker.step(c);
+        if is_in_string || !c.is_whitespace() {
+            normalized.push(c);
+        }
+    }
+    normalized
 }
 
-/// Splits a trace line such as `12:00:07.000 node_1 request_vote(1, 1)` into its node and its text. The trace calls the
-/// client `web`; for its lines, the node is `None`. Returns `None` for a line from neither a node nor the client.
+/// Splits a trace line into its node and its text. The trace calls the client `web`; for its lines, the node is `None`.
+/// Returns `None` for a line from neither a node nor the client.
 fn split_line(line: &str) -> Option<(Option<NodeId>, &str)> {
-    let mut words = line.splitn(3, ' ');
-    let (name, text) = (words.nth(1)?, words.next()?);
-    match named_node(name) {
-        None if name != "web" => None,
-        node => Some((node, text.strip_prefix("prints ").unwrap_or(text))),
+    let (_time, rest) = line.split_once(' ')?;
+    let (name, text) = rest.split_once(' ')?;
+    let node = named_node(name);
+    if node.is_none() && name != "web" {
+        return None;
     }
+    Some((node, text.strip_prefix("prints ").unwrap_or(text)))
 }
 
 impl Pattern {
@@ -143,10 +166,10 @@ impl Pattern {
             // The trace shows an `is_leader()` call only if it returned True or raised an exception. An exception has
             // the form `Name: message`.
             Pattern::HasLed => line == "leads" || (line.starts_with("is_leader() = ") && !line.contains(": ")),
-            Pattern::ClientAppend(string, is_ok) => {
+            Pattern::ClientAppend { string, expects_ok } => {
                 // The trace shows `asked` in place of the reply while the append is pending. Such a line never matches.
                 let reply = line.strip_prefix(&format!("append {string}: "));
-                reply.is_some_and(|reply| reply != "asked" && (reply == "ok") == *is_ok)
+                reply.is_some_and(|reply| reply != "asked" && (reply == "ok") == *expects_ok)
             }
         }
     }
@@ -156,8 +179,11 @@ impl Pattern {
     fn is_near_match(&self, line: &str) -> bool {
         match self {
             Pattern::Text(_) | Pattern::HasLed | Pattern::CurrentLeader(_) | Pattern::Stores(_) => false,
-            Pattern::Call(call) => line.contains(call.split('(').next().unwrap_or_default()),
-            Pattern::ClientAppend(string, _) => line.contains(&**string),
+            Pattern::Call(call) => {
+                let method = call.split('(').next().unwrap_or_default();
+                line.contains(method)
+            }
+            Pattern::ClientAppend { string, .. } => line.contains(string),
         }
     }
 }
@@ -168,9 +194,10 @@ impl StudentClaim {
         let Pattern::Stores(string) = &self.pattern else { return Ok(None) };
         for node in self.sources.iter().flatten() {
             if !world.has_string(*node, string)? {
-                let reason = match world.node(*node).is_running() {
-                    true => format!("{node} does not have {} in memory or in a file", quote(string)),
-                    false => format!("{node} is down"),
+                let reason = if world.node(*node).is_running() {
+                    format!("{node} does not have {} in memory or in a file", quote(string))
+                } else {
+                    format!("{node} is down")
                 };
                 return Ok(Some(Finding::Broken(Vec::new(), reason)));
             }
@@ -180,41 +207,55 @@ impl StudentClaim {
 
     /// Checks the claim against the trace `lines` and the current `leaders`.
     pub fn check<'a>(&self, lines: impl Iterator<Item = &'a str>, leaders: &[NodeId]) -> Finding {
-        if let Pattern::CurrentLeader(node) = self.pattern {
-            return match leaders {
-                [leader] if node.is_none_or(|node| node == *leader) => Finding::Holds(Vec::new()),
-                [] => Finding::Broken(Vec::new(), "there is no leader now".to_string()),
-                [leader] => Finding::Broken(Vec::new(), format!("now {leader} leads")),
-                leaders => Finding::Broken(Vec::new(), format!("now {} nodes lead", leaders.len())),
-            };
+        if let Pattern::CurrentLeader(expected_leader) = self.pattern {
+            return check_current_leader(expected_leader, leaders);
         }
+
+        // The sources that still need a matching line. A claim without sources needs one line, which `None` stands for.
         let mut unmatched_sources = match &self.sources {
             Some(nodes) => nodes.iter().copied().map(Some).collect(),
             None => vec![None],
         };
-        let is_about_client = matches!(self.pattern, Pattern::ClientAppend(..));
-        let (mut matching_lines, mut nearest) = (Vec::new(), None);
+        let mut matching_lines = Vec::new();
+        let mut last_near_match = None;
+        let is_claim_about_client = matches!(self.pattern, Pattern::ClientAppend { .. });
+
         for (index, line) in lines.enumerate() {
-            let Some((node, text)) = split_line(line).filter(|(node, _)| node.is_none() == is_about_client) else {
+            let Some((node, text)) = split_line(line) else { continue };
+            let is_line_from_client = node.is_none();
+            if is_line_from_client != is_claim_about_client {
                 continue;
-            };
-            let source = node.filter(|_| self.sources.is_some());
+            }
+            let source = if self.sources.is_some() { node } else { None };
             let Some(position) = unmatched_sources.iter().position(|unmatched| *unmatched == source) else { continue };
-            match self.pattern.matches(text) {
-                true if self.never => return Finding::Came(index),
-                true => {
-                    unmatched_sources.remove(position);
-                    matching_lines.push(index);
+
+            if self.pattern.matches(text) {
+                if self.never {
+                    // A forbidden line has appeared.
+                    return Finding::Came(index);
                 }
-                false if self.pattern.is_near_match(text) => nearest = Some(index),
-                false => {}
+                unmatched_sources.remove(position);
+                matching_lines.push(index);
+            } else if self.pattern.is_near_match(text) {
+                last_near_match = Some(index);
             }
         }
-        match unmatched_sources.first().filter(|_| !self.never) {
-            Some(source) => Finding::Missing { by: *source, nearest },
-            None => Finding::Holds(matching_lines),
+
+        match unmatched_sources.first() {
+            Some(source) if !self.never => Finding::Missing { by: *source, nearest: last_near_match },
+            _ => Finding::Holds(matching_lines),
         }
     }
+}
+
+fn check_current_leader(expected_leader: Option<NodeId>, leaders: &[NodeId]) -> Finding {
+    let reason = match leaders {
+        [leader] if expected_leader.is_none_or(|expected| expected == *leader) => return Finding::Holds(Vec::new()),
+        [leader] => format!("now {leader} leads"),
+        [] => "there is no leader now".to_string(),
+        _ => format!("now {} nodes lead", leaders.len()),
+    };
+    Finding::Broken(Vec::new(), reason)
 }
 
 #[cfg(test)]

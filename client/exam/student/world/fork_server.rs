@@ -1,9 +1,15 @@
 //! Starts a student's virtual-time nodes. One Python process, `held/fork_server.py`, forks itself for each node.
 //! This is faster than starting a new interpreter for each node.
+//!
+//! The server reads one command per line, with tabs between the words:
+//! - `start ARGUMENTS` starts a node. The response is its process ID.
+//! - `end PID` kills a node. There is no response.
+//! - `ping` gets the response `ready`.
 
 use std::env;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
+use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::Arc;
 
@@ -12,6 +18,7 @@ use crate::net::temp_dir::TempDir;
 use crate::net::thread::spawn_error;
 use crate::terminal::output::Failure;
 
+/// Turns a list of file names in `held` into a slice of `(path, source code)`.
 macro_rules! embed_modules {
     ($($name:literal)*) => { &[$((concat!("held/", $name), include_str!(concat!("../held/", $name)))),*] };
 }
@@ -48,53 +55,39 @@ pub struct ForkServer {
 impl ForkServer {
     pub fn start(python: &Arc<Python>) -> Result<ForkServer, Failure> {
         let temp_dir = TempDir::new()?;
-        let write_module = |(name, text): &(&str, &str)| fs::write(temp_dir.path.join(name), text);
-        let write_result = fs::create_dir(temp_dir.path.join("held")).and_then(|()| {
-            VIRTUAL_TIME_MODULES.iter().chain([&("sitecustomize.py", SITECUSTOMIZE_PY)]).try_for_each(write_module)
-        });
-        write_result.map_err(|error| Failure::Failed(format!("{}: {error}", temp_dir.path.display())))?;
-        let mut command = Command::new(&python.program);
-        command.args(["-S", "-c", "from held import fork_server; fork_server.main()"]);
-        command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
-        let use_portable_waits =
-            !cfg!(target_os = "linux") || cfg!(debug_assertions) && env::var_os(PORTABLE_WAITS_ENV_VAR).is_some();
-        command.envs([
-            ("LANG", "C.UTF-8"),
-            NO_PROXY,
-            // Use UTC as a container does, regardless of the host's time zone.
-            ("TZ", "UTC0"),
-            ("PYTHON_VERSION", &python.version),
-            ("PYTHONIOENCODING", "utf-8"),
-            // Make the iteration order of Python sets the same in every run.
-            ("PYTHONHASHSEED", "0"),
-            (PORTABLE_WAITS_ENV_VAR, if use_portable_waits { "1" } else { "0" }),
-            (SEED_ENV_VAR, &env::var(SEED_ENV_VAR).unwrap_or_default()),
-        ]);
-        // Run Python in the temporary directory, because it also searches its working directory for modules. In the
-        // user's directory, a student's file could shadow a module that the fork server imports.
-        command.env("PYTHONPATH", &temp_dir.path).current_dir(&temp_dir.path);
-        let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let mut process = spawned.map_err(|error| spawn_error("python3", &error))?;
-        let (stdin, stdout) = (process.stdin.take(), process.stdout.take().map(BufReader::new));
-        let Some(stdout) = stdout else { return Err(Failure::Failed("python3 has no output".to_string())) };
-        let mut fork_server = ForkServer { process, stdin, stdout, temp_dir };
-        // The server first prints `ready`, or `lacks` followed by the functions that this Python version is missing.
-        let response = fork_server.read_response().unwrap_or_default();
-        match response.strip_prefix("lacks ") {
-            _ if response == "ready" => Ok(fork_server),
-            Some(missing) => Err(Failure::Failed(format!(
-                "this Python lacks functions that are needed to pause threads ({missing}). Install Python \
-                 {SUPPORTED_VERSIONS}"
-            ))),
-            None => {
-                let mut stderr_text = String::new();
-                let _ = fork_server.process.stderr.take().map(|mut stderr| stderr.read_to_string(&mut stderr_text));
-                let last_line = stderr_text.lines().last().unwrap_or("it exited without output");
-                Err(Failure::Failed(format!(
-                    "python3 does not start: {last_line}. Install Python {SUPPORTED_VERSIONS}"
-                )))
-            }
+        write_python_files(&temp_dir.path)
+            .map_err(|error| Failure::Failed(format!("{}: {error}", temp_dir.path.display())))?;
+
+        let mut process =
+            server_command(python, &temp_dir.path).spawn().map_err(|error| spawn_error("python3", &error))?;
+        let stdin = process.stdin.take();
+        let Some(stdout) = process.stdout.take() else {
+            return Err(Failure::Failed("python3 has no output".to_string()));
+        };
+
+        let mut fork_server = ForkServer { process, stdin, stdout: BufReader::new(stdout), temp_dir };
+        fork_server.wait_until_ready()?;
+        Ok(fork_server)
+    }
+
+    /// Reads the server's first line: `ready`, or `lacks` followed by the functions that this Python is missing.
+    fn wait_until_ready(&mut self) -> Result<(), Failure> {
+        let response = self.read_response().unwrap_or_default();
+        if response == "ready" {
+            return Ok(());
         }
+
+        let problem = if let Some(missing) = response.strip_prefix("lacks ") {
+            format!("this Python lacks functions that are needed to pause threads ({missing})")
+        } else {
+            let mut stderr_text = String::new();
+            if let Some(mut stderr) = self.process.stderr.take() {
+                let _ = stderr.read_to_string(&mut stderr_text);
+            }
+            let last_line = stderr_text.lines().last().unwrap_or("it exited without output");
+            format!("python3 does not start: {last_line}")
+        };
+        Err(Failure::Failed(format!("{problem}. Install Python {SUPPORTED_VERSIONS}")))
     }
 
     /// Starts a node, and returns its process ID. Arguments must not contain tabs or newlines, which are the protocol's
@@ -117,8 +110,13 @@ impl ForkServer {
     /// fails, [`ForkServer::fork`] returns an error.
     pub fn restart_if_exited(&mut self, python: &Arc<Python>) {
         // `try_wait` would miss a process that has been killed, but has not exited yet.
-        if !self.send("ping\n").and_then(|()| self.read_response()).is_ok_and(|response| response == "ready") {
-            let _ = ForkServer::start(python).map(|server| *self = server);
+        let response = self.send("ping\n").and_then(|()| self.read_response());
+        if response.is_ok_and(|response| response == "ready") {
+            return;
+        }
+
+        if let Ok(new_server) = ForkServer::start(python) {
+            *self = new_server;
         }
     }
 
@@ -139,4 +137,40 @@ impl Drop for ForkServer {
         self.stdin = None;
         let _ = self.process.wait();
     }
+}
+
+fn write_python_files(dir: &Path) -> io::Result<()> {
+    fs::create_dir(dir.join("held"))?;
+    for (path, source) in VIRTUAL_TIME_MODULES {
+        fs::write(dir.join(path), source)?;
+    }
+    fs::write(dir.join("sitecustomize.py"), SITECUSTOMIZE_PY)
+}
+
+/// Returns the command that runs the server from the Python files in `dir`.
+fn server_command(python: &Python, dir: &Path) -> Command {
+    let mut command = Command::new(&python.program);
+    command.args(["-S", "-c", "from held import fork_server; fork_server.main()"]);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+
+    let is_portable_mode_requested = cfg!(debug_assertions) && env::var_os(PORTABLE_WAITS_ENV_VAR).is_some();
+    let use_portable_waits = !cfg!(target_os = "linux") || is_portable_mode_requested;
+    command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
+    command.envs([
+        ("LANG", "C.UTF-8"),
+        NO_PROXY,
+        // Use UTC as a container does, regardless of the host's time zone.
+        ("TZ", "UTC0"),
+        ("PYTHON_VERSION", &python.version),
+        ("PYTHONIOENCODING", "utf-8"),
+        // Make the iteration order of Python sets the same in every run.
+        ("PYTHONHASHSEED", "0"),
+        (PORTABLE_WAITS_ENV_VAR, if use_portable_waits { "1" } else { "0" }),
+        (SEED_ENV_VAR, &env::var(SEED_ENV_VAR).unwrap_or_default()),
+    ]);
+
+    // Run Python in `dir`, because it also searches its working directory for modules. In the user's directory, a
+    // student's file could shadow a module that the fork server imports.
+    command.env("PYTHONPATH", dir).current_dir(dir);
+    command
 }

@@ -3,7 +3,7 @@
 //!
 //! Run time is measured in *turns*. In one turn, one process runs until all its threads are blocked.
 
-use super::{Counters, Limits, MB, StoryError, World, abort_run};
+use super::{Limits, MB, StoryError, World, abort_run};
 
 /// The maximum number of turns in a story. This allows about half an hour of virtual time if each of the three nodes
 /// wakes up 20 times per second.
@@ -29,19 +29,21 @@ impl World {
 
     pub fn check_limits(&self) -> Result<(), StoryError> {
         let Limits { max_bytes, max_output_writes } = self.limits;
-        let reason = match &self.counters {
-            Counters { bytes, .. } if *bytes > max_bytes => {
-                format!("the nodes send and print more than {} MB: print less, or add a sleep", max_bytes / MB)
-            }
-            Counters { output_writes, .. } if *output_writes > max_output_writes => {
-                format!("the nodes print more than {max_output_writes} times: print less, or add a sleep")
-            }
-            Counters { turns, .. } if *turns > MAX_TURNS => {
-                "the story takes too long: shorten its `run` commands".to_string()
-            }
-            _ if self.in_flight.len() > MAX_IN_FLIGHT => format!("more than {MAX_IN_FLIGHT} messages are in flight"),
-            _ => return Ok(()),
-        };
-        abort_run(reason)
+        if self.counters.bytes > max_bytes {
+            let max_mb = max_bytes / MB;
+            return abort_run(format!("the nodes send and print more than {max_mb} MB: print less, or add a sleep"));
+        }
+        if self.counters.output_writes > max_output_writes {
+            return abort_run(format!(
+                "the nodes print more than {max_output_writes} times: print less, or add a sleep"
+            ));
+        }
+        if self.counters.turns > MAX_TURNS {
+            return abort_run("the story takes too long: shorten its `run` commands");
+        }
+        if self.in_flight.len() > MAX_IN_FLIGHT {
+            return abort_run(format!("more than {MAX_IN_FLIGHT} messages are in flight"));
+        }
+        Ok(())
     }
 }

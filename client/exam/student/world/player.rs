@@ -11,11 +11,12 @@ use raft_lab::play::{CommandHelp, Instruction, Line, Story, read_story};
 use raft_lab::text::cut;
 
 use super::claims::StudentClaim;
-use super::connections::MessageKind;
+use super::connections::{InFlightMessage, MessageKind};
 use super::version::file_version;
 use super::{StoryError, World};
 use crate::exam::stories::STUDENT_STORIES;
 use crate::exam::student::ALL_NODES;
+use crate::exam::student::history::History;
 use crate::exam::student::page_writer::verdict_json;
 use crate::exam::student::processes::Python;
 use crate::exam::student::rules::Violation;
@@ -67,8 +68,12 @@ pub struct StudentPlayer {
 impl StudentPlayer {
     pub fn new(python: &Arc<Python>, file: PathBuf) -> Result<StudentPlayer, Failure> {
         let world = World::new(python, file)?;
-        let (version, executed_lines, run) = (String::new(), Vec::new(), StoryResults::default());
-        Ok(StudentPlayer { world, version, executed_lines, results: run })
+        Ok(StudentPlayer {
+            world,
+            version: String::new(),
+            executed_lines: Vec::new(),
+            results: StoryResults::default(),
+        })
     }
 
     /// Sets the student's file for subsequent stories.
@@ -95,29 +100,21 @@ impl StudentPlayer {
     pub fn run_story(&mut self, text: &str) {
         let Story { lines, wrong: parse_error } = read_story::<StudentClaim>(text);
         let version = file_version(&self.world.file);
-        let is_continuation = self.executed_lines.len() <= lines.len()
-            && self.executed_lines.iter().zip(&lines).all(|(executed, line)| *executed == line.words)
-            && version == self.version;
-        // Start over after an error, because the failed line may have been partly executed.
-        if !is_continuation || self.results.error.is_some() {
+        if !self.can_continue_with(&lines, &version) {
             self.world.clear();
-            (self.version, self.results) = (version, StoryResults::default());
+            self.version = version;
+            self.results = StoryResults::default();
             self.executed_lines.clear();
         }
-        let executed_count = self.executed_lines.len();
-        for (step, line) in (executed_count + 1..).zip(&lines[executed_count..]) {
-            if let Err(error) = self.execute_line(step, line) {
-                if !matches!(error, StoryError::InvalidLine(_)) {
-                    self.results.is_invalid = true;
-                    // Terminate the nodes, because one of them may be in an infinite loop.
-                    self.world.clear();
-                }
 
-                self.results.error = Some(match error {
-                    StoryError::InvalidLine(reason) => line.error_message(&reason),
-                    StoryError::NotStarted(reason) => reason,
-                    StoryError::Aborted(reason) => format!("Nothing was checked: {reason}"),
-                });
+        for (index, line) in lines.iter().enumerate().skip(self.executed_lines.len()) {
+            let step = index + 1;
+            let result = match &line.says {
+                Instruction::Claim(claim) => self.check_claim(step, line, claim),
+                _ => self.execute_command(step, line),
+            };
+            if let Err(error) = result {
+                self.end_with_error(line, error);
                 return;
             }
             self.executed_lines.push(line.words.clone());
@@ -125,55 +122,87 @@ impl StudentPlayer {
         self.results.error = parse_error;
     }
 
-    fn execute_line(&mut self, step: usize, line: &Line<StudentClaim>) -> Result<(), StoryError> {
+    /// Returns true if `lines` start with the lines that have been executed, and the nodes can go on from there.
+    fn can_continue_with(&self, lines: &[Line<StudentClaim>], version: &str) -> bool {
+        let first_lines = lines.iter().take(self.executed_lines.len()).map(|line| &line.words);
+        // Start over after an error, because the failed line may have been partly executed.
+        first_lines.eq(&self.executed_lines) && version == self.version && self.results.error.is_none()
+    }
+
+    fn end_with_error(&mut self, line: &Line<StudentClaim>, error: StoryError) {
+        if !matches!(error, StoryError::InvalidLine(_)) {
+            self.results.is_invalid = true;
+            // Terminate the nodes, because one of them may be in an infinite loop.
+            self.world.clear();
+        }
+
+        self.results.error = Some(match error {
+            StoryError::InvalidLine(reason) => line.error_message(&reason),
+            StoryError::NotStarted(reason) => reason,
+            StoryError::Aborted(reason) => format!("Nothing was checked: {reason}"),
+        });
+    }
+
+    fn check_claim(&mut self, step: usize, line: &Line<StudentClaim>, claim: &StudentClaim) -> Result<(), StoryError> {
         let at = self.world.page_writer.last_line_time;
-        if let Instruction::Claim(claim) = &line.says {
-            self.world.charge_turns(self.results.trace.len() / TRACE_LINES_PER_TURN)?;
-            let (line_text, lines) = (|index: usize| self.results.trace[index].1.text(), self.results.trace.iter());
-            let finding = claim.check_stored_string(&mut self.world)?;
-            let finding =
-                finding.unwrap_or_else(|| claim.check(lines.map(|(_, line)| line.text()), &self.world.leaders()));
-            self.results
-                .failed_claims
-                .extend(finding.failure_reason(line_text).map(|reason| (step, line.error_message(&reason))));
-            let result_line = claim_line(at, &line.words, &finding, line_text);
-            self.results.trace.push((step, result_line));
-            return Ok(());
+        let trace = &self.results.trace;
+        self.world.charge_turns(trace.len() / TRACE_LINES_PER_TURN)?;
+
+        let trace_texts: Vec<&str> = trace.iter().map(|(_, trace_line)| trace_line.text()).collect();
+        let finding = match claim.check_stored_string(&mut self.world)? {
+            Some(finding) => finding,
+            None => claim.check(trace_texts.iter().copied(), &self.world.leaders()),
+        };
+
+        // A finding refers to trace lines by their index.
+        let text_at = |index: usize| trace_texts[index];
+        if let Some(reason) = finding.failure_reason(text_at) {
+            self.results.failed_claims.push((step, line.error_message(&reason)));
+        }
+        let result_line = claim_line(at, &line.words, &finding, text_at);
+        self.results.trace.push((step, result_line));
+        Ok(())
+    }
+
+    fn execute_command(&mut self, step: usize, line: &Line<StudentClaim>) -> Result<(), StoryError> {
+        let at = self.world.page_writer.last_line_time;
+        let result = self.world.execute(&line.says);
+        // A rejected command does not appear in the trace. After any other error, the events so far do.
+        if matches!(result, Err(StoryError::InvalidLine(_))) {
+            return result;
         }
         self.results.trace.push((step, story_line(at, &line.words)));
-        let result = self.world.execute(&line.says);
-        if let Err(StoryError::InvalidLine(reason)) = result {
-            self.results.trace.pop();
-            return Err(StoryError::InvalidLine(reason));
-        }
         self.collect_results(step);
+        result?;
+
+        // `lab` is the command that starts the cluster.
         if matches!(line.says, Instruction::Lab { .. })
-            && result.is_ok()
             && let Some(reason) = self.world.exit_reason()
         {
             return Err(StoryError::NotStarted(format!("{} does not start: {reason}", self.file_name())));
         }
-        result
+        Ok(())
     }
 
     /// Adds the new events, messages and rule violations to the results.
     fn collect_results(&mut self, step: usize) {
-        let (world, run) = (&mut self.world, &mut self.results);
-        ALL_NODES.into_iter().for_each(|node| world.flush_output(node));
-        run.trace.extend(world.page_writer.drain_lines(&mut world.history).into_iter().map(|line| (step, line)));
+        let StudentPlayer { world, results, .. } = self;
+        for node in ALL_NODES {
+            world.flush_output(node);
+        }
+        for line in world.page_writer.drain_lines(&mut world.history) {
+            results.trace.push((step, line));
+        }
+
         for violation in world.history.check_virtual_time_run() {
-            if run.violations.iter().all(|(reported, _)| reported.message != violation.message) {
+            let is_new = results.violations.iter().all(|(reported, _)| reported.message != violation.message);
+            if is_new {
                 let json = world.page_writer.violation_json(&violation);
-                run.violations.push((violation, json));
+                results.violations.push((violation, json));
             }
         }
-        run.message_log.record(step, &world.in_flight, |message| {
-            let text = world.history.call_mut(message.call).map_or(String::new(), |call| match message.kind {
-                MessageKind::Response { .. } => format!("{} = {}", call.request_text(), call.response_text()),
-                _ => call.request_text(),
-            });
-            cut(&text, MAX_MESSAGE_CHARS)
-        });
+
+        results.message_log.record(step, &world.in_flight, |message| message_text(&mut world.history, message));
     }
 
     /// Returns one line of text for each message that is currently in flight.
@@ -181,6 +210,16 @@ impl StudentPlayer {
         let in_flight = self.results.message_log.messages.iter().filter(|message| message.gone.is_none());
         in_flight.map(|InFlight { from, to, text, .. }| format!("{}->{}  {text}", from.0, to.0))
     }
+}
+
+/// Returns the text that is shown for a message, such as `request_vote(1, 2) = True` for a response.
+fn message_text(history: &mut History, message: &InFlightMessage) -> String {
+    let Some(call) = history.call_mut(message.call) else { return String::new() };
+    let text = match message.kind {
+        MessageKind::Response { .. } => format!("{} = {}", call.request_text(), call.response_text()),
+        _ => call.request_text(),
+    };
+    cut(&text, MAX_MESSAGE_CHARS)
 }
 
 impl Player for StudentPlayer {
@@ -198,21 +237,26 @@ impl Player for StudentPlayer {
 
     fn play(&mut self, story: &str) -> Json {
         self.run_story(story);
-        let run = &self.results;
-        let violations = run.violations().iter().map(|(_, json)| json.clone()).collect();
-        let remark = match run.failed_claims.is_empty() {
-            true => self.world.history.warnings(),
-            false => "a claim of the story does not hold".to_string(),
+        let results = &self.results;
+
+        let violations = results.violations().iter().map(|(_, json)| json.clone()).collect();
+        let remark = if results.failed_claims.is_empty() {
+            self.world.history.warnings()
+        } else {
+            "a claim of the story does not hold".to_string()
         };
-        let verdict = if run.is_invalid { Json::Null } else { verdict_json(violations, &remark) };
-        let lines = run.trace.iter().map(|(step, line)| (*step, line));
+        let verdict = if results.is_invalid { Json::Null } else { verdict_json(violations, &remark) };
+
+        let lines = results.trace.iter().map(|(step, line)| (*step, line));
         // Stories for a student's nodes have no goal.
         let goal = None;
-        let mut response = play::run_json(story, lines, &run.message_log.messages, verdict, goal, run.error.clone());
-        if let Json::Object(members) = &mut response {
+        let mut response =
+            play::run_json(story, lines, &results.message_log.messages, verdict, goal, results.error.clone());
+
+        if let Json::Object(fields) = &mut response {
             // The web page uses `version` to detect edits to the file. `void` marks an invalid run.
-            let extra = members! { version: &*self.version, void: run.is_invalid };
-            members.extend(extra.into_iter().map(|(name, value)| (name.to_string(), value)));
+            let extra_fields = members! { version: self.version.as_str(), void: results.is_invalid };
+            fields.extend(extra_fields.into_iter().map(|(name, value)| (name.to_string(), value)));
         }
         response
     }
