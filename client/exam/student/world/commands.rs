@@ -1,5 +1,6 @@
 //! Executes the commands of a *story* on a student's virtual-time nodes. A story is a script with one
-//! command per line, such as `crash 1`.
+//! command per line, such as `crash 1`. A command that is impossible in the current state, or that the
+//! assignment has no equivalent for, is rejected with a reason.
 
 use raft_lab::http::xml_rpc::Value;
 use raft_lab::play::{Instruction, Members, Messages, network};
@@ -8,7 +9,7 @@ use raft_lab::types::{Command, NodeId};
 use super::claims::StudentClaim;
 use super::connections::InFlightMessage;
 use super::limits::LIVELOCK_LIMIT;
-use super::{MAX_RESPONSE_TICKS, StoryError, World, abort_run};
+use super::{LocalTime, MAX_RESPONSE_TICKS, StoryError, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RunEvent};
 
@@ -28,6 +29,7 @@ impl World {
         match instruction {
             // Narration, quiz questions and assertions do not affect the nodes.
             Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) => {}
+
             // `lab 3` starts a cluster of three nodes.
             Instruction::Lab { size: 3, pre_vote: None, bug: None } => self.start(&ALL_NODES)?,
             Instruction::Lab { .. } => {
@@ -37,22 +39,17 @@ impl World {
             Instruction::Run(duration) => self.run_for(*duration)?,
             Instruction::DeliverAll => self.deliver_all()?,
             Instruction::Deliver(messages) => {
-                self.take_messages(messages)?.into_iter().try_for_each(|message| self.deliver_and_run(message))?;
+                for message in self.take_messages(messages)? {
+                    self.deliver_and_run(message)?;
+                }
             }
             Instruction::Drop(messages) => {
-                self.take_messages(messages)?.into_iter().for_each(|message| self.drop_message(message))
-            }
-            Instruction::Crash(nodes) => {
-                let is_down = |node: &&NodeId| matches!(self.history.nodes.get(node), Some(NodeState::Stopped));
-                if let Some(node) = nodes.iter().find(is_down) {
-                    return reject_line(format!("{node} is already down"));
+                for message in self.take_messages(messages)? {
+                    self.drop_message(message);
                 }
-                nodes.iter().for_each(|node| self.stop(*node));
             }
-            Instruction::Restart(nodes) => match nodes.iter().find(|node| self.node(**node).is_running()) {
-                Some(node) => return reject_line(format!("{node} is already running")),
-                None => self.start(nodes)?,
-            },
+            Instruction::Crash(nodes) => self.execute_crash(nodes)?,
+            Instruction::Restart(nodes) => self.execute_restart(nodes)?,
             Instruction::Cut(links) => self.cut(links),
             Instruction::Heal(links) => self.heal(links),
             Instruction::Partition(cut_links) => {
@@ -61,17 +58,18 @@ impl World {
             }
             Instruction::Vote(node, term, candidate) => {
                 self.check_running(*node)?;
-                let [term, candidate] = [*term, candidate.0].map(|number| Value::Int(number as i64));
-                self.call_node(Caller::Examiner, *node, "request_vote", vec![term, candidate])?;
+                let params = vec![Value::Int(*term as i64), Value::Int(candidate.0 as i64)];
+                self.call_node(Caller::Examiner, *node, "request_vote", params)?;
             }
             Instruction::Play(node, behaviour) => self.replace_with_stub(*node, *behaviour),
-            Instruction::Duplicate(_) => return unsupported("a call uses a TCP connection, so it never arrives twice"),
-            Instruction::Snapshot(_) => return unsupported("they have no snapshots"),
-            Instruction::Read(..) => return unsupported("the assignment has no call for reading"),
             Instruction::Write(node, Command::Append { text, .. }) => {
                 self.check_running(*node)?;
                 self.call_node(Caller::Client, *node, "leader_receive_log", vec![Value::Text(text.to_string())])?;
             }
+
+            Instruction::Duplicate(_) => return unsupported("a call uses a TCP connection, so it never arrives twice"),
+            Instruction::Snapshot(_) => return unsupported("they have no snapshots"),
+            Instruction::Read(..) => return unsupported("the assignment has no call for reading"),
             Instruction::Write(..) => return unsupported("they have one log, and no keys"),
             Instruction::Goal(..) => return unsupported("levels need the built-in nodes"),
         }
@@ -84,16 +82,16 @@ impl World {
         self.poll_leaders()
     }
 
-    /// Fails if the node is down, or has been replaced by a stub.
+    /// Fails if the node is down, or has been replaced by a stub, which is a fake node with fixed replies.
     pub fn check_running(&mut self, id: NodeId) -> Result<(), StoryError> {
         let is_running = self.node(id).is_running();
-        match self.history.nodes.get(&id) {
-            Some(NodeState::Stub(_)) => {
-                reject_line(format!("{id} is a stub in this story; `restart {}` starts your node", id.0))
-            }
-            _ if !is_running => reject_line(format!("{id} is down")),
-            _ => Ok(()),
+        if matches!(self.history.nodes.get(&id), Some(NodeState::Stub(_))) {
+            return reject_line(format!("{id} is a stub in this story; `restart {}` starts your node", id.0));
         }
+        if !is_running {
+            return reject_line(format!("{id} is down"));
+        }
+        Ok(())
     }
 
     /// Executes the `timer` command: advances the node's clock until the node calls another node.
@@ -101,15 +99,38 @@ impl World {
         self.check_running(id)?;
         let deadline = self.node(id).now + MAX_TIMER_SECONDS;
         self.run_node_until_call(id, deadline)?;
-        if !self.node(id).has_called_peer && self.node(id).now >= deadline {
-            let suffix = self.awaited_node(id).map_or(String::new(), |peer| format!(": it waits for {peer}"));
-            self.record(
-                id,
-                deadline,
-                RunEvent::Inactive(id, format!("calls nobody for {MAX_TIMER_SECONDS} s{suffix}")),
-            );
+
+        let node = self.node(id);
+        if !node.has_called_peer && node.now >= deadline {
+            let mut description = format!("calls nobody for {MAX_TIMER_SECONDS} s");
+            if let Some(peer) = self.awaited_node(id) {
+                description += &format!(": it waits for {peer}");
+            }
+            self.record(LocalTime { node: id, seconds: deadline }, RunEvent::Inactive(id, description));
         }
         Ok(())
+    }
+
+    fn execute_crash(&mut self, nodes: &[NodeId]) -> Result<(), StoryError> {
+        for id in nodes {
+            if matches!(self.history.nodes.get(id), Some(NodeState::Stopped)) {
+                return reject_line(format!("{id} is already down"));
+            }
+        }
+
+        for id in nodes {
+            self.stop(*id);
+        }
+        Ok(())
+    }
+
+    fn execute_restart(&mut self, nodes: &[NodeId]) -> Result<(), StoryError> {
+        for id in nodes {
+            if self.node(*id).is_running() {
+                return reject_line(format!("{id} is already running"));
+            }
+        }
+        self.start(nodes)
     }
 
     /// Delivers the message, and gives the receiver time to respond.

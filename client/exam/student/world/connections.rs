@@ -1,4 +1,7 @@
 //! Defines the simulated connections between a student's virtual-time nodes, and the messages that they carry.
+//!
+//! The *caller* opens a TCP connection to the *callee*. The bytes from each side are buffered until they form a
+//! complete message. The message is then *in flight* until it is delivered or dropped.
 
 use std::collections::VecDeque;
 
@@ -11,22 +14,54 @@ use crate::exam::student::http_message::HttpMessage;
 
 /// The port on which the assignment requires each node to listen.
 pub const REQUIRED_PORT: u16 = 1234;
-/// The length of a *round*. When time advances for the whole cluster, all nodes run one round at a time. A message
-/// arrives in the round after it was sent.
-pub const ROUND_SECONDS: f64 = 0.01;
+/// The connection ID of a datagram. The IDs of connections start at 1.
+pub const NO_CONNECTION: u64 = 0;
 
-pub fn rounds_to_seconds(rounds: u64) -> f64 {
-    rounds as f64 * ROUND_SECONDS
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Port {
+    Tcp(u16),
+    Udp(u16),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Side {
+    Caller,
+    Callee,
+}
+
+/// Returns the number by which the caller's process refers to its end of the connection.
+pub fn caller_end(connection_id: u64) -> u64 {
+    2 * connection_id
+}
+
+/// Returns the number by which the callee's process refers to its end of the connection.
+pub fn callee_end(connection_id: u64) -> u64 {
+    2 * connection_id + 1
+}
+
+/// One end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Endpoint {
+    pub connection_id: u64,
+    pub side: Side,
+}
+
+impl Endpoint {
+    /// The inverse of [`caller_end`] and [`callee_end`].
+    pub fn from_number(number: u64) -> Endpoint {
+        let side = if number.is_multiple_of(2) { Side::Caller } else { Side::Callee };
+        Endpoint { connection_id: number / 2, side }
+    }
 }
 
 pub struct SimulatedConnection {
     pub from: Caller,
     pub to: NodeId,
     pub port: u16,
-    /// The ID of the calling process. It is 0 if the caller is not a node, or has exited.
-    pub caller_pid: u32,
-    /// The ID of the called process. It is 0 before the connection is accepted, and after the process has exited.
-    pub callee_pid: u32,
+    /// The ID of the calling process. `None` if the caller is not a node, or has exited.
+    pub caller_pid: Option<u32>,
+    /// The ID of the called process. `None` before the connection is accepted, and after the process has exited.
+    pub callee_pid: Option<u32>,
     /// Data sent by the caller.
     pub requests: ByteStream,
     /// Data sent by the callee.
@@ -36,13 +71,24 @@ pub struct SimulatedConnection {
 }
 
 impl SimulatedConnection {
-    pub fn new(from: Caller, caller_pid: u32, to: NodeId, port: u16) -> SimulatedConnection {
-        let (requests, responses, pending_calls) = (ByteStream::default(), ByteStream::default(), VecDeque::new());
-        SimulatedConnection { from, to, port, caller_pid, callee_pid: 0, requests, responses, pending_calls }
+    pub fn new(from: Caller, caller_pid: Option<u32>, to: NodeId, port: u16) -> SimulatedConnection {
+        SimulatedConnection {
+            from,
+            to,
+            port,
+            caller_pid,
+            callee_pid: None,
+            requests: ByteStream::default(),
+            responses: ByteStream::default(),
+            pending_calls: VecDeque::new(),
+        }
     }
 
-    pub fn stream(&mut self, from_callee: bool) -> &mut ByteStream {
-        if from_callee { &mut self.responses } else { &mut self.requests }
+    pub fn stream_from(&mut self, sender: Side) -> &mut ByteStream {
+        match sender {
+            Side::Caller => &mut self.requests,
+            Side::Callee => &mut self.responses,
+        }
     }
 }
 
@@ -51,6 +97,31 @@ impl SimulatedConnection {
 pub struct ByteStream {
     pub bytes: Vec<u8>,
     pub is_closed: bool,
+}
+
+impl ByteStream {
+    /// Removes and returns the next complete message. If the buffered bytes are not HTTP, they count as one message.
+    pub fn next_message(&mut self) -> Option<HttpMessage> {
+        let head_len = self.bytes.windows(4).position(|part| part == b"\r\n\r\n").unwrap_or(self.bytes.len());
+        let head = String::from_utf8_lossy(&self.bytes[..head_len]).to_ascii_lowercase();
+        let first_line = head.lines().next()?;
+        if !first_line.contains("http/1") {
+            let message = HttpMessage { bytes: self.bytes.clone(), body: self.bytes.clone(), keep_alive: true };
+            self.bytes.clear();
+            return Some(message);
+        }
+
+        // A response without a length ends when the connection closes.
+        let is_response = first_line.starts_with("http/");
+        let has_length = head.contains("\ncontent-length:") || head.contains("\ntransfer-encoding:");
+        if is_response && !has_length && !self.is_closed {
+            return None;
+        }
+
+        let Ok(Some(message)) = HttpMessage::read(&mut self.bytes.as_slice()) else { return None };
+        self.bytes.drain(..message.bytes.len());
+        Some(message)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -71,7 +142,6 @@ pub struct DatagramPorts {
     pub to: u16,
 }
 
-/// A message in flight.
 #[derive(Clone, Debug)]
 pub struct InFlightMessage {
     pub id: u64,
@@ -82,31 +152,13 @@ pub struct InFlightMessage {
     pub call: usize,
     /// The round in which the message arrives, unless a command delivers or drops it earlier.
     pub arrival_round: u64,
-    /// The ID of the connection, or 0 for a datagram.
+    /// The ID of the connection, or [`NO_CONNECTION`] for a datagram.
     pub connection: u64,
     pub bytes: Vec<u8>,
 }
 
-impl ByteStream {
-    /// Removes and returns the next complete message. If the buffered bytes are not HTTP, they count as one message.
-    pub fn next_message(&mut self) -> Option<HttpMessage> {
-        let head_len = self.bytes.windows(4).position(|part| part == b"\r\n\r\n").unwrap_or(self.bytes.len());
-        let head = String::from_utf8_lossy(&self.bytes[..head_len]).to_ascii_lowercase();
-        let has_length = ["\ncontent-length:", "\ntransfer-encoding:"].iter().any(|name| head.contains(name));
-        let message = match head.lines().next()? {
-            first_line if !first_line.contains("http/1") => {
-                HttpMessage { bytes: self.bytes.clone(), body: self.bytes.clone(), keep_alive: true }
-            }
-            // A response without a length ends when the connection closes.
-            first_line if first_line.starts_with("http/") && !has_length && !self.is_closed => return None,
-            _ => HttpMessage::read(&mut &self.bytes[..]).ok()??,
-        };
-        self.bytes.drain(..message.bytes.len());
-        Some(message)
-    }
-}
-
 impl InFlightMessage {
+    /// `id` and `arrival_round` are set later, when the message is sent.
     pub fn new(
         from: NodeId,
         to: NodeId,

@@ -1,6 +1,6 @@
 //! Implements the control connections through which this program runs a student's virtual-time nodes. Each process
 //! of a node has one connection, whose Python side is `held/control.py`. A message is one line of words, optionally
-//! followed by a payload.
+//! followed by a payload. For example, `prints 7.25 6` announces 6 bytes that the process has printed at 7.25 s.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -11,7 +11,8 @@ use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 use raft_lab::wire::socket;
 
-use super::connections::DatagramPorts;
+use super::MB;
+use super::connections::{DatagramPorts, Endpoint, Port};
 
 /// The time that a new process may take to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -20,8 +21,7 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time that a process may run without sending a message. This is a fallback: a watchdog thread in
 /// `held/control.py` normally reports a stuck process much earlier, but another thread can prevent it from running.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
-/// The maximum size of a message's payload.
-const MAX_PAYLOAD_BYTES: usize = 4 * 1024 * 1024;
+const MAX_PAYLOAD_BYTES: usize = 4 * MB;
 
 /// The listener to which the processes connect.
 pub struct ControlListener {
@@ -37,7 +37,8 @@ impl ControlListener {
     pub fn open() -> io::Result<ControlListener> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
-        let (port, token) = (listener.local_addr()?.port(), format!("{:016x}", Random::from_os().next_u64()));
+        let port = listener.local_addr()?.port();
+        let token = format!("{:016x}", Random::from_os().next_u64());
         Ok(ControlListener { listener, port, token, accepted: Vec::new() })
     }
 
@@ -49,36 +50,37 @@ impl ControlListener {
                 return Ok(self.accepted.swap_remove(index));
             }
             match self.listener.accept() {
-                Ok((stream, _)) => {
-                    stream.set_nonblocking(false)?;
-                    socket::set_nodelay(&stream);
-                    socket::set_read_timeout(&stream, Some(HELLO_TIMEOUT));
-                    let mut connection = ControlConnection {
-                        stream,
-                        pid: 0,
-                        buffer: Vec::new(),
-                        next_timer: None,
-                        made_progress: false,
-                    };
-                    if let ProcessMessage::Hello(token, pid) = connection.receive()
-                        && token == self.token
-                    {
-                        socket::set_read_timeout(&connection.stream, Some(READ_TIMEOUT));
-                        self.accepted.push(ControlConnection { pid, ..connection });
-                    }
-                }
+                Ok((stream, _)) => self.authenticate(stream)?,
                 Err(_) if started_at.elapsed() > CONNECT_TIMEOUT => return Err(io::ErrorKind::TimedOut.into()),
                 Err(_) => thread::sleep(Duration::from_micros(100)),
             }
         }
+    }
+
+    /// Adds a new connection to `accepted` if its first message has the right token. Otherwise, closes it.
+    fn authenticate(&mut self, stream: TcpStream) -> io::Result<()> {
+        stream.set_nonblocking(false)?;
+        socket::set_nodelay(&stream);
+        socket::set_read_timeout(&stream, Some(HELLO_TIMEOUT));
+        let mut connection =
+            ControlConnection { stream, pid: 0, buffer: Vec::new(), next_timer: None, made_progress: false };
+
+        if let ProcessMessage::Hello { token, pid } = connection.receive()
+            && token == self.token
+        {
+            connection.pid = pid;
+            socket::set_read_timeout(&connection.stream, Some(READ_TIMEOUT));
+            self.accepted.push(connection);
+        }
+        Ok(())
     }
 }
 
 /// A message from a process. All times are in seconds on the node's own clock.
 #[derive(Debug, PartialEq)]
 pub enum ProcessMessage {
-    /// The first message: the token and the process ID.
-    Hello(String, u32),
+    /// The first message of a process.
+    Hello { token: String, pid: u32 },
     /// All threads are blocked until a message arrives or `next_timer` expires. `made_progress` is true if a thread has
     /// run since the previous `Idle`.
     Idle { now: f64, next_timer: Option<f64>, has_called_peer: bool, made_progress: bool },
@@ -90,18 +92,17 @@ pub enum ProcessMessage {
     /// The process has tried to reach this host, which is not a node.
     UnknownHost(String),
     /// A request to resolve another node's name and, if a port is given, to connect to that port.
-    Resolve(NodeId, Option<u16>),
+    Resolve { target: NodeId, port: Option<u16> },
     /// The process listens on `port`. `is_local` is true if it listens only on localhost.
-    Listening { port: u16, is_udp: bool, is_local: bool },
-    /// The process no longer listens on `port`.
-    PortClosed { port: u16, is_udp: bool },
+    Listening { port: Port, is_local: bool },
+    /// The process no longer listens on this port.
+    PortClosed(Port),
     /// The process has accepted its first connection on port 1234, which the assignment requires.
     Accepted,
-    /// The process has opened a connection, but has sent no data yet. `endpoint` identifies the connection and the
-    /// process's side of it.
-    Connected { endpoint: u64 },
+    /// The process has opened a connection, but has sent no data yet.
+    Connected(Endpoint),
     /// The process has sent `data` through `endpoint`. Empty `data` means that the process has closed the connection.
-    Sent { endpoint: u64, at: f64, data: Vec<u8> },
+    Sent { endpoint: Endpoint, at: f64, data: Vec<u8> },
     /// A datagram to another node.
     Datagram { to: NodeId, ports: DatagramPorts, data: Vec<u8> },
     /// The result of searching the process's memory and files for a string.
@@ -110,8 +111,8 @@ pub enum ProcessMessage {
     Imported(String),
     /// The process has started a child process with this ID.
     Forked(u32),
-    /// A request to reap the child process with this ID, if it has exited. The ID 0 means any child.
-    ReapChild(u32),
+    /// A request to reap the child process with this ID, if it has exited. `None` means any child.
+    ReapChild(Option<u32>),
     /// The node may be sharing data outside the simulated network, such as through a file. Contains a description.
     UnrecordedTraffic(String),
     /// The node did something that virtual time does not support. Contains a description.
@@ -140,21 +141,21 @@ impl ControlConnection {
         let _ = self.stream.write_all(bytes);
     }
 
+    /// Waits for the next message. A closed connection yields `Exited`, and a timeout yields `Unsupported`.
     pub fn receive(&mut self) -> ProcessMessage {
         loop {
             if let Some(message) = self.next_message() {
                 return message;
             }
+
             let mut bytes = [0; 16 * 1024];
             match self.stream.read(&mut bytes) {
                 Ok(0) => return ProcessMessage::Exited,
                 Ok(count) => self.buffer.extend_from_slice(&bytes[..count]),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if [io::ErrorKind::WouldBlock, io::ErrorKind::TimedOut].contains(&error.kind()) => {
-                    return ProcessMessage::Unsupported(format!(
-                        "computes without a pause for {} s",
-                        READ_TIMEOUT.as_secs()
-                    ));
+                Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
+                    let reason = format!("computes without a pause for {} s", READ_TIMEOUT.as_secs());
+                    return ProcessMessage::Unsupported(reason);
                 }
                 Err(_) => return ProcessMessage::Exited,
             }
@@ -166,55 +167,70 @@ impl ControlConnection {
         let line_end = self.buffer.iter().position(|byte| *byte == b'\n')?;
         let line = String::from_utf8_lossy(&self.buffer[..line_end]).into_owned();
         let words: Vec<&str> = line.split(' ').collect();
-        let has_data = matches!(words[0], "prints" | "sent" | "datagram");
-        let length = if has_data { words.last()?.parse().unwrap_or(usize::MAX) } else { 0 };
-        if length > MAX_PAYLOAD_BYTES {
-            return Some(ProcessMessage::Unsupported(format!(
-                "sends more than {} MB at a time",
-                MAX_PAYLOAD_BYTES / 1024 / 1024
-            )));
+
+        // If a message has a payload, its last word is the length. An invalid length counts as too large.
+        let has_payload = matches!(words[0], "prints" | "sent" | "datagram");
+        let payload_len = if has_payload { words.last()?.parse().unwrap_or(usize::MAX) } else { 0 };
+        if payload_len > MAX_PAYLOAD_BYTES {
+            let reason = format!("sends more than {} MB at a time", MAX_PAYLOAD_BYTES / MB);
+            return Some(ProcessMessage::Unsupported(reason));
         }
-        let message_end = line_end + 1 + length;
-        let data = self.buffer.get(line_end + 1..message_end)?.to_vec();
+
+        let payload_start = line_end + 1;
+        let message_end = payload_start + payload_len;
+        let payload = self.buffer.get(payload_start..message_end)?.to_vec();
         self.buffer.drain(..message_end);
-        Some(parse_message(&words, data).unwrap_or_else(|| ProcessMessage::Unsupported(format!("says {line:?}"))))
+
+        let message = parse_message(&words, payload);
+        Some(message.unwrap_or_else(|| ProcessMessage::Unsupported(format!("says {line:?}"))))
     }
 }
 
+/// Parses the words of a message. `data` is its payload.
 fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
-    let node = |word: &str| word.parse().ok().map(NodeId);
+    let parse_node = |word: &str| word.parse().ok().map(NodeId);
+    let parse_endpoint = |word: &str| word.parse().ok().map(Endpoint::from_number);
+
     Some(match *words {
-        ["hello", token, pid] => ProcessMessage::Hello(token.to_string(), pid.parse().ok()?),
+        ["hello", token, pid] => ProcessMessage::Hello { token: token.to_string(), pid: pid.parse().ok()? },
         ["idle", now, next_timer, has_called_peer, made_progress] => ProcessMessage::Idle {
             now: now.parse().ok()?,
             next_timer: next_timer.parse().ok(),
             has_called_peer: has_called_peer == "1",
             made_progress: made_progress == "1",
         },
-        ["prints", at, _] => ProcessMessage::Output { at: at.parse().ok()?, data },
+        ["prints", at, _length] => ProcessMessage::Output { at: at.parse().ok()?, data },
         ["buffers", is_buffered] => ProcessMessage::OutputBuffered(is_buffered == "1"),
         ["unknown", host] => ProcessMessage::UnknownHost(host.to_string()),
-        ["seek", target] => ProcessMessage::Resolve(node(target)?, None),
-        ["call", target, port] => ProcessMessage::Resolve(node(target)?, Some(port.parse().ok()?)),
-        ["serves", port, kind, scope] => {
-            ProcessMessage::Listening { port: port.parse().ok()?, is_udp: kind == "udp", is_local: scope == "own" }
+        ["seek", target] => ProcessMessage::Resolve { target: parse_node(target)?, port: None },
+        ["call", target, port] => {
+            ProcessMessage::Resolve { target: parse_node(target)?, port: Some(port.parse().ok()?) }
         }
-        ["closes", port, kind] => ProcessMessage::PortClosed { port: port.parse().ok()?, is_udp: kind == "udp" },
+        ["serves", port, protocol, scope] => {
+            ProcessMessage::Listening { port: parse_port(port, protocol)?, is_local: scope == "own" }
+        }
+        ["closes", port, protocol] => ProcessMessage::PortClosed(parse_port(port, protocol)?),
         ["accepts"] => ProcessMessage::Accepted,
-        ["connects", endpoint] => ProcessMessage::Connected { endpoint: endpoint.parse().ok()? },
+        ["connects", endpoint] => ProcessMessage::Connected(parse_endpoint(endpoint)?),
         ["has", found] => ProcessMessage::SearchResult(found == "1"),
         ["imports", module] => ProcessMessage::Imported(module.to_string()),
-        ["sent", endpoint, at, _] => {
-            ProcessMessage::Sent { endpoint: endpoint.parse().ok()?, at: at.parse().ok()?, data }
+        ["sent", endpoint, at, _length] => {
+            ProcessMessage::Sent { endpoint: parse_endpoint(endpoint)?, at: at.parse().ok()?, data }
         }
-        ["datagram", target, to, from, _] => {
-            let ports = DatagramPorts { from: from.parse().ok()?, to: to.parse().ok()? };
-            ProcessMessage::Datagram { to: node(target)?, ports, data }
+        ["datagram", target, to_port, from_port, _length] => {
+            let ports = DatagramPorts { from: from_port.parse().ok()?, to: to_port.parse().ok()? };
+            ProcessMessage::Datagram { to: parse_node(target)?, ports, data }
         }
         ["forked", pid] => ProcessMessage::Forked(pid.parse().ok()?),
-        ["ended", pid] => ProcessMessage::ReapChild(pid.parse().ok()?),
+        ["ended", "0"] => ProcessMessage::ReapChild(None),
+        ["ended", pid] => ProcessMessage::ReapChild(Some(pid.parse().ok()?)),
         ["unseen", ..] => ProcessMessage::UnrecordedTraffic(words[1..].join(" ")),
         ["unheld", ..] => ProcessMessage::Unsupported(words[1..].join(" ")),
         _ => return None,
     })
+}
+
+fn parse_port(number: &str, protocol: &str) -> Option<Port> {
+    let number = number.parse().ok()?;
+    Some(if protocol == "udp" { Port::Udp(number) } else { Port::Tcp(number) })
 }

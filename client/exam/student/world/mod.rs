@@ -11,7 +11,9 @@
 //! sleeps add up correctly, unless the node sends something between them (see `held/turns.py`).
 //!
 //! - `processes` starts the nodes through `fork_server`, and stops them. `control` communicates with each process.
-//! - `scheduler` advances the nodes' clocks. `calls` routes messages over the simulated `connections`.
+//! - `scheduler` advances the clock of one node, and `rounds` advances the shared clock.
+//! - `calls` turns the bytes that nodes send over the simulated `connections` into messages. `delivery` delivers or
+//!   drops them.
 //! - `player` plays stories. It uses `commands` to execute commands, `claims` to check assertions, and `version` to
 //!   detect changes to the student's file.
 //! - `limits` aborts a story that uses too many resources.
@@ -21,10 +23,12 @@ mod claims;
 mod commands;
 mod connections;
 mod control;
+mod delivery;
 mod fork_server;
 mod limits;
 pub mod player;
 mod processes;
+mod rounds;
 mod scheduler;
 mod version;
 
@@ -33,12 +37,13 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use connections::{InFlightMessage, SimulatedConnection, rounds_to_seconds};
+use connections::{InFlightMessage, Port, SimulatedConnection};
 use control::{ControlConnection, ControlListener};
 use fork_server::ForkServer;
 use raft_lab::files;
 use raft_lab::play::network::Cuts;
 use raft_lab::types::NodeId;
+use rounds::rounds_to_seconds;
 
 use super::history::{History, RunEvent};
 use super::page_writer::PageWriter;
@@ -53,6 +58,8 @@ const MIN_EVENT_GAP_SECONDS: f64 = 1e-6;
 const TICK_SECONDS: f64 = 0.05;
 /// The maximum number of extra ticks that a node gets to answer a call.
 const MAX_RESPONSE_TICKS: usize = 20;
+/// The index of the main process in [`VirtualTimeNode::processes`].
+const MAIN_PROCESS: usize = 0;
 const MB: usize = 1024 * 1024;
 
 /// The reason why a story cannot continue.
@@ -86,8 +93,8 @@ pub struct VirtualTimeNode {
     exited_pids: Vec<u32>,
     /// The queued messages of each process, by process ID. They are sent when the process next runs.
     inboxes: BTreeMap<u32, Vec<u8>>,
-    /// Maps `(port, is_udp)` to the ID of the process that serves the port.
-    ports: BTreeMap<(u16, bool), u32>,
+    /// The ID of the process that listens on each port.
+    ports: BTreeMap<Port, u32>,
     start_count: u64,
     is_output_buffered: bool,
     /// True if the node has accepted a connection on port 1234, which the assignment requires.
@@ -107,6 +114,13 @@ impl VirtualTimeNode {
     fn next_timer(&self) -> Option<f64> {
         self.processes.iter().flatten().filter_map(|process| process.next_timer).min_by(f64::total_cmp)
     }
+}
+
+/// A time on one node's own clock.
+#[derive(Clone, Copy)]
+pub struct LocalTime {
+    node: NodeId,
+    seconds: f64,
 }
 
 /// Limits on the traffic and the output of the nodes in one story.
@@ -129,7 +143,7 @@ impl Limits {
 /// Cumulative counters since the start of the story.
 #[derive(Default)]
 struct Counters {
-    /// The time on the shared clock, in units of [`ROUND_SECONDS`](connections::ROUND_SECONDS).
+    /// The time on the shared clock, in units of [`ROUND_SECONDS`](rounds::ROUND_SECONDS).
     rounds: u64,
     /// The time of the last event. No two events have the same time.
     last_event_at: f64,
@@ -182,15 +196,19 @@ impl World {
 
     /// Terminates all nodes, and resets the state for a new story.
     pub fn clear(&mut self) {
-        for process in self.nodes.values().filter_map(|node| node.processes.first()?.as_ref()) {
-            self.fork_server.kill(process.pid);
+        for node in self.nodes.values() {
+            if let Some(Some(main_process)) = node.processes.first() {
+                self.fork_server.kill(main_process.pid);
+            }
         }
         let _ = files::remove_dir_all(&self.story_dir());
         self.fork_server.restart_if_exited(&self.python);
+
         self.story_number += 1;
         self.limits = Limits::PAGE;
-        (self.history, self.page_writer, self.counters) =
-            (History::default(), PageWriter::default(), Counters::default());
+        self.history = History::default();
+        self.page_writer = PageWriter::default();
+        self.counters = Counters::default();
         self.nodes.clear();
         self.in_flight.clear();
         self.connections.clear();
@@ -207,9 +225,12 @@ impl World {
 
     /// If all nodes have exited, returns the reason. Returns `None` if any node is still running.
     pub fn exit_reason(&self) -> Option<&str> {
+        if self.nodes.values().any(VirtualTimeNode::is_running) {
+            return None;
+        }
+
         let exception = self.nodes.values().find_map(|node| node.output.as_ref()?.last_exception());
-        (!self.nodes.values().any(VirtualTimeNode::is_running))
-            .then(|| exception.unwrap_or("its nodes exit immediately"))
+        Some(exception.unwrap_or("its nodes exit immediately"))
     }
 
     /// Returns the time on the shared clock, in seconds since the start of the story. No future event has an earlier
@@ -221,7 +242,10 @@ impl World {
     /// Returns any TCP port on which the node listens. Used in the error message for a node that listens on the wrong
     /// port.
     pub fn any_tcp_port(&self, id: NodeId) -> Option<u16> {
-        self.nodes.get(&id)?.ports.keys().find(|(_, is_udp)| !is_udp).map(|(other_port, _)| *other_port)
+        self.nodes.get(&id)?.ports.keys().find_map(|port| match port {
+            Port::Tcp(number) => Some(*number),
+            Port::Udp(_) => None,
+        })
     }
 
     /// Returns true if a node prints, but never flushes. In a container, its lines would appear late.
@@ -233,52 +257,60 @@ impl World {
         self.history.leaders(self.now())
     }
 
-    /// Returns a unique timestamp on the shared clock for a new event.
-    ///
-    /// If the event belongs to a node, pass that node and the time on its own clock as `local_time`. The web page then
-    /// shows the event with the node's time.
-    fn next_event_time(&mut self, local_time: Option<(NodeId, f64)>) -> f64 {
-        self.counters.last_event_at =
-            rounds_to_seconds(self.counters.rounds).max(self.counters.last_event_at + MIN_EVENT_GAP_SECONDS);
-        if let Some((node, now)) = local_time {
-            self.page_writer.clocks.add_sample(node, self.counters.last_event_at, now);
-        }
-        self.counters.last_event_at
+    /// Returns the current time on the node's own clock.
+    fn local_time(&mut self, id: NodeId) -> LocalTime {
+        LocalTime { node: id, seconds: self.node(id).now }
     }
 
-    /// Records an event of the node. `now` is the time on the node's clock.
-    pub fn record(&mut self, node: NodeId, now: f64, event: RunEvent) {
-        let at = self.next_event_time(Some((node, now)));
+    /// Returns a unique timestamp on the shared clock for a new event.
+    ///
+    /// If the event belongs to a node, pass its `local_time`. The web page then shows the event with the node's time.
+    fn next_event_time(&mut self, local_time: Option<LocalTime>) -> f64 {
+        let round_start = rounds_to_seconds(self.counters.rounds);
+        let at = round_start.max(self.counters.last_event_at + MIN_EVENT_GAP_SECONDS);
+        self.counters.last_event_at = at;
+
+        if let Some(LocalTime { node, seconds }) = local_time {
+            self.page_writer.clocks.add_sample(node, at, seconds);
+        }
+        at
+    }
+
+    /// Records an event of a node.
+    fn record(&mut self, local_time: LocalTime, event: RunEvent) {
+        let at = self.next_event_time(Some(local_time));
         self.history.events.push((at, event));
     }
 
     /// Records a node start or an injected fault.
-    fn record_disruption(&mut self, node: NodeId, event: RunEvent) {
-        let now = self.node(node).now;
-        let at = self.next_event_time(Some((node, now)));
+    fn record_disruption(&mut self, id: NodeId, event: RunEvent) {
+        let local_time = self.local_time(id);
+        let at = self.next_event_time(Some(local_time));
         self.history.record_disruption(at, event);
     }
 
-    /// Parses bytes that the node has printed, and records the resulting events. `now` is the time on the node's clock.
-    fn record_output_bytes(&mut self, id: NodeId, now: f64, data: &[u8]) {
-        for event in self.node(id).output.as_mut().map(|output| output.feed(data)).unwrap_or_default() {
-            self.record_output_event(id, now, event);
+    /// Parses bytes that a node has printed, and records the resulting events.
+    fn record_output_bytes(&mut self, printed_at: LocalTime, data: &[u8]) {
+        let Some(output) = &mut self.node(printed_at.node).output else { return };
+        for event in output.feed(data) {
+            self.record_output_event(printed_at, event);
         }
     }
 
     /// Records any unterminated output of the node as a complete line.
     pub fn flush_output(&mut self, id: NodeId) {
-        let node = self.node(id);
-        if let (now, Some(event)) = (node.now, node.output.as_mut().and_then(VirtualTimeOutput::flush)) {
-            self.record_output_event(id, now, event);
+        let local_time = self.local_time(id);
+        let Some(output) = &mut self.node(id).output else { return };
+        if let Some(event) = output.flush() {
+            self.record_output_event(local_time, event);
         }
     }
 
-    fn record_output_event(&mut self, id: NodeId, now: f64, event: RunEvent) {
+    fn record_output_event(&mut self, printed_at: LocalTime, event: RunEvent) {
         let exception = if let RunEvent::Raised(_, exception) = &event { Some(exception.clone()) } else { None };
-        self.record(id, now, event);
+        self.record(printed_at, event);
         if let Some(exception) = exception {
-            self.history.record_exception(id, self.counters.last_event_at, exception);
+            self.history.record_exception(printed_at.node, self.counters.last_event_at, exception);
         }
     }
 }

@@ -1,24 +1,38 @@
-//! Runs a student's virtual-time nodes, and advances the clock of one node or of all nodes.
+//! Runs the processes of a student's virtual-time nodes, and handles what they report.
 //!
-//! Each node has its own clock. The cluster also has a shared clock, which advances in *rounds* of 10 ms. A process is
-//! *idle* when all its threads are blocked. In one *turn*, one process runs until it is idle.
-
-use std::time::Duration;
+//! Each node has its own clock, which advances only when the node is told to run. A process is *idle* when all its
+//! threads are blocked. In one *turn*, one process gets the messages that are queued in its *inbox*, and runs until it
+//! is idle. `rounds.rs` uses these functions to advance the time of the whole cluster.
 
 use raft_lab::text::plain;
 use raft_lab::types::NodeId;
 
-use super::connections::{InFlightMessage, REQUIRED_PORT, ROUND_SECONDS, rounds_to_seconds};
+use super::connections::{InFlightMessage, Port, REQUIRED_PORT};
 use super::control::{ControlConnection, ProcessMessage};
 use super::limits::LIVELOCK_LIMIT;
-use super::{StoryError, TICK_SECONDS, VirtualTimeNode, World, abort_run};
+use super::{LocalTime, MAIN_PROCESS, StoryError, TICK_SECONDS, VirtualTimeNode, World, abort_run};
 use crate::exam::student::ALL_NODES;
-use crate::exam::student::history::{Caller, NodeState};
+use crate::exam::student::history::NodeState;
 
-/// The tolerance for floating-point errors when a time is converted to a round number.
-const EPSILON: f64 = 1e-6;
-/// The interval at which each node's `is_leader()` is polled.
-const LEADER_POLL_ROUNDS: u64 = 100;
+/// What a running node does when it calls another node before its deadline.
+#[derive(Clone, Copy, PartialEq)]
+enum OnCall {
+    Continue,
+    Stop,
+}
+
+impl OnCall {
+    fn has_stopped(self, node: &VirtualTimeNode) -> bool {
+        self == OnCall::Stop && node.has_called_peer
+    }
+}
+
+/// How a process has ended its turn.
+#[derive(PartialEq)]
+enum TurnEnd {
+    Idle,
+    Exited,
+}
 
 impl World {
     /// Lets all nodes process their delivered messages, without advancing time.
@@ -32,236 +46,226 @@ impl World {
 
     /// Runs the node until its clock reaches `deadline`.
     pub fn run_node(&mut self, id: NodeId, deadline: f64) -> Result<(), StoryError> {
-        self.run_processes(id, deadline, false)
+        self.run_processes(id, deadline, OnCall::Continue)
     }
 
     /// Like [`World::run_node`], but stops as soon as the node calls another node.
     pub fn run_node_until_call(&mut self, id: NodeId, deadline: f64) -> Result<(), StoryError> {
-        self.run_processes(id, deadline, true)
+        self.run_processes(id, deadline, OnCall::Stop)
     }
 
-    fn run_processes(&mut self, id: NodeId, deadline: f64, stop_on_call: bool) -> Result<(), StoryError> {
+    /// A single process may run straight to the deadline. Several processes share the node's clock, so they take turns
+    /// at the current time. Once all are idle, the clock jumps to the next timer.
+    fn run_processes(&mut self, id: NodeId, deadline: f64, on_call: OnCall) -> Result<(), StoryError> {
         self.node(id).has_called_peer = false;
         for _ in 0..LIVELOCK_LIMIT {
-            let node = self.node(id);
-            let (now, process_count, should_stop) =
-                (node.now, node.processes.len(), stop_on_call && node.has_called_peer);
-            let deadline = if should_stop { now } else { deadline };
-            // A single process may run straight to the deadline. Several processes share the node's clock, so they take
-            // turns at the current time. Once all are idle, the clock jumps to the next timer.
-            let mut made_progress = false;
-            for index in 0..process_count {
-                self.resume_process(id, index, if process_count == 1 { deadline } else { now }, stop_on_call);
-                made_progress |= self.wait_until_idle(id, index)? && process_count > 1;
-            }
-            if self.deliver_loopback(id)? || made_progress || self.node(id).processes.len() != process_count {
+            let has_more_work = self.give_each_process_a_turn(id, deadline, on_call)?;
+            if has_more_work {
                 continue;
             }
+
             let node = self.node(id);
-            let is_timer_due = node.next_timer().is_some_and(|timer| timer <= deadline) && process_count > 1;
-            if is_timer_due && !(stop_on_call && node.has_called_peer) {
-                node.now = node.now.max(node.next_timer().unwrap_or_default());
-                continue;
+            if !node.is_running() || on_call.has_stopped(node) {
+                return Ok(());
             }
-            if node.is_running() && !(stop_on_call && node.has_called_peer) {
-                node.now = node.now.max(deadline);
+            match node.next_timer() {
+                Some(timer) if node.processes.len() > 1 && timer <= deadline => node.now = node.now.max(timer),
+                _ => {
+                    node.now = node.now.max(deadline);
+                    return Ok(());
+                }
             }
-            return Ok(());
         }
         abort_run(format!("{id} is still busy after {LIVELOCK_LIMIT} turns"))
+    }
+
+    /// Returns true if the processes may have more to do before the node's clock advances further.
+    fn give_each_process_a_turn(&mut self, id: NodeId, deadline: f64, on_call: OnCall) -> Result<bool, StoryError> {
+        let node = self.node(id);
+        let process_count = node.processes.len();
+        let may_advance_clock = process_count == 1 && !on_call.has_stopped(node);
+        let turn_deadline = if may_advance_clock { deadline } else { node.now };
+
+        let mut made_progress = false;
+        for index in 0..process_count {
+            self.resume_process(id, index, turn_deadline, on_call);
+            made_progress |= self.wait_until_idle(id, index)?;
+        }
+
+        let has_messages = self.deliver_loopback(id)?;
+        let may_have_woken_another_process = made_progress && process_count > 1;
+        let has_process_count_changed = self.node(id).processes.len() != process_count;
+        Ok(has_messages || may_have_woken_another_process || has_process_count_changed)
     }
 
     /// Delivers the messages that the node has sent to itself. Returns true if the node has messages to process.
     fn deliver_loopback(&mut self, id: NodeId) -> Result<bool, StoryError> {
         let is_loopback = |message: &mut InFlightMessage| message.from == id && message.to == id;
         let messages: Vec<InFlightMessage> = self.in_flight.extract_if(.., is_loopback).collect();
-        messages.into_iter().try_for_each(|message| self.deliver(message))?;
+        for message in messages {
+            self.deliver(message)?;
+        }
         Ok(!self.node(id).inboxes.is_empty())
     }
 
     /// Sends the process its queued messages, and lets it run until its clock reaches `deadline`.
-    fn resume_process(&mut self, id: NodeId, index: usize, deadline: f64, stop_on_call: bool) {
+    fn resume_process(&mut self, id: NodeId, index: usize, deadline: f64, on_call: OnCall) {
         self.counters.turns += 1;
         let node = self.node(id);
-        if let Some(Some(process)) = node.processes.get_mut(index) {
-            process.send(&node.inboxes.remove(&process.pid).unwrap_or_default());
-            process.send_line(&format!("go {:?} {deadline:?} {}", node.now, u8::from(stop_on_call)));
-        }
+        let Some(Some(process)) = node.processes.get_mut(index) else { return };
+
+        let inbox = node.inboxes.remove(&process.pid).unwrap_or_default();
+        process.send(&inbox);
+        let stop_on_call = u8::from(on_call == OnCall::Stop);
+        process.send_line(&format!("go {:?} {deadline:?} {stop_on_call}", node.now));
     }
 
     /// Handles messages from the node's process at `index` until the process is idle or exits. Returns true if the
     /// process made progress or exited.
     pub fn wait_until_idle(&mut self, id: NodeId, index: usize) -> Result<bool, StoryError> {
-        let Some(mut process) = self.node(id).processes.get_mut(index).and_then(Option::take) else { return Ok(false) };
-        let is_alive = self.handle_process_messages(id, &mut process);
-        let (pid, made_progress) = (process.pid, process.made_progress);
-        let node = self.node(id);
-        node.processes[index] = Some(process);
-        let is_alive = is_alive?;
-        // When the main process exits, the whole node stops, as a container would.
-        if !is_alive && index == 0 {
+        // Take the connection out of `self`, so that both can be borrowed. Put it back before an error is returned.
+        let Some(slot) = self.node(id).processes.get_mut(index) else { return Ok(false) };
+        let Some(mut process) = slot.take() else { return Ok(false) };
+        let turn_end = self.handle_process_messages(id, &mut process);
+        let ControlConnection { pid, made_progress, .. } = process;
+        self.node(id).processes[index] = Some(process);
+        if turn_end? == TurnEnd::Idle {
+            return Ok(made_progress);
+        }
+
+        if index == MAIN_PROCESS {
+            // The whole node stops, as a container would.
             self.history.exited_nodes.insert(id);
             self.stop(id);
-        } else if !is_alive {
+        } else {
+            let node = self.node(id);
             node.processes.remove(index);
             node.exited_pids.push(pid);
             node.inboxes.remove(&pid);
             node.ports.retain(|_, owner_pid| *owner_pid != pid);
             self.close_connections_of_processes(&[pid]);
         }
-        Ok(made_progress || !is_alive)
+        Ok(true)
     }
 
-    /// Handles messages from `process` until it is idle or exits. Returns true if the process is still running.
-    fn handle_process_messages(&mut self, id: NodeId, process: &mut ControlConnection) -> Result<bool, StoryError> {
+    fn handle_process_messages(&mut self, id: NodeId, process: &mut ControlConnection) -> Result<TurnEnd, StoryError> {
         loop {
             self.check_limits()?;
             match process.receive() {
+                // The end of the turn.
                 ProcessMessage::Idle { now, next_timer, has_called_peer, made_progress } => {
-                    (process.next_timer, process.made_progress) = (next_timer, made_progress);
+                    process.next_timer = next_timer;
+                    process.made_progress = made_progress;
                     let node = self.node(id);
-                    (node.now, node.has_called_peer) = (node.now.max(now), node.has_called_peer || has_called_peer);
-                    return Ok(true);
+                    node.now = node.now.max(now);
+                    node.has_called_peer |= has_called_peer;
+                    return Ok(TurnEnd::Idle);
                 }
-                // `Hello` and `SearchResult` violate the protocol here, so they are treated as an exit.
-                ProcessMessage::Exited | ProcessMessage::Hello(..) | ProcessMessage::SearchResult(_) => {
-                    return Ok(false);
-                }
+                ProcessMessage::Exited => return Ok(TurnEnd::Exited),
+                // These violate the protocol here, so they are treated as an exit.
+                ProcessMessage::Hello { .. } | ProcessMessage::SearchResult(_) => return Ok(TurnEnd::Exited),
                 ProcessMessage::Unsupported(reason) => return abort_run(format!("{id} {reason}")),
+
+                // Output, and observations for the report.
                 ProcessMessage::Output { at, data } => {
                     self.counters.output_writes += 1;
                     self.charge_bytes(data.len())?;
-                    self.record_output_bytes(id, at, &data);
+                    self.record_output_bytes(LocalTime { node: id, seconds: at }, &data);
                 }
                 ProcessMessage::OutputBuffered(is_buffered) => self.node(id).is_output_buffered = is_buffered,
                 ProcessMessage::UnknownHost(host) => self.history.unknown_host = Some((self.now(), id, plain(&host))),
                 ProcessMessage::Accepted => self.node(id).has_accepted_connection = true,
-                ProcessMessage::Imported(module) => _ = self.history.external_imports.insert(plain(&module)),
-                // Connection N has the endpoints 2N (caller) and 2N + 1 (callee).
-                ProcessMessage::Connected { endpoint } => _ = self.accept(endpoint / 2),
+                ProcessMessage::Imported(module) => {
+                    self.history.external_imports.insert(plain(&module));
+                }
                 ProcessMessage::UnrecordedTraffic(description) => {
                     self.history.unrecorded_traffic_warning.get_or_insert(format!("{id} {}", plain(&description)));
                 }
-                ProcessMessage::Sent { endpoint, at, data } => {
-                    self.on_data(endpoint / 2, endpoint % 2 == 1, at, &data)?
-                }
-                ProcessMessage::Datagram { to, ports, data } => self.send_datagram(id, to, ports, data)?,
-                ProcessMessage::Listening { port, is_udp, is_local } => {
-                    if (port, is_udp) == (REQUIRED_PORT, false) {
+
+                // The network.
+                ProcessMessage::Listening { port, is_local } => {
+                    if port == Port::Tcp(REQUIRED_PORT) {
                         let state = if is_local { NodeState::LocalhostOnly } else { NodeState::Serving(REQUIRED_PORT) };
                         self.history.nodes.insert(id, state);
                     }
-                    self.node(id).ports.insert((port, is_udp), process.pid);
+                    self.node(id).ports.insert(port, process.pid);
                 }
-                ProcessMessage::PortClosed { port, is_udp } => _ = self.node(id).ports.remove(&(port, is_udp)),
-                ProcessMessage::Resolve(target, port) => {
-                    process.send_line(&self.resolve_and_connect(id, process.pid, target, port))
+                ProcessMessage::PortClosed(port) => {
+                    self.node(id).ports.remove(&port);
                 }
-                ProcessMessage::Forked(child) => {
-                    let fork_error = |reason| abort_run(format!("{id} cannot start a process: {reason}"));
-                    let child = self.listener.wait_for(child).or_else(fork_error)?;
-                    self.node(id).processes.push(Some(child));
-                    let index = self.node(id).processes.len() - 1;
-                    self.wait_until_idle(id, index)?;
+                ProcessMessage::Resolve { target, port } => {
+                    let reply = self.resolve_and_connect(id, process.pid, target, port);
+                    process.send_line(&reply);
+                }
+                ProcessMessage::Connected(endpoint) => {
+                    self.accept(endpoint.connection_id);
+                }
+                ProcessMessage::Sent { endpoint, at, data } => self.on_data(endpoint, at, &data)?,
+                ProcessMessage::Datagram { to, ports, data } => self.send_datagram(id, to, ports, data)?,
+
+                // Child processes.
+                ProcessMessage::Forked(child_pid) => {
+                    self.add_child_process(id, child_pid)?;
                     process.send_line("ok");
                 }
-                ProcessMessage::ReapChild(child) => {
-                    let exited = &mut self.node(id).exited_pids;
-                    let index = exited.iter().position(|exited| child == 0 || *exited == child);
-                    process.send_line(&index.map_or(0, |index| exited.remove(index)).to_string());
+                ProcessMessage::ReapChild(child_pid) => {
+                    // As with `waitpid`, the reply is 0 if no such child has exited.
+                    let reaped_pid = self.reap_child(id, child_pid).unwrap_or(0);
+                    process.send_line(&reaped_pid.to_string());
                 }
             }
         }
     }
 
-    /// Advances time for all nodes. Each message arrives in the round after it was sent.
-    pub fn run_for(&mut self, duration: Duration) -> Result<(), StoryError> {
-        let end_round = self.round_after(duration.as_secs_f64());
-        while self.run_next_round(end_round)? {}
+    /// Adds a forked process to the node, and waits until it is idle.
+    fn add_child_process(&mut self, id: NodeId, pid: u32) -> Result<(), StoryError> {
+        let child = match self.listener.wait_for(pid) {
+            Ok(child) => child,
+            Err(reason) => return abort_run(format!("{id} cannot start a process: {reason}")),
+        };
+
+        let index = self.node(id).processes.len();
+        self.node(id).processes.push(Some(child));
+        self.wait_until_idle(id, index)?;
         Ok(())
     }
 
-    /// Returns the number of the round that is `seconds` from now, rounded up.
-    pub fn round_after(&self, seconds: f64) -> u64 {
-        self.counters.rounds + (seconds / ROUND_SECONDS - EPSILON).ceil() as u64
+    /// Removes and returns the ID of a child process that has exited. If `wanted_pid` is `None`, any child will do.
+    fn reap_child(&mut self, id: NodeId, wanted_pid: Option<u32>) -> Option<u32> {
+        let exited_pids = &mut self.node(id).exited_pids;
+        let index = exited_pids.iter().position(|pid| wanted_pid.is_none() || wanted_pid == Some(*pid))?;
+        Some(exited_pids.remove(index))
     }
 
-    pub fn current_round(&self) -> u64 {
-        self.counters.rounds
-    }
+    /// Runs the nodes concurrently, each for `seconds` on its own clock. Their messages are handled in a fixed order,
+    /// so the result is deterministic.
+    pub fn run_concurrently(&mut self, nodes: &[NodeId], seconds: f64) -> Result<(), StoryError> {
+        // Resume the nodes with a single process at once. The others run later, because their processes take turns.
+        let mut resumed_nodes = Vec::new();
+        let mut other_nodes = Vec::new();
+        for &id in nodes {
+            let node = self.node(id);
+            let deadline = node.now + seconds;
+            if node.processes.len() == 1 {
+                self.resume_process(id, MAIN_PROCESS, deadline, OnCall::Continue);
+                resumed_nodes.push((id, deadline));
+            } else {
+                other_nodes.push((id, deadline));
+            }
+        }
 
-    /// Returns the virtual time that has elapsed since `round`.
-    pub fn elapsed_since(&self, round: u64) -> Duration {
-        Duration::from_millis(10 * (self.counters.rounds - round))
-    }
-
-    /// Skips to the next round in which a timer, a message or a leader poll is due, and runs that round. If nothing is
-    /// due before `end_round`, advances the clocks to the start of `end_round` instead, and returns false.
-    ///
-    /// Splitting a period of time into several shorter ones does not change the behaviour of the nodes.
-    pub fn run_next_round(&mut self, end_round: u64) -> Result<bool, StoryError> {
-        let current_round = self.counters.rounds;
-        // Update the offset of each node whose clock has advanced independently of the shared clock.
-        for node in
-            self.nodes.values_mut().filter(|node| node.now != rounds_to_seconds(current_round) + node.clock_offset)
-        {
-            node.clock_offset = node.now - rounds_to_seconds(current_round);
-        }
-        let timer_round =
-            |node: &VirtualTimeNode| Some(((node.next_timer()? - node.clock_offset) / ROUND_SECONDS + EPSILON) as u64);
-        let timers = self.nodes.values().filter_map(timer_round);
-        let next_event = timers
-            .chain(self.in_flight.iter().map(|message| message.arrival_round))
-            .map(|round| round.max(current_round))
-            .min();
-        let next_poll = current_round.next_multiple_of(LEADER_POLL_ROUNDS);
-        let round_to_run = next_event.map_or(next_poll, |next_event| next_event.min(next_poll));
-        if round_to_run >= end_round {
-            self.advance_clocks_to(end_round.max(current_round));
-            return Ok(false);
-        }
-        self.advance_clocks_to(round_to_run);
-        // Leave each message in `in_flight` until it is delivered. `deliver` closes a half-closed connection once none
-        // of its messages remain there, so removing them all first would close it too early.
-        while let Some(index) = self.in_flight.iter().position(|message| message.arrival_round <= round_to_run) {
-            let message = self.in_flight.remove(index);
-            self.deliver(message)?;
-        }
-        if round_to_run == next_poll {
-            self.poll_leaders()?;
-        }
-        let has_work = |node: &VirtualTimeNode| {
-            !node.inboxes.is_empty() || timer_round(node).is_some_and(|round| round <= round_to_run)
-        };
-        let busy_nodes = self.nodes.iter().filter(|(_, node)| has_work(node));
-        // Each busy node runs until just before the next round.
-        let busy_nodes: Vec<_> = busy_nodes.map(|(id, node)| (*id, node.now + 0.99 * ROUND_SECONDS)).collect();
-        self.run_concurrently(&busy_nodes)?;
-        self.advance_clocks_to(round_to_run + 1);
-        Ok(true)
-    }
-
-    /// Advances all clocks to the start of `round`.
-    fn advance_clocks_to(&mut self, round: u64) {
-        self.counters.rounds = round;
-        for node in self.nodes.values_mut() {
-            node.now = node.now.max(rounds_to_seconds(round) + node.clock_offset);
-        }
-    }
-
-    /// Runs the nodes concurrently, each until its deadline. Their messages are handled in a fixed order, so the result
-    /// is deterministic.
-    fn run_concurrently(&mut self, nodes: &[(NodeId, f64)]) -> Result<(), StoryError> {
-        let (single_process, multi_process): (Vec<_>, Vec<_>) =
-            nodes.iter().partition(|(id, _)| self.nodes[id].processes.len() == 1);
-        single_process.iter().for_each(|(id, deadline)| self.resume_process(*id, 0, *deadline, false));
-        for (id, deadline) in single_process {
-            self.wait_until_idle(id, 0)?;
-            if self.deliver_loopback(id)? {
+        for (id, deadline) in resumed_nodes {
+            self.wait_until_idle(id, MAIN_PROCESS)?;
+            let has_messages = self.deliver_loopback(id)?;
+            if has_messages {
                 self.run_node(id, deadline)?;
             }
         }
-        multi_process.into_iter().try_for_each(|(id, deadline)| self.run_node(id, deadline))
+
+        for (id, deadline) in other_nodes {
+            self.run_node(id, deadline)?;
+        }
+        Ok(())
     }
 
     /// Lets all nodes process their delivered messages. A node with an unanswered call then gets up to
@@ -269,14 +273,16 @@ impl World {
     pub fn run_until_responded(&mut self) -> Result<(), StoryError> {
         self.drain_inboxes()?;
         for id in ALL_NODES {
-            while self.node(id).response_ticks_left > 0
-                && self.has_unanswered_call(id)
-                && self.awaited_node(id).is_none()
-            {
+            while self.node(id).response_ticks_left > 0 {
+                let needs_time = self.has_unanswered_call(id) && self.awaited_node(id).is_none();
+                if !needs_time {
+                    break;
+                }
+
                 let node = self.node(id);
                 node.response_ticks_left -= 1;
-                let now = node.now;
-                self.run_node_until_call(id, now + TICK_SECONDS)?;
+                let deadline = node.now + TICK_SECONDS;
+                self.run_node_until_call(id, deadline)?;
                 self.drain_inboxes()?;
             }
         }
@@ -294,18 +300,5 @@ impl World {
             }
         }
         Ok(false)
-    }
-
-    /// Calls `is_leader()` on each node that accepts calls.
-    pub fn poll_leaders(&mut self) -> Result<(), StoryError> {
-        let serving = self.history.nodes.iter().filter(|(_, node)| matches!(node, NodeState::Serving(_)));
-        for id in serving.map(|(id, _)| *id).collect::<Vec<_>>() {
-            let last_poll = self.history.calls.iter().rev().find(|call| call.to == id && call.from == Caller::Examiner);
-            // Do not poll a node again until it has responded to the previous call.
-            if last_poll.is_none_or(|call| call.ended_at.is_some()) {
-                self.call_node(Caller::Examiner, id, "is_leader", Vec::new())?;
-            }
-        }
-        Ok(())
     }
 }

@@ -1,0 +1,185 @@
+//! Delivers or drops the messages between a student's virtual-time nodes. A script of commands, called a *story*,
+//! controls the nodes. Each message stays in flight until the story delivers or drops it. A *link* is one direction
+//! between two nodes, and a *cut* link drops its messages.
+//!
+//! A node's process learns of the outcome through one-line commands, which the Python package `held` handles. END is
+//! the number of the process's end of a connection.
+//! - `hear END LENGTH`: data has arrived on a connection. The bytes follow.
+//! - `datagram PORT FROM SOURCE_PORT LENGTH`: a UDP datagram has arrived from node number FROM. The bytes follow.
+//! - `lose END`: a connection has timed out.
+
+use raft_lab::http::xml_rpc::{MethodResponse, Value};
+use raft_lab::play::{Direction, StubBehaviour};
+use raft_lab::types::NodeId;
+
+use super::connections::{DatagramPorts, InFlightMessage, MessageKind, Port, callee_end, caller_end};
+use super::{StoryError, World};
+use crate::exam::student::history::{Caller, NodeState, RunEvent};
+use crate::exam::student::http_message::HttpMessage;
+
+impl World {
+    /// Puts the message in flight, or drops it if its link is cut.
+    pub fn send(&mut self, mut message: InFlightMessage) -> Result<(), StoryError> {
+        self.counters.last_id += 1;
+        message.id = self.counters.last_id;
+        message.arrival_round = self.counters.rounds + 1;
+
+        if self.is_cut(message.from, message.to) {
+            self.drop_message(message);
+            return Ok(());
+        }
+        self.in_flight.push(message);
+        self.check_limits()
+    }
+
+    /// Delivers the message to its receiver, which processes it when it next runs.
+    pub fn deliver(&mut self, message: InFlightMessage) -> Result<(), StoryError> {
+        match message.kind {
+            MessageKind::Call => self.deliver_call(&message)?,
+            MessageKind::Response { .. } => self.deliver_to_caller(&message),
+            MessageKind::Unsolicited => {
+                // Unsolicited data has no response. Record True in its place.
+                self.record_receiver_response(&message, Some(MethodResponse::Value(Value::Bool(true))));
+                self.deliver_to_caller(&message);
+            }
+            MessageKind::Datagram(ports) => self.deliver_datagram(&message, ports),
+        }
+        Ok(())
+    }
+
+    fn deliver_call(&mut self, message: &InFlightMessage) -> Result<(), StoryError> {
+        let InFlightMessage { connection: connection_id, to: callee, call: call_number, .. } = *message;
+        if let Some(NodeState::Stub(behaviour)) = self.history.nodes.get(&callee).copied() {
+            return self.send_stub_response(message, behaviour);
+        }
+
+        let callee_pid = self.accept(connection_id);
+        let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
+        let Some(callee_pid) = callee_pid else {
+            self.record_no_response(call_number);
+            self.notify_caller_of_close(connection_id);
+            return Ok(());
+        };
+
+        connection.pending_calls.push_back(call_number);
+        let has_caller_closed = connection.requests.is_closed;
+        let header = format!("hear {} {}", callee_end(connection_id), message.bytes.len());
+        self.enqueue(callee, callee_pid, &header, &message.bytes);
+
+        if has_caller_closed && !self.has_in_flight(connection_id, callee) {
+            self.notify_callee_of_close(connection_id);
+        }
+        Ok(())
+    }
+
+    fn deliver_to_caller(&mut self, message: &InFlightMessage) {
+        let InFlightMessage { connection: connection_id, to: caller, .. } = *message;
+        let Some(connection) = self.connections.get(&connection_id) else { return };
+        let Some(caller_pid) = connection.caller_pid else { return };
+        let has_callee_closed = connection.responses.is_closed;
+
+        let header = format!("hear {} {}", caller_end(connection_id), message.bytes.len());
+        self.enqueue(caller, caller_pid, &header, &message.bytes);
+
+        let is_final_response = message.kind == MessageKind::Response { keep_alive: false };
+        if is_final_response || (has_callee_closed && !self.has_in_flight(connection_id, caller)) {
+            self.notify_caller_of_close(connection_id);
+        }
+    }
+
+    fn deliver_datagram(&mut self, message: &InFlightMessage, ports: DatagramPorts) {
+        let Some(&pid) = self.node(message.to).ports.get(&Port::Udp(ports.to)) else {
+            self.record_receiver_response(message, None);
+            return;
+        };
+
+        // A datagram has no response. Record True in its place.
+        self.record_receiver_response(message, Some(MethodResponse::Value(Value::Bool(true))));
+        let header = format!("datagram {} {} {} {}", ports.to, message.from.0, ports.from, message.bytes.len());
+        self.enqueue(message.to, pid, &header, &message.bytes);
+    }
+
+    /// Replies on behalf of a stub, which is a fake node with fixed replies.
+    fn send_stub_response(&mut self, message: &InFlightMessage, behaviour: StubBehaviour) -> Result<(), StoryError> {
+        let Some(recorded_call) = self.history.call_mut(message.call) else { return Ok(()) };
+        let value = match recorded_call.request.method.as_str() {
+            "request_vote" => behaviour != StubBehaviour::Refuses,
+            "is_leader" => false,
+            // A `Full` stub rejects any call that carries a log entry, which is a non-empty string.
+            _ => behaviour != StubBehaviour::Full || !recorded_call.any_string_matches(&|text| !text.is_empty()),
+        };
+
+        let response = MethodResponse::Value(Value::Bool(value));
+        let reply = HttpMessage::new("HTTP/1.0 200 OK", &response.encode());
+        self.record_receiver_response(message, Some(response));
+
+        let kind = MessageKind::Response { keep_alive: false };
+        self.send(InFlightMessage::new(message.to, message.from, kind, message.call, message.connection, reply.bytes))
+    }
+
+    /// Ends the message's call in the history, at the current time of the message's receiver.
+    fn record_receiver_response(&mut self, message: &InFlightMessage, response: Option<MethodResponse>) {
+        let local_time = self.local_time(message.to);
+        self.record_call_end(message.call, response, Some(local_time));
+    }
+
+    /// Returns true if a message to node `to` is in flight on the connection.
+    fn has_in_flight(&self, connection_id: u64, to: NodeId) -> bool {
+        self.in_flight.iter().any(|message| message.connection == connection_id && message.to == to)
+    }
+
+    /// Drops the message, and removes its connection. The caller gets an immediate timeout.
+    pub fn drop_message(&mut self, message: InFlightMessage) {
+        let at = self.next_event_time(None);
+        match message.kind {
+            // The callee's response stays in the history, although the caller never receives it.
+            MessageKind::Response { .. } => self.history.events.push((at, RunEvent::ResponseLost(message.call))),
+            _ => self.record_no_response(message.call),
+        }
+
+        self.notify_callee_of_close(message.connection);
+        let Some(connection) = self.connections.remove(&message.connection) else { return };
+        if let Caller::Node(caller) = connection.from
+            && let Some(pid) = connection.caller_pid
+        {
+            self.enqueue(caller, pid, &format!("lose {}", caller_end(message.connection)), b"");
+        }
+    }
+
+    pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+        from != to && self.cuts.contains(&(from, to))
+    }
+
+    /// Cuts the links, and drops the messages that are in flight on them.
+    pub fn cut(&mut self, links: &[Direction]) {
+        for (node, fault) in self.cuts.cut(links) {
+            self.record_disruption(node, RunEvent::Fault(node, fault));
+        }
+
+        let is_on_links = |message: &mut InFlightMessage| links.contains(&(message.from, message.to));
+        let dropped: Vec<InFlightMessage> = self.in_flight.extract_if(.., is_on_links).collect();
+        for message in dropped {
+            self.drop_message(message);
+        }
+    }
+
+    /// Restores the links.
+    pub fn heal(&mut self, links: &[Direction]) {
+        for (node, fault) in self.cuts.heal(links) {
+            self.record_disruption(node, RunEvent::Fault(node, fault));
+        }
+    }
+
+    /// Returns the first in-flight message that is not a vote request. The result uses the syntax of stories, in which
+    /// `1->3.2` is the second message from node_1 to node_3.
+    pub fn first_non_vote_message(&self) -> Option<String> {
+        let calls = &self.history.calls;
+        let is_vote_request =
+            |message: &InFlightMessage| message.kind == MessageKind::Call && calls[message.call].is_vote_request();
+        let index = self.in_flight.iter().position(|message| !is_vote_request(message))?;
+
+        let InFlightMessage { from, to, .. } = self.in_flight[index];
+        let on_same_link = self.in_flight[..=index].iter().filter(|message| (message.from, message.to) == (from, to));
+        Some(format!("{}->{}.{}", from.0, to.0, on_same_link.count()))
+    }
+}
