@@ -1,7 +1,8 @@
 """Tells the controller which line has raised an exception in a method that was called by XML-RPC.
 
+The *controller* is the Rust program that runs the student's nodes. A *fault* is the XML-RPC response for an exception.
 Python's server prints no traceback, and its fault has only the exception's type and message. So the response gets an
-XML comment with the line. Callers ignore the comment.
+XML comment such as `<!-- raised in line 12, in request_vote -->`. Callers ignore the comment.
 """
 import sys
 import traceback
@@ -9,18 +10,23 @@ import xmlrpc.client
 import xmlrpc.server
 from typing import Any
 
-from held.memory import is_own
+from held.memory import is_student_module
 from held.waits import put
 
 
-def dumps(params: Any, *given: Any, **named: Any) -> str:
-    """Encodes a response. The server encodes a fault while it handles the exception."""
-    text = xmlrpc.client.dumps(params, *given, **named)
-    trace = sys.exc_info()[2] if isinstance(params, xmlrpc.client.Fault) else None
+def dumps(params: Any, *args: Any, **kwargs: Any) -> str:
+    """Encodes a response. A fault gets a comment with the innermost line of the student's code."""
+    text = xmlrpc.client.dumps(params, *args, **kwargs)
+    if not isinstance(params, xmlrpc.client.Fault):
+        return text
+
+    # The server encodes a fault while it handles the exception, so the traceback is still available.
+    _, _, trace = sys.exc_info()
     for frame, line in reversed(list(traceback.walk_tb(trace))):
         module = sys.modules.get(frame.f_globals.get('__name__', ''))
-        if module and is_own(module):
-            return text.replace('<fault>', f'<!-- raised in line {line}, in {frame.f_code.co_name} --><fault>', 1)
+        if module and is_student_module(module):
+            comment = f'<!-- raised in line {line}, in {frame.f_code.co_name} -->'
+            return text.replace('<fault>', comment + '<fault>', 1)
     return text
 
 

@@ -1,5 +1,9 @@
 """Answers the controller's question whether this node still has a string, in its objects or in its files.
 
+The *controller* is the Rust program that runs the student's nodes. It sends `has LENGTH` followed by the string, and
+the answer is `has 1` or `has 0`. Each node runs a copy of the student's file in its own *home folder*. The environment
+variable HELD_FILE is the path of that copy, and HELD_BESIDE is the folder of the original.
+
 The search begins at the student's modules and at the variables of all threads, and follows `gc.get_referents`.
 `gc.get_objects` would omit dicts and tuples that hold only strings.
 """
@@ -11,65 +15,114 @@ import os
 import stat
 import sys
 from types import FunctionType, ModuleType
-from typing import Any, Iterator, Set
+from typing import Any, Iterator, List, Set
 
 from held.control import control
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-# The files outside of its home folder that this process has opened for writing.
+HELD_FOLDER = os.path.dirname(os.path.abspath(__file__))
+# The files outside of its home folder that this process has opened for writing. `processes.py` adds them.
 written: Set[str] = set()
 
 
-def is_own(module: ModuleType) -> bool:
+def answer(length: int) -> None:
+    """Reads a string of `length` bytes from the controller, and reports whether the node has it."""
+    # No finalizer of the student may run before the controller has the answer.
+    was_gc_enabled = gc.isenabled()
+    gc.disable()
+
+    data = control.data(length)
+    is_found = memory_has(data) or any(file_has(path, data) for path in files_to_search())
+    control.say('has', int(is_found))
+
+    if was_gc_enabled:
+        gc.enable()
+
+
+def memory_has(data: bytes) -> bool:
+    """Whether an object has this UTF-8 text, also as a part of a longer one. Also flushes the open files."""
+    text = data.decode()
+    # Visit all objects before comparing, so that the files are flushed whether or not the text is in memory.
+    contents = [content for content in map(read_or_flush, reachable_objects()) if content is not None]
+    for content in contents:
+        wanted = text if isinstance(content, str) else data
+        if wanted in content:
+            return True
+    return False
+
+
+def reachable_objects() -> Iterator[Any]:
+    """All objects that the student's code can reach without other modules' global variables."""
+    modules = [module for module in sys.modules.values() if issubclass(type(module), ModuleType)]
+    skipped_ids = {id(control)}
+    for module in modules:
+        if not is_student_module(module):
+            skipped_ids.update([id(module), id(vars(module))])
+
+    todo: List[Any] = [*modules, *thread_variables()]
+    # Keeps each visited object alive, so that no other one gets the same ID.
+    visited = []
+    while todo:
+        value = todo.pop()
+        if id(value) in skipped_ids:
+            continue
+        skipped_ids.add(id(value))
+        visited.append(value)
+        if type(value) in (type, FunctionType, ModuleType):
+            skipped_ids.add(id(value.__doc__))  # a docstring may have the string as an example
+
+        yield value
+        todo += gc.get_referents(value)
+        if issubclass(type(value), dict):       # the referents omit the keys if all are strings
+            todo += dict.keys(value)
+
+
+def is_student_module(module: ModuleType) -> bool:
     """Whether the student has written this module. Python itself may be installed beside the student's file."""
     path = str(vars(module).get('__file__'))
-    is_installed = path.startswith((HERE, os.path.dirname(os.__file__))) or '-packages/' in path
-    folders = os.path.dirname(os.environ['HELD_FILE']), os.environ['HELD_BESIDE']
-    return not is_installed and any(path.startswith(os.path.join(folder, '')) for folder in folders)
+    standard_library = os.path.dirname(os.__file__)
+    is_installed = path.startswith((HELD_FOLDER, standard_library)) or '-packages/' in path
+
+    student_folders = [os.path.dirname(os.environ['HELD_FILE']), os.environ['HELD_BESIDE']]
+    # Joining with '' adds a trailing slash.
+    return not is_installed and any(path.startswith(os.path.join(folder, '')) for folder in student_folders)
 
 
 def thread_variables() -> Iterator[Any]:
-    """The local variables of all threads, except those of the functions in this folder."""
+    """The local variables of all threads, except those of the functions in this package."""
     for frame in getattr(sys, '_current_frames')().values():
         while frame:
-            if not frame.f_code.co_filename.startswith(HERE) and frame.f_locals is not frame.f_globals:
+            # At the top level of a module, the locals are its globals.
+            if not frame.f_code.co_filename.startswith(HELD_FOLDER) and frame.f_locals is not frame.f_globals:
                 yield from list(frame.f_locals.values())
             frame = frame.f_back
 
 
-def objects() -> Iterator[Any]:
-    """All objects that the student's code can reach without other modules' global variables."""
-    modules = [module for module in sys.modules.values() if issubclass(type(module), ModuleType)]
-    others = [module for module in modules if not is_own(module)]
-    seen = {id(part) for module in others for part in (module, vars(module))} | {id(control)}
-    todo: list[Any] = [*modules, *thread_variables()]
-    # It has each object that was visited, so that no other one gets the same ID.
-    visited = []
-    while todo:
-        one = todo.pop()
-        if id(one) not in seen:
-            seen.add(id(one))
-            visited.append(one)
-            if type(one) in (type, FunctionType, ModuleType):
-                seen.add(id(one.__doc__))       # a docstring may have the string as an example
-            yield one
-            todo += gc.get_referents(one)
-            if issubclass(type(one), dict):     # the referents omit the keys if all are strings
-                todo += dict.keys(one)
-
-
-def content(one: Any) -> Any:
-    """The text or the bytes that this object holds itself, or None. An open file gets the bytes of its buffer."""
-    kind = type(one)
+def read_or_flush(value: Any) -> Any:
+    """Returns the text or the bytes that this object holds itself, or None. Flushes it if it is an open file."""
+    kind = type(value)
     try:
         if kind in (io.StringIO, io.BytesIO):
-            return one.getvalue()
+            return value.getvalue()
         if kind in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
-            if stat.S_ISREG(os.fstat(one.fileno()).st_mode):
-                one.flush()
+            if stat.S_ISREG(os.fstat(value.fileno()).st_mode):
+                value.flush()
     except (OSError, ValueError):               # it is closed
         pass
-    return one if issubclass(kind, (str, bytes, bytearray)) else None
+    return value if issubclass(kind, (str, bytes, bytearray)) else None
+
+
+def files_to_search() -> List[str]:
+    """The files in the home folder and in `written`, except the student's program and the node's output."""
+    program = os.environ['HELD_FILE']
+    home = os.path.dirname(program)
+    home_files = [os.path.join(folder, name) for folder, _, names in os.walk(home) for name in names]
+
+    # What the module `logging` writes is the node's output, not its Raft log.
+    handlers = [weak_reference() for weak_reference in getattr(logging, '_handlerList')]
+    logging_files = [str(getattr(handler, 'baseFilename', '')) for handler in handlers]
+
+    excluded = {os.path.realpath(path) for path in [program, *logging_files]}
+    return [path for path in [*home_files, *written] if os.path.realpath(path) not in excluded]
 
 
 def file_has(path: str, data: bytes) -> bool:
@@ -83,28 +136,5 @@ def file_has(path: str, data: bytes) -> bool:
         return False
 
 
-def has(data: bytes) -> bool:
-    """Whether the node has this UTF-8 text, also as a part of a longer one."""
-    text = data.decode()
-    # This list flushes all open files, whether or not the text is in memory.
-    contents = [found for found in map(content, objects()) if found is not None]
-    if any((text if isinstance(found, str) else data) in found for found in contents):
-        return True
-    program = os.environ['HELD_FILE']
-    files = [os.path.join(folder, name) for folder, _, names in os.walk(os.path.dirname(program)) for name in names]
-    # What the module logging writes is the node's output, not its log.
-    output = [str(getattr(handler(), 'baseFilename', '')) for handler in getattr(logging, '_handlerList')]
-    left_out = {os.path.realpath(path) for path in [program, *output]}
-    return any(file_has(path, data) for path in [*files, *written] if os.path.realpath(path) not in left_out)
-
-
-def answer(length: int) -> None:
-    """The controller asks for a string. No finalizer of the student may run before it has the answer."""
-    collects = gc.isenabled()
-    gc.disable()
-    control.say('has', int(has(control.data(length))))
-    if collects:
-        gc.enable()
-
-
+# The controller's message `has` calls `answer`.
 control.acts['has'] = answer
