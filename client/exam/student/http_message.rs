@@ -1,4 +1,7 @@
-//! Reads and builds the HTTP messages that a student's nodes exchange.
+//! Reads and builds the HTTP messages that a student's nodes exchange. Most of them carry XML-RPC calls.
+//!
+//! A message consists of a *head* and a body. The head is a start line, such as `POST /RPC2 HTTP/1.0`, followed by the
+//! headers and an empty line. The raw bytes are kept, so that the message can be forwarded.
 
 use std::io::{self, BufRead, Read};
 
@@ -14,7 +17,12 @@ pub struct HttpMessage {
     pub keep_alive: bool,
 }
 
-/// The length of the body according to the headers.
+/// What the head of a message says about its body and its connection.
+struct Head {
+    body_length: BodyLength,
+    closes_connection: bool,
+}
+
 enum BodyLength {
     Unknown,
     Known(usize),
@@ -31,48 +39,29 @@ impl HttpMessage {
     /// Reads the next message. Returns `None` at the end of the stream.
     pub fn read(source: &mut impl BufRead) -> io::Result<Option<HttpMessage>> {
         let mut bytes = Vec::new();
-        let (mut length, mut closes_connection) = (BodyLength::Unknown, false);
-        loop {
-            let is_first_line = bytes.is_empty();
-            let line = read_and_append_line(source, &mut bytes, MAX_HEAD)?.to_ascii_lowercase();
-            match line.split_once(':') {
-                _ if !line.ends_with('\n') => return if is_first_line { Ok(None) } else { Err(truncated_error()) },
-                _ if line.trim().is_empty() => break,
-                Some(("content-length", value)) => {
-                    length = value.trim().parse().map_or(BodyLength::Unknown, BodyLength::Known);
-                }
-                Some(("transfer-encoding", value)) if value.trim() == "chunked" => length = BodyLength::Chunked,
-                Some(("connection", value)) => closes_connection = value.trim() == "close",
-                // Ignore all other headers.
-                _ if !is_first_line => {}
-                // The first line is the request line or the status line. HTTP/1.0 closes the connection by default.
-                _ => {
-                    closes_connection = line.contains("http/1.0");
-                    // Responses with status 204 or 304 have no body.
-                    if line.starts_with("http/") && matches!(line.split(' ').nth(1), Some("204" | "304")) {
-                        length = BodyLength::Known(0);
-                    }
-                }
-            }
-        }
+        let Some(head) = read_and_append_head(source, &mut bytes)? else { return Ok(None) };
         let head_len = bytes.len();
-        let (body, stays_open) = match length {
-            BodyLength::Chunked => (read_and_append_chunks(source, &mut bytes)?, true),
+
+        let mut keep_alive = !head.closes_connection;
+        let body = match head.body_length {
+            BodyLength::Chunked => read_and_append_chunks(source, &mut bytes)?,
             BodyLength::Known(length) => {
                 source.take(length.min(MAX_BODY) as u64).read_to_end(&mut bytes)?;
                 if bytes.len() - head_len < length {
                     return Err(truncated_error());
                 }
-                (bytes[head_len..].to_vec(), true)
+                bytes[head_len..].to_vec()
             }
-            // A response without a length ends when the connection closes. A request without a length has no body.
+            // A response without a length ends when the connection closes.
             BodyLength::Unknown if bytes.starts_with(b"HTTP/") => {
+                keep_alive = false;
                 source.take(MAX_BODY as u64).read_to_end(&mut bytes)?;
-                (bytes[head_len..].to_vec(), false)
+                bytes[head_len..].to_vec()
             }
-            BodyLength::Unknown => (Vec::new(), true),
+            // A request without a length has no body.
+            BodyLength::Unknown => Vec::new(),
         };
-        Ok(Some(HttpMessage { bytes, body, keep_alive: stays_open && !closes_connection }))
+        Ok(Some(HttpMessage { bytes, body, keep_alive }))
     }
 
     /// Returns the raw request without its `Accept-Encoding` header. That header would make Python's server compress
@@ -81,21 +70,63 @@ impl HttpMessage {
         // Nodes may also send data that is not HTTP. It is stored with `bytes` equal to `body`, and has no head to
         // filter.
         let mut in_head = self.bytes.len() > self.body.len();
-        let lines = self.bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| {
-            in_head &= !line.trim_ascii().is_empty();
-            !(in_head && line.to_ascii_lowercase().starts_with(b"accept-encoding:"))
-        });
-        lines.flatten().copied().collect()
+
+        let mut kept = Vec::new();
+        for line in self.bytes.split_inclusive(|byte| *byte == b'\n') {
+            if line.trim_ascii().is_empty() {
+                in_head = false;
+            }
+            let is_accept_encoding = in_head && line.to_ascii_lowercase().starts_with(b"accept-encoding:");
+            if !is_accept_encoding {
+                kept.extend_from_slice(line);
+            }
+        }
+        kept
     }
 
     /// Parses the request as an XML-RPC call. For any other HTTP request, returns a call with the request line as its
     /// method name and the body as its parameter, such as `POST /vote(BODY)`.
     pub fn to_method_call(&self) -> MethodCall {
-        MethodCall::read(&self.body).unwrap_or_else(|_| {
-            let request_line = self.bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
-            let method = String::from_utf8_lossy(request_line).split(" HTTP").next().unwrap_or_default().to_string();
-            MethodCall { method, params: vec![Value::Text(String::from_utf8_lossy(&self.body).into_owned())] }
-        })
+        if let Ok(call) = MethodCall::read(&self.body) {
+            return call;
+        }
+
+        let request_line = self.bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        let method = String::from_utf8_lossy(request_line).split(" HTTP").next().unwrap_or_default().to_string();
+        let body = String::from_utf8_lossy(&self.body).into_owned();
+        MethodCall { method, params: vec![Value::Text(body)] }
+    }
+}
+
+/// Reads the head of a message into the empty `bytes`. Returns `None` if there is no complete start line.
+fn read_and_append_head(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::Result<Option<Head>> {
+    let mut head = Head { body_length: BodyLength::Unknown, closes_connection: false };
+    loop {
+        let is_start_line = bytes.is_empty();
+        let line = read_and_append_line(source, bytes, MAX_HEAD)?.to_ascii_lowercase();
+        if !line.ends_with('\n') {
+            return if is_start_line { Ok(None) } else { Err(truncated_error()) };
+        }
+        if line.trim().is_empty() {
+            return Ok(Some(head));
+        }
+
+        match line.split_once(':') {
+            Some(("content-length", value)) => {
+                head.body_length = value.trim().parse().map_or(BodyLength::Unknown, BodyLength::Known);
+            }
+            Some(("transfer-encoding", value)) if value.trim() == "chunked" => head.body_length = BodyLength::Chunked,
+            Some(("connection", value)) => head.closes_connection = value.trim() == "close",
+            _ if is_start_line => {
+                // HTTP/1.0 closes the connection by default.
+                head.closes_connection = line.contains("http/1.0");
+                // Responses with status 204 or 304 have no body.
+                if line.starts_with("http/") && matches!(line.split(' ').nth(1), Some("204" | "304")) {
+                    head.body_length = BodyLength::Known(0);
+                }
+            }
+            _ => {}
+        }
     }
 }
 
@@ -109,21 +140,28 @@ fn read_and_append_line(source: &mut impl BufRead, bytes: &mut Vec<u8>, limit: u
 /// Reads a chunked body (RFC 9112 §7.1), and appends its raw form to `bytes`. Returns the decoded body.
 fn read_and_append_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::Result<Vec<u8>> {
     // The limit is doubled to leave room for the chunk headers.
-    let (mut body, limit) = (Vec::new(), bytes.len() + 2 * MAX_BODY);
+    let limit = bytes.len() + 2 * MAX_BODY;
+
+    let mut body = Vec::new();
     loop {
+        // A chunk starts with its size in hexadecimal. Extensions may follow after a `;`.
         let line = read_and_append_line(source, bytes, limit)?;
-        let size = line.split(';').next().unwrap_or_default().trim();
-        let size = usize::from_str_radix(size, 16).ok().filter(|size| *size <= MAX_BODY - body.len());
-        let size = size.ok_or_else(truncated_error)?;
+        let digits = line.split(';').next().unwrap_or_default().trim();
+        let size = usize::from_str_radix(digits, 16).map_err(|_| truncated_error())?;
+        if size > MAX_BODY - body.len() {
+            return Err(truncated_error());
+        }
         if size == 0 {
             break;
         }
+
         let start = bytes.len();
         source.by_ref().take(size as u64).read_to_end(bytes)?;
         body.extend_from_slice(&bytes[start..]);
         // Consume the line break after the chunk.
         read_and_append_line(source, bytes, limit)?;
     }
+
     // Consume the trailer fields, up to the empty line.
     while !read_and_append_line(source, bytes, limit)?.trim().is_empty() {}
     Ok(body)

@@ -3,10 +3,12 @@
 //! `client cluster` runs the nodes in real time:
 //! - `processes` starts the nodes. Each node loads `lab_network.py` before the student's file.
 //! - `network` relays the nodes' calls, and `output` reads their output.
+//! - `stopwatch` measures the time since the start.
 //!
 //! `client play` and `client exam` run the nodes in virtual time, which advances only when a script commands it:
 //! - `world` controls the nodes. Each node loads the Python package `held` before the student's file.
 //! - `virtual_time_output` reads the nodes' output.
+//! - `node_clocks` converts the times in the history to each node's own clock.
 //!
 //! Both modes use the remaining modules:
 //! - `http_message` parses HTTP, and `traceback` parses Python exceptions.
@@ -15,6 +17,7 @@
 pub mod history;
 mod http_message;
 pub mod network;
+mod node_clocks;
 pub mod output;
 pub mod page_writer;
 pub mod processes;

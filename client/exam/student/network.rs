@@ -3,6 +3,9 @@
 //! Each node loads `lab_network.py`, which intercepts its sockets. Before a node connects to another node, it looks up
 //! the callee's name in the *directory service*. The directory service returns the port of the *relay*, a proxy that
 //! forwards and records the calls. As in Docker, the name of a stopped node does not resolve.
+//!
+//! Each process also keeps one connection to the directory service open, its *control connection*. That connection
+//! tells the process when to start and when to exit, and it closes when the process has exited.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -35,6 +38,7 @@ const MAX_RECORDED_BYTES: usize = 16 * 1024 * 1024;
 /// Further exceptions are dropped once the queue of events for the web page reaches this length. A node may print
 /// exceptions in a tight loop.
 const MAX_PENDING_EVENTS: usize = 10_000;
+const MAX_DIRECTORY_REQUEST_BYTES: u64 = 1000;
 
 pub struct Network {
     pub clock: Stopwatch,
@@ -45,13 +49,12 @@ pub struct Network {
 
 impl Network {
     pub fn open() -> Result<Arc<Network>, Failure> {
-        let listen = || {
-            let result =
-                TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| Ok((listener.local_addr()?, listener)));
-            result.map_err(|error| Failure::Failed(format!("cannot open a port on 127.0.0.1: {error}")))
-        };
-        let (directory_address, directory_listener) = listen()?;
-        let (relay_address, relay_listener) = listen()?;
+        let open_error = |error| Failure::Failed(format!("cannot open a port on 127.0.0.1: {error}"));
+        let directory_listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(open_error)?;
+        let directory_address = directory_listener.local_addr().map_err(open_error)?;
+        let relay_listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(open_error)?;
+        let relay_address = relay_listener.local_addr().map_err(open_error)?;
+
         let network = Arc::new(Network {
             clock: Stopwatch::default(),
             directory_address,
@@ -71,8 +74,10 @@ impl Network {
     pub fn stop(&self, node: NodeId) {
         let mut history = self.history();
         history.record_stop(node, self.clock.now());
-        // Any byte tells the process to exit. Ignore a write error, which means that it has already exited.
-        let _ = history.control_connections.remove(&node).map(|(_, mut connection)| connection.write_all(b"."));
+        if let Some((_, mut connection)) = history.control_connections.remove(&node) {
+            // Any byte tells the process to exit. Ignore a write error, which means that it has already exited.
+            let _ = connection.write_all(b".");
+        }
     }
 
     pub fn is_serving(&self, node: NodeId) -> bool {
@@ -84,7 +89,8 @@ impl Network {
     }
 
     pub fn record_exception(&self, node: NodeId, exception: PrintedException) {
-        let (mut history, now) = (self.history(), self.clock.now());
+        let mut history = self.history();
+        let now = self.clock.now();
         if exception.ends_thread {
             history.thread_died_at.insert(node, now);
         }
@@ -100,9 +106,13 @@ impl Network {
     /// Stops both listener threads. A dummy connection wakes each of them from `accept`.
     pub fn shut_down(&self) {
         self.history().is_shut_down = true;
-        let _ = (TcpStream::connect(self.directory_address), TcpStream::connect(self.relay_address));
+        let _ = TcpStream::connect(self.directory_address);
+        let _ = TcpStream::connect(self.relay_address);
     }
+}
 
+// The directory service.
+impl Network {
     /// Handles a one-line request from `lab_network.py`:
     /// - `hello 1`: a process of node_1 has started.
     /// - `call 1 2 1234 49152`: node_1 calls port 1234 of node_2, from source port 49152. A source port of 0 means that
@@ -114,28 +124,19 @@ impl Network {
     /// A UDP port is written as `1234/udp`.
     fn handle_directory_request(&self, stream: TcpStream) -> io::Result<()> {
         let mut line = String::new();
-        BufReader::new(&stream).take(1000).read_line(&mut line)?;
+        BufReader::new(&stream).take(MAX_DIRECTORY_REQUEST_BYTES).read_line(&mut line)?;
         let words: Vec<&str> = line.split_whitespace().collect();
+
         let parse_node = |word: &str| word.parse().map(NodeId).unwrap_or(NodeId(0));
         let parse_port = |word: &str| word.parse::<u16>().unwrap_or(0);
         let response = match words[..] {
             ["hello", sender] => return self.watch_process(parse_node(sender), stream),
             ["call", sender, target, LAB_PORT, source_port] => {
-                let response = self.resolve(parse_node(sender), parse_node(target));
-                if response == "there" {
-                    let endpoints = (parse_node(sender), parse_node(target));
-                    self.history().expected_connections.insert(parse_port(source_port), endpoints);
-                    return write!(&stream, "{}", self.relay_address.port());
-                }
-                response.to_string()
+                self.resolve_lab_port(parse_node(sender), parse_node(target), parse_port(source_port))
             }
             ["call", sender, target, port, _] => self.resolve_other_port(parse_node(sender), parse_node(target), port),
             ["serve", sender, LAB_PORT, port, scope] => {
-                self.history().nodes.entry(parse_node(sender)).and_modify(|state| match (scope, &state) {
-                    ("all", _) => *state = NodeState::Serving(parse_port(port)),
-                    (_, NodeState::Serving(_)) => {}
-                    _ => *state = NodeState::LocalhostOnly,
-                });
+                self.record_serving(parse_node(sender), parse_port(port), scope);
                 "ok".to_string()
             }
             ["serve", sender, requested_port, port, _] => {
@@ -152,17 +153,30 @@ impl Network {
         write!(&stream, "{response}")
     }
 
-    /// Returns the directory's reply: `there` (reachable), `refused` (connection refused) or `gone` (unknown name).
-    fn resolve(&self, sender: NodeId, target: NodeId) -> &'static str {
+    /// Handles a call to [`LAB_PORT`]. Returns the port of the relay, or the reason why the call fails. The relay will
+    /// recognise the connection by its `source_port`.
+    fn resolve_lab_port(&self, sender: NodeId, target: NodeId, source_port: u16) -> String {
+        if let Err(reason) = self.check_reachable(sender, target) {
+            return reason.to_string();
+        }
+
+        self.history().expected_connections.insert(source_port, (sender, target));
+        self.relay_address.port().to_string()
+    }
+
+    /// The error is the reply to the sender: `refused` (connection refused) or `gone` (unknown name).
+    fn check_reachable(&self, sender: NodeId, target: NodeId) -> Result<(), &'static str> {
         let mut history = self.history();
+
         // A node behind a cut link appears to be stopped.
         let is_cut = history.link_faults.get(&(sender, target)) == Some(&LinkFault::Cut);
-        match history.nodes.get(&target).filter(|_| !is_cut) {
-            Some(NodeState::Serving(_)) => "there",
-            Some(NodeState::Starting | NodeState::LocalhostOnly) => "refused",
+        let target_state = if is_cut { None } else { history.nodes.get(&target) };
+        match target_state {
+            Some(NodeState::Serving(_)) => Ok(()),
+            Some(NodeState::Starting | NodeState::LocalhostOnly) => Err("refused"),
             Some(NodeState::Stopped | NodeState::Stub(_)) | None => {
                 history.failed_lookup_times.push(self.clock.now());
-                "gone"
+                Err("gone")
             }
         }
     }
@@ -171,32 +185,38 @@ impl Network {
     /// `refused`. The caller connects directly to the returned port, so the relay does not record the call.
     fn resolve_other_port(&self, sender: NodeId, target: NodeId, port: &str) -> String {
         let mut history = self.history();
-        // A UDP reply goes to the sender's source port. The operating system has assigned that port, so it needs no
-        // translation.
-        let untranslated_port = port
-            .trim_end_matches("/udp")
-            .parse()
-            .ok()
-            .filter(|port| history.other_ports.values().any(|actual| actual == port));
-        let Some(actual_port) = history.other_ports.get(&(target, port.to_string())).copied().or(untranslated_port)
-        else {
-            history
-                .wrong_port_warning
-                .get_or_insert(format!("{sender} calls port {port}; the assignment requires {LAB_PORT}"));
+        let Some(actual_port) = find_actual_port(&history, target, port) else {
+            let warning = format!("{sender} calls port {port}; the assignment requires {LAB_PORT}");
+            history.wrong_port_warning.get_or_insert(warning);
             return "refused".to_string();
         };
+
         if sender != target {
-            let warning = || format!("{sender} calls port {port} of {target}, which the live page cannot show");
-            history.unrecorded_traffic_warning.get_or_insert_with(warning);
+            let warning = format!("{sender} calls port {port} of {target}, which the live page cannot show");
+            history.unrecorded_traffic_warning.get_or_insert(warning);
         }
         actual_port.to_string()
+    }
+
+    /// Records that the node listens on `actual_port` in place of [`LAB_PORT`]. `scope` is `all` or `own`.
+    fn record_serving(&self, node: NodeId, actual_port: u16, scope: &str) {
+        let mut history = self.history();
+        let Some(state) = history.nodes.get_mut(&node) else { return };
+        if scope == "all" {
+            *state = NodeState::Serving(actual_port);
+        } else if !matches!(state, NodeState::Serving(_)) {
+            *state = NodeState::LocalhostOnly;
+        }
     }
 
     /// Stores the control connection of a process, and blocks until the process exits.
     fn watch_process(&self, node: NodeId, mut stream: TcpStream) -> io::Result<()> {
         let port = stream.peer_addr()?.port();
         self.history().control_connections.insert(node, (port, stream.try_clone()?));
+
+        // The read returns when the connection closes.
         let result = stream.read(&mut [0]);
+
         let mut history = self.history();
         // If the node has been restarted in the meantime, the stored connection belongs to its new process. Keep that
         // connection, and do not record a stop.
@@ -206,15 +226,20 @@ impl Network {
         }
         result.map(drop)
     }
+}
 
+// The relay.
+impl Network {
     /// Forwards and records the calls on one connection.
     fn relay_connection(&self, stream: TcpStream) -> io::Result<()> {
         let endpoints = self.history().expected_connections.remove(&stream.peer_addr()?.port());
         let Some((from, to)) = endpoints else { return Ok(()) };
+
         let mut source = BufReader::new(&stream);
         while let Some(message) = HttpMessage::read(&mut source)? {
             let mut recorded_call =
                 self.record_call(Caller::Node(from), to, message.to_method_call(), message.bytes.len());
+
             let fault = self.history().link_faults.get(&(from, to)).copied();
             if recorded_call.is_vote_request() {
                 self.delay_vote_request(from);
@@ -222,11 +247,13 @@ impl Network {
             if let Some(LinkFault::Delay(delay)) = fault {
                 thread::sleep(delay);
             }
+
             let response = match fault {
                 Some(LinkFault::Cut) => Err(io::ErrorKind::ConnectionRefused.into()),
                 _ => self.forward(to, &message.bytes_without_accept_encoding(), None),
             };
             self.record_response(&mut recorded_call, &response);
+
             let response = response?;
             (&stream).write_all(&response.bytes)?;
             if !message.keep_alive || !response.keep_alive {
@@ -240,32 +267,38 @@ impl Network {
     /// sent one, so that each candidate has voted for itself before it is asked for its vote.
     fn delay_vote_request(&self, sender: NodeId) {
         let Some(split_vote_at) = self.history().split_vote_at else { return };
-        let must_wait = || {
-            let history = self.history();
-            let mut vote_requests = history.peer_calls(split_vote_at..).filter(|call| call.is_vote_request());
-            let first_request_at = vote_requests.clone().next().map_or(0.0, |call| call.at);
-            self.clock.now() < first_request_at + SPLIT_VOTE_MAX_WAIT
-                && !vote_requests.any(|call| call.from != Caller::Node(sender))
-        };
-        while must_wait() {
+        while self.must_wait_for_second_candidate(sender, split_vote_at) {
             thread::sleep(Duration::from_millis(1));
         }
         thread::sleep(SPLIT_VOTE_DELAY);
+    }
+
+    fn must_wait_for_second_candidate(&self, sender: NodeId, split_vote_at: f64) -> bool {
+        let history = self.history();
+        let mut vote_requests = history.peer_calls(split_vote_at..).filter(|call| call.is_vote_request());
+        let first_request_at = vote_requests.clone().next().map_or(0.0, |call| call.at);
+
+        let has_time_left = self.clock.now() < first_request_at + SPLIT_VOTE_MAX_WAIT;
+        has_time_left && vote_requests.all(|call| call.from == Caller::Node(sender))
     }
 
     /// Calls a node in the role of the client, and waits up to `timeout` for the response.
     pub fn call_node(&self, to: NodeId, method: &str, params: Vec<Value>, timeout: Duration) -> RecordedCall {
         let call = MethodCall { method: method.to_string(), params };
         let message = HttpMessage::new("POST /RPC2 HTTP/1.0", &call.encode());
+
+        // Only calls between nodes count towards `MAX_RECORDED_BYTES`, so the size is 0.
         let mut recorded_call = self.record_call(Caller::Client, to, call, 0);
         let response = self.forward(to, &message.bytes, Some(timeout));
         self.record_response(&mut recorded_call, &response);
         recorded_call
     }
 
+    /// Sends a request to a node on a new connection, and reads the response.
     fn forward(&self, to: NodeId, bytes: &[u8], timeout: Option<Duration>) -> io::Result<HttpMessage> {
         let node = self.history().nodes.get(&to).copied();
         let Some(NodeState::Serving(port)) = node else { return Err(io::ErrorKind::ConnectionRefused.into()) };
+
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         socket::set_read_timeout(&stream, timeout);
         stream.write_all(bytes)?;
@@ -281,9 +314,12 @@ impl Network {
             history.calls.drain(..half);
             history.call_bytes = 0;
         }
-        let (at, number) = (self.clock.now(), history.calls.last().map_or(0, |call| call.number + 1));
+
+        let at = self.clock.now();
+        let number = history.calls.last().map_or(0, |call| call.number + 1);
         let recorded_call =
             RecordedCall { number, at, from, to, request, ended_at: None, response: None, exception_location: None };
+
         history.calls.push(recorded_call.clone());
         history.events.push((at, RunEvent::CallStarted(number)));
         recorded_call
@@ -295,11 +331,24 @@ impl Network {
         let now = self.clock.now();
         recorded_call.response = response.as_ref().ok().and_then(|message| MethodResponse::read(&message.body).ok());
         recorded_call.ended_at = Some(now);
+
         if let Some(stored) = history.call_mut(recorded_call.number) {
             *stored = recorded_call.clone();
         }
         history.events.push((now, RunEvent::CallEnded(recorded_call.number)));
     }
+}
+
+/// Returns the local port that stands in for the port `requested` of `target`, such as `8000` or `8000/udp`.
+fn find_actual_port(history: &History, target: NodeId, requested: &str) -> Option<u16> {
+    if let Some(actual) = history.other_ports.get(&(target, requested.to_string())) {
+        return Some(*actual);
+    }
+
+    // A UDP reply goes to the sender's source port. The operating system has assigned that port, so it needs no
+    // translation.
+    let port: u16 = requested.trim_end_matches("/udp").parse().ok()?;
+    history.other_ports.values().copied().find(|actual| *actual == port)
 }
 
 /// Starts a thread that accepts connections. Each connection gets its own thread, which runs `handler`. All threads are
@@ -312,7 +361,11 @@ fn spawn_listener(
 ) -> Result<(), Failure> {
     let network = network.clone();
     let accept_loop = move || {
-        for stream in listener.incoming().flatten().take_while(|_| !network.is_shut_down()) {
+        for stream in listener.incoming().flatten() {
+            if network.is_shut_down() {
+                break;
+            }
+
             let network = network.clone();
             // If the thread cannot start or `handler` fails, the connection is simply closed.
             let _ = start_thread(name, move || handler(&network, stream));

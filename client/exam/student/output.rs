@@ -1,4 +1,6 @@
 //! Reads the output of a student's Python nodes line by line. This module is for nodes that run in real time.
+//!
+//! Each line goes to a callback. If a line ends a Python traceback, its exception is also recorded in the history.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
@@ -18,9 +20,16 @@ const MAX_LINE_BYTES: usize = 2_000;
 /// characters.
 pub fn first_line_len(output: &[u8]) -> Option<usize> {
     let head = &output[..output.len().min(MAX_LINE_BYTES)];
-    let partial_char_len = || head.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len());
-    let line_end = head.iter().position(|byte| *byte == b'\n').map(|newline| newline + 1);
-    line_end.or_else(|| (head.len() == MAX_LINE_BYTES).then(|| MAX_LINE_BYTES - partial_char_len()))
+    if let Some(newline) = head.iter().position(|byte| *byte == b'\n') {
+        return Some(newline + 1);
+    }
+    if head.len() < MAX_LINE_BYTES {
+        return None;
+    }
+
+    // The limit may fall inside a character. Leave the bytes of that character for the next line.
+    let partial_char_len = head.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len());
+    Some(MAX_LINE_BYTES - partial_char_len)
 }
 
 /// A callback for each line that a node prints. It is not called for traceback frames in Python's standard library. It
@@ -40,28 +49,36 @@ impl OutputReader {
 
     /// Reads a node's output until it ends. The node runs a temporary copy of the student's file. To hide the copy from
     /// the student, `copy_path` is replaced by `original_path` in each line.
-    pub fn read(&self, node: NodeId, source: impl Read, (copy_path, original_path): (&str, &str), network: &Network) {
-        let (mut source, mut output) = (BufReader::new(source), Vec::new());
+    pub fn read(&self, node: NodeId, source: impl Read, copy_path: &str, original_path: &str, network: &Network) {
+        let mut source = BufReader::new(source);
+        let mut pending = Vec::new();
         loop {
+            let room = MAX_LINE_BYTES - pending.len();
             // A read error is treated as the end of the output.
-            let _ = source.by_ref().take((MAX_LINE_BYTES - output.len()) as u64).read_until(b'\n', &mut output);
-            if output.is_empty() {
-                return (self.handler)(node, None);
+            let _ = source.by_ref().take(room as u64).read_until(b'\n', &mut pending);
+            if pending.is_empty() {
+                (self.handler)(node, None);
+                return;
             }
-            let line: Vec<u8> = output.drain(..first_line_len(&output).unwrap_or(output.len())).collect();
+
+            // At the end of the output, an unfinished line counts too.
+            let line_len = first_line_len(&pending).unwrap_or(pending.len());
+            let line: Vec<u8> = pending.drain(..line_len).collect();
             let text = String::from_utf8_lossy(&line).replace(copy_path, original_path);
             self.handle_line(node, text.trim_end(), Path::new(original_path), network);
         }
     }
 
-    fn handle_line(&self, node: NodeId, text: &str, file: &Path, network: &Network) {
+    fn handle_line(&self, node: NodeId, text: &str, student_file: &Path, network: &Network) {
+        let kind = unpoisoned(self.traceback_parsers.lock()).entry(node).or_default().classify(text, student_file);
+
         // Escape control characters, so that they cannot affect the terminal.
-        let line = plain(text);
-        let kind = unpoisoned(self.traceback_parsers.lock()).entry(node).or_default().classify(text, file);
+        let escaped = plain(text);
         if kind != LineKind::LibraryCode {
-            (self.handler)(node, Some(&line));
+            (self.handler)(node, Some(&escaped));
         }
-        *unpoisoned(self.last_line.lock()) = line;
+        *unpoisoned(self.last_line.lock()) = escaped;
+
         if let LineKind::Exception(exception) = kind {
             network.record_exception(node, PrintedException { text: plain(&exception.text), ..exception });
         }
@@ -86,7 +103,7 @@ mod tests {
         for (end, shown_end) in [(&b"\n"[..], ""), (b"", ""), (b"\xe8\xaa", "\u{fffd}")] {
             let (sender, parts) = channel();
             let reader = OutputReader::new(Box::new(move |_, part| drop(sender.send(part.map(str::to_owned)))));
-            reader.read(NodeId(1), line.as_bytes().chain(end), ("copy.py", "node.py"), &network);
+            reader.read(NodeId(1), line.as_bytes().chain(end), "copy.py", "node.py", &network);
             let parts: Vec<String> = parts.try_iter().flatten().collect();
             assert_eq!(parts, ["語".repeat(666), "語".repeat(334) + shown_end]);
         }

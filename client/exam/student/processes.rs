@@ -1,12 +1,15 @@
 //! Starts, pauses and stops a student's nodes when they run in real time. Each node is a process. To imitate a
 //! container, each gets its own directory and its own copy of the student's file.
+//!
+//! A process first loads `lab_network.py`, which opens a *control connection* to this program (see `network.rs`). It
+//! then waits on that connection for a random seed before it runs the student's file. A further byte makes it exit.
 
 use std::collections::BTreeMap;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::{Write, pipe};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::thread;
@@ -33,8 +36,12 @@ except BaseException:
 ";
 const LAB_NETWORK_PY: &str = include_str!("lab_network.py");
 const PYTHON_START_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time that a node gets to terminate its child processes and exit, before it is killed.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// A seed for Python's `random` that makes a node's first election timeout short.
 const SHORT_TIMEOUT_SEED: &str = "31";
+const NO_SEED: &str = "-";
 /// The environment variable that disables HTTP proxies. Without it, `urllib` on macOS would use the system's proxies,
 /// and the proxy lookup could crash a forked process.
 pub const NO_PROXY: (&str, &str) = ("no_proxy", "*");
@@ -48,12 +55,14 @@ impl Python {
     /// Finds `python3`. If it is unavailable, the error says that the subcommand `command` needs it, and suggests
     /// alternatives.
     pub fn require(command: &str) -> Result<Arc<Python>, Failure> {
-        let reason = match cfg!(unix) {
-            true => "needs python3, which is not in PATH; install it, or use the container of client/docs/exam.md",
-            false => "does not run on Windows; use WSL, or the container of client/docs/exam.md",
-        };
-        let python = Python::find().filter(|_| cfg!(unix)).map(Arc::new);
-        python.ok_or_else(|| Failure::Usage(format!("{command} {reason}")))
+        let python = Python::find();
+        let usage_error = |reason| Failure::Usage(format!("{command} {reason}"));
+        if !cfg!(unix) {
+            return Err(usage_error("does not run on Windows; use WSL, or the container of client/docs/exam.md"));
+        }
+
+        let reason = "needs python3, which is not in PATH; install it, or use the container of client/docs/exam.md";
+        python.map(Arc::new).ok_or_else(|| usage_error(reason))
     }
 
     /// Asks `python3` for its version and the path of its executable. The `python3` in `PATH` may be a wrapper script.
@@ -61,6 +70,7 @@ impl Python {
         let script = "import sys; print(sys.version.split()[0]); print(sys.executable)";
         // `-S` saves time by skipping the start-up hooks of installed packages, which can be slow.
         let output = Command::new("python3").args(["-S", "-c", script]).stdin(Stdio::null()).output().ok()?;
+
         let text = String::from_utf8(output.stdout).ok()?;
         let (version, program) = text.trim_end().split_once('\n')?;
         Some(Python { program: PathBuf::from(program.trim_end()), version: version.trim_end().to_string() })
@@ -89,9 +99,15 @@ impl Processes {
             let write_error = |error| Failure::Failed(format!("{name}: {error}"));
             fs::write(temp_dir.path.join(name), text).map_err(write_error)?;
         }
-        let (python, running) = (python.clone(), BTreeMap::new());
-        let (network, output) = (network.clone(), output.clone());
-        Ok(Processes { python, file, network, output, running, temp_dir })
+
+        Ok(Processes {
+            python: python.clone(),
+            file,
+            network: network.clone(),
+            output: output.clone(),
+            running: BTreeMap::new(),
+            temp_dir,
+        })
     }
 
     /// Starts `nodes` simultaneously. The nodes in `candidates` get the same short election timeout. They therefore
@@ -101,55 +117,87 @@ impl Processes {
         for node in nodes {
             self.spawn_node(*node)?;
         }
-        // Wait until each process has loaded its modules and opened its control connection. The process then blocks
-        // until it receives a random seed, so that all nodes can start the student's file together.
-        while !nodes.iter().all(|node| self.network.history().control_connections.contains_key(node)) {
-            let exited = nodes.iter().find(|node| self.has_exited(**node));
-            if exited.is_some() || Instant::now() > deadline {
-                exited.into_iter().for_each(|node| self.stop(*node));
-                let last_line = self.output.last_line();
-                return Err(Failure::Failed(format!("python3 failed before it ran the file: {last_line}")));
-            }
-            thread::sleep(Duration::from_millis(2));
-        }
+        self.wait_until_connected(nodes, deadline)?;
+
+        // Each process is waiting for its seed, so all nodes start the student's file together.
         self.network.clock.start();
-        let (mut history, now) = (self.network.history(), self.network.clock.now());
+        let mut history = self.network.history();
+        let now = self.network.clock.now();
         for node in nodes {
             if let Some((_, connection)) = history.control_connections.get_mut(node) {
-                // Send the seed, or `-` for no seed, which makes the process run the student's file. Ignore a write
-                // error, which means that the process has already exited.
-                let _ =
-                    connection.write_all(if candidates.contains(node) { SHORT_TIMEOUT_SEED } else { "-" }.as_bytes());
+                let seed = if candidates.contains(node) { SHORT_TIMEOUT_SEED } else { NO_SEED };
+                // Ignore a write error, which means that the process has already exited.
+                let _ = connection.write_all(seed.as_bytes());
             }
             history.started_at.insert(*node, now);
             history.record_disruption(now, RunEvent::Started(*node));
         }
-        history.split_vote_at = (!candidates.is_empty()).then_some(now);
+        history.split_vote_at = if candidates.is_empty() { None } else { Some(now) };
         Ok(())
     }
 
+    /// Waits until each process has loaded its modules and opened its control connection.
+    fn wait_until_connected(&mut self, nodes: &[NodeId], deadline: Instant) -> Result<(), Failure> {
+        while !nodes.iter().all(|node| self.network.history().control_connections.contains_key(node)) {
+            let exited = nodes.iter().find(|node| self.has_exited(**node));
+            if let Some(node) = exited {
+                self.stop(*node);
+            }
+            if exited.is_some() || Instant::now() > deadline {
+                let last_line = self.output.last_line();
+                return Err(Failure::Failed(format!("python3 failed before it ran the file: {last_line}")));
+            }
+
+            thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Starts the node's process, and a thread that reads its output.
     fn spawn_node(&mut self, node: NodeId) -> Result<(), Failure> {
         let start_error = |error| spawn_error(&format!("python3 for {node}"), &error);
         let (pipe_reader, pipe_writer) = pipe().map_err(start_error)?;
+
         // The directory is kept across restarts, so that a node finds the files that it wrote earlier.
         let home = self.temp_dir.path.join(node.to_string()).join("lab");
         let file_copy = home.join(self.file.file_name().unwrap_or_default());
-        fs::create_dir_all(&home).and_then(|()| fs::write(&file_copy, fs::read(&self.file)?)).map_err(start_error)?;
+        fs::create_dir_all(&home).map_err(start_error)?;
+        let source_code = fs::read(&self.file).map_err(start_error)?;
+        fs::write(&file_copy, source_code).map_err(start_error)?;
+
         let mut command = Command::new(&self.python.program);
         command.arg(&file_copy).arg(node.0.to_string()).current_dir(&home);
+        self.set_environment(&mut command, node, &home);
+        let stdout = pipe_writer.try_clone().map_err(start_error)?;
+        command.stdin(Stdio::null()).stdout(stdout).stderr(pipe_writer);
+
+        self.network.history().nodes.insert(node, NodeState::Starting);
+        let child = command.spawn().map_err(start_error)?;
+        self.running.insert(node, child);
+
+        let network = self.network.clone();
+        let output = self.output.clone();
+        let copy_path = file_copy.display().to_string();
+        let original_path = self.file.display().to_string();
+        start_thread("output", move || output.read(node, pipe_reader, &copy_path, &original_path, &network))?;
+        Ok(())
+    }
+
+    fn set_environment(&self, command: &mut Command, node: NodeId, home: &Path) {
         command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
-        let source_dir = self.file.parent().unwrap_or(&home).as_os_str();
+
+        let source_dir = self.file.parent().unwrap_or(home);
         let variables: [(&str, OsString); 13] = [
             // The first four variables imitate a container of the Docker image `python`.
             ("HOSTNAME", node.to_string().into()),
-            ("HOME", home.clone().into()),
+            ("HOME", home.into()),
             ("LANG", "C.UTF-8".into()),
             ("PYTHON_VERSION", self.python.version.clone().into()),
             ("PYTHONPATH", self.temp_dir.path.clone().into()),
             ("PYTHONDONTWRITEBYTECODE", "1".into()),
             ("PYTHONUNBUFFERED", "1".into()),
             ("PYTHONIOENCODING", "utf-8".into()),
-            ("TMPDIR", home.clone().into()),
+            ("TMPDIR", home.into()),
             ("RAFT_LAB_FOLDER", self.temp_dir.path.clone().into()),
             // `lab_network.py` adds this directory to the import path, for modules next to the student's file.
             ("RAFT_LAB_BESIDE", source_dir.into()),
@@ -157,25 +205,20 @@ impl Processes {
             // The port of the directory service, which resolves node names (see `network.rs`).
             ("RAFT_LAB_DIRECTORY", self.network.directory_address.port().to_string().into()),
         ];
-        command.envs(variables).envs([NO_PROXY]).stdin(Stdio::null());
-        command.stdout(pipe_writer.try_clone().map_err(start_error)?).stderr(pipe_writer);
-        self.network.history().nodes.insert(node, NodeState::Starting);
-        let child = command.spawn().map_err(start_error)?;
-        self.running.insert(node, child);
-        let (network, output) = (self.network.clone(), self.output.clone());
-        let paths = (file_copy.display().to_string(), self.file.display().to_string());
-        start_thread("output", move || output.read(node, pipe_reader, (&paths.0, &paths.1), &network)).map(drop)
+        command.envs(variables).envs([NO_PROXY]);
     }
 
+    /// Tells the node to exit. Kills its main process if it has not exited after [`EXIT_TIMEOUT`].
     pub fn stop(&mut self, node: NodeId) {
         self.network.stop(node);
         let Some(mut child) = self.running.remove(&node) else { return };
-        // Give the node 1 s to terminate its child processes and exit. Then kill its main process as a fallback.
-        let deadline = Instant::now() + Duration::from_secs(1);
-        while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
-            thread::sleep(Duration::from_millis(2));
+
+        let deadline = Instant::now() + EXIT_TIMEOUT;
+        while is_alive(&mut child) && Instant::now() < deadline {
+            thread::sleep(POLL_INTERVAL);
         }
-        let _ = (child.kill(), child.wait());
+        let _ = child.kill();
+        let _ = child.wait();
     }
 
     /// Pauses the node and its child processes. The standard library cannot send SIGSTOP and SIGCONT, so a shell sends
@@ -183,34 +226,42 @@ impl Processes {
     pub fn pause(&self, node: NodeId, duration: Duration) -> Result<(), Failure> {
         // Each node leads its own process group, so the group ID equals its process ID.
         let Some(process_group) = self.running.get(&node).map(Child::id) else { return Ok(()) };
-        let mut shell = Command::new("sh");
-        shell.arg("-c").arg(format!(
-            "kill -STOP -{process_group} && sleep {}; kill -CONT -{process_group}",
-            duration.as_secs_f64()
-        ));
+        let seconds = duration.as_secs_f64();
+        let script = format!("kill -STOP -{process_group} && sleep {seconds}; kill -CONT -{process_group}");
+
+        let mut command = Command::new("sh");
+        command.arg("-c").arg(script);
         #[cfg(unix)]
-        std::os::unix::process::CommandExt::process_group(&mut shell, 0);
+        std::os::unix::process::CommandExt::process_group(&mut command, 0);
         // Discard the shell's errors, because the node may have exited already.
-        let mut shell =
-            shell.stdin(Stdio::null()).stderr(Stdio::null()).spawn().map_err(|error| spawn_error("sh", &error))?;
-        start_thread("pause", move || shell.wait()).map(drop)
+        command.stdin(Stdio::null()).stderr(Stdio::null());
+
+        let mut shell = command.spawn().map_err(|error| spawn_error("sh", &error))?;
+        start_thread("pause", move || shell.wait())?;
+        Ok(())
     }
 
     fn has_exited(&mut self, node: NodeId) -> bool {
-        self.running.get_mut(&node).is_some_and(|child| !matches!(child.try_wait(), Ok(None)))
+        self.running.get_mut(&node).is_some_and(|child| !is_alive(child))
     }
 }
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        ALL_NODES.into_iter().for_each(|node| self.stop(node));
+        for node in ALL_NODES {
+            self.stop(node);
+        }
         self.network.shut_down();
     }
+}
+
+fn is_alive(child: &mut Child) -> bool {
+    matches!(child.try_wait(), Ok(None))
 }
 
 /// Returns true if Python may need this environment variable to start. For example, a Python from `module load` may
 /// need `LD_LIBRARY_PATH`. Nodes inherit no other variables, because a container would not have them.
 pub fn is_required_env_var(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
-    ["PATH", "PYTHONHOME"].contains(&&*name) || ["LD_", "DYLD_"].iter().any(|prefix| name.starts_with(prefix))
+    name == "PATH" || name == "PYTHONHOME" || name.starts_with("LD_") || name.starts_with("DYLD_")
 }

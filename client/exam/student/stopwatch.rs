@@ -5,24 +5,30 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 #[derive(Default)]
 pub struct Stopwatch {
-    /// The start time, as an `Instant` and as the time since the Unix epoch.
-    started_at: OnceLock<(Instant, Duration)>,
+    started: OnceLock<StartTime>,
+}
+
+struct StartTime {
+    instant: Instant,
+    since_unix_epoch: Duration,
 }
 
 impl Stopwatch {
     /// Starts the clock, unless it is already running.
     pub fn start(&self) {
-        let unix_time = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        self.started_at.get_or_init(|| (Instant::now(), unix_time()));
+        self.started.get_or_init(|| StartTime {
+            instant: Instant::now(),
+            since_unix_epoch: SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
+        });
     }
 
     /// Returns the start time, measured from the Unix epoch.
     pub fn started_at(&self) -> Duration {
-        self.started_at.get().map_or(Duration::ZERO, |(_, unix_time)| *unix_time)
+        self.started.get().map_or(Duration::ZERO, |start| start.since_unix_epoch)
     }
 
     /// Returns the seconds since the start, or 0 if the clock has not started.
     pub fn now(&self) -> f64 {
-        self.started_at.get().map_or(0.0, |(started_at, _)| started_at.elapsed().as_secs_f64())
+        self.started.get().map_or(0.0, |start| start.instant.elapsed().as_secs_f64())
     }
 }

@@ -64,11 +64,20 @@ pub enum LineKind {
     Exception(PrintedException),
 }
 
+/// Where the parser is in the output.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Section {
+    #[default]
+    OutsideTraceback,
+    /// After the header of a traceback, or in a stack frame of the student's code.
+    StudentCode,
+    LibraryCode,
+}
+
 /// The state of the traceback parser. Other threads may print between the lines of a traceback.
 #[derive(Default)]
 pub struct TracebackParser {
-    /// `None` outside a traceback. Otherwise true if the last traceback line was [`LineKind::StudentCode`].
-    in_student_code: Option<bool>,
+    section: Section,
     /// The innermost location in the student's code so far, such as ` (line 45, in beats)`.
     location: String,
     /// True after the header `Exception in thread …:`, which shows that the next exception was not caught.
@@ -82,63 +91,85 @@ pub struct TracebackParser {
 impl TracebackParser {
     /// Classifies the next line of a node's output.
     pub fn classify(&mut self, line: &str, student_file: &Path) -> LineKind {
+        // The lines of an exception group are indented. For a line that is not, `unindented` is empty.
         let unindented = line.strip_prefix("  ").unwrap_or_default().trim_start();
-        let after_margin = unindented.strip_prefix("| ");
-        // The summary line of a group ends with `(1 sub-exception)` or `(N sub-exceptions)`.
-        let is_group_summary = after_margin
-            .is_some_and(|text| text.trim_end_matches("s)").trim_end_matches(')').ends_with(" sub-exception"));
-        if is_group_summary || unindented.ends_with("Exception Group Traceback (most recent call last):") {
+        if starts_group(unindented) {
             // Report only the exceptions inside the group, not the group itself.
-            (self.in_group, self.in_student_code) = (true, Some(true));
+            self.in_group = true;
+            self.section = Section::StudentCode;
             return LineKind::StudentCode;
         }
-        match after_margin {
-            Some(after_margin) if self.in_group => self.classify_without_margin(after_margin, student_file),
-            None if self.in_group && (unindented == "|" || unindented.starts_with("+-")) => {
+
+        if self.in_group {
+            if let Some(after_margin) = unindented.strip_prefix("| ") {
+                return self.classify_without_margin(after_margin, student_file);
+            }
+            if unindented == "|" || unindented.starts_with("+-") {
                 // A numbered separator starts the next exception, so treat it like a traceback header. The real header
                 // is missing if the exception was created but never raised.
-                self.in_student_code = unindented.contains(|c: char| c.is_ascii_digit()).then_some(true);
+                let is_numbered = unindented.contains(|c: char| c.is_ascii_digit());
+                self.section = if is_numbered { Section::StudentCode } else { Section::OutsideTraceback };
                 self.location.clear();
-                LineKind::StudentCode
+                return LineKind::StudentCode;
             }
-            _ => {
-                // A line without a margin ends the group, unless another thread printed it in the middle of a
-                // traceback.
-                self.in_group &= self.in_student_code.is_some();
-                self.classify_without_margin(line, student_file)
-            }
+            // A line without a margin ends the group, unless another thread printed it in the middle of a traceback.
+            self.in_group = self.in_traceback();
         }
+
+        self.classify_without_margin(line, student_file)
     }
 
     /// Classifies a line that does not have the left margin of an exception group.
     fn classify_without_margin(&mut self, line: &str, student_file: &Path) -> LineKind {
-        let frame = line.strip_prefix("  File \"").and_then(|rest| rest.split_once("\", line "));
-        match (self.in_student_code, frame) {
-            _ if line.ends_with("Traceback (most recent call last):") => {
-                (self.in_student_code, self.location) = (Some(true), String::new());
-            }
+        if line.ends_with("Traceback (most recent call last):") {
+            self.section = Section::StudentCode;
+            self.location.clear();
+            return LineKind::StudentCode;
+        }
+
+        // A stack frame starts with `  File "PATH", line POSITION`. An example of a position is `45, in beats`.
+        if let Some(frame) = line.strip_prefix("  File \"")
+            && let Some((path, position)) = frame.split_once("\", line ")
+        {
             // Treat a frame without a traceback header as ordinary output if it names a function. A frame that names no
             // function belongs to a syntax error, which Python prints without a header.
-            (None, Some((_, position))) if position.contains(", in ") => return self.classify_as_text(line),
-            (_, Some((path, position))) => {
-                let in_student_code = is_student_code(Path::new(path), student_file);
-                if in_student_code {
-                    self.location = format!(" (line {position})");
-                }
-                self.in_student_code = Some(in_student_code);
+            if !self.in_traceback() && position.contains(", in ") {
+                return self.classify_as_text(line);
             }
-            // An indented line is the source code of the current frame, so the state does not change.
-            (Some(_), None) if line.starts_with("  ") => {}
-            (Some(_), None) if starts_with_exception_name(line) => {
-                self.in_student_code = None;
-                let name_end = line.find(": ").unwrap_or(line.len());
-                let text = format!("{}{}{}", &line[..name_end], std::mem::take(&mut self.location), &line[name_end..]);
-                let is_chained = std::mem::take(&mut self.is_chained);
-                return LineKind::Exception(PrintedException { text, ends_thread: self.ends_thread, is_chained });
-            }
-            _ => return self.classify_as_text(line),
+            return self.start_frame(Path::new(path), position, student_file);
         }
-        if self.in_student_code == Some(true) { LineKind::StudentCode } else { LineKind::LibraryCode }
+
+        match self.section {
+            // An indented line is the source code of the current frame.
+            Section::StudentCode if line.starts_with("  ") => LineKind::StudentCode,
+            Section::LibraryCode if line.starts_with("  ") => LineKind::LibraryCode,
+            Section::StudentCode | Section::LibraryCode if starts_with_exception_name(line) => self.end_traceback(line),
+            _ => self.classify_as_text(line),
+        }
+    }
+
+    fn start_frame(&mut self, path: &Path, position: &str, student_file: &Path) -> LineKind {
+        if is_student_code(path, student_file) {
+            self.section = Section::StudentCode;
+            self.location = format!(" (line {position})");
+            LineKind::StudentCode
+        } else {
+            self.section = Section::LibraryCode;
+            LineKind::LibraryCode
+        }
+    }
+
+    /// Handles the last line of a traceback, such as `KeyError: 3`. Inserts the location after the exception's name.
+    fn end_traceback(&mut self, line: &str) -> LineKind {
+        self.section = Section::OutsideTraceback;
+        let location = std::mem::take(&mut self.location);
+        let is_chained = std::mem::take(&mut self.is_chained);
+
+        let text = match line.split_once(": ") {
+            Some((name, message)) => format!("{name}{location}: {message}"),
+            None => format!("{line}{location}"),
+        };
+        LineKind::Exception(PrintedException { text, ends_thread: self.ends_thread, is_chained })
     }
 
     /// Returns [`LineKind::Text`], and updates `is_chained` and `ends_thread` from the line.
@@ -151,21 +182,37 @@ impl TracebackParser {
         // chained tracebacks are empty or end with a colon, so such lines must not reset `ends_thread`.
         if line.ends_with(':') {
             self.ends_thread |= line.contains("Exception in thread ");
-        } else if self.in_student_code.is_none() && !line.is_empty() {
+        } else if !self.in_traceback() && !line.is_empty() {
             self.ends_thread = false;
         }
         LineKind::Text
     }
+
+    fn in_traceback(&self) -> bool {
+        self.section != Section::OutsideTraceback
+    }
+}
+
+/// Returns true if `line`, without its indentation, is the traceback header or the summary line of an exception group.
+fn starts_group(line: &str) -> bool {
+    if line.ends_with("Exception Group Traceback (most recent call last):") {
+        return true;
+    }
+
+    // The summary line ends with `(1 sub-exception)` or `(N sub-exceptions)`.
+    let Some(summary) = line.strip_prefix("| ") else { return false };
+    summary.trim_end_matches("s)").trim_end_matches(')').ends_with(" sub-exception")
 }
 
 /// Returns true if `path` is the student's file, or a module under the same directory. The files of Python and of the
 /// exam do not count, even if they are under that directory.
 fn is_student_code(path: &Path, student_file: &Path) -> bool {
-    let relative = student_file.parent().and_then(|dir| path.strip_prefix(dir).ok());
-    let is_library_component =
-        |component: &str| component.starts_with("python3") || ["lab_network.py", "held"].contains(&component);
-    relative
-        .is_some_and(|relative| !relative.iter().any(|component| is_library_component(&component.to_string_lossy())))
+    let Some(student_dir) = student_file.parent() else { return false };
+    let Ok(relative) = path.strip_prefix(student_dir) else { return false };
+
+    // `lab_network.py` and the package `held` are the exam's own Python code.
+    let is_library = |name: &str| name.starts_with("python3") || name == "lab_network.py" || name == "held";
+    !relative.iter().any(|component| is_library(&component.to_string_lossy()))
 }
 
 /// Returns true if the line starts with an exception name, such as `xmlrpc.client.Fault` or `main.<locals>.TooLate`.
@@ -184,10 +231,14 @@ mod tests {
     /// Returns the lines that are not library frames, and the exceptions. Appends `!` to each exception that ends its
     /// thread.
     fn parse_output(output: &str) -> (Vec<&str>, Vec<String>) {
-        let (mut parser, mut shown_lines, mut exceptions) = (TracebackParser::default(), Vec::new(), Vec::new());
+        let mut parser = TracebackParser::default();
+        let mut shown_lines = Vec::new();
+        let mut exceptions = Vec::new();
         for line in output.lines() {
             let kind = parser.classify(line, Path::new(FILE));
-            shown_lines.extend((kind != LineKind::LibraryCode).then_some(line));
+            if kind != LineKind::LibraryCode {
+                shown_lines.push(line);
+            }
             if let LineKind::Exception(PrintedException { text, ends_thread, .. }) = kind {
                 exceptions.push(format!("{text}{}", if ends_thread { "!" } else { "" }));
             }

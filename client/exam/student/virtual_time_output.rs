@@ -1,5 +1,5 @@
 //! Parses the output of a student's Python node into printed lines and exceptions. This module is for nodes that run in
-//! virtual time. `output.rs` is for nodes that run in real time.
+//! virtual time, which advances only when a script commands it. `output.rs` is for nodes that run in real time.
 
 use std::path::PathBuf;
 
@@ -38,11 +38,17 @@ impl VirtualTimeOutput {
     pub fn feed(&mut self, data: &[u8]) -> Vec<RunEvent> {
         let mut text = std::mem::take(&mut self.partial_line);
         text.extend_from_slice(data);
-        let (mut events, mut rest) = (Vec::new(), &text[..]);
-        while let Some((line, after_line)) = first_line_len(rest).map(|len| rest.split_at(len)) {
-            events.extend(self.parse_line(String::from_utf8_lossy(line).trim_end()));
-            rest = after_line;
+
+        let mut events = Vec::new();
+        let mut rest = &text[..];
+        while let Some(len) = first_line_len(rest) {
+            let line = String::from_utf8_lossy(&rest[..len]);
+            if let Some(event) = self.parse_line(line.trim_end()) {
+                events.push(event);
+            }
+            rest = &rest[len..];
         }
+
         self.partial_line = rest.to_vec();
         events
     }
@@ -62,11 +68,7 @@ impl VirtualTimeOutput {
 
     /// Returns `None` if the line is empty, or is part of an unfinished traceback.
     fn parse_line(&mut self, line: &str) -> Option<RunEvent> {
-        // Hide the temporary paths: show the student's file instead of its copy, and `~` instead of `home`.
-        let copy_path = self.home.join(self.original_file.file_name().unwrap_or_default()).display().to_string();
-        let text = line
-            .replace(&copy_path, &self.original_file.display().to_string())
-            .replace(&self.home.display().to_string(), "~");
+        let text = self.hide_temporary_paths(line);
         match self.traceback_parser.classify(&text, &self.original_file) {
             // Skip the "Exception in thread" header, because the exception itself follows.
             LineKind::Text if text.is_empty() || text.starts_with("Exception in thread ") => None,
@@ -77,6 +79,13 @@ impl VirtualTimeOutput {
             }
             LineKind::StudentCode | LineKind::LibraryCode => None,
         }
+    }
+
+    /// Shows the student's file instead of its copy, and `~` instead of the working directory.
+    fn hide_temporary_paths(&self, line: &str) -> String {
+        let file_copy = self.home.join(self.original_file.file_name().unwrap_or_default());
+        line.replace(&file_copy.display().to_string(), &self.original_file.display().to_string())
+            .replace(&self.home.display().to_string(), "~")
     }
 }
 
