@@ -1,9 +1,12 @@
 //! A minimal WebDriver client for testing the web UI in headless Chromium. Each [`Browser`] has its own chromedriver
 //! process and session. To use another browser binary, such as `chromium-headless-shell`, set the environment variable
 //! `CHROMIUM` to its path.
+//!
+//! WebDriver controls a browser through HTTP requests with JSON bodies, which chromedriver serves. For features that
+//! WebDriver lacks, chromedriver forwards commands of the Chrome DevTools Protocol.
 
 use std::cell::Cell;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -26,33 +29,6 @@ const CHROMIUM_FLAGS: [&str; 7] = [
     "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
 ];
 
-/// Returns a command that runs chromedriver under a shell. The shell kills chromedriver when its standard input closes,
-/// which happens even if the test process is killed. The browser then exits too, because its pipe to chromedriver
-/// closes.
-#[cfg(unix)]
-fn driver_command(port: u16) -> Command {
-    let mut command = Command::new("sh");
-    command.args(["-c", "chromedriver --port=$0 & read -r end; kill $!", &port.to_string()]);
-    command
-}
-
-/// Returns a command that runs chromedriver directly, because Windows has no `sh`. Dropping the [`Browser`] kills it.
-#[cfg(windows)]
-fn driver_command(port: u16) -> Command {
-    let mut command = Command::new("chromedriver");
-    command.arg(format!("--port={port}"));
-    command
-}
-
-/// Returns the URL of a file. Percent-encodes the path, in which `#`, `?` and `%` would have another meaning.
-pub fn file_url(path: &Path) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || br"/\:.-_".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    format!("file://{}", String::from_iter(path.to_string_lossy().bytes().map(encode)))
-}
-
 pub struct Browser {
     driver: Child,
     port: u16,
@@ -66,60 +42,57 @@ pub struct Browser {
 impl Browser {
     pub fn start() -> Browser {
         require_program("chromedriver");
+
         // Chromium creates a Unix socket here, whose path is limited to about 100 bytes. `TMPDIR` may be too long.
         let dir = if cfg!(unix) { TempDir::new_in(Path::new("/tmp")) } else { TempDir::new() };
         let port = free_port();
         let mut command = driver_command(port);
         command.envs(temp_dir_env(dir.path()));
         let driver = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+
         let mut browser = Browser { driver, port, idle_connection: Cell::default(), session: String::new(), dir };
         wait_until("chromedriver responds", || browser.http_request("GET", "/status", ""), Result::is_ok).unwrap();
+
+        browser.session = browser.create_session();
+        browser.set_viewport(1280, 720);
+        browser
+    }
+
+    /// Makes chromedriver start the browser. Returns the id of the session.
+    fn create_session(&self) -> String {
         // If `binary` is empty, chromedriver searches for the browser itself.
         let binary = Json::string(env::var("CHROMIUM").unwrap_or_default());
         let options = format!(r#"{{"binary":{binary},"args":{CHROMIUM_FLAGS:?}}}"#);
-        let capabilities = format!(
-            r#"{{"capabilities":{{"alwaysMatch":{{"goog:loggingPrefs":{{"browser":"ALL"}},"goog:chromeOptions":{options}}}}}}}"#
-        );
-        let session = browser.request("POST", "/session", &capabilities);
-        browser.session = to_text(&json_member(&session, "sessionId").unwrap_or(Json::Null));
-        browser.set_viewport(1280, 720);
-        browser
+        let capabilities = format!(r#"{{"goog:loggingPrefs":{{"browser":"ALL"}},"goog:chromeOptions":{options}}}"#);
+        let body = format!(r#"{{"capabilities":{{"alwaysMatch":{capabilities}}}}}"#);
+
+        let session = self.request("POST", "/session", &body);
+        to_text(&json_member(&session, "sessionId").unwrap_or(Json::Null))
     }
 
     /// Sends a WebDriver request, and returns the `value` member of the response.
     fn request(&self, method: &str, path: &str, body: &str) -> Json {
         let response = self.http_request(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"));
-        let value = json_member(&Json::parse(&response).unwrap_or_else(|error| panic!("{error}: {response}")), "value");
-        let value = value.unwrap_or_else(|| panic!("no value in {response}"));
+        let json = Json::parse(&response).unwrap_or_else(|error| panic!("{error}: {response}"));
+        let value = json_member(&json, "value").unwrap_or_else(|| panic!("no value in {response}"));
         assert!(json_member(&value, "error").is_none() || path.ends_with("/log"), "{method} {path} {body}: {response}");
         value
     }
 
     fn http_request(&self, method: &str, path: &str, body: &str) -> io::Result<String> {
-        let connection = self
-            .idle_connection
-            .take()
-            .map_or_else(|| TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).map(BufReader::new), Ok);
-        let mut reader = connection?;
+        let mut reader = match self.idle_connection.take() {
+            Some(connection) => connection,
+            None => BufReader::new(TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?),
+        };
         reader.get_ref().set_read_timeout(Some(2 * TEST_TIMEOUT))?;
+
         let head = format!("{method} {path} HTTP/1.1\r\nHost: localhost:{}\r\n", self.port);
         let length_header =
             if method == "POST" { format!("Content-Length: {}\r\n", body.len()) } else { String::new() };
         let request = format!("{head}{length_header}Content-Type: application/json\r\n\r\n{body}");
         reader.get_mut().write_all(request.as_bytes())?;
-        let mut length = 0;
-        loop {
-            let mut line = String::new();
-            reader.read_line(&mut line)?;
-            if line.trim().is_empty() {
-                break;
-            }
-            if let Some(digits) = line.to_ascii_lowercase().strip_prefix("content-length:") {
-                length = digits.trim().parse().map_err(io::Error::other)?;
-            }
-        }
-        let mut response = vec![0; length];
-        reader.read_exact(&mut response)?;
+
+        let response = read_response_body(&mut reader)?;
         self.idle_connection.set(Some(reader));
         String::from_utf8(response).map_err(io::Error::other)
     }
@@ -138,19 +111,13 @@ impl Browser {
         let tree = self.devtools("Accessibility.getFullAXTree", "{}");
         let Some(Json::Array(nodes)) = json_member(&tree, "nodes") else { panic!("no nodes in {tree}") };
         let exposed = nodes.iter().filter(|node| json_member(node, "ignored") == Some(Json::Bool(false)));
-        let property_text =
-            |node: &Json, name: &str| json_member(&json_member(node, name)?, "value").map(|value| to_text(&value));
-        exposed
-            .map(|node| {
-                (property_text(node, "role").unwrap_or_default(), property_text(node, "name").unwrap_or_default())
-            })
-            .collect()
+        exposed.map(|node| (accessibility_property(node, "role"), accessibility_property(node, "name"))).collect()
     }
 
     /// Sets the size of the viewport in pixels. A width below 600 also enables mobile emulation.
     pub fn set_viewport(&self, width: u32, height: u32) {
-        let metrics =
-            format!(r#"{{"width":{width},"height":{height},"deviceScaleFactor":1,"mobile":{}}}"#, width < 600);
+        let is_mobile = width < 600;
+        let metrics = format!(r#"{{"width":{width},"height":{height},"deviceScaleFactor":1,"mobile":{is_mobile}}}"#);
         self.devtools("Emulation.setDeviceMetricsOverride", &metrics);
     }
 
@@ -235,41 +202,37 @@ impl Browser {
 
     /// Presses and releases each key in turn.
     pub fn press_keys(&self, keys: &str) {
-        let actions: Vec<Json> = keys
-            .chars()
-            .flat_map(|key| ["keyDown", "keyUp"].map(|kind| (kind, key)))
-            .map(|(kind, key)| Json::object([("type", Json::string(kind)), ("value", Json::string(key))]))
-            .collect();
+        let mut actions = Vec::new();
+        for key in keys.chars() {
+            for kind in ["keyDown", "keyUp"] {
+                actions.push(Json::object([("type", Json::string(kind)), ("value", Json::string(key))]));
+            }
+        }
+
         let keyboard = Json::object([
             ("type", Json::string("key")),
             ("id", Json::string("keyboard")),
             ("actions", Json::Array(actions)),
         ]);
-        self.session_request("POST", "/actions", &Json::object([("actions", Json::Array(vec![keyboard]))]).to_string());
+        let body = Json::object([("actions", Json::Array(vec![keyboard]))]);
+        self.session_request("POST", "/actions", &body.to_string());
     }
 
     /// Returns the warnings and errors on the browser console.
     pub fn console_errors(&self) -> Vec<String> {
-        match self.session_request("POST", "/se/log", r#"{"type":"browser"}"#) {
-            Json::Array(entries) => {
-                entries.iter().map(ToString::to_string).filter(|entry| !entry.contains("\"INFO\"")).collect()
-            }
-            other => panic!("{other}"),
-        }
+        let log = self.session_request("POST", "/se/log", r#"{"type":"browser"}"#);
+        let Json::Array(entries) = log else { panic!("{log}") };
+        entries.iter().map(ToString::to_string).filter(|entry| !entry.contains("\"INFO\"")).collect()
     }
 
     /// Returns a description of the page for failure messages: the last 40 log lines that it has received from the
     /// nodes (without heartbeats), followed by its visible text.
     pub fn dump_page(&self) -> String {
-        self.run_script("return Page.run.tape.lines.filter(l => !l.kind.startsWith('beat')).slice(-40).map(l => l.raw).join('\\n') + '\\n' + document.body.innerText.slice(0, 3000) + document.querySelector('#detail').innerText")
-    }
-}
-
-/// Returns the contents of `value` if it is a string. Otherwise returns `value` serialised as JSON.
-fn to_text(value: &Json) -> String {
-    match value {
-        Json::String(text) => text.clone(),
-        other => other.to_string(),
+        self.run_script(
+            "const lines = Page.run.tape.lines.filter(line => !line.kind.startsWith('beat')).slice(-40);
+             const text = document.body.innerText.slice(0, 3000) + document.querySelector('#detail').innerText;
+             return lines.map(line => line.raw).join('\\n') + '\\n' + text",
+        )
     }
 }
 
@@ -279,10 +242,77 @@ impl Drop for Browser {
         drop(self.driver.stdin.take());
         #[cfg(windows)]
         let _ = self.driver.kill();
+
         // Some browser processes still write to the directory after the driver has exited, so wait for them before
         // removing it. They all inherit the driver's stdout, so that pipe reaches EOF when the last process exits.
-        let _ = self.driver.stdout.take().map(|mut pipe| io::copy(&mut pipe, &mut io::sink()));
+        if let Some(mut pipe) = self.driver.stdout.take() {
+            let _ = io::copy(&mut pipe, &mut io::sink());
+        }
         let _ = self.driver.wait();
         let _ = fs::remove_dir_all(self.dir.path());
+    }
+}
+
+/// Returns a command that runs chromedriver under a shell. The shell kills chromedriver when its standard input closes,
+/// which happens even if the test process is killed. The browser then exits too, because its pipe to chromedriver
+/// closes.
+#[cfg(unix)]
+fn driver_command(port: u16) -> Command {
+    let mut command = Command::new("sh");
+    command.args(["-c", "chromedriver --port=$0 & read -r end; kill $!", &port.to_string()]);
+    command
+}
+
+/// Returns a command that runs chromedriver directly, because Windows has no `sh`. Dropping the [`Browser`] kills it.
+#[cfg(windows)]
+fn driver_command(port: u16) -> Command {
+    let mut command = Command::new("chromedriver");
+    command.arg(format!("--port={port}"));
+    command
+}
+
+/// Returns the URL of a file. Percent-encodes the path, in which `#`, `?` and `%` would have another meaning.
+pub fn file_url(path: &Path) -> String {
+    let mut url = String::from("file://");
+    for byte in path.to_string_lossy().bytes() {
+        if byte.is_ascii_alphanumeric() || br"/\:.-_".contains(&byte) {
+            url.push(char::from(byte));
+        } else {
+            url.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    url
+}
+
+/// Reads an HTTP response, and returns its body.
+fn read_response_body(reader: &mut impl BufRead) -> io::Result<Vec<u8>> {
+    let mut length = 0;
+    loop {
+        let mut line = String::new();
+        reader.read_line(&mut line)?;
+        if line.trim().is_empty() {
+            break;
+        }
+        if let Some(digits) = line.to_ascii_lowercase().strip_prefix("content-length:") {
+            length = digits.trim().parse().map_err(io::Error::other)?;
+        }
+    }
+
+    let mut body = vec![0; length];
+    reader.read_exact(&mut body)?;
+    Ok(body)
+}
+
+/// Returns the text of a property of an element in the accessibility tree, or an empty string if it has none.
+fn accessibility_property(element: &Json, name: &str) -> String {
+    let value = json_member(element, name).and_then(|property| json_member(&property, "value"));
+    value.map_or(String::new(), |value| to_text(&value))
+}
+
+/// Returns the contents of `value` if it is a string. Otherwise returns `value` serialised as JSON.
+fn to_text(value: &Json) -> String {
+    match value {
+        Json::String(text) => text.clone(),
+        other => other.to_string(),
     }
 }

@@ -1,5 +1,7 @@
 //! Checks the log output of a test cluster. Every line must parse as an event, and the events must not violate Raft's
 //! safety properties.
+//!
+//! An *event* is a parsed line of a node's output. Each process of a node begins its output with a START line.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,16 +42,7 @@ impl TestCluster {
     pub fn all_events(&self) -> Vec<Event> {
         let mut timed_events = Vec::new();
         for node in 1..=self.size() {
-            let (mut latest_time, mut day_offset) = (Duration::ZERO, Duration::ZERO);
-            for event in self.events(node) {
-                // A timestamp that jumps back by more than 12 hours means that midnight has passed.
-                if event.at + DAY / 2 + day_offset < latest_time {
-                    day_offset += DAY;
-                }
-                // Never let the sort key decrease, so that sorting keeps the order of this node's events.
-                latest_time = latest_time.max(event.at + day_offset);
-                timed_events.push((latest_time, event));
-            }
+            timed_events.extend(with_sort_times(self.events(node)));
         }
         timed_events.sort_by_key(|(time, _)| *time);
         timed_events.into_iter().map(|(_, event)| event).collect()
@@ -58,9 +51,12 @@ impl TestCluster {
     /// Returns the violations of Raft's properties in the output of all nodes.
     pub fn violations(&self) -> Vec<Violation> {
         self.flush_log_lines();
+
         let mut audit = Audit::new();
-        let mut violations: Vec<Violation> =
-            self.all_events().into_iter().flat_map(|event| audit.observe(&Arc::new(event))).collect();
+        let mut violations = Vec::new();
+        for event in self.all_events() {
+            violations.extend(audit.observe(&Arc::new(event)));
+        }
         violations.extend(audit.finish());
         violations
     }
@@ -72,6 +68,7 @@ impl TestCluster {
             let earlier = violation.earlier.as_ref().map_or(String::new(), |event| format!("\nearlier: {event}"));
             self.fail(&format!("{violation}{earlier}\nline:    {}", violation.event));
         }
+
         if let Some(event) = self.all_events().into_iter().find(contradicts_its_role) {
             self.fail(&format!("this line is impossible in the node's role: {event}"));
         }
@@ -82,6 +79,7 @@ impl TestCluster {
         let wins = self.all_events().into_iter().filter(is_election_win);
         let mut leaders: Vec<(Term, NodeId)> = wins.map(|event| (event.term, event.node)).collect();
         leaders.sort();
+
         if let Some(pair) = leaders.windows(2).find(|pair| pair[0].0 == pair[1].0) {
             self.fail(&format!("two leaders in one term: {pair:?}"));
         }
@@ -94,12 +92,30 @@ impl TestCluster {
     }
 }
 
+/// Pairs each event of one node with a time to sort by. Unlike the timestamps, these times never decrease, so sorting
+/// keeps the order of the node's events.
+fn with_sort_times(events: Vec<Event>) -> Vec<(Duration, Event)> {
+    let mut timed_events = Vec::new();
+    let mut latest_time = Duration::ZERO;
+    let mut day_offset = Duration::ZERO;
+    for event in events {
+        // A timestamp that jumps back by more than 12 hours means that midnight has passed.
+        if event.at + DAY / 2 + day_offset < latest_time {
+            day_offset += DAY;
+        }
+        latest_time = latest_time.max(event.at + day_offset);
+        timed_events.push((latest_time, event));
+    }
+    timed_events
+}
+
 /// Returns true if a CLIENT event is impossible in the node's role: only a follower redirects clients, and a leader
 /// never reports that no leader is known. [`Audit`] checks the role for all other kinds of event.
 fn contradicts_its_role(event: &Event) -> bool {
     let EventKind::Client { text } = &event.fact else { return false };
-    (text.contains(" redirected to node_") && event.role != Role::Follower)
-        || (text.contains(" refused: no leader is known") && event.role == Role::Leader)
+    let is_redirect = text.contains(" redirected to node_");
+    let knows_no_leader = text.contains(" refused: no leader is known");
+    (is_redirect && event.role != Role::Follower) || (knows_no_leader && event.role == Role::Leader)
 }
 
 /// Returns true if the event is a node's transition to leader.

@@ -13,6 +13,17 @@ use super::{binary_path, clean_command, free_port, shorten_client_path, unescape
 
 pub const SESSION_REPLY: &str = "session 4-00000000000000aa\n";
 
+/// The status reply of node_1, the leader of a three-node cluster in which node_3 is down.
+pub const LEADER_STATUS: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
+    leader-commit=7 snapshot=0@0 log-len=7 log-bytes=420 snapshot-bytes=0 keys=1 \
+    peers=node_2:up,node_3:down progress=node_2:8:6,node_3:8:0 heard=0.250 size=3 uptime=12.3 syncs=4 sent=9 \
+    untrusted=none entries=40 entries-per-second=20 sent-bytes=3000 queue=6";
+/// The status reply of node_2, a follower in the same cluster.
+pub const FOLLOWER_STATUS: &str = "status node=node_2 role=follower term=3 leader=node_1 last=7@3 commit=6 applied=5 \
+    leader-commit=7 snapshot=3@1 log-len=4 log-bytes=240 snapshot-bytes=150 keys=1 \
+    peers=node_1:up,node_3:down progress=none heard=0.300 size=3 uptime=2.0 syncs=4 sent=9 \
+    untrusted=none entries=0 entries-per-second=931 sent-bytes=0 queue=0";
+
 /// The client's `--timeout`, in seconds, for tests that expect "connection refused". It must exceed the 2 s that
 /// Windows takes to refuse a connection.
 pub const CLOSED_PORT_TIMEOUT: &str = "3.5";
@@ -21,6 +32,7 @@ pub const CLOSED_PORT_TIMEOUT: &str = "3.5";
 pub enum Reply {
     Text(String),
     TextAndClose(String),
+    /// Sends nothing for a minute, and keeps the connection open.
     Hang,
     Close,
 }
@@ -43,19 +55,24 @@ impl MockNode {
     pub fn new(handler: impl FnMut(&str) -> Reply + Send + 'static) -> MockNode {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let requests = Arc::new(Mutex::new(Vec::new()));
+        let node = MockNode { address, requests: Arc::default(), is_dropped: Arc::default() };
+
+        let requests = node.requests.clone();
+        let is_dropped = node.is_dropped.clone();
         let handler = Arc::new(Mutex::new(handler));
-        let is_dropped = Arc::new(AtomicBool::new(false));
-        let (received, should_stop) = (requests.clone(), is_dropped.clone());
         thread::spawn(move || {
-            for stream in listener.incoming().take_while(|_| !should_stop.load(Ordering::SeqCst)).flatten() {
-                let (received, handler) = (received.clone(), handler.clone());
-                thread::spawn(move || {
-                    serve_connection(&stream, &received, &mut |line| (handler.lock().unwrap())(line))
-                });
+            for stream in listener.incoming() {
+                if is_dropped.load(Ordering::SeqCst) {
+                    break;
+                }
+                let Ok(stream) = stream else { continue };
+
+                let requests = requests.clone();
+                let handler = handler.clone();
+                thread::spawn(move || serve_connection(&stream, &requests, &handler));
             }
         });
-        MockNode { address, requests, is_dropped }
+        node
     }
 
     /// Like [`MockNode::new`], but answers the request `status` itself, with the given status line.
@@ -82,21 +99,26 @@ impl Drop for MockNode {
     }
 }
 
-fn serve_connection(mut stream: &TcpStream, received: &Mutex<Vec<String>>, handler: &mut dyn FnMut(&str) -> Reply) {
+fn serve_connection(mut stream: &TcpStream, requests: &Mutex<Vec<String>>, handler: &Mutex<impl FnMut(&str) -> Reply>) {
     for line in BufReader::new(stream).lines().map_while(Result::ok) {
         let reply = if line == "disk" {
             reply_line("disk syncing=0.0")
         } else {
-            received.lock().unwrap().push(line.clone());
+            requests.lock().unwrap().push(line.clone());
+            let mut handler = handler.lock().unwrap();
             handler(&line)
         };
+
         match reply {
             Reply::Text(text) => {
                 if stream.write_all(text.as_bytes()).is_err() {
                     return;
                 }
             }
-            Reply::TextAndClose(text) => return drop(stream.write_all(text.as_bytes())),
+            Reply::TextAndClose(text) => {
+                let _ = stream.write_all(text.as_bytes());
+                return;
+            }
             Reply::Hang => thread::sleep(Duration::from_secs(60)),
             Reply::Close => return,
         }
@@ -114,6 +136,11 @@ pub fn mock_leader() -> MockNode {
         }
         _ => Reply::Close,
     })
+}
+
+/// Swaps the names node_1 and node_2 in a status reply, so that node_2 is the leader.
+pub fn swap_nodes_1_and_2(status: &str) -> String {
+    status.replace("node_1", "node_0").replace("node_2", "node_1").replace("node_0", "node_2")
 }
 
 /// Returns an address on which nothing listens. Each call returns a different one.
@@ -143,7 +170,8 @@ pub fn assert_success(output: &Output, expected_stdout: &str) {
 /// Like [`assert_success`], but first unescapes the backslashes of any Windows path in the output.
 #[track_caller]
 pub fn assert_success_with_path(output: &Output, expected_stdout: &str) {
-    assert_success(&Output { stdout: unescape_paths(utf8(&output.stdout)).into(), ..output.clone() }, expected_stdout);
+    let stdout = unescape_paths(utf8(&output.stdout)).into_bytes();
+    assert_success(&Output { stdout, ..output.clone() }, expected_stdout);
 }
 
 /// Asserts that the client exited with `code` and printed an error that contains all `parts`. The error must be one
@@ -152,7 +180,8 @@ pub fn assert_success_with_path(output: &Output, expected_stdout: &str) {
 pub fn assert_failure(output: &Output, code: i32, parts: &[&str]) {
     let stderr = utf8(&output.stderr);
     let expects_help = parts.iter().any(|part| part.contains("\nhelp: "));
-    assert_eq!(stderr.lines().count(), 1 + usize::from(expects_help), "{stderr}");
+    let expected_line_count = if expects_help { 2 } else { 1 };
+    assert_eq!(stderr.lines().count(), expected_line_count, "{stderr}");
     assert_exit_code_and_stderr(output, code, parts);
 }
 
@@ -160,21 +189,36 @@ pub fn assert_failure(output: &Output, code: i32, parts: &[&str]) {
 /// summary line, an indented line for each node tried, and a `help:` line.
 #[track_caller]
 pub fn assert_gave_up(output: &Output, parts: &[&str]) {
+    const LINE_LIMIT: usize = 250;
+
     // Shorten the client's path in the `help:` line, so that a long path cannot fail the length check below.
     let stderr = shorten_client_path(utf8(&output.stderr));
-    // Progress messages may precede the error.
-    let is_progress_message = |line: &&str| {
-        let prefixes =
-            ["no answer yet", "no leader found yet", "not confirmed yet", "the disk of node_", "the request may"];
-        let not_ready_prefixes = ["no node is ready yet", "the node is not ready yet", "the leader is busy; waiting"];
-        prefixes.iter().chain(&not_ready_prefixes).any(|prefix| line.starts_with(&format!("client: {prefix}")))
-    };
-    let lines: Vec<&str> = stderr.lines().skip_while(is_progress_message).collect();
+    let lines: Vec<&str> = stderr.lines().skip_while(|line| is_progress_message(line)).collect();
     let [summary, attempts @ .., help] = &lines[..] else { panic!("expected at least two lines: {stderr}") };
-    assert!(summary.starts_with("client: ") && summary.len() < 250, "{stderr}");
-    assert!(!attempts.is_empty() && attempts.iter().all(|line| line.starts_with("  ") && line.len() < 250), "{stderr}");
-    assert!(help.starts_with("help: ") && help.len() < 250, "{stderr}");
+
+    assert!(summary.starts_with("client: ") && summary.len() < LINE_LIMIT, "{stderr}");
+    assert!(!attempts.is_empty(), "{stderr}");
+    for attempt in attempts {
+        assert!(attempt.starts_with("  ") && attempt.len() < LINE_LIMIT, "{stderr}");
+    }
+    assert!(help.starts_with("help: ") && help.len() < LINE_LIMIT, "{stderr}");
     assert_exit_code_and_stderr(output, 1, parts);
+}
+
+/// Returns true for a line that the client prints while it is still retrying.
+fn is_progress_message(line: &str) -> bool {
+    const PREFIXES: [&str; 8] = [
+        "no answer yet",
+        "no leader found yet",
+        "not confirmed yet",
+        "the disk of node_",
+        "the request may",
+        "no node is ready yet",
+        "the node is not ready yet",
+        "the leader is busy; waiting",
+    ];
+    let Some(message) = line.strip_prefix("client: ") else { return false };
+    PREFIXES.iter().any(|prefix| message.starts_with(prefix))
 }
 
 #[track_caller]
@@ -184,20 +228,4 @@ fn assert_exit_code_and_stderr(output: &Output, code: i32, parts: &[&str]) {
     for part in parts {
         assert!(stderr.contains(part), "{part:?} is not in {stderr}");
     }
-}
-
-/// The status reply of node_1, the leader of a three-node cluster in which node_3 is down.
-pub const LEADER_STATUS: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
-                        leader-commit=7 snapshot=0@0 log-len=7 log-bytes=420 snapshot-bytes=0 keys=1 \
-                        peers=node_2:up,node_3:down progress=node_2:8:6,node_3:8:0 heard=0.250 size=3 uptime=12.3 syncs=4 sent=9 untrusted=none \
-    entries=40 entries-per-second=20 sent-bytes=3000 queue=6";
-/// The status reply of node_2, a follower in the same cluster.
-pub const FOLLOWER_STATUS: &str = "status node=node_2 role=follower term=3 leader=node_1 last=7@3 commit=6 applied=5 \
-                        leader-commit=7 snapshot=3@1 log-len=4 log-bytes=240 snapshot-bytes=150 keys=1 \
-                        peers=node_1:up,node_3:down progress=none heard=0.300 size=3 uptime=2.0 syncs=4 sent=9 untrusted=none \
-    entries=0 entries-per-second=931 sent-bytes=0 queue=0";
-
-/// Swaps the names node_1 and node_2 in a status reply, so that node_2 is the leader.
-pub fn swap_nodes_1_and_2(status: &str) -> String {
-    status.replace("node_1", "node_0").replace("node_2", "node_1").replace("node_0", "node_2")
 }

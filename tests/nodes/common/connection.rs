@@ -55,10 +55,13 @@ impl Connection {
 /// socket must not be used after a timeout.
 pub fn while_sending_slowly<T>(mut stream: &TcpStream, interval: Duration, read: impl FnOnce() -> T) -> T {
     thread::scope(|scope| {
+        // Nothing is sent on this channel. It disconnects when `read` has returned, which stops the writing thread.
         let (_stop_on_drop, stop_signal) = channel::<()>();
         scope.spawn(move || {
-            while stop_signal.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) && stream.write_all(b"x").is_ok()
-            {
+            while stop_signal.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+                if stream.write_all(b"x").is_err() {
+                    break;
+                }
             }
         });
         read()

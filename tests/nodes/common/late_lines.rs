@@ -47,7 +47,8 @@ pub fn collect_lines(
 
 impl TestCluster {
     /// Waits until [`TestCluster::log_lines`] has every line that the running nodes have logged so far. It sends
-    /// requests that log nothing. The nodes must print marks and no colours, as they do by default.
+    /// requests that log nothing. The nodes must print marks (a line number and a checksum on each line) and no
+    /// colours, as they do by default.
     #[track_caller]
     pub fn flush_log_lines(&self) {
         for node in self.running_nodes() {
@@ -64,6 +65,7 @@ impl TestCluster {
         // The raft loop answers `status` between two steps, so it has then logged the lines of all earlier steps.
         self.status(node)?;
 
+        // The reply announces the number of past lines, and the lines follow. Skip all but the last one.
         let mut watcher = self.connect(node).ok()?;
         watcher.send("watch past marks").ok()?;
         let Ok(Answer::Watching { past, .. }) = Answer::decode(&watcher.read_line().ok()?) else { return None };

@@ -21,24 +21,28 @@ pub fn with_resource_limit(command: &Command, limit: &str) -> Command {
 /// the path of the file descriptor in `/proc`.
 pub fn preload_library(dir: &'static str) -> String {
     static BUILT: Mutex<BTreeMap<&str, File>> = Mutex::new(BTreeMap::new());
-    let build = || {
-        let source = format!("{}/tests/nodes/{dir}/preload.rs", env!("CARGO_MANIFEST_DIR"));
-        let library = format!("{}/{dir}-{}.so", env!("CARGO_TARGET_TMPDIR"), std::process::id());
-        let status =
-            Command::new("rustc").args(["--edition=2024", "--crate-type=cdylib", &source, "-o"]).arg(&library).status();
-        assert!(status.is_ok_and(|status| status.success()), "rustc cannot build {source}");
-        let file = File::open(&library).unwrap();
-        fs::remove_file(library).unwrap();
-        file
-    };
-    let descriptor = unpoisoned(BUILT.lock()).entry(dir).or_insert_with(build).as_raw_fd();
+    let descriptor = unpoisoned(BUILT.lock()).entry(dir).or_insert_with(|| build_library(dir)).as_raw_fd();
     format!("/proc/{}/fd/{descriptor}", std::process::id())
+}
+
+/// Compiles the library, opens it, and deletes its path. The open file remains readable.
+fn build_library(dir: &str) -> File {
+    let source = format!("{}/tests/nodes/{dir}/preload.rs", env!("CARGO_MANIFEST_DIR"));
+    let library = format!("{}/{dir}-{}.so", env!("CARGO_TARGET_TMPDIR"), std::process::id());
+    let status =
+        Command::new("rustc").args(["--edition=2024", "--crate-type=cdylib", &source, "-o", &library]).status();
+    assert!(status.is_ok_and(|status| status.success()), "rustc cannot build {source}");
+
+    let file = File::open(&library).unwrap();
+    fs::remove_file(library).unwrap();
+    file
 }
 
 /// Reads a numeric field, such as `Threads`, from the node's `/proc/PID/status`. The memory fields `VmRSS` and `VmHWM`
 /// are in KiB.
 pub fn proc_status_value(cluster: &TestCluster, node: usize, field: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid(node))).unwrap_or_default();
+    // A line looks like `VmRSS:    4096 kB`.
     let value = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     let number = value.and_then(|rest| rest.split_whitespace().next()).and_then(|number| number.parse().ok());
     number.unwrap_or_else(|| cluster.fail(&format!("no {field} in the /proc status of node {node}")))

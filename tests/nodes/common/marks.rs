@@ -18,6 +18,7 @@ pub fn add_marks(text: &str) -> String {
             output.push_str(&format!("{line}\n"));
             continue;
         };
+
         let marker = markers.entry(node).or_default();
         if unprefixed.contains(" START ") {
             *marker = Marker::default();

@@ -16,18 +16,21 @@ const SYSTEM_VARIABLES: [&str; 4] = ["SystemRoot", "TEMP", "TMP", "TMPDIR"];
 
 /// Returns the path of the `node` or `client` binary. By default, this is the binary that Cargo built for the tests.
 pub fn binary_path(name: &str) -> String {
+    if let Ok(dir) = env::var("PROGRAMS") {
+        return Path::new(&dir).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
+    }
+
     let built_path = if name == "node" { env!("CARGO_BIN_EXE_node") } else { env!("CARGO_BIN_EXE_client") };
-    let path_in_dir = |dir| Path::new(&dir).join(format!("{name}{EXE_SUFFIX}")).display().to_string();
-    env::var("PROGRAMS").map_or(built_path.to_owned(), path_in_dir)
+    built_path.to_owned()
 }
 
 /// Replaces the client's full path in `text` with `client`. The client prints its own path when it suggests a command.
 /// It quotes a path that has special characters: `'path'` on Unix, and `& 'path'` for PowerShell.
 pub fn shorten_client_path(text: &str) -> String {
     let path = binary_path("client");
-    [format!("& '{}'", path.replace('\'', "''")), format!("'{}'", path.replace('\'', r"'\''")), path]
-        .iter()
-        .fold(text.to_owned(), |text, spelling| text.replace(spelling, "client"))
+    let powershell_quoted = format!("& '{}'", path.replace('\'', "''"));
+    let unix_quoted = format!("'{}'", path.replace('\'', r"'\''"));
+    text.replace(&powershell_quoted, "client").replace(&unix_quoted, "client").replace(&path, "client")
 }
 
 /// On Windows, replaces `\\` with `\`. The binaries escape backslashes in their output, so a printed path would
@@ -39,7 +42,12 @@ pub fn unescape_paths(text: &str) -> String {
 /// Returns a command that inherits only the variables that the OS needs.
 pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
-    command.env_clear().envs(SYSTEM_VARIABLES.iter().filter_map(|name| Some((name, env::var_os(name)?))));
+    command.env_clear();
+    for name in SYSTEM_VARIABLES {
+        if let Some(value) = env::var_os(name) {
+            command.env(name, value);
+        }
+    }
     command
 }
 
@@ -53,11 +61,11 @@ pub fn temp_dir_env(path: &Path) -> [(&str, &Path); 2] {
 /// On Unix, this runs `cp`, so that the test process never opens the copy for writing. Otherwise another test's child
 /// process could inherit the open file, and executing the copy would fail with "text file busy".
 pub fn copy_program(name: &str, destination: &Path) {
-    let is_copied = match cfg!(unix) {
-        true => {
-            Command::new("cp").arg(binary_path(name)).arg(destination).status().is_ok_and(|status| status.success())
-        }
-        false => std::fs::copy(binary_path(name), destination).is_ok(),
+    let source = binary_path(name);
+    let is_copied = if cfg!(unix) {
+        Command::new("cp").arg(source).arg(destination).status().is_ok_and(|status| status.success())
+    } else {
+        std::fs::copy(source, destination).is_ok()
     };
     assert!(is_copied, "cannot copy {name} to {}", destination.display());
 }

@@ -8,11 +8,16 @@ use std::thread;
 
 pub struct Proxy {
     port: u16,
-    is_link_up: Arc<AtomicBool>,
+    link: Arc<Link>,
+}
+
+/// The state that the proxy shares with its threads.
+struct Link {
+    is_up: AtomicBool,
     /// Both sockets of every proxied connection.
-    sockets: Arc<Mutex<Vec<TcpStream>>>,
-    /// Index 0 is the traffic to the server, and index 1 is the traffic from the server.
-    traffic: [Arc<Traffic>; 2],
+    sockets: Mutex<Vec<TcpStream>>,
+    to_server: Arc<Traffic>,
+    from_server: Arc<Traffic>,
 }
 
 /// The counters for one direction: either from client to server, or from server to client.
@@ -27,38 +32,20 @@ impl Proxy {
     pub fn start(server: SocketAddr) -> Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let proxy = Proxy {
-            port,
-            is_link_up: Arc::new(AtomicBool::new(true)),
-            sockets: Arc::default(),
-            traffic: Default::default(),
-        };
-        let (is_link_up, sockets, traffic) = (proxy.is_link_up.clone(), proxy.sockets.clone(), proxy.traffic.clone());
+        let link = Arc::new(Link {
+            is_up: AtomicBool::new(true),
+            sockets: Mutex::default(),
+            to_server: Arc::default(),
+            from_server: Arc::default(),
+        });
+
+        let shared_link = link.clone();
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                // Hold the lock until both sockets are in the list, so that a concurrent `cut` closes them too.
-                let mut sockets = sockets.lock().unwrap();
-                if !is_link_up.load(Ordering::SeqCst) {
-                    continue;
-                }
-                let Ok(server) = TcpStream::connect(server) else { continue };
-                for ((from, to), traffic) in [(&client, &server), (&server, &client)].into_iter().zip(traffic.clone()) {
-                    let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
-                    thread::spawn(move || {
-                        let mut buffer = [0; 8192];
-                        while let Ok(len @ 1..) = from.read(&mut buffer)
-                            && to.write_all(&buffer[..len]).is_ok()
-                        {
-                            traffic.bytes.fetch_add(len, Ordering::SeqCst);
-                        }
-                        traffic.closed_connections.fetch_add(1, Ordering::SeqCst);
-                        let _ = to.shutdown(Shutdown::Write);
-                    });
-                }
-                sockets.extend([client, server]);
+                shared_link.connect(client, server);
             }
         });
-        proxy
+        Proxy { port, link }
     }
 
     pub fn address(&self) -> String {
@@ -67,11 +54,11 @@ impl Proxy {
 
     /// Returns the number of connections that the client has closed.
     pub fn connections_closed_by_client(&self) -> usize {
-        self.traffic[0].closed_connections.load(Ordering::SeqCst)
+        self.link.to_server.closed_connections.load(Ordering::SeqCst)
     }
 
     pub fn bytes_from_server(&self) -> usize {
-        self.traffic[1].bytes.load(Ordering::SeqCst)
+        self.link.from_server.bytes.load(Ordering::SeqCst)
     }
 
     pub fn url(&self, path: &str) -> String {
@@ -80,14 +67,48 @@ impl Proxy {
 
     /// Closes all connections. Until [`Proxy::repair`] is called, new connections are closed at once.
     pub fn cut(&self) {
-        let mut sockets = self.sockets.lock().unwrap();
-        self.is_link_up.store(false, Ordering::SeqCst);
+        let mut sockets = self.link.sockets.lock().unwrap();
+        self.link.is_up.store(false, Ordering::SeqCst);
         for socket in sockets.drain(..) {
             let _ = socket.shutdown(Shutdown::Both);
         }
     }
 
     pub fn repair(&self) {
-        self.is_link_up.store(true, Ordering::SeqCst);
+        self.link.is_up.store(true, Ordering::SeqCst);
     }
+}
+
+impl Link {
+    /// Connects a new client to the server. Closes the client's socket if the link is cut or the server is unreachable.
+    fn connect(&self, client: TcpStream, server_address: SocketAddr) {
+        // Hold the lock until both sockets are in the list, so that a concurrent `cut` closes them too.
+        let mut sockets = self.sockets.lock().unwrap();
+        if !self.is_up.load(Ordering::SeqCst) {
+            return;
+        }
+        let Ok(server) = TcpStream::connect(server_address) else { return };
+
+        spawn_forwarder(&client, &server, self.to_server.clone());
+        spawn_forwarder(&server, &client, self.from_server.clone());
+        sockets.extend([client, server]);
+    }
+}
+
+/// Starts a thread that copies one direction of a connection, and counts it in `traffic`.
+fn spawn_forwarder(from: &TcpStream, to: &TcpStream, traffic: Arc<Traffic>) {
+    let mut from = from.try_clone().unwrap();
+    let mut to = to.try_clone().unwrap();
+    thread::spawn(move || {
+        let mut buffer = [0; 8192];
+        while let Ok(len @ 1..) = from.read(&mut buffer) {
+            if to.write_all(&buffer[..len]).is_err() {
+                break;
+            }
+            traffic.bytes.fetch_add(len, Ordering::SeqCst);
+        }
+
+        traffic.closed_connections.fetch_add(1, Ordering::SeqCst);
+        let _ = to.shutdown(Shutdown::Write);
+    });
 }

@@ -52,6 +52,7 @@ impl RetryingClient {
             };
             self.session = session.to_string();
         }
+
         self.last_sequence += 1;
         let request = format!("{verb} {} {} {arguments}", self.session, self.last_sequence);
         match self.request_with_retries(&request, deadline)? {
@@ -70,15 +71,15 @@ impl RetryingClient {
                 }
                 // Linux refuses to start a thread while the process calls `exec`, as `crash --for` does.
                 Some(Answer::Error { code: ErrorCode::TooManyConnections, .. }) => None,
-                None
-                | Some(Answer::Error { code: ErrorCode::NoLeader | ErrorCode::Busy, .. } | Answer::Unknown { .. }) => {
-                    None
-                }
+                Some(Answer::Error { code: ErrorCode::NoLeader | ErrorCode::Busy, .. }) => None,
+                // The outcome is unknown. A retry is safe, because the cluster applies a write only once.
+                Some(Answer::Unknown { .. }) | None => None,
                 Some(reply) => return Ok(reply),
             };
             if Instant::now() > deadline {
                 return Err(format!("{request} timed out"));
             }
+
             if redirect_target.is_none() {
                 // Wait before the next attempt, because an election may be under way.
                 thread::sleep(Duration::from_millis(20));
@@ -95,9 +96,13 @@ impl RetryingClient {
             connection.stream().set_read_timeout(Some(READ_TIMEOUT)).ok()?;
             self.connection = Some(connection);
         }
+
         let connection = self.connection.as_mut()?;
         connection.send(request).ok()?;
+
         // Reject a line without a newline, because it may be truncated, such as `ok 1` instead of `ok 12@3`.
-        Answer::decode(connection.read_line_with_newline().ok()?.strip_suffix('\n')?).ok()
+        let line = connection.read_line_with_newline().ok()?;
+        let complete_line = line.strip_suffix('\n')?;
+        Answer::decode(complete_line).ok()
     }
 }

@@ -12,16 +12,21 @@ pub fn is_full_run() -> bool {
 /// Returns the value of the environment variable `SEED`, or a random seed if it is unset. Prints the seed, so that a
 /// failure can be reproduced.
 pub fn test_seed() -> u64 {
-    let seed = env::var("SEED").map_or_else(|_| Random::from_os().below(1_000_000), |seed| seed.parse().unwrap());
+    let seed = match env::var("SEED") {
+        Ok(seed) => seed.parse().unwrap(),
+        Err(_) => Random::from_os().below(1_000_000),
+    };
     println!("SEED={seed}");
     seed
 }
 
 /// Returns at most `count` randomly chosen items, in their original order.
 pub fn random_subset<T>(items: impl IntoIterator<Item = T>, count: usize, seed: u64) -> Vec<T> {
-    let (mut items, mut rng) = (Vec::from_iter(items), Random::from_seed(seed));
+    let mut items = Vec::from_iter(items);
+    let mut rng = Random::from_seed(seed);
     while items.len() > count {
-        items.remove(rng.below(items.len() as u64) as usize);
+        let index = rng.below(items.len() as u64) as usize;
+        items.remove(index);
     }
     assert!(!items.is_empty(), "there is nothing to choose from");
     items
@@ -34,6 +39,7 @@ pub fn sample_unless_full<T>(items: impl IntoIterator<Item = T>, count: usize, s
 
 /// Returns a string of `bytes` bytes, or up to three less, whose characters have 3, 2, 4 and 1 bytes.
 pub fn multibyte_text(bytes: usize) -> String {
+    // These four characters have 10 bytes in total.
     let text = "語я🙂x".repeat(bytes.div_ceil(10));
     text[..text.floor_char_boundary(bytes)].to_owned()
 }

@@ -1,8 +1,10 @@
 //! Runs the client in a pseudo-terminal, and reconstructs the screen from its output. Requires python3.
 
 use std::io::{Read, Write};
+use std::num::ParseIntError;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::str::Chars;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
@@ -26,6 +28,8 @@ def read(terminal):
 signal.signal(signal.SIGINT, signal.SIG_DFL)
 pty.spawn(['sh', '-c', sys.argv[1] + '\\nexec \"$@\"', 'sh'] + sys.argv[2:], read)";
 
+const ESCAPE: char = '\x1b';
+
 pub struct Terminal {
     child: Child,
     output: Arc<Mutex<Vec<u8>>>,
@@ -45,12 +49,15 @@ impl Terminal {
     /// Like [`Terminal::start_with_setup`], but also passes `paths` as environment variables.
     pub fn start_with_paths(setup: &str, paths: &[(&str, &Path)], arguments: &[&str]) -> Terminal {
         require_program("python3");
+
         let mut command = Command::new("python3");
         command.envs(paths.iter().copied());
         command.args(["-c", PTY_SCRIPT, setup, &binary_path("client")]).args(arguments).env_remove("COLUMNS");
         command.env("TERM", "xterm").env("NO_COLOR", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
-        let (mut stdout, output) = (child.stdout.take().unwrap(), Arc::new(Mutex::new(Vec::new())));
+
+        let mut stdout = child.stdout.take().unwrap();
+        let output = Arc::new(Mutex::new(Vec::new()));
         let shared_output = output.clone();
         thread::spawn(move || {
             let mut bytes = [0; 4096];
@@ -74,37 +81,23 @@ impl Terminal {
     /// are allowed. Any other code fails the test, because it could leave the user's terminal in a changed state.
     pub fn rows(&self) -> Vec<String> {
         let output = self.raw_output();
-        let (mut rows, mut row, mut saved_row) = (vec![String::new()], 0, 0);
+        let mut screen = Screen { rows: vec![String::new()], cursor_row: 0, saved_row: 0 };
+
         let mut rest = output.chars();
         while let Some(character) = rest.next() {
-            match character {
-                '\r' => {}
-                '\n' => {
-                    row += 1;
-                    rows.resize(rows.len().max(row + 1), String::new());
-                }
-                '\x1b' => {
-                    let Some(end) = rest.as_str().find(|c: char| c.is_ascii_alphabetic()) else { break };
-                    let length = if rest.as_str().starts_with('[') { end + 1 } else { 1 };
-                    let code: String = rest.by_ref().take(length).collect();
-                    // `7` saves the cursor and `8` restores it. `[K` erases the row, and `[J` erases the rest of the
-                    // screen. `[nA` moves the cursor up by n rows.
-                    match &*code {
-                        "7" => saved_row = row,
-                        "8" => row = saved_row,
-                        "[K" => rows[row].clear(),
-                        "[J" => drop(rows.splice(row.., [String::new()])),
-                        cursor_up => match cursor_up.trim_matches(['[', 'A']).parse::<usize>() {
-                            Ok(count) => row -= count,
-                            Err(_) => panic!("unexpected escape code {code:?} in {output:?}"),
-                        },
-                    }
-                }
-                _ => rows[row].push(character),
+            if character != ESCAPE {
+                screen.print(character);
+                continue;
+            }
+
+            let Some(code) = read_escape_code(&mut rest) else { break };
+            if screen.apply_escape_code(&code).is_err() {
+                panic!("unexpected escape code {code:?} in {output:?}");
             }
         }
-        rows.pop_if(|last| last.is_empty());
-        rows
+
+        screen.rows.pop_if(|last| last.is_empty());
+        screen.rows
     }
 
     /// Polls the rows until `find_in_rows` returns a value.
@@ -118,9 +111,9 @@ impl Terminal {
     /// counted from the top of the output.
     pub fn wait_for_row(&self, skipped_rows: usize, parts: &[&str]) -> usize {
         let is_match = |row: &String| parts.iter().all(|part| row.contains(part));
-        skipped_rows
-            + self
-                .wait_until(&format!("a row with {parts:?}"), |rows| rows.iter().skip(skipped_rows).position(is_match))
+        let description = format!("a row with {parts:?}");
+        let offset = self.wait_until(&description, |rows| rows.iter().skip(skipped_rows).position(is_match));
+        skipped_rows + offset
     }
 
     pub fn wait_for_exit(&mut self) {
@@ -134,4 +127,53 @@ impl Drop for Terminal {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// The text of a terminal. The cursor's column is not tracked: text is always added at the end of the cursor's row.
+struct Screen {
+    rows: Vec<String>,
+    cursor_row: usize,
+    saved_row: usize,
+}
+
+impl Screen {
+    fn print(&mut self, character: char) {
+        match character {
+            '\r' => {}
+            '\n' => {
+                self.cursor_row += 1;
+                if self.cursor_row >= self.rows.len() {
+                    self.rows.resize(self.cursor_row + 1, String::new());
+                }
+            }
+            _ => self.rows[self.cursor_row].push(character),
+        }
+    }
+
+    /// Returns an error for an unknown code.
+    fn apply_escape_code(&mut self, code: &str) -> Result<(), ParseIntError> {
+        match code {
+            // Save or restore the cursor.
+            "7" => self.saved_row = self.cursor_row,
+            "8" => self.cursor_row = self.saved_row,
+            // Erase the row.
+            "[K" => self.rows[self.cursor_row].clear(),
+            // Erase the row, and the rest of the screen.
+            "[J" => {
+                self.rows.drain(self.cursor_row..);
+                self.rows.push(String::new());
+            }
+            // `[nA` moves the cursor up by n rows.
+            _ => self.cursor_row -= code.trim_matches(['[', 'A']).parse::<usize>()?,
+        }
+        Ok(())
+    }
+}
+
+/// Reads the code after an [`ESCAPE`]: either `[` and everything up to and including the next letter, or a single
+/// character. Returns `None` if no letter has arrived yet, because the code may then be incomplete.
+fn read_escape_code(rest: &mut Chars) -> Option<String> {
+    let letter_index = rest.as_str().find(|c: char| c.is_ascii_alphabetic())?;
+    let length = if rest.as_str().starts_with('[') { letter_index + 1 } else { 1 };
+    Some(rest.take(length).collect())
 }

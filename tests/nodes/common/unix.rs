@@ -17,12 +17,15 @@ pub fn send_signal(signal: &str, pids: &[impl ToString]) {
 /// Returns true if all threads of the process are stopped.
 #[cfg(target_os = "linux")]
 fn is_stopped(pid: u32) -> bool {
-    let mut threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
-    // In the `stat` file, the state follows the parenthesised command name. `T` means stopped.
-    let has_stopped_state = |stat: String| stat.contains(") T ");
-    threads.all(|thread| {
-        thread.and_then(|thread| std::fs::read_to_string(thread.path().join("stat"))).is_ok_and(has_stopped_state)
-    })
+    for thread in std::fs::read_dir(format!("/proc/{pid}/task")).unwrap() {
+        let Ok(thread) = thread else { return false };
+        let Ok(stat) = std::fs::read_to_string(thread.path().join("stat")) else { return false };
+        // In the `stat` file, the state follows the parenthesised command name. `T` means stopped.
+        if !stat.contains(") T ") {
+            return false;
+        }
+    }
+    true
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -33,10 +36,8 @@ fn is_stopped(pid: u32) -> bool {
 
 impl TestCluster {
     pub fn pid(&self, node: usize) -> u32 {
-        self.nodes[node - 1]
-            .process
-            .as_ref()
-            .map_or_else(|| panic!("node {node} is not running"), |process| process.child.id())
+        let Some(process) = &self.nodes[node - 1].process else { panic!("node {node} is not running") };
+        process.child.id()
     }
 
     /// Freezes the node with SIGSTOP.
@@ -53,15 +54,19 @@ impl TestCluster {
     }
 
     fn signal(&self, nodes: &[usize], signal: &str) {
-        send_signal(signal, &nodes.iter().map(|node| self.pid(*node)).collect::<Vec<_>>());
-        nodes.iter().for_each(|node| self.nodes[*node - 1].paused.store(signal == "STOP", Ordering::Relaxed));
+        let pids: Vec<u32> = nodes.iter().map(|node| self.pid(*node)).collect();
+        send_signal(signal, &pids);
+        for node in nodes {
+            self.nodes[node - 1].paused.store(signal == "STOP", Ordering::Relaxed);
+        }
     }
 }
 
 /// Returns the id of a user without privileges if the test runs as root, to whom permissions and limits do not apply.
 pub fn unprivileged_user() -> Option<u32> {
     const UID: u32 = 61_234;
-    Command::new("true").uid(UID).status().is_ok().then_some(UID)
+    let can_switch_user = Command::new("true").uid(UID).status().is_ok();
+    can_switch_user.then_some(UID)
 }
 
 /// Makes `command` run as `user`, if there is one.

@@ -1,0 +1,179 @@
+//! Sends requests to a cluster's nodes, and waits until the replies show a state such as an elected leader.
+//!
+//! A request is one line of text, such as `status`. A *fault* is a failure that a node simulates on request. A write
+//! carries a *session* id and a sequence number, so that the cluster applies it only once, even if it is retried.
+
+use std::io::{self, Read};
+use std::net::Shutdown;
+
+use raft_lab::text::quote;
+use raft_lab::types::{EntryId, Role};
+use raft_lab::wire::client::{Answer, NodeStatus};
+
+use super::{Connection, TestCluster};
+
+impl TestCluster {
+    /// Opens a connection to a node.
+    pub fn connect(&self, node: usize) -> io::Result<Connection> {
+        Connection::open(self.address(node))
+    }
+
+    /// Like [`TestCluster::connect`], but fails the test on an error.
+    pub fn connect_or_fail(&self, node: usize) -> Connection {
+        self.connect(node).unwrap_or_else(|error| self.fail(&format!("connect to node {node}: {error}")))
+    }
+
+    /// Sends `lines` on a new connection, shuts down its write half, and returns all lines of the reply.
+    pub fn request(&self, node: usize, lines: &str) -> io::Result<Vec<String>> {
+        let mut connection = self.connect(node)?;
+        connection.send(lines)?;
+        connection.stream().shutdown(Shutdown::Write)?;
+
+        let mut reply = String::new();
+        connection.reader.read_to_string(&mut reply)?;
+        Ok(reply.lines().map(str::to_string).collect())
+    }
+
+    /// Injects a fault and returns the reply line. Unlike [`TestCluster::request`], does not wait for the node to close
+    /// the connection, because the fault may pause the node.
+    pub fn inject_fault(&self, node: usize, fault: &str) -> io::Result<String> {
+        let mut connection = self.connect(node)?;
+        connection.send(&format!("fault {fault}"))?;
+        connection.read_line()
+    }
+
+    /// Returns the first line of the reply, or `None` if there is none or the request fails.
+    fn first_reply_line(&self, node: usize, request: &str) -> Option<String> {
+        self.request(node, request).ok()?.into_iter().next()
+    }
+
+    pub fn status(&self, node: usize) -> Option<NodeStatus> {
+        match Answer::decode(&self.first_reply_line(node, "status")?) {
+            Ok(Answer::Status(status)) => Some(*status),
+            _ => None,
+        }
+    }
+
+    /// Returns the status of each running node that replies.
+    fn available_statuses(&self) -> Vec<NodeStatus> {
+        self.running_nodes().into_iter().filter_map(|node| self.status(node)).collect()
+    }
+
+    /// Returns the id that the next entry of `leader` gets. It depends on how many elections there have been.
+    pub fn next_entry_id(&self, leader: usize) -> EntryId {
+        let status = self.wait_until("the leader reports its status", || self.status(leader));
+        EntryId::new(status.last.index + 1, status.term)
+    }
+
+    /// Returns the node that reports itself as the leader of the newest term.
+    pub fn leader(&self) -> Option<usize> {
+        let statuses = self.available_statuses();
+        let newest_term = statuses.iter().map(|status| status.term).max()?;
+        let leader = statuses.iter().find(|status| status.term == newest_term && status.role == Role::Leader)?;
+        Some(leader.node.0 as usize)
+    }
+
+    /// Waits for a leader that a majority follows.
+    pub fn wait_for_leader(&self) -> usize {
+        self.wait_until("a majority follows a leader", || {
+            let leader = self.leader()?;
+            let reported_leaders = self.available_statuses().into_iter().filter_map(|status| status.leader);
+            let supporter_count = reported_leaders.filter(|node| node.0 as usize == leader).count();
+            (supporter_count > self.size() / 2).then_some(leader)
+        })
+    }
+
+    /// Waits until every node is up and trusted. A node is *trusted* once the cluster has recorded the id of its disk.
+    /// Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
+    pub fn wait_until_all_nodes_trusted(&self) {
+        let trusts_all_peers = |node| {
+            let Some(status) = self.status(node) else { return false };
+            let are_all_trusted = status.untrusted.is_some_and(|untrusted| untrusted.is_empty());
+            let are_all_up = status.peers.iter().all(|(_, is_up)| *is_up);
+            are_all_trusted && are_all_up
+        };
+        self.wait_until("every node is up and trusted", || (1..=self.size()).all(trusts_all_peers).then_some(()));
+    }
+
+    /// Makes the cluster trust `node` again after the node has lost its disk.
+    pub fn readmit(&self, node: usize) {
+        let mut may_have_succeeded = false;
+        self.wait_until("the node is readmitted", || {
+            let reply = self.first_reply_line(self.leader()?, &format!("readmit node_{node}"))?;
+
+            // `unknown` means that the request may have been committed. In that case the cluster no longer refuses the
+            // node, so a retry gets `error not-refused`. Count that as success.
+            may_have_succeeded |= reply.starts_with("unknown ");
+            let has_succeeded_earlier = may_have_succeeded && reply.starts_with("error not-refused ");
+            (reply.starts_with("ok ") || has_succeeded_earlier).then_some(())
+        });
+    }
+
+    /// Appends a string exactly once, retrying as needed, and returns the id of its entry.
+    pub fn append(&self, text: &str) -> EntryId {
+        let session = self.wait_until("a session is opened", || {
+            self.running_nodes().into_iter().find_map(|node| self.try_open_session(node))
+        });
+
+        let request = format!("append {session} 1 {}", quote(text));
+        self.wait_until(&format!("{request} is committed"), || {
+            self.running_nodes().into_iter().find_map(|node| self.try_append(node, &request))
+        })
+    }
+
+    fn try_open_session(&self, node: usize) -> Option<String> {
+        let reply = self.first_reply_line(node, "session")?;
+        reply.strip_prefix("session ").map(str::to_string)
+    }
+
+    fn try_append(&self, node: usize, request: &str) -> Option<EntryId> {
+        match Answer::decode(&self.first_reply_line(node, request)?) {
+            Ok(Answer::Appended(id)) => Some(id),
+            _ => None,
+        }
+    }
+
+    /// Returns the committed strings in the node's local copy of the log, each in the format `2@1 "SET 5"`.
+    pub fn committed_strings(&self, node: usize) -> Option<Vec<String>> {
+        let mut strings = Vec::new();
+        let mut next_index = 1;
+        loop {
+            // The node sends one page of strings at a time. The last line says where the next page starts.
+            let mut page = self.request(node, &format!("log from={next_index} local")).ok()?;
+            let last_line = page.pop()?;
+            let Ok(Answer::End { next, commit }) = Answer::decode(&last_line) else { return None };
+
+            strings.append(&mut page);
+            if next > commit {
+                return Some(strings);
+            }
+            next_index = next;
+        }
+    }
+
+    /// Waits until all running nodes have applied the same entries. Returns their [`TestCluster::committed_strings`].
+    pub fn wait_for_equal_logs(&self) -> Vec<String> {
+        self.wait_until("all nodes have the same log", || self.common_log())
+    }
+
+    /// Returns `None` unless all running nodes have applied their whole log, and have the same committed strings.
+    fn common_log(&self) -> Option<Vec<String>> {
+        let mut statuses = Vec::new();
+        for node in self.running_nodes() {
+            statuses.push(self.status(node)?);
+        }
+
+        let last_entry = statuses.first()?.last;
+        if !statuses.iter().all(|status| status.last == last_entry && status.applied == last_entry.index) {
+            return None;
+        }
+
+        let mut logs = Vec::new();
+        for status in &statuses {
+            logs.push(self.committed_strings(status.node.0 as usize)?);
+        }
+
+        let reference_log = logs.pop()?;
+        logs.iter().all(|log| *log == reference_log).then_some(reference_log)
+    }
+}
