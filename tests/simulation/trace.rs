@@ -1,4 +1,6 @@
 //! The trace of a simulation run: the log lines of all nodes, and notes on the simulator's actions.
+//!
+//! A note looks like this: `1.250000 s -- node_2 crashes: killed`.
 
 use std::collections::VecDeque;
 use std::fmt::Write;
@@ -10,6 +12,7 @@ use super::profile::Micros;
 /// The number of lines that a trace keeps by default. A failure report shows these lines.
 const DEFAULT_CAPACITY: usize = 60;
 
+/// Lines are stored unformatted, because formatting them all would take longer than the run itself.
 enum Line {
     Event(Event),
     Note(Micros, String),
@@ -53,7 +56,7 @@ impl Trace {
         if self.verbose {
             println!("{}", line.text());
         }
-        // Lines are stored unformatted, because formatting them all would take longer than the run itself.
+
         if self.lines.len() == self.capacity {
             self.lines.pop_front();
         }
