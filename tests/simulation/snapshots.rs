@@ -1,11 +1,16 @@
 //! Simulates a node's background threads, which write and verify snapshots, and send and store snapshot chunks.
+//!
+//! A *chunk* is the part of a snapshot file that one InstallSnapshot message carries (§7). Most jobs take two
+//! functions. The first one runs when the node's main loop starts the job, and schedules a `NodeTask` after a random
+//! delay. The second one runs that task, and does the work.
 
-use super::checker::{CheckResult, fail};
+use super::checker::{CheckResult, Failure, fail};
 use super::disk::Snapshot;
-use super::io::{ReceivedSnapshot, disk_error};
-use super::profile::{MS, Micros, between, chance_per_mille};
+use super::io::{ReceivedSnapshot, SimIo, disk_full_error};
+use super::profile::{Micros, between, chance_per_mille};
 use super::world::{NodeTask, World};
 use crate::node::inbox::{Incoming, SnapshotResult};
+use crate::node::raft_loop::io::Item;
 use crate::raft::ready::Input;
 use crate::store::snapshot;
 use crate::types::SnapshotMeta;
@@ -14,10 +19,16 @@ use crate::types::message::{Body, Message, SendChunk, StoreChunk};
 /// The state of a node's snapshot threads. It is lost in a crash.
 #[derive(Default)]
 pub struct SnapshotThreads {
-    /// The snapshot that is being received from the leader: its metadata, and the text received so far.
-    receiving: Option<(SnapshotMeta, String)>,
+    receiving: Option<PartialSnapshot>,
     /// When the thread that stores chunks will have finished its queued work.
     storing_busy_until: Micros,
+}
+
+/// A snapshot that is being received from the leader.
+struct PartialSnapshot {
+    meta: SnapshotMeta,
+    /// The chunks that have been received so far.
+    text: String,
 }
 
 impl World {
@@ -33,7 +44,7 @@ impl World {
     /// Reports the result of writing a snapshot to the node's main loop. The write randomly fails with a full disk.
     pub fn finish_snapshot(&mut self, node_index: usize, snapshot: Snapshot) -> CheckResult {
         let is_disk_full = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
-        let result = if is_disk_full { Err(disk_error("snapshot", true)) } else { Ok(snapshot) };
+        let result = if is_disk_full { Err(disk_full_error("snapshot")) } else { Ok(snapshot) };
         self.nodes[node_index].queue(SnapshotResult::Written(result).into());
         self.poll_node(node_index)
     }
@@ -41,8 +52,8 @@ impl World {
     /// Simulates the node's check of its snapshot file. The check randomly reports corruption.
     pub fn verify_snapshot(&mut self, node_index: usize) {
         let is_corrupt = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
-        self.nodes[node_index]
-            .queue(SnapshotResult::Verified(if is_corrupt { Err("simulated".into()) } else { Ok(()) }).into());
+        let result = if is_corrupt { Err("simulated".into()) } else { Ok(()) };
+        self.nodes[node_index].queue(SnapshotResult::Verified(result).into());
     }
 
     /// Schedules the sending of a chunk, or randomly drops it to imitate a lost connection or a full queue.
@@ -51,6 +62,28 @@ impl World {
             let delay = between(&mut self.rng, (0, self.profile.chunk_delay));
             self.schedule_task(delay, node_index, NodeTask::SendChunk(chunk));
         }
+    }
+
+    /// Reads a chunk from the snapshot file and sends it, unless the snapshot has been replaced.
+    pub fn send_chunk(&mut self, node_index: usize, chunk: SendChunk) -> CheckResult {
+        let SendChunk { to, term, meta, offset, bytes } = chunk;
+        let Some(file) = self.disks[node_index].snapshot() else { return Ok(()) };
+        if file.meta != meta {
+            return Ok(());
+        }
+        if offset > meta.bytes {
+            return fail("chunks", format!("{} sends from byte {offset} of {meta:?}", self.nodes[node_index].id));
+        }
+
+        let start = offset as usize;
+        let mut end = file.text.len().min(start + bytes);
+        while !file.text.is_char_boundary(end) {
+            end -= 1;
+        }
+
+        let data = file.text[start..end].into();
+        let message = Message { term, body: Body::InstallSnapshot { meta, offset, data } };
+        self.transmit(node_index, to, &message, None)
     }
 
     /// Schedules the storing of a received chunk. One thread stores all chunks, so each waits for the previous chunk.
@@ -62,61 +95,59 @@ impl World {
         self.schedule_task(delay, node_index, NodeTask::StoreChunk(chunk));
     }
 
-    /// Reads a chunk from the snapshot file and sends it, unless the snapshot has been replaced.
-    pub fn send_chunk(&mut self, node_index: usize, chunk: SendChunk) -> CheckResult {
-        let SendChunk { to, term, meta, offset, bytes } = chunk;
-        let file = self.disks[node_index].snapshot().filter(|snapshot| snapshot.meta == meta);
-        let Some(text) = file.map(|file| file.text.clone()) else {
-            return Ok(());
-        };
-        if offset > meta.bytes {
-            return fail("chunks", format!("{} sends from byte {offset} of {meta:?}", self.nodes[node_index].id));
-        }
-        let mut end = text.len().min(offset as usize + bytes);
-        while !text.is_char_boundary(end) {
-            end -= 1;
-        }
-        let data = text[offset as usize..end].into();
-        self.transmit(node_index, to, &Message { term, body: Body::InstallSnapshot { meta, offset, data } }, None)
+    /// Stores a received chunk, and reports the result to the node's main loop.
+    pub fn store_chunk(&mut self, node_index: usize, chunk: StoreChunk) -> CheckResult {
+        let report = self.append_chunk(node_index, chunk)?;
+        self.nodes[node_index].queue(report);
+        self.poll_node(node_index)
     }
 
-    /// Stores a received chunk. After the last chunk, verifies the whole snapshot.
-    pub fn store_chunk(&mut self, node_index: usize, chunk: StoreChunk) -> CheckResult {
+    /// Appends the chunk to the snapshot that is being received. Returns the report for the main loop.
+    fn append_chunk(&mut self, node_index: usize, chunk: StoreChunk) -> Result<Item<SimIo>, Failure> {
         let StoreChunk { meta, offset, data } = chunk;
-        let node = &mut self.nodes[node_index];
+        let threads = &mut self.nodes[node_index].snapshot_threads;
         if offset == 0 {
-            node.snapshot_threads.receiving = Some((meta, String::new()));
+            threads.receiving = Some(PartialSnapshot { meta, text: String::new() });
         }
-        let snapshot_broken = |reason: &str| Incoming::Input(Input::SnapshotBroken { meta, why: reason.to_owned() });
-        let result = match node.snapshot_threads.receiving.take() {
-            Some((expected_meta, mut text)) if expected_meta == meta && text.len() as u64 == offset => {
-                text.push_str(&data);
-                let stored_bytes = text.len() as u64;
-                if stored_bytes < meta.bytes {
-                    node.snapshot_threads.receiving = Some((meta, text));
-                    Incoming::Input(Input::ChunkStored { meta, through: stored_bytes })
-                } else if chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate) {
-                    snapshot_broken("simulated")
-                } else {
-                    if self.disks[node_index].is_checkable() {
-                        self.checker.check_snapshot(node.id, meta)?;
-                    }
-                    match snapshot::read(&mut text.as_bytes()) {
-                        Ok((parsed_meta, store)) if parsed_meta == meta => {
-                            SnapshotResult::Received(meta, Ok(ReceivedSnapshot { meta, text, store })).into()
-                        }
-                        other => {
-                            return fail("chunks", format!("{} has assembled an invalid snapshot: {other:?}", node.id));
-                        }
-                    }
-                }
-            }
-            _ => snapshot_broken("a piece that does not follow"),
+
+        // A chunk that does not continue the partial snapshot also discards it.
+        let mut partial = match threads.receiving.take() {
+            Some(partial) if partial.meta == meta && partial.text.len() as u64 == offset => partial,
+            _ => return Ok(snapshot_broken(meta, "a piece that does not follow")),
         };
-        node.queue(result);
-        self.poll_node(node_index)
+        partial.text.push_str(&data);
+
+        let stored_bytes = partial.text.len() as u64;
+        if stored_bytes < meta.bytes {
+            threads.receiving = Some(partial);
+            return Ok(Incoming::Input(Input::ChunkStored { meta, through: stored_bytes }));
+        }
+        self.finish_receiving(node_index, meta, partial.text)
+    }
+
+    /// Verifies a snapshot whose last chunk has arrived, which randomly fails. Returns the report for the main loop.
+    fn finish_receiving(
+        &mut self,
+        node_index: usize,
+        meta: SnapshotMeta,
+        text: String,
+    ) -> Result<Item<SimIo>, Failure> {
+        if chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate) {
+            return Ok(snapshot_broken(meta, "simulated"));
+        }
+
+        let id = self.nodes[node_index].id;
+        if self.disks[node_index].is_checkable() {
+            self.checker.check_snapshot(id, meta)?;
+        }
+        let store = match snapshot::read(&mut text.as_bytes()) {
+            Ok((parsed_meta, store)) if parsed_meta == meta => store,
+            other => return fail("chunks", format!("{id} has assembled an invalid snapshot: {other:?}")),
+        };
+        Ok(SnapshotResult::Received(meta, Ok(ReceivedSnapshot { meta, text, store })).into())
     }
 }
 
-/// The possible `(min, max)` ranges for the time that writing a snapshot takes. Each run uses one range.
-pub const SNAPSHOT_TIMES: [(Micros, Micros); 3] = [(0, 0), (MS, 5 * MS), (20 * MS, 300 * MS)];
+fn snapshot_broken(meta: SnapshotMeta, reason: &str) -> Item<SimIo> {
+    Incoming::Input(Input::SnapshotBroken { meta, why: reason.to_owned() })
+}

@@ -1,0 +1,73 @@
+//! Tells the simulated nodes when a connection to a peer opens or closes, as their network threads do in production.
+//!
+//! A node learns of a change only after a network delay. A connection leads to one *incarnation* of the peer, which is
+//! one of its processes, so even a quick restart of the peer closes it. `node` and `peer` are indexes into
+//! `World::nodes`.
+
+use crate::event::PeerState;
+use crate::node::inbox::Incoming;
+use crate::raft::ready::Input;
+
+use super::checker::CheckResult;
+use super::network::random_delay;
+use super::world::{SimEvent, World};
+
+impl World {
+    /// Schedules an `UpdateConnection` event wherever a node's view of a connection is out of date. Call this after a
+    /// node crashes or starts, and after links are cut or healed.
+    pub fn refresh_connections(&mut self) {
+        if !self.profile.reports_connections {
+            return;
+        }
+
+        for node in 0..self.nodes.len() {
+            for peer in (0..self.nodes.len()).filter(|peer| *peer != node) {
+                // An up-to-date connection needs no event, because each later change calls this function again.
+                if self.nodes[node].connections[peer] != self.reachable_incarnation(node, peer) {
+                    let network_delay = random_delay(&self.profile, &mut self.rng);
+                    self.schedule(network_delay, SimEvent::UpdateConnection { node, peer });
+                }
+            }
+        }
+    }
+
+    /// Updates the node's view of its connection to the peer, and notifies the node if the view has changed.
+    pub fn update_connection(&mut self, node: usize, peer: usize) -> CheckResult {
+        let old_incarnation = self.nodes[node].connections[peer];
+        let new_incarnation = self.reachable_incarnation(node, peer);
+        self.nodes[node].connections[peer] = new_incarnation;
+        if !self.nodes[node].is_up() || old_incarnation == new_incarnation {
+            return Ok(());
+        }
+
+        // `queue` bypasses the inbox limit. In production these inputs are never dropped, because the thread that
+        // reports them blocks until the inbox has room.
+        if old_incarnation.is_some() {
+            self.queue_peer_state(node, peer, PeerState::Lost);
+        }
+        if new_incarnation.is_some() {
+            let hello = self.disks[peer].hello();
+            self.nodes[node].queue(Incoming::Input(Input::Hello { hello }));
+            self.queue_peer_state(node, peer, PeerState::Connected);
+        } else {
+            self.queue_peer_state(node, peer, PeerState::Offline);
+        }
+        self.poll_node(node)
+    }
+
+    fn queue_peer_state(&mut self, node: usize, peer: usize, state: PeerState) {
+        let input = Input::Peer { peer: self.nodes[peer].id, state, why: "simulated".to_owned().into() };
+        self.nodes[node].queue(Incoming::Input(input));
+    }
+
+    /// Returns the peer's incarnation if the peer is up and neither direction between the two nodes is cut.
+    fn reachable_incarnation(&self, node: usize, peer: usize) -> Option<u64> {
+        let node_id = self.nodes[node].id;
+        let peer_id = self.nodes[peer].id;
+        let is_cut = self.network.is_cut(node_id, peer_id) || self.network.is_cut(peer_id, node_id);
+        if is_cut || !self.nodes[peer].is_up() {
+            return None;
+        }
+        Some(self.nodes[peer].incarnation)
+    }
+}
