@@ -102,7 +102,7 @@ fn modules_import_only_lower_layers() {
     for table_file in MODULE_TABLE_FILES {
         let table = modules_in_table(table_file);
         for (module, imports) in imports_between_submodules(&graph, table_file) {
-            let Some(row) = table.iter().position(|listed| *listed == module) else {
+            let Some(row) = table.iter().rposition(|listed| *listed == module) else {
                 errors.push(format!("{table_file}: the table does not list {module}"));
                 continue;
             };
@@ -127,7 +127,7 @@ fn modules_import_only_lower_layers() {
 fn modules_in_table(table_file: &str) -> Vec<String> {
     let text = read(table_file);
     let Some((_, from_heading)) = text.split_once("//! module ") else { return Vec::new() };
-    let rows = text_before(from_heading, "```").lines().skip(1).filter_map(|line| line.strip_prefix("//! "));
+    let rows = text_before(from_heading, "//! ```").lines().skip(1).filter_map(|line| line.strip_prefix("//! "));
     rows.filter_map(|row| row.split(['/', ' ']).next()).map(str::to_owned).collect()
 }
 
