@@ -1,4 +1,7 @@
 //! The result of a power loss, and the check that a node recovers from it.
+//!
+//! A [`Crash`] has an *image*, which is the files on the disk after the power loss, and the states that the node may
+//! recover from them. States are compared by their *summary*, which is one line of text.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,9 +25,16 @@ const NEW_DISK: &str = "a new disk";
 /// snapshot.
 pub fn summary(state: &Persistent, store: &Store) -> String {
     let Persistent { current_term, voted_for, identity, entries, .. } = state;
-    let (last, sum, mut store) = (state.last(), checksum_up_to(state, None, state.last()), store.clone());
-    entries.iter().for_each(|entry| _ = store.apply(entry));
+    let last = state.last();
+    let sum = checksum_up_to(state, None, last);
+
+    // Apply the whole log, so that it does not matter where the snapshot ends.
+    let mut store = store.clone();
+    for entry in entries {
+        _ = store.apply(entry);
+    }
     let crc = snapshot::write(&store, last, sum, &mut io::sink()).unwrap().crc;
+
     format!("term {current_term}, vote {voted_for:?}, log through {last} sum={sum:08x}, store {crc:08x}, {identity:?}")
 }
 
@@ -59,19 +69,31 @@ impl Crash {
         self.image.write(&root.0);
         let dir = root.0.join(DATA_DIR);
         let names_before = if dir.exists() { names(&dir) } else { BTreeSet::new() };
-        let open = || {
-            let opened = open_without_syncs(&dir).unwrap_or_else(|error| panic!("{error}, in {self:#?}"));
-            let state = if opened.new_disk { NEW_DISK.to_owned() } else { summary(&opened.persistent, &opened.store) };
-            assert!(self.allowed.contains(&state), "recovered {state} from {self:#?}");
-            let is_commit_in_log = opened.committed.is_none_or(|end| opened.persistent.has(end.last));
-            assert!(is_commit_in_log, "the file `committed` is ahead of the log in {self:#?}");
-            opened.notes.join("\n")
-        };
-        let (notes, names_after) = (open(), names(&dir));
-        assert!(names_before.difference(&names_after).all(|name| notes.contains(name)), "{notes}, in {self:#?}");
+
+        let repairs = self.assert_opens_with_allowed_state(&dir);
+        let names_after = names(&dir);
+        let mut removed_names = names_before.difference(&names_after);
+        assert!(removed_names.all(|name| repairs.contains(name)), "{repairs}, in {self:#?}");
         assert!(!names_after.iter().any(|name| name.ends_with(".tmp")), "{names_after:?} are left of {self:#?}");
-        assert!(notes.is_empty() || open().is_empty(), "the second startup repairs {self:#?} again");
-        !notes.is_empty()
+        if repairs.is_empty() {
+            return false;
+        }
+
+        let second_repairs = self.assert_opens_with_allowed_state(&dir);
+        assert!(second_repairs.is_empty(), "the second startup repairs {self:#?} again");
+        true
+    }
+
+    /// Returns the notes in which the startup reports its repairs to the operator.
+    fn assert_opens_with_allowed_state(&self, dir: &Path) -> String {
+        let opened = open_without_syncs(dir).unwrap_or_else(|error| panic!("{error}, in {self:#?}"));
+        let state = if opened.new_disk { NEW_DISK.to_owned() } else { summary(&opened.persistent, &opened.store) };
+        assert!(self.allowed.contains(&state), "recovered {state} from {self:#?}");
+
+        // The file `committed` names the last entry that the node knew to be committed.
+        let is_commit_in_log = opened.committed.is_none_or(|end| opened.persistent.has(end.last));
+        assert!(is_commit_in_log, "the file `committed` is ahead of the log in {self:#?}");
+        opened.notes.join("\n")
     }
 }
 

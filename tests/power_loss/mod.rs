@@ -12,6 +12,9 @@
 //!
 //! The model leaves out a disk that acknowledges a sync too early, damage to synced data, single pages of a file, the
 //! NULs at the end of the log, writes to `committed`, a failed sync of a restored backup, and Windows.
+//!
+//! `committed` is the file in which a node saves the id of its last committed entry. *Format 1* is the layout of the
+//! data directory in earlier releases.
 
 mod crash;
 mod disk;
@@ -27,6 +30,83 @@ use super::files_tests::identity;
 use super::tests::{CLUSTER_SIZE, NODE, vote};
 use super::{DiskError, LogEnd, Wal, committed, open};
 use crate::types::{EntryId, Record};
+
+#[test]
+fn own_snapshots() {
+    assert_survives_power_loss(&Crash::empty(), take_snapshots);
+}
+
+#[test]
+fn snapshots_from_the_leader() {
+    assert_survives_power_loss(&Crash::empty(), install_snapshots);
+}
+
+#[test]
+fn upgrade_from_format_1() {
+    for start in format_1_directories() {
+        assert_survives_power_loss(&start, start_and_append);
+    }
+}
+
+/// The file `committed` must be gone before the new log exists. Otherwise the node would wait for the entry in it.
+#[test]
+fn new_disk_after_a_lost_log() {
+    let committed = committed::encode(LogEnd { last: EntryId::new(3, 1), sum: 0 });
+    let files = Image::Directory([("committed".to_owned(), Image::File(committed.into()))].into());
+
+    // Without a log, the node must recover the same states as from an empty disk.
+    let start = Crash { image: Crash::with_files(&files).image, allowed: Crash::empty().allowed };
+    assert_survives_power_loss(&start, start_and_append);
+}
+
+/// A backup can be taken at any step of a snapshot. Nothing is promised about its copy until the node has started.
+#[test]
+fn restored_backup_is_durable_after_startup() {
+    let mut node = Node::after(&Crash::empty());
+    take_snapshots(&mut node).unwrap();
+
+    for backup in node.crashes.iter().chain(&format_1_directories()) {
+        let disk = Disk::unsynced(&backup.image);
+        let (opened, _) = disk.run(|| open(&disk.path().join(DATA_DIR), NODE, CLUSTER_SIZE).unwrap());
+
+        // A power loss right after the startup must not lose the state that the node has read.
+        for image in disk.now().cut_power() {
+            let crash = Crash { image, allowed: [summary(&opened.persistent, &opened.store)].into() };
+            crash.assert_recovers();
+        }
+    }
+}
+
+/// Checks every power loss during `workload`, during a restart that repairs files, and after a failed sync.
+fn assert_survives_power_loss(start: &Crash, workload: Workload) {
+    let mut node = Node::after(start);
+    workload(&mut node).unwrap();
+
+    // Check each crash. If its recovery repairs files, also collect the crashes that are possible during the restart.
+    let mut second_crashes = BTreeSet::new();
+    for crash in &node.crashes {
+        let was_repaired = crash.assert_recovers();
+        if was_repaired {
+            let mut restarted = Node::after(crash);
+            start_and_append(&mut restarted).unwrap();
+            second_crashes.extend(restarted.crashes);
+        }
+    }
+
+    // Fail each sync in turn. The node then restarts with its unsynced data still in the page cache, as after a kill.
+    for number in 1..=node.disk.sync_count() {
+        let mut failing = Node::after(start);
+        failing.disk.fail_sync(number);
+        assert!(workload(&mut failing).is_err(), "the error of sync {number} was ignored");
+        start_and_append(&mut failing).unwrap();
+        second_crashes.extend(failing.crashes);
+    }
+
+    // Check the crashes that the first loop has not covered.
+    for crash in second_crashes.difference(&node.crashes) {
+        crash.assert_recovers();
+    }
+}
 
 type Workload = fn(&mut Node) -> Result<(), DiskError>;
 
@@ -62,72 +142,9 @@ fn install_snapshots(node: &mut Node) -> Result<(), DiskError> {
     node.append_next(wal)
 }
 
-/// Checks every power loss during `workload`, during a restart that repairs files, and after a failed sync.
-fn assert_survives_power_loss(start: &Crash, workload: Workload) {
-    let mut node = Node::after(start);
-    workload(&mut node).unwrap();
-    let mut second_crashes = BTreeSet::new();
-    for crash in &node.crashes {
-        let was_repaired = crash.assert_recovers();
-        if was_repaired {
-            let mut restarted = Node::after(crash);
-            start_and_append(&mut restarted).unwrap();
-            second_crashes.extend(restarted.crashes);
-        }
-    }
-    // Fail each sync in turn. The node then restarts with its unsynced data still in the page cache, as after a kill.
-    for number in 1..=node.disk.sync_count() {
-        let mut failing = Node::after(start);
-        failing.disk.fail_sync(number);
-        assert!(workload(&mut failing).is_err(), "the error of sync {number} was ignored");
-        start_and_append(&mut failing).unwrap();
-        second_crashes.extend(failing.crashes);
-    }
-    second_crashes.difference(&node.crashes).for_each(|crash| _ = crash.assert_recovers());
-}
-
-#[test]
-fn own_snapshots() {
-    assert_survives_power_loss(&Crash::empty(), take_snapshots);
-}
-
-#[test]
-fn snapshots_from_the_leader() {
-    assert_survives_power_loss(&Crash::empty(), install_snapshots);
-}
-
 /// Returns data directories of format 1: with a snapshot, with two log files, and with a file `format` that says 2.
 fn format_1_directories() -> [Crash; 3] {
     let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/98df1f8");
     ["letters-snapshots", "sealed", "marked"]
         .map(|name| Crash::with_files(&Image::read(&release.join(name).join("node_1"))))
-}
-
-#[test]
-fn upgrade_from_format_1() {
-    for start in format_1_directories() {
-        assert_survives_power_loss(&start, start_and_append);
-    }
-}
-
-/// The file `committed` must be gone before the new log exists. Otherwise the node would wait for the entry in it.
-#[test]
-fn new_disk_after_a_lost_log() {
-    let committed = committed::encode(LogEnd { last: EntryId::new(3, 1), sum: 0 });
-    let files = Image::Directory([("committed".to_owned(), Image::File(committed.into()))].into());
-    assert_survives_power_loss(&Crash { image: Crash::with_files(&files).image, ..Crash::empty() }, start_and_append);
-}
-
-/// A backup can be taken at any step of a snapshot. Nothing is promised about its copy until the node has started.
-#[test]
-fn restored_backup_is_durable_after_startup() {
-    let mut node = Node::after(&Crash::empty());
-    take_snapshots(&mut node).unwrap();
-    for backup in node.crashes.iter().chain(&format_1_directories()) {
-        let disk = Disk::unsynced(&backup.image);
-        let (opened, _) = disk.run(|| open(&disk.path().join(DATA_DIR), NODE, CLUSTER_SIZE).unwrap());
-        for image in disk.now().cut_power() {
-            Crash { image, allowed: [summary(&opened.persistent, &opened.store)].into() }.assert_recovers();
-        }
-    }
 }
